@@ -86,7 +86,7 @@ const follow = Effect.fnUntraced(function*(store: Store) {
 const assertRefused = Effect.fnUntraced(function*(impatient: Store) {
   const error = yield* Effect.flip(Stream.runDrain(impatient.watch("key-")))
   assert.strictEqual(error._tag, "SubscriptionFailed")
-  assert.match(error.message, /upgrade them|until all its servers are upgraded/)
+  assert.match(error.message, /upgrade it|until all its servers are upgraded/)
 })
 
 /** Compares what a watch has delivered with the store, in which each key was written once. */

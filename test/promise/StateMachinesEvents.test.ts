@@ -61,3 +61,16 @@ it("a plain machine can return its third argument, but must declare time and eve
   await expect(propose(2)).rejects.toThrow("timeMs needs usesTime")
   await expect(propose(3)).rejects.toThrow("events need usesEvents")
 })
+
+it("timers of the same time fire in the order in which they were set last", async () => {
+  const apply = (fired: Array<string>, command: string | Array<string>, at: CommandContext) => {
+    if (typeof command === "string") fired.push(command)
+    else for (const name of command) at.setTimer(name, at.timeMs + 100, name)
+  }
+  const plain = { initial: [], usesTime: true, apply, query: (fired: Array<string>) => fired }
+  await using titan = await serveInMemory({ machines: { plain } })
+  await titan.machine("plain").propose(["a", "b", "20", "3", "a"])
+  await titan.clock.advance(1000)
+  assert.deepStrictEqual(await titan.machine("plain").read(), ["b", "20", "3", "a"])
+  await expect(titan.machine("plain").events().next()).rejects.toThrow(/^no server offers .*usesEvents/)
+})

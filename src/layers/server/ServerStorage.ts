@@ -54,7 +54,7 @@ const otherStorage = (directory: string, diskId: string): StorageError =>
     reason: "Foreign",
     path: directory,
     message: `${directory} belongs to another storage, with the disk id ${diskId}. Start this server with the ` +
-      "option storage as it was before. To change the storage, replace the server by a new one with an empty directory"
+      "option storage as it was before, or without it after a restore. To change the storage, replace the server by a new one with an empty directory"
   })
 
 const identityProblem = ({ cluster, clusterId }: Options, identity: Identity): string | undefined => {

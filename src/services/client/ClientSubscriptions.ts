@@ -86,7 +86,7 @@ const lasting: ReadonlyArray<{
   },
   {
     reason: "Unsupported",
-    text: () => "the servers have no subscriptions; upgrade them",
+    text: () => "no server offers this subscription",
     is: (failure) => failure._tag === "SubscriptionFailed" && failure.reason === "Unsupported"
   },
   {

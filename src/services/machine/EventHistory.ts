@@ -21,8 +21,14 @@ const Head = Schema.Struct({
 })
 type Head = typeof Head.Type
 
-const sizeOf = ({ events }: Pick<Emitted, "events">): number =>
+export const sizeOf = ({ events }: Pick<Emitted, "events">): number =>
   events.reduce((sum, { length }) => sum + length + eventOverheadBytes, 0)
+
+/** Returns as many entries as belong into one message. */
+export const firstMessage = (all: ReadonlyArray<Emitted>, from: number): ReadonlyArray<Emitted> => {
+  const [group = []] = inGroups(all.slice(from, from + 500), sizeOf)
+  return group
+}
 
 function* encoded(head: Head, all: ReadonlyArray<Emitted>): Generator<Uint8Array> {
   yield jsonBytes(Head).encode(head)
@@ -33,6 +39,8 @@ export class EventHistory implements Part {
   readonly name = "events"
   readonly #event: { readonly codec: Codec<unknown>; readonly layout: SchemaLayout } | undefined
   readonly #waiting = new Set<() => void>()
+  /** These functions get each entry that leaves the history. */
+  readonly beforeDrop = new Set<(oldest: Emitted) => void>()
   #all: Array<Emitted> = []
   #bytes = 0
   /** The history is complete after this index. */
@@ -94,6 +102,7 @@ export class EventHistory implements Part {
     for (const oldest of this.#all) {
       // No subscriber has had a chance to read the present entry.
       if (this.#bytes <= historyBytesMax || oldest.index === this.index) break
+      for (const keep of this.beforeDrop) keep(oldest)
       this.#bytes -= sizeOf(oldest)
       this.#floor = oldest.index
       count++
@@ -116,8 +125,7 @@ export class EventHistory implements Part {
       if ((this.#all[middle]?.index ?? Infinity) <= position) low = middle + 1
       else high = middle
     }
-    const [group = []] = inGroups(this.#all.slice(low, low + 500), sizeOf)
-    return group
+    return firstMessage(this.#all, low)
   }
 
   /** Waits until the machine has an entry after `position`. */

@@ -15,6 +15,9 @@ export const commandEventBytesMax = 1 << 20
 /** A machine keeps so many bytes of events for subscribers that resume. */
 export const historyBytesMax = 8 << 20
 
+/** A server keeps so many bytes of older events that a connected subscriber has not read. */
+export const unreadBytesMax = 64 << 20
+
 /** Each event counts for so many further bytes, because it takes memory besides its own. */
 export const eventOverheadBytes = 100
 

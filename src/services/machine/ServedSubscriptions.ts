@@ -1,12 +1,13 @@
 /**
  * Serves the subscriptions to a machine of `make`. Each reads the state when its client has taken
- * the last message, so a slow client costs no memory and delays nobody.
+ * the last message, so a slow client delays nobody.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
+import { EventCursor } from "./EventCursor.ts"
 import type { EventHistory } from "./EventHistory.ts"
 import type { SubscriptionContext } from "./Extensions.ts"
 import type { Service } from "./Machine.ts"
@@ -22,23 +23,24 @@ interface Parts {
   readonly inTurn: <A>(work: () => Effect.Effect<A>) => Effect.Effect<A>
 }
 
+const opened = (later: Stream.Stream<Message>): Stream.Stream<Message> =>
+  Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), later)
+
 const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Message> => {
-  let position = after
-  const look = (): Message | undefined => {
-    const lost = history.lostUpTo(position)
-    if (lost !== undefined) return { _tag: "Compacted", index: lost }
-    const all = history.after(position)
-    position = all.at(-1)?.index ?? Math.max(position, history.index)
-    return all.length === 0 ? undefined : { _tag: "Events", all }
-  }
+  const cursor = new EventCursor(history, after)
   const next = Effect.gen(function*() {
     for (;;) {
-      const message = yield* inTurn(() => Effect.sync(look))
+      const message = yield* inTurn(() => Effect.sync(cursor.next))
       if (message !== undefined) return message
-      yield* history.passed(position)
+      yield* history.passed(cursor.position)
     }
   })
-  return Stream.takeUntil(Stream.fromEffectRepeat(next), ({ _tag }) => _tag === "Compacted")
+  return Stream.fromEffectRepeat(next).pipe(
+    Stream.takeUntil(({ _tag }) => _tag === "Compacted"),
+    opened,
+    Stream.onStart(Effect.sync(() => history.beforeDrop.add(cursor.keep))),
+    Stream.ensuring(Effect.sync(() => history.beforeDrop.delete(cursor.keep)))
+  )
 }
 
 const answers = (
@@ -81,7 +83,7 @@ export const make = (history: EventHistory, query: Service["query"]): NonNullabl
           "this server's state machine has no events; give it the schema event, or usesEvents, on all servers"
         )
       }
-      const later = request._tag === "Events" ? events(parts, request.after) : answers(parts, request, context)
-      return Stream.map(Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), later), messages.encode)
+      const all = request._tag === "Events" ? events(parts, request.after) : opened(answers(parts, request, context))
+      return Stream.map(all, messages.encode)
     })
 }

@@ -54,7 +54,7 @@ const compilers = {
   Reading: SchemaCompiler.make("Reading")
 }
 
-const begin = (lists: KeyLists): Run => ({ pace: new SlicedWork.Pace(), lists, hasDropped: false })
+const begin = (lists: KeyLists): Run => ({ pace: new SlicedWork.Pace(), lists, dropped: 0 })
 
 /** Each `yield` ends a slice, and may give bytes. */
 function* writing(schema: Schema.Constraint, state: unknown, form: "Ordered" | "Sorted"): Generator<unknown, void> {
@@ -145,7 +145,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         const { lists, tree } = yield* readTree(incoming)
         const run = begin(lists)
         const state = yield* explained(SlicedWork.run(stateOf(schema, tree, run)))
-        if (lost !== undefined && run.hasDropped) throw readInPart(lost)
+        if (lost !== undefined && run.dropped > 0) throw readInPart(lost)
         return state
       }))
   }

@@ -7,7 +7,7 @@ import { firedTimersMax, timerBytesMax, timersMax } from "./Limits.ts"
 import { inGroups, type Part, rewriter } from "./ReducerContent.ts"
 import { SchemaLayout } from "./SchemaLayout.ts"
 import { jsonBytes } from "./SchemaNotes.ts"
-import type { TimerChanges } from "./TypedForms.ts"
+import type { Applied, TimerChanges } from "./TypedForms.ts"
 import { type Codec, codec, textProblem } from "./ValueCodec.ts"
 
 const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Finite, command: Schema.Uint8Array })
@@ -31,6 +31,16 @@ function* encoded(head: typeof Head.Type, timers: ReadonlyArray<Timer>): Generat
   const { encode } = codec(Schema.Array(Timer))
   yield jsonBytes(Head).encode(head)
   for (const group of inGroups(timers, sizeOf)) yield encode(group)
+}
+
+type Changes<C> = NonNullable<Applied<unknown, C, unknown>["timers"]>
+
+export const entriesOf = <C>(changes: Changes<C>): ReadonlyArray<readonly [string, TimerChanges<C>[string]]> => {
+  const isMap = changes instanceof Map && [...changes.keys()].every((name) => typeof name === "string")
+  if (typeof changes !== "object" || changes === null || (Symbol.iterator in changes && !isMap)) {
+    throw new Error("timers must be a plain object, such as { name: { atMs, command } }, or a Map with text as keys")
+  }
+  return (Symbol.iterator in changes ? [...changes] : Object.entries(changes)).filter(([, one]) => one !== undefined)
 }
 
 export class Timers<C> implements Part {
@@ -94,13 +104,10 @@ export class Timers<C> implements Part {
   }
 
   /** Makes all changes, or throws and makes none. */
-  change(changes: TimerChanges<C>): void {
+  change(changes: Changes<C>): void {
     // The command is older than `usesTime`, so servers with a later snapshot lack its timers.
     if (this.timeMs === undefined) return
-    if (typeof changes !== "object" || changes === null || Symbol.iterator in changes) {
-      throw new Error("timers must be a plain object, such as { name: { atMs, command } }")
-    }
-    const given = Object.entries(changes).filter(([, timer]) => timer !== undefined)
+    const given = entriesOf(changes)
     const added = given.flatMap(([name, timer]) => timer ? this.#checked(name, timer) : [])
     const removed = given.flatMap(([name]) => this.#byName.get(name) ?? [])
     const growthBytes = bytesOf(added) - bytesOf(removed)

@@ -148,8 +148,8 @@ export type TimerChanges<C> = Readonly<
 export interface Applied<S, C, R, E = unknown> {
   readonly state: S
   readonly result: R
-  /** Needs the option `usesTime`. */
-  readonly timers?: TimerChanges<C> | undefined
+  /** Needs the option `usesTime`. A `Map` keeps the order of names that are numbers. */
+  readonly timers?: TimerChanges<C> | ReadonlyMap<string, TimerChanges<C>[string]> | undefined
   /** Needs the option `event`. */
   readonly events?: ReadonlyArray<E> | undefined
 }

@@ -113,6 +113,13 @@ const unreadable = (cause: unknown): Reply.Malformed =>
     }`
   })
 
+class AheadOfCluster extends Compacted {
+  override get message(): string {
+    return `after is ahead of this cluster, which is at ${this.revision}: it is no index, or the cluster has lost it; `
+      + "begin again with readWithPosition"
+  }
+}
+
 const optionsProblem = (options: EventOptions): string | undefined => {
   if (typeof options !== "object" || options === null) return "events takes options, such as { after: 0 }"
   const { after = 0 } = options
@@ -140,9 +147,10 @@ const ended = (): SubscriptionFailed =>
  */
 const follow = <X, E>(
   connection: Connection<X>,
-  request: (present: LogIndex) => Effect.Effect<Request, E>
+  request: (present: LogIndex) => Effect.Effect<Request, E>,
+  hasDeadline = false
 ): Stream.Stream<Message, Failure | X | E> =>
-  untilAnswered(positionOf(connection)).pipe(
+  (hasDeadline ? positionOf(connection) : untilAnswered(positionOf(connection))).pipe(
     Effect.flatMap(request),
     Effect.map((asked) =>
       connection.subscribe(requests.encode(asked)) ?? unsupported("this client has no subscriptions")
@@ -163,7 +171,8 @@ const answers = <Q, A, E, X>(
   const query = parts.encodeQuery(value)
   if (query instanceof Reply.Malformed) return Stream.fail(query)
   let last: Uint8Array | undefined
-  return Stream.flatMap(follow(parts, (from) => Effect.succeed({ _tag: "Watch", query, from, isExact })), (message) => {
+  const request = (from: LogIndex): Effect.Effect<Request> => Effect.succeed({ _tag: "Watch", query, from, isExact })
+  return Stream.flatMap(follow(parts, request, isExact), (message) => {
     if (message._tag !== "Answer") return Stream.empty
     const { index: position, reply } = message
     if (last !== undefined && areSame(last, reply)) return Stream.empty
@@ -190,7 +199,7 @@ const eventsOf = <Q, A, E, X>(
   const request = (present: LogIndex): Effect.Effect<Request, Compacted> => {
     after ??= present
     return after > present
-      ? Effect.fail(new Compacted({ revision: present }))
+      ? Effect.fail(new AheadOfCluster({ revision: present }))
       : Effect.succeed({ _tag: "Events", after })
   }
   return Stream.flatMap(follow(parts, request), (message): Stream.Stream<Emitted<E>, Reply.Malformed | Compacted> => {

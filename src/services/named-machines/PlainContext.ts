@@ -52,6 +52,7 @@ export const make = (
     if (timeMs === undefined) throw new TypeError("timers need usesTime: true in the state machine")
     if (typeof name !== "string") throw new TypeError("the name of a timer must be text")
     timers ??= new Map()
+    timers.delete(name)
     timers.set(name, timer)
   }
   const setTimer = (name: string, atMs: number, command: unknown): void =>
@@ -67,5 +68,5 @@ export const make = (
   Object.defineProperty(at, "setTimer", { value: setTimer })
   Object.defineProperty(at, "cancelTimer", { value: (name: string) => change(name, null) })
   Object.defineProperty(at, "emit", { value: emit })
-  return { at, collected: () => ({ events, timers: timers && Object.fromEntries(timers) }) }
+  return { at, collected: () => ({ events, timers }) }
 }

@@ -1,6 +1,7 @@
 /** Applies a log to a reducer, with a plain list of timers, to find the right answers. */
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { firedTimersMax } from "../../services/machine/Limits.ts"
+import { entriesOf } from "../../services/machine/Timers.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
 
 /** A command in the order of the log. `id` is the request that proposed it. */
@@ -50,7 +51,7 @@ export const replay = <S, C, R, Q, A>(
     state = next.state
     replayed.push({ index, state, id, result: next.result, events: next.events ?? [] })
     const earliestMs = id === undefined ? (timeMs ?? 0) + 1 : 0
-    for (const [name, timer] of Object.entries(next.timers ?? {})) {
+    for (const [name, timer] of entriesOf(next.timers ?? {})) {
       if (timer !== undefined) timers.delete(name)
       if (timer) timers.set(name, { ...timer, atMs: Math.max(earliestMs, Math.ceil(timer.atMs)) })
     }

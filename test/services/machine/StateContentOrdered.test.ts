@@ -183,9 +183,15 @@ it.each<[AnySchema, AnySchema, unknown]>([
   [Schema.Record(Text, Int), Schema.ReadonlyMap(Text, Int), new Map([["a", 1]])],
   [Struct({ a: Schema.optionalKey(Int) }), Schema.Date, new Date(5)],
   [Schema.Unknown, Schema.Date, new Date(5)],
+  [Schema.Null, Struct({ _tag: Schema.tagDefaultOmit("A"), n: Int }), { _tag: "A", n: 1 }],
+  [Schema.Json, Struct({ tags: Schema.ReadonlySet(Text) }), { tags: new Set(["a"]) }],
+  [Schema.TaggedStruct("Some", { value: Int }), Schema.Option(Int), Option.some(1)],
+  [Struct({ is: Schema.Literal("a") }), Struct({ is: Schema.Literals(["a", "b"]), n: Int }), { is: "a", n: 1 }],
+  [Struct({ id: Text }), Schema.Json, { id: "a", more: 1 }],
+  [Struct({ id: Text }), Schema.Unknown, { id: "a", more: 1 }],
   [Schema.Void, Text, "x"],
   [Schema.Void, Schema.Unknown, "x"]
-])("union %# keeps a value that its wider member would cut", (wide, narrow, state) => {
-  assert.deepStrictEqual(copyOf(Schema.Union([wide, narrow]), state), state)
-  assert.deepStrictEqual(copyOf(Schema.Union([narrow, wide]), state), state)
+])("union %# keeps a value that its other member would cut", (wide, narrow, state) => {
+  assert.deepStrictEqual(observed(copyOf(Schema.Union([wide, narrow]), state)), observed(state))
+  assert.deepStrictEqual(observed(copyOf(Schema.Union([narrow, wide]), state)), observed(state))
 })

@@ -4,6 +4,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import { EventCursor } from "../../../src/services/machine/EventCursor.ts"
 import { EventHistory } from "../../../src/services/machine/EventHistory.ts"
 import { requests } from "../../../src/services/machine/SubscriptionMessages.ts"
 import { finish } from "../../../src/services/SlicedWork.ts"
@@ -81,12 +82,32 @@ describe.each([undefined, "sum"])("subscriptions to a machine with the name %s",
       const error = yield* failureOf(sum.events({ after: 0 }))
       assert(error._tag === "Compacted")
       assert.lengthOf(yield* collected(sum.events({ after: error.revision })), 8)
-      assert.strictEqual((yield* failureOf(sum.events({ after: 1e12 })))._tag, "Compacted")
+      const ahead = yield* failureOf(sum.events({ after: 1e12 }))
+      assert.match(`${ahead._tag}: ${ahead.message}`, /^Compacted: after is ahead of this cluster/)
       assert.include((yield* failureOf(sum.events({ after: -1 }))).message, "after must be")
       assert.include((yield* failureOf(sum.events({ from: 1 } as never))).message, "from")
       assert.include((yield* failureOf(sum.watch("bad"))).message, "no such sum")
       assert.deepInclude(yield* failureOf(sum.watch(1 as never)), { reason: "Unencodable" })
     }).pipe(Effect.scoped, inCluster(), quietly))
+
+  it.effect("deliver a burst that exceeds the history", () =>
+    Effect.gen(function*() {
+      const sum = Sum.on((yield* TestCluster.TestCluster).client, name)
+      const emitted = yield* collected(Stream.map(sum.events(), ({ events }) => events[0]?.length))
+      const lengths = Array.from({ length: 14 }, (_, i) => 1_000_000 + i)
+      yield* Effect.forEach(lengths, (length) => sum.propose(length), { concurrency: "unbounded" })
+      yield* TestClock.adjust(1000)
+      assert.deepStrictEqual(emitted, lengths)
+    }).pipe(Effect.scoped, inCluster()))
+
+  it.effect("end a read with its position at the deadline", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const sum = Sum.on(cluster.client, name)
+      yield* Effect.forEach(cluster.ids, (id) => cluster.crash(id))
+      const error = yield* Effect.flip(Effect.timeout(sum.readWithPosition("sum"), "30 seconds"))
+      assert.oneOf(error._tag, ["DeadlineExceeded", "NoLeader"])
+    }).pipe(inCluster()))
 
   const { encode } = StateMachine.codec(Schema.String)
   const hiding = Layer.effect(
@@ -133,6 +154,18 @@ describe("a history of events", () => {
       assert.deepStrictEqual([0, 5, 7, 2e9 + 7].filter((position) => history.lostUpTo(position) !== undefined), [7])
       assert.deepStrictEqual(history.after(0).map(({ index }) => index), [5, 2e9 + 7])
     }
+  })
+
+  it.each([[60, "Events"], [90, "Compacted"]])("gives a subscriber that is %i MB behind %s", (count, tag) => {
+    const history = historyAt()
+    const cursor = new EventCursor(history, 0)
+    history.beforeDrop.add(cursor.keep)
+    const event = new Uint8Array(1_000_000)
+    for (let index = 1; index <= count; index++) {
+      history.advance(index)
+      history.add([event])
+    }
+    assert.strictEqual(cursor.next()?._tag, tag)
   })
 
   it("begins anew if its schema would misread it", () => {

@@ -31,8 +31,8 @@ export const expected = (what: string): Refusal => new Refusal(() => `Expected $
 export interface Run {
   readonly pace: SlicedWork.Pace
   readonly lists: KeyLists
-  /** True if a stored property is unknown to the schema. */
-  hasDropped: boolean
+  /** Grows when the schema does not know a property of the state or of the stored tree. */
+  dropped: number
 }
 
 /** Yields a task to get its result, or nothing to end a slice. */

@@ -17,7 +17,8 @@ import {
 } from "./Conversion.ts"
 import { boxing, builtIn } from "./Declarations.ts"
 import { struct } from "./Structs.ts"
-import { Box, jsonType, type Properties } from "./Tree.ts"
+import { Box, jsonType } from "./Tree.ts"
+import { isJson, union } from "./Unions.ts"
 
 const changed = (ast: SchemaAST.AST, changes: object): SchemaAST.AST =>
   Object.assign(Object.create(Object.getPrototypeOf(ast)), ast, changes)
@@ -45,68 +46,6 @@ const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
       if (run.pace.isDue(0.25)) yield
     }
     return copy ?? items
-  })
-}
-
-/** Returns a quick test for values whose tags belong to another member of a union. */
-const exclusion = ({ isWriting }: Compiler, member: SchemaAST.AST): (value: Properties) => boolean => {
-  let ast = isWriting ? SchemaAST.toType(member) : SchemaAST.toEncoded(member)
-  while (ast._tag === "Suspend") ast = ast.thunk()
-  const tags = (ast._tag === "Objects" ? ast.propertySignatures : []).flatMap(({ name, type }) =>
-    type._tag === "Literal" ? [{ key: String(name), literal: type.literal }] : []
-  )
-  return (value) => tags.some(({ key, literal }) => value[key] !== literal && Object.hasOwn(value, key))
-}
-
-/** Lists the members of nested unions too. */
-const membersOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
-  if (ast.encoding !== undefined || ast.checks !== undefined) return [ast]
-  if (ast._tag === "Suspend") return membersOf(ast.thunk())
-  return ast._tag === "Union" ? ast.types.flatMap(membersOf) : [ast]
-}
-
-/**
- * Returns a higher number for a member that accepts more values, and may keep only a part of them.
- */
-const widthOf = (ast: SchemaAST.AST): number => {
-  switch (ast._tag) {
-    case "Suspend":
-      return widthOf(ast.thunk())
-    case "Union":
-      return Math.max(...ast.types.map(widthOf))
-    case "Objects": {
-      const tags = ast.propertySignatures.filter(({ type }) => type._tag === "Literal" && !SchemaAST.isOptional(type))
-      return tags.length === 0 ? 1 : -tags.length
-    }
-    case "Unknown":
-    case "Any":
-    case "ObjectKeyword":
-      return 2
-    case "Void":
-      return 3
-    default:
-      return 0
-  }
-}
-
-/** The narrowest member that accepts a value converts it. */
-const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
-  const members = ast.types.flatMap(membersOf).toSorted((a, b) =>
-    widthOf(SchemaAST.toEncoded(a)) - widthOf(SchemaAST.toEncoded(b))
-  ).map((type) => ({ convert: compiler.of(type), excludes: exclusion(compiler, type) }))
-  return inSlices(function*(value, run) {
-    const { hasDropped } = run
-    let deepest: Refusal | undefined
-    for (const { convert, excludes } of members) {
-      if (run.pace.isDue(0.1)) yield
-      if (typeof value === "object" && value !== null && excludes(value as Properties)) continue
-      let result = convert(value, run)
-      if (result instanceof Task) result = yield result
-      if (!(result instanceof Refusal)) return result
-      if (result.path.length > (deepest?.path.length ?? 0)) deepest = result
-      run.hasDropped = hasDropped
-    }
-    return deepest ?? expected("a member of the union")
   })
 }
 
@@ -159,7 +98,7 @@ const verifying = (parse: Convert): Convert => (value, run) => {
 
 const declaration = (compiler: Compiler, ast: SchemaAST.Declaration): Convert => {
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ""
-  const known = type === "Json" || type === "MutableJson" ? json(compiler) : builtIn(compiler, ast, type)
+  const known = isJson(ast) ? json(compiler) : builtIn(compiler, ast, type)
   if (known !== undefined) return known
   const link = compiler.isStored ? findLink(ast, ast.typeParameters) : undefined
   if (link === undefined) return hasTransformation(ast) ? atOnce(compiler, ast) : verifying(atOnce(compiler, ast))

@@ -35,7 +35,7 @@ interface Field extends Property {
 /** Keeps the place of a field that its transformation omits. */
 const omitted = new Box("Omitted", null)
 
-const isOmitted = (value: unknown): boolean => value instanceof Box && value.type === omitted.type
+export const isOmitted = (value: unknown): boolean => value instanceof Box && value.type === omitted.type
 
 const idOfName = (name: string): number => findFieldId(name, SchemaAST.unknown)
 
@@ -164,7 +164,7 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
       if (property instanceof Refusal) return property.at(key)
       if (property === undefined) {
         isSame = false
-        run.hasDropped ||= isStored && !isWriting && !isOmitted(object[key])
+        if (isWriting || (isStored && !isOmitted(object[key]))) run.dropped++
         continue
       }
       const part = i < own.length && !reorders ? object[key] : valueOfField(object, key)

@@ -1,0 +1,103 @@
+/**
+ * Chooses the member of a union that converts a value: the narrowest one that keeps all of it, or
+ * else the narrowest one that accepts it.
+ */
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { findRepresentation } from "../SchemaLayout.ts"
+import { absent, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
+import { isOmitted } from "./Structs.ts"
+import type { Properties } from "./Tree.ts"
+
+/** A wider member accepts more values. Each tag of a struct counts -1. */
+const Width = { Instance: -1000, Exact: 0, Struct: 1, Json: 2, Unknown: 3, Void: 4 } as const
+
+export const isJson = (ast: SchemaAST.Declaration): boolean =>
+  /^effect\/schema\/(Mutable)?Json$/.test(findRepresentation(ast)?.id ?? "")
+
+/** Returns a quick test for values whose tags belong to another member of a union. */
+const exclusion = ({ isWriting }: Compiler, member: SchemaAST.AST): (value: Properties) => boolean => {
+  let ast = isWriting ? SchemaAST.toType(member) : SchemaAST.toEncoded(member)
+  while (ast._tag === "Suspend") ast = ast.thunk()
+  const tags = (ast._tag === "Objects" ? ast.propertySignatures : []).flatMap(({ name, type }) =>
+    type._tag === "Literal" ? [{ key: String(name), literal: type.literal }] : []
+  )
+  return (value) =>
+    tags.some(({ key, literal }) => value[key] !== literal && Object.hasOwn(value, key) && !isOmitted(value[key]))
+}
+
+/** Lists the members of nested unions too. */
+const membersOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+  if (ast.encoding !== undefined || ast.checks !== undefined) return [ast]
+  if (ast._tag === "Suspend") return membersOf(ast.thunk())
+  return ast._tag === "Union" ? ast.types.flatMap(membersOf) : [ast]
+}
+
+const widthOf = (ast: SchemaAST.AST): number => {
+  switch (ast._tag) {
+    case "Suspend":
+      return widthOf(ast.thunk())
+    case "Union":
+      return Math.max(...ast.types.map(widthOf))
+    case "Objects": {
+      const tags = ast.propertySignatures.filter(({ type }) => type._tag === "Literal" && !SchemaAST.isOptional(type))
+      return tags.length === 0 ? Width.Struct : -tags.length
+    }
+    case "Declaration":
+      return isJson(ast) ? Width.Json : Width.Exact
+    case "Unknown":
+    case "Any":
+    case "ObjectKeyword":
+      return Width.Unknown
+    case "Void":
+      return Width.Void
+    default:
+      return Width.Exact
+  }
+}
+
+interface Member {
+  readonly width: number
+  readonly convert: Convert
+  /** Converts only values that the member can store, where `convert` takes anything. */
+  readonly strictly: Convert
+  readonly excludes: (value: Properties) => boolean
+}
+
+const memberOf = (compiler: Compiler, ast: SchemaAST.AST): Member => {
+  const encoded = widthOf(SchemaAST.toEncoded(ast))
+  // A struct would accept the fields of an instance, and lose its type.
+  const isInstance = compiler.isWriting && ast._tag === "Declaration" && !isJson(ast)
+  const convert = compiler.of(ast)
+  const isUntyped = widthOf(ast) === Width.Unknown && (ast.encoding ?? ast.checks) === undefined
+  return {
+    width: isInstance ? Width.Instance + encoded : encoded,
+    convert,
+    strictly: isUntyped ? compiler.of(Schema.Json.ast) : encoded < Width.Unknown ? convert : () => expected("a type"),
+    excludes: exclusion(compiler, ast)
+  }
+}
+
+export const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
+  const members = ast.types.flatMap(membersOf).map((one) => memberOf(compiler, one))
+  members.sort((a, b) => a.width - b.width)
+  return inSlices(function*(value, run) {
+    const { dropped } = run
+    let partial: unknown = absent
+    let deepest: Refusal | undefined
+    for (const { convert, excludes, strictly } of members) {
+      if (run.pace.isDue(0.1)) yield
+      if (typeof value === "object" && value !== null && excludes(value as Properties)) continue
+      let result = partial === absent ? convert(value, run) : strictly(value, run)
+      if (result instanceof Task) result = yield result
+      if (result instanceof Refusal) {
+        if (result.path.length > (deepest?.path.length ?? 0)) deepest = result
+      } else if (run.dropped === dropped) return result
+      else if (partial === absent) partial = result
+      run.dropped = dropped
+    }
+    if (partial === absent) return deepest ?? expected("a member of the union")
+    run.dropped++
+    return partial
+  })
+}
