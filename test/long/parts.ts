@@ -1,6 +1,8 @@
 /** The parts of `npm run test:long`. `CONTRIBUTING.md` says which change needs which. */
+import { globSync, readFileSync } from "node:fs"
+import { join } from "node:path"
 import { named } from "../model/bounds.ts"
-import type * as Tools from "../tools/Tools.ts"
+import * as Tools from "../tools/Tools.ts"
 
 export interface Part {
   readonly name: string
@@ -13,7 +15,14 @@ export interface Part {
 
 export const vitest = "node_modules/vitest/vitest.mjs"
 
-const tagged = (tag: string) => [[vitest, "run", "--tags-filter", tag]]
+const tests = globSync("test/**/*.test.ts", { cwd: Tools.root })
+  .map((file) => ({ file, text: readFileSync(join(Tools.root, file), "utf8") }))
+
+/** Loading all files would take minutes. Tests of upgrades may get their tag from a function. */
+const filesWith = (tag: string): ReadonlyArray<string> =>
+  tag === "long/upgrades" ? [] : tests.filter(({ text }) => text.includes(tag)).map(({ file }) => file)
+
+const tagged = (tag: string) => [[vitest, "run", "--tags-filter", tag, ...filesWith(tag)]]
 
 const simulate = (...flags: ReadonlyArray<string>) => ["test/simulation/main.ts", ...flags]
 

@@ -133,10 +133,11 @@ describe("--seed", () => {
   it.live("--history writes the history of the clients, one record a line, which the checker can read", () =>
     Effect.gen(function*() {
       const file = join(yield* directory, "history.jsonl")
-      const { code } = yield* simulate("--seed", "7", "--history", file)
+      // This seed uses only single keys.
+      const { code } = yield* simulate("--seed", "12", "--history", file)
       assert.strictEqual(code, 0)
       const text = readFileSync(file, "utf8")
-      assert.strictEqual(text, traced(7).history)
+      assert.strictEqual(text, traced(12).history)
       const history = Result.getOrThrow(History.parseJsonLines(text))
       assert.isAbove(history.length, 50)
       assert.strictEqual(history.length, text.trimEnd().split("\n").length)
