@@ -172,7 +172,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The state of {{ $labels.instance }} differs from that of the majority in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}"
+          summary: "The state of {{ $labels.instance }} differs from the majority in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}"
           action: "The server votes, but serves no clients. To repair it, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again. Find the cause with docs/how-to/diverged.md."
 
       - alert: TitanStatesDisputed
@@ -180,7 +180,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The state of {{ $labels.instance }} differs from that of other servers in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}, and no majority agrees"
+          summary: "The state of {{ $labels.instance }} differs from other servers in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}, and no majority agrees"
           action: "The servers go on serving, and may give different answers. Start any voters that are down, and check that apply uses no clock or random numbers. Then choose the state to keep, and repair the other servers: see docs/how-to/diverged.md."
 
       - alert: TitanDiskSlow

@@ -56,7 +56,7 @@ const checkTransfer = (state: NodeState, to: NodeId | undefined, nowMs: number):
     return { _tag: "Impossible", reason: "Invalid", message: `${to} is not a voter: only a voter can lead` }
   }
   if (hasDiverged(state, to)) {
-    const message = `the state of ${to} differs from that of the majority: repair it first, as its log says`
+    const message = `the state of ${to} differs from the majority: repair it first, as its log says`
     return { _tag: "Impossible", reason: "Invalid", message }
   }
   const message = `${to} has not answered recently, or waits for a snapshot: it cannot take over now`

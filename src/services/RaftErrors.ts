@@ -277,7 +277,7 @@ export class Behind extends Schema.TaggedError<Behind>()("Behind", {
 }) {
   override get message(): string {
     if (this.hasDiverged) {
-      return "not answered: this server's state differs from that of the majority; ask another server"
+      return "not answered: this server's state differs from the majority; ask another server"
     }
     return `not answered: this server has not applied index ${this.minIndex} in time; try again, or ask another server`
   }

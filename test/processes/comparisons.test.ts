@@ -75,7 +75,7 @@ describe("real servers", () => {
         assert.strictEqual((yield* Effect.promise(() => fetch(`${urls[2]}${path}`))).status, 503)
       }
       const { stdout } = yield* Titan.runHere(["status", ...endpoints])
-      assert.match(stdout, /n3 differs from that of the majority in the state machine seats at index \d+: to repair/)
+      assert.match(stdout, /n3 differs from the majority in the state machine seats at index \d+: to repair/)
 
       yield* titan("snapshot", "take", ...endpoints)
       yield* odd.stop

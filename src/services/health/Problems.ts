@@ -218,13 +218,13 @@ export const problems = {
   },
   diverged: {
     ...fail("state machine", "not-ready"),
-    text: "the state of {servers} differs from that of the majority in {difference}",
+    text: "the state of {servers} differs from the majority in {difference}",
     advice: repairAdvice,
     alerts: ["TitanStateDiverged"]
   },
   disputed: {
     ...fail("state machine", "not-ready"),
-    text: "the state of {servers} differs from that of other servers in {difference}, and no majority agrees",
+    text: "the state of {servers} differs from other servers in {difference}, and no majority agrees",
     advice: disputeAdvice,
     alerts: ["TitanStatesDisputed"]
   },

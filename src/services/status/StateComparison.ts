@@ -27,7 +27,7 @@ export type StateComparison = typeof StateComparison.Type
 export const describeDifference = ({ index, machine }: Difference): string =>
   `the ${machine === storeName || machine === unnamed ? machine : `state machine ${machine}`} at index ${index}`
 
-export const divergedText = "this server's state differs from that of the majority"
+export const divergedText = "this server's state differs from the majority"
 
 export const repairAdvice =
   "to repair it, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again (docs/how-to/diverged.md)"
