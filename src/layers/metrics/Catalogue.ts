@@ -156,6 +156,11 @@ const raft: ReadonlyArray<Metric> = [
   ),
   gauge("titan_ready", "1 if `/readyz` answers 200", ({ status }) => Number(ready(status).every(({ isOk }) => isOk))),
   gauge("titan_raft_last_log_index", "The last index of this server's log", ({ status }) => status.lastLogIndex),
+  gauge(
+    "titan_feature_level",
+    "Titan's feature level in force, also if a state machine that runs alone counts its own levels",
+    ({ status }) => status.titanLevel ?? status.level
+  ),
   gauge("titan_raft_feature_level", "The feature level in force", ({ status }) => status.level),
   gauge(
     "titan_raft_feature_level_supported",

@@ -239,11 +239,16 @@ const differences = (name: Name, statuses: Statuses, of: (status: ServerStatus) 
 }
 
 /** Names the members that keep the others from using new commands. */
-const level = ({ level = 0, supportedLevels = {} }: ServerStatus): Findings => {
+const pendingLevel = (suffix: string, level = 0, supportedLevels: ServerStatus["supportedLevels"] = {}): Findings => {
   const highest = Math.max(level, ...Object.values(supportedLevels))
   const earlier = Object.entries(supportedLevels).filter(([, supported]) => supported < highest).map(([id]) => id)
-  return highest === level ? [] : ifAny("level", earlier, { level, highest })
+  return highest === level ? [] : ifAny("level", earlier, { level: `${level}${suffix}`, highest })
 }
+
+const level = (leader: ServerStatus): Findings => [
+  ...pendingLevel("", leader.level, leader.supportedLevels),
+  ...pendingLevel(" of Titan", leader.titanLevel, leader.supportedTitanLevels)
+]
 
 /** Returns all problems of a cluster, the most serious one first. */
 export const judge = (answers: Answers): Findings => {

@@ -13,6 +13,7 @@ import type { NodeState } from "../../domain/NodeState.ts"
 import * as Reply from "../machine/Reply.ts"
 import { phrases } from "../ReleasedTexts.ts"
 import type { StateMachine } from "../StateMachine.ts"
+import type { Status } from "../status/NodeStatus.ts"
 import { StorageError } from "../Storage.ts"
 import type { Announcing } from "./LevelExchange.ts"
 
@@ -168,6 +169,12 @@ export class FeatureLevels {
   /** Returns Titan's level at the end of the log. */
   titanLevel({ levels }: NodeState): number {
     return this.#titanSupported === 0 ? Levels.latest(levels) : Levels.ofTitan(Levels.logged(levels))
+  }
+
+  /** Returns the fields of the status that only a user's machine that runs alone has. */
+  reportTitan(state: NodeState): Pick<Status, "supportedTitanLevels" | "titanLevel"> {
+    if (this.#titanSupported === 0) return {}
+    return { titanLevel: this.titanLevel(state), supportedTitanLevels: this.#announcedOfTitan }
   }
 
   /** Does what `refusalOfLevel` does, for Titan's level. */

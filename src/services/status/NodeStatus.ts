@@ -52,6 +52,10 @@ export interface Status {
   readonly level?: number
   /** The feature levels that this server and the members it is connected to support. */
   readonly supportedLevels?: ReadonlyMap<NodeId, number>
+  /** Titan's level, if a user's machine runs alone. `level` is then the machine's own. */
+  readonly titanLevel?: number
+  /** Like `supportedLevels`, for `titanLevel`. */
+  readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
   /** On a leader: the progress of every other member, including one that is being removed. */
   readonly followers: ReadonlyArray<FollowerStatus>
   /** On a leader: the target of a leadership transfer. */

@@ -114,6 +114,10 @@ const addedFields = {
   level: Schema.optionalKey(Schema.Int),
   /** The feature levels that this server and the members it is connected to support. */
   supportedLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
+  /** Titan's level, if a user's machine runs alone. `level` is then the machine's own. */
+  titanLevel: Schema.optionalKey(Schema.Int),
+  /** Like `supportedLevels`, for `titanLevel`. */
+  supportedTitanLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
   /** The limits of this server, by the names of their settings without `-max`. */
   limits: Schema.optionalKey(
     Schema.Array(Schema.Struct({
@@ -262,6 +266,10 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.backups === undefined ? {} : { backups: status.backups }),
   level: status.level ?? 0,
   supportedLevels: Object.fromEntries(status.supportedLevels ?? []),
+  ...(status.titanLevel !== undefined && {
+    titanLevel: status.titanLevel,
+    supportedTitanLevels: Object.fromEntries(status.supportedTitanLevels ?? [])
+  }),
   ...(status.limits === undefined ? {} : { limits: status.limits }),
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
   ...(status.certificates === undefined ? {} : { certificates: status.certificates }),

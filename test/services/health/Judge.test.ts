@@ -148,6 +148,12 @@ describe("titan doctor", () => {
     return { ...server, status: { ...Object.fromEntries(first), version: "0.1.0" } as ServerStatus }
   }
 
+  it("names the servers that hold back Titan's level for a machine that runs alone", () => {
+    const leader = up("n1", { titanLevel: 0, supportedTitanLevels: { n1: 5, n2: 5, n3: 0 } })
+    const findings = status(view([leader, up("n2"), up("n3")]))
+    assert.include(findings, "feature level 0 of Titan is in force; level 5 follows once n3")
+  })
+
   it("does not fail for a single server, or at any step of an upgrade", () => {
     const upgraded = up("n1", { level: 0, supportedLevels: { n1: 3, n2: 0, n3: 0 } })
     const clusters = [
