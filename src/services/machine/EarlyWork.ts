@@ -50,6 +50,8 @@ export const preparationMsMax = 3000
 export interface NodeAccess {
   readonly disk?: DiskAccess | undefined
   readonly term: () => Term
+  /** Returns true while this server must answer no reads, because its state differs. */
+  readonly hasDiverged: () => boolean
   /** Returns the reply that names the members without this feature level, if there are any. */
   readonly tooNew: (level: number) => Uint8Array | undefined
   /** Appends a command of the machine itself. It waits while the log is nearly full. */

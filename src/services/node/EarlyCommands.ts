@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { Sequenced } from "../../domain/Entry.ts"
 import * as Log from "../../domain/Log.ts"
+import { hasDiverged } from "../../domain/NodeState.ts"
 import type { EarlyWork, Ending, NodeAccess } from "../machine/EarlyWork.ts"
 import * as Reply from "../machine/Reply.ts"
 import { commandIn } from "../machine/SchemaNotes.ts"
@@ -170,6 +171,7 @@ export const accessTo = (
 ): NodeAccess => ({
   disk: parts.disk,
   term: () => parts.turns.state().term,
+  hasDiverged: () => hasDiverged(parts.turns.state()),
   tooNew: (level) => {
     const refusal = levels.refusalOfLevel(parts.turns.state(), level)
     return refusal === "Soon" ? undefined : refusal

@@ -74,13 +74,17 @@ export const make = (
       return KnownOptions.refused(options, { minIndex: true }, "readStale") ?? Effect.suspend(() => {
         // A server that has lost its state cannot answer until it has received a snapshot.
         const index = Math.max(minIndex, state().log.prev.index)
-        if (NodeState.hasDiverged(state())) return Effect.fail(new Behind({ minIndex: index, hasDiverged: true }))
+        const refuse = () => Effect.fail(new Behind({ minIndex: index, hasDiverged: true }))
+        if (NodeState.hasDiverged(state())) return refuse()
         return read(query, (requestId) => applier.serve([requestId], index, false)).pipe(
-          Effect.map(({ answer, appliedIndex }) => ({
-            answer: Reads.own(answer),
-            appliedIndex,
-            leaderContactAgeMs: contactAgeMs(state(), now())
-          })),
+          // The verdict may have come while the read waited for its index.
+          Effect.flatMap(({ answer, appliedIndex }) =>
+            NodeState.hasDiverged(state()) ? refuse() : Effect.succeed({
+              answer: Reads.own(answer),
+              appliedIndex,
+              leaderContactAgeMs: contactAgeMs(state(), now())
+            })
+          ),
           Effect.mapError((error) =>
             error._tag === "ReadUnconfirmed" || error._tag === "NotLeader" ? new Behind({ minIndex: index }) : error
           )

@@ -8,6 +8,7 @@ import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { mkdirSync } from "node:fs"
 import { dirname } from "node:path"
+import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
@@ -148,14 +149,21 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const usage = new SizeLimit(ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseDefaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   const health = new DatabaseHealth(replica, fork)
+  let attached: NodeAccess | undefined
+  // The client then asks the node, which refuses, and goes on to another server.
+  const onLocalReads = (read: LocalReads.Read): void =>
+    options.onLocalReads?.((statement, minIndex) => attached?.hasDiverged() ? undefined : read(statement, minIndex))
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
-    query: answering(replica, writes, tickets, usage, health, options),
+    query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads }),
     subscribe: subscribing(replica, new Exports(replica, path), options),
     early: writes,
     disk: diskUseOf(replica, writes),
     whileLeading: (leader) => writes.whileLeading(leader),
-    attach: (node) => void Deferred.doneUnsafe(replica.node, Exit.succeed(node)),
+    attach: (node) => {
+      attached = node
+      Deferred.doneUnsafe(replica.node, Exit.succeed(node))
+    },
     onStoreLevel: (level) => replica.onLevel(level),
     snapshot: replica.snapshot,
     canSnapshot: replica.canSnapshot,
