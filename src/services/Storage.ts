@@ -261,6 +261,15 @@ export class Storage extends Context.Service<Storage, {
     readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
   }
   /**
+   * Further notes with the rules of `machineNotes`, which say whether this server's state differs
+   * from the majority. Without this optional property, a diverged server that restarts serves until
+   * the next comparison.
+   */
+  readonly verdictNotes?: {
+    readonly read: Effect.Effect<Uint8Array | undefined, StorageError>
+    readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
+  }
+  /**
    * Reads the stored data. Called once, before anything is persisted. In a new storage, this first
    * makes `initial` durable as the configuration. The log keeps the memory of the entries, so it
    * must never change.

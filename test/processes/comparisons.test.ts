@@ -15,6 +15,7 @@ import { readdirSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import * as Server from "../../src/layers/server/Server.ts"
+import * as Database from "../../src/layers/sql/Database.ts"
 import * as PlainMachine from "../../src/services/named-machines/PlainMachine.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
 import type { ServerStatus } from "../../src/services/status/ServerStatus.ts"
@@ -52,7 +53,7 @@ describe("real servers", () => {
       const peers = Object.fromEntries(urls.map((url, i) => [`n${i + 1}`, url]))
       const endpoints = urls.flatMap((url) => ["--endpoint", url])
       const parent = yield* Effect.scope
-      const start = Effect.fnUntraced(function*(id: string) {
+      const start = Effect.fnUntraced(function*(id: string, compareIntervalMs: number = 200) {
         const scope = yield* Scope.fork(parent)
         const seats = PlainMachine.make({
           initial: {},
@@ -63,12 +64,16 @@ describe("real servers", () => {
           peers,
           directory: join(root, id),
           machines: { seats },
-          settings: { compareIntervalMs: 200 }
+          databases: { shop: {} },
+          settings: { compareIntervalMs }
         }
         const client = Context.get(yield* Layer.buildWithScope(Server.layer(options), scope), RaftClient)
         return { client, stop: Scope.close(scope, Exit.void) }
       })
       const [first, , odd] = yield* Effect.all([start("n1"), start("n2"), start("n3")], { concurrency: 3 })
+      const select = Database.make(odd.client, "shop").get("select 1 as one", [], { consistency: "stale" })
+      yield* Database.make(first.client, "shop").migrate("create table t (a)")
+      yield* select
       yield* PlainMachine.on(first.client, "seats").propose(1)
       yield* until(get(`${urls[2]}/metrics`), (text) => text.includes("titan_state_diverged_index{machine=\"seats\"}"))
       for (const path of ["/readyz", "/v1/kv/a?consistency=stale"]) {
@@ -78,8 +83,21 @@ describe("real servers", () => {
       assert.match(stdout, /n3 differs from the majority in the state machine seats at index \d+: to repair/)
 
       yield* titan("snapshot", "take", ...endpoints)
+      const ownReads = Effect.map(statusOf(`${urls[2]}`), ({ machines }) =>
+        /"reads":\d+/.exec(JSON.stringify(machines))?.[0])
+      const before = yield* ownReads
+      assert.isDefined(before)
+      assert.deepEqual(yield* select, { one: 1 })
+      assert.strictEqual(yield* ownReads, before)
       yield* odd.stop
-      for (const name of readdirSync(join(root, "n3"))) if (name.endsWith(".snapshot")) rmSync(join(root, "n3", name))
+      const unrepaired = yield* start("n3", 60_000)
+      assert.lengthOf((yield* statusOf(`${urls[2]}`)).comparison?.diverged ?? [], 1)
+      yield* unrepaired.stop
+      for (const name of readdirSync(join(root, "n3"))) {
+        if (name.endsWith(".snapshot")) {
+          rmSync(join(root, "n3", name))
+        }
+      }
       yield* start("n3")
       yield* assertAgreed(urls)
     }).pipe(Effect.scoped, Effect.provide(Logger.layer([]))))

@@ -9,7 +9,15 @@ import { Storage, type StorageError } from "../../src/services/Storage.ts"
 import { type Inbound, Transport } from "../../src/services/Transport.ts"
 
 export const bareStorage = Layer.effect(Storage)(Effect.map(Storage, (storage) => {
-  const optional = new Set(["begin", "checkSnapshot", "machineNotes", "prepareSnapshot", "space", "writes"])
+  const optional = new Set([
+    "begin",
+    "checkSnapshot",
+    "machineNotes",
+    "prepareSnapshot",
+    "space",
+    "verdictNotes",
+    "writes"
+  ])
   return Object.fromEntries(Object.entries(storage).filter(([name]) => !optional.has(name))) as typeof storage
 }))
 

@@ -1,6 +1,6 @@
 /**
  * The file `machine` of a node's directory, with the node's notes about its state machine
- * (`Storage.machineNotes`).
+ * (`Storage.machineNotes`). The file `verdict` (`Storage.verdictNotes`) has the same format.
  *
  * ```
  * file = magic "TITANMAC" · version u32 = 1 · CRC u32 of the file's other bytes · id of the directory, 32 characters · notes   (integers are big-endian)
@@ -27,7 +27,7 @@ const notesAt = 48
 /** An upper bound for the size of schemas and an initial state. */
 const bytesMax = 64 << 20
 
-const name = "machine"
+export type Name = "machine" | "verdict"
 
 const damaged = (path: string, problem: string): StorageError =>
   new StorageError({
@@ -53,7 +53,7 @@ const decode = (path: string, bytes: Buffer, { diskId }: Identity): Uint8Array |
 }
 
 /** Reads the notes about the log of `identity`. Returns `undefined` if the file is missing. */
-export const read = Effect.fnUntraced(function*(directory: string, identity: Identity) {
+export const read = Effect.fnUntraced(function*(directory: string, identity: Identity, name: Name = "machine") {
   const bytes = yield* WholeFile.read(directory, name, bytesMax)
   if (bytes === undefined) return undefined
   const notes = decode(Path.join(directory, name), bytes, identity)
@@ -61,12 +61,14 @@ export const read = Effect.fnUntraced(function*(directory: string, identity: Ide
 })
 
 /** Returns once `notes` are durable. */
-export const write = Effect.fnUntraced(function*(directory: string, { diskId }: Identity, notes: Uint8Array) {
-  const bytes = Buffer.alloc(notesAt + notes.length)
-  bytes.write(magic, 0, "latin1")
-  bytes.writeUInt32BE(version, 8)
-  bytes.write(diskId, idAt, "latin1")
-  bytes.set(notes, notesAt)
-  bytes.writeUInt32BE(headerChecksum(bytes), 12)
-  yield* WholeFile.write(directory, name, bytes)
-})
+export const write = Effect.fnUntraced(
+  function*(directory: string, { diskId }: Identity, notes: Uint8Array, name: Name = "machine") {
+    const bytes = Buffer.alloc(notesAt + notes.length)
+    bytes.write(magic, 0, "latin1")
+    bytes.writeUInt32BE(version, 8)
+    bytes.write(diskId, idAt, "latin1")
+    bytes.set(notes, notesAt)
+    bytes.writeUInt32BE(headerChecksum(bytes), 12)
+    yield* WholeFile.write(directory, name, bytes)
+  }
+)

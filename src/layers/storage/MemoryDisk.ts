@@ -109,6 +109,7 @@ export class MemoryDisk implements Disk {
   movesTo: LogIndex = 0
   knownDisks: KnownDisks = noKnownDisks
   machineNotes: Uint8Array | undefined
+  verdictNotes: Uint8Array | undefined
   /** Identifies the layer that has the disk open. A crash clears it. */
   holder: object | undefined
 

@@ -367,15 +367,17 @@ const make = Effect.fnUntraced(function*(options: Options) {
         ? Effect.fail(failed(directory, `${directory} is not recovered yet: call recover first`))
         : use(opened)
     )
+  const notesIn = (name: MachineFile.Name) => ({
+    read: MachineFile.read(directory, identity, name),
+    write: (notes: Uint8Array) => besideLog(opened, MachineFile.write(directory, identity, notes, name))
+  })
 
   return Storage.of({
     identity,
     knownDisks,
     rememberDisks: (known) => besideLog(opened, DisksFile.write(directory, identity, known)),
-    machineNotes: {
-      read: MachineFile.read(directory, identity),
-      write: (notes) => besideLog(opened, MachineFile.write(directory, identity, notes))
-    },
+    machineNotes: notesIn("machine"),
+    verdictNotes: notesIn("verdict"),
     recover: (initial) => writing.withPermit(Effect.uninterruptible(recoverOnce(initial))),
     begin: (configuration) =>
       whenRecovered((opened) => writingThen(opened, Effect.suspend(() => begin(opened, directory, configuration)))),

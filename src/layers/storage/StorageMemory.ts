@@ -100,15 +100,15 @@ class Session {
         : Effect.never
     )
 
-  readonly machineNotes = {
-    read: Effect.sync(() => this.#disk.machineNotes),
+  readonly notesIn = (name: "machineNotes" | "verdictNotes") => ({
+    read: Effect.sync(() => this.#disk[name]),
     write: (notes: Uint8Array): Effect.Effect<void, StorageError> =>
       Effect.suspend(() =>
         this.#disk.holder === this.#holder
-          ? sync(this.#disk, this.#holder, () => void (this.#disk.machineNotes = new Uint8Array(notes)))
+          ? sync(this.#disk, this.#holder, () => void (this.#disk[name] = new Uint8Array(notes)))
           : Effect.never
       )
-  }
+  })
 
   readonly recover = (initial: Configuration): Effect.Effect<Recovered, StorageError> =>
     Effect.suspend(() => this.#disk.holder === this.#holder ? this.#recoverOnce(initial) : Effect.never)
@@ -307,13 +307,14 @@ const startAt = ({ configuration, last }: Snapshot): Start => ({ prev: last, con
 
 const make = Effect.fnUntraced(function*(disk: MemoryDisk) {
   const session = new Session(disk, yield* open(disk))
-  const { begin, compact, discardSnapshot, machineNotes, openSnapshot, persist, prepareSnapshot } = session
+  const { begin, compact, discardSnapshot, notesIn, openSnapshot, persist, prepareSnapshot } = session
   const { receiveSnapshot, recover, rememberDisks, saveSnapshot } = session
   return Storage.of({
     identity: disk.identity,
     knownDisks: disk.knownDisks,
     rememberDisks,
-    machineNotes,
+    machineNotes: notesIn("machineNotes"),
+    verdictNotes: notesIn("verdictNotes"),
     recover,
     begin,
     persist,

@@ -11,30 +11,24 @@ import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as FiberSet from "effect/FiberSet"
 import { isReplacing } from "../../domain/Divergence.ts"
-import type { LogIndex } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import { hasDiverged, knownLeader, listPeers, mustMove, type NodeState } from "../../domain/NodeState.ts"
-import * as Transfer from "../../domain/Transfer.ts"
+import { hasDiverged, listPeers, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import { comparable, type StateHashing } from "../machine/StateHashing.ts"
-import { disputeAdvice, divergedText, repairAdvice, type StateComparison } from "../status/StateComparison.ts"
+import { divergedText, type StateComparison } from "../status/StateComparison.ts"
 import { type Storage, StorageError } from "../Storage.ts"
-import * as Timer from "../Timer.ts"
 import type { PeerMessage, Transport } from "../Transport.ts"
 import type { Applier } from "./Applier.ts"
 import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts"
+import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
 import { findReordered, judge, type Report } from "./ComparisonVerdict.ts"
+import { DivergedLeader } from "./DivergedLeader.ts"
+import type { OwnVerdict } from "./OwnVerdict.ts"
 import * as PeerNotes from "./PeerNotes.ts"
 import { type Hashed, StateHashes } from "./StateHashes.ts"
 
 /** Another hash function, or another meaning of the notes, needs another name. */
 const topic = PeerNotes.topic("hashes", Note)
-
-/** The pause for each millisecond of hashing, which therefore takes 0.5 % of one core. */
-const restPerMs = 200
-
-/** A follower asks so often for one state, because its leader may have comparisons turned off. */
-const asksMax = 5
 
 /** The most rounds whose copies are hashed at a time. A thorough round follows another at once. */
 const hashingMax = 2
@@ -45,16 +39,34 @@ const hashingMax = 2
  */
 const replacementsMs = [30_000, 120_000, 600_000]
 
-/** No caller waits for a request with this id. */
-const noRequest = -1
-
 const abstention: Hashed = { hashes: [], costMs: 0 }
+
+interface Reported {
+  readonly _tag: "Reported"
+  readonly round: Round
+  readonly report: Report
+  /** The number of reports that this server has judged in the round. */
+  judged: number
+}
+
+/** This server's part in the latest round. */
+type Phase =
+  | { readonly _tag: "Idle"; readonly round?: undefined }
+  /** The end of the previous round may still arrive. */
+  | { readonly _tag: "Begun"; readonly round: Round; readonly previous: Reported | undefined }
+  | Reported
+
+const lastReported = (phase: Phase): Reported | undefined => {
+  if (phase._tag === "Idle") return undefined
+  return phase._tag === "Begun" ? phase.previous : phase
+}
 
 interface Parts {
   readonly now: () => number
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
   readonly hashing: StateHashing | undefined
+  readonly verdict: OwnVerdict
   readonly transport: Pick<Transport["Service"], "send">
 }
 
@@ -62,30 +74,32 @@ export class Comparisons {
   readonly #parts: Parts
   readonly #rounds: ComparisonRounds
   readonly #hashes: StateHashes
-  readonly #timer: Timer.Timer
+  readonly #schedule: ComparisonSchedule
+  readonly #leader = new DivergedLeader()
   /** The servers that have diverged, until they restart. */
   readonly #suspects = new Set<NodeId>()
   #running: { readonly fork: (work: Effect.Effect<void>) => void; readonly visit: Applier["visit"] } | undefined
-  #seenIndex: LogIndex = -1
-  #seenLeader: NodeId | undefined
-  #isArmed = false
-  #isWanted = false
+  #phase: Phase = { _tag: "Idle" }
   /** True if the core has heard of a difference, and must hear of its end. */
-  #hadNews = false
-  #asks = 0
+  #hadNews: boolean
   #hashing = 0
   #replacements = 0
-  #restUntilMs = -Infinity
-  #begun: Round | undefined
-  /** This server's latest report, and the number of reports that it has judged in that round. */
-  #reported: { readonly round: Round; readonly report: Report; judged: number } | undefined
-  status: StateComparison | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
     this.#rounds = new ComparisonRounds({ ...parts, send: (to, note) => this.#send(to, note) })
     this.#hashes = new StateHashes(parts.now)
-    this.#timer = Timer.make(parts.now, () => this.#onDue())
+    this.#schedule = new ComparisonSchedule({
+      ...parts,
+      need: () => this.#need(),
+      isBusy: () => this.#rounds.isRunning || this.#hashing > 0,
+      ask: (leaderId) => this.#ask(leaderId)
+    })
+    this.#hadNews = !parts.verdict.isClean
+  }
+
+  get status(): StateComparison | undefined {
+    return this.#parts.verdict.result
   }
 
   get hashingSeconds(): number {
@@ -98,21 +112,16 @@ export class Comparisons {
     return Effect.gen({ self: this }, function*() {
       this.#running = { fork: yield* FiberSet.makeRuntime(), visit }
       yield* Effect.forkScoped(this.#rounds.timer.run)
-      return yield* this.#timer.run
+      return yield* this.#schedule.timer.run
     }).pipe(Effect.scoped, Effect.annotateLogs({ node: id }))
   }
 
   /** Called after each turn. */
   observe(state: NodeState): void {
-    if (hasDiverged(state) && Transfer.isPossible(state, undefined, this.#parts.now())) {
-      this.#parts.offer({ _tag: "TransferLeadership", requestId: noRequest, to: undefined })
-    }
-    const leaderId = knownLeader(state)
-    if (state.lastApplied === this.#seenIndex && leaderId === this.#seenLeader) return
-    this.#seenIndex = state.lastApplied
-    this.#seenLeader = leaderId
-    this.#asks = 0
-    if (!this.#isArmed) this.#arm(state.settings.compareIntervalMs)
+    const { now, offer, verdict } = this.#parts
+    const transfer = hasDiverged(state) ? this.#leader.transfer(state, now(), verdict.isCompared) : undefined
+    if (transfer !== undefined) offer(transfer)
+    this.#schedule.observe(state)
   }
 
   /** Ignores all messages but the notes of comparisons. */
@@ -130,26 +139,17 @@ export class Comparisons {
     })
   }
 
-  #arm(delayMs: number): void {
-    this.#isArmed = true
-    this.#timer.arm(Math.max(this.#parts.now() + delayMs, this.#restUntilMs))
+  #need(): Need {
+    const { hashing, verdict } = this.#parts
+    const state = this.#parts.state()
+    const isAlone = listPeers(state).length === 0 && verdict.isClean
+    if (isAlone || mustMove(state) || comparable(hashing).size === 0) return "NothingToCompare"
+    return verdict.result?.index === state.lastApplied ? "Compared" : "Uncompared"
   }
 
-  #onDue(): void {
-    const state = this.#parts.state()
-    const leaderId = knownLeader(state)
-    this.#isArmed = false
-    if (leaderId === undefined || (!this.#isWanted && this.status?.index === state.lastApplied)) return
-    const isAlone = listPeers(state).length === 0 && isClean(this.status)
-    if (isAlone || mustMove(state) || comparable(this.#parts.hashing).size === 0) return
-    if (this.#parts.now() < this.#restUntilMs) return this.#arm(1)
-    const isBusy = this.#rounds.isRunning || this.#hashing > 0
-    if (!isBusy && this.#asks++ >= asksMax) return
-    this.#arm(state.settings.compareIntervalMs)
-    if (isBusy) return
-    this.#isWanted = false
-    if (leaderId === state.id) this.#rounds.begin()
-    else this.#send(leaderId, { _tag: "Wanted", isFirst: this.status === undefined })
+  #ask(leaderId: NodeId): void {
+    if (leaderId === this.#parts.state().id) this.#rounds.begin()
+    else this.#send(leaderId, { _tag: "Wanted", isFirst: !this.#parts.verdict.isCompared })
   }
 
   #send(to: NodeId, note: Note): void {
@@ -172,17 +172,13 @@ export class Comparisons {
 
   #onWanted(from: NodeId, isFirst: boolean): void {
     if (this.#rounds.isRunning) return
-    this.#isWanted = true
-    this.#asks = 0
-    // A diverged server has restarted, and serves until the next round.
-    const isUrgent = isFirst && this.#suspects.delete(from)
-    if (isUrgent) this.#restUntilMs = -Infinity
-    if (isUrgent || !this.#isArmed) this.#arm(1)
+    // A diverged server has restarted, perhaps after its repair.
+    this.#schedule.onWanted(isFirst && this.#suspects.delete(from))
   }
 
   #onBegun(leaderId: NodeId, round: Round): void {
-    if (round.term !== this.#parts.state().term || order(round, this.#begun) <= 0) return
-    this.#begun = round
+    if (round.term !== this.#parts.state().term || order(round, this.#phase.round) <= 0) return
+    this.#phase = { _tag: "Begun", round, previous: lastReported(this.#phase) }
     this.#running?.visit(round.index, (isExact) => {
       const state = this.#parts.state()
       // The files of a machine may be ahead of the log, and a log that moves changes its indices.
@@ -201,28 +197,32 @@ export class Comparisons {
   #report(leaderId: NodeId, round: Round, hashed: Hashed): void {
     const state = this.#parts.state()
     const nowMs = this.#parts.now()
-    this.#restUntilMs = Math.max(this.#restUntilMs, nowMs) + restPerMs * hashed.costMs
-    if (round !== this.#begun) return
+    this.#schedule.onHashed(hashed.costMs)
+    if (round !== this.#phase.round) return
     const mayReplace = this.#replacements < replacementsMs.length && !isReplacing(state, nowMs)
-    const report: Report = { ...hashed, id: state.id, diverged: this.status?.diverged ?? [], mayReplace }
-    this.#reported = { round, report, judged: 0 }
+    // A remembered verdict may name a machine that this program no longer compares.
+    const machines = comparable(this.#parts.hashing)
+    const diverged = (this.status?.diverged ?? []).filter(({ machine }) =>
+      hashed.hashes.length === 0 || machines.has(machine)
+    )
+    const report: Report = { ...hashed, id: state.id, diverged, mayReplace }
+    this.#phase = { _tag: "Reported", round, report, judged: 0 }
     this.#send(leaderId, { _tag: "Hashed", round, report })
   }
 
   #onEnded(leaderId: NodeId, round: Round, reports: ReadonlyArray<Report>): void {
     const state = this.#parts.state()
     const nowMs = this.#parts.now()
-    const reported = this.#reported
+    const reported = lastReported(this.#phase)
     if (reported === undefined || order(round, reported.round) !== 0 || reports.length <= reported.judged) return
     // The round may have ended without this server, or with the report of its previous process.
     if (reported.report.hashes.length === 0 || !reports.some((one) => Equal.equals(one, reported.report))) return
     reported.judged = reports.length
-    // The slowest server sets the pace.
-    this.#restUntilMs = Math.max(this.#restUntilMs, ...reports.map(({ costMs }) => nowMs + restPerMs * costMs))
+    this.#schedule.onEnded(reports.map(({ costMs }) => costMs))
     const { index, term } = round
     const results = judge(state.configuration.latest, index, reports)
-    this.#running?.fork(announce(this.status, results.get(state.id)))
-    this.status = results.get(state.id)
+    const own = results.get(state.id)
+    if (own !== undefined) this.#running?.fork(this.#parts.verdict.accept(own))
     const diverged = [...results].filter(([, result]) => result.diverged.length > 0).map(([id]) => id)
     for (const id of diverged) this.#suspects.add(id)
     const differences = [...results.values()].flatMap((result) => result.diverged.concat(result.disputed))
@@ -239,22 +239,3 @@ export class Comparisons {
 }
 
 const takesOrder = Effect.logInfo("takes the leader's snapshot, which has the same state in another order")
-
-const isClean = (result: StateComparison | undefined): boolean =>
-  result === undefined || result.diverged.length + result.disputed.length === 0
-
-const lines = {
-  diverged: `${divergedText}, so it has stopped serving; ${repairAdvice}`,
-  disputed: `the states of the servers differ, and no majority agrees; ${disputeAdvice}`
-}
-
-/** Logs the changes of this server's result. */
-const announce = Effect.fnUntraced(function*(before: StateComparison | undefined, after: StateComparison | undefined) {
-  for (const kind of ["diverged", "disputed"] as const) {
-    for (const difference of after?.[kind] ?? []) {
-      if (before?.[kind].some(({ machine }) => machine === difference.machine)) continue
-      yield* Effect.annotateLogs(Effect.logError(lines[kind]), difference)
-    }
-  }
-  if (isClean(after) && !isClean(before)) yield* Effect.logInfo("this server's state no longer differs")
-})

@@ -18,6 +18,7 @@ import type { FeatureLevels } from "./FeatureLevels.ts"
 import { Leadership } from "./Leadership.ts"
 import { MachineClocks } from "./MachineClocks.ts"
 import { MachineOpenings } from "./MachineOpenings.ts"
+import type { OwnVerdict } from "./OwnVerdict.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import { Subscriptions } from "./Subscriptions.ts"
 import { newId, Timelines } from "./Timelines.ts"
@@ -47,7 +48,7 @@ export const make = Effect.fnUntraced(function*(
   machine: StateMachine["Service"],
   levels: FeatureLevels,
   transport: Transport["Service"],
-  node: Pick<ConstructorParameters<typeof Timelines>[0], "now" | "state" | "offer">,
+  node: Pick<ConstructorParameters<typeof Timelines>[0], "now" | "state" | "offer"> & { readonly verdict: OwnVerdict },
   requests: PendingRequests,
   progress: LogProgress
 ) {

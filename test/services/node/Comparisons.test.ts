@@ -6,7 +6,9 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
+import * as JobQueue from "../../../src/layers/queue/JobQueue.ts"
 import * as Backup from "../../../src/services/Backup.ts"
+import type { CommandContext } from "../../../src/services/named-machines/PlainContext.ts"
 import * as PlainMachine from "../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import { firstFailure, ready } from "../../../src/services/status/Readiness.ts"
@@ -71,6 +73,8 @@ const alarms = (cluster: Cluster) =>
       ).toSorted()
   )
 
+const verdictOn = (disk: object): Uint8Array | undefined => Reflect.get(disk, "verdictNotes")
+
 const assertAgreed = Effect.fnUntraced(function*(cluster: Cluster) {
   assert.deepStrictEqual(yield* alarms(cluster), [])
   for (const { comparison, lastApplied } of yield* cluster.statuses) assert.strictEqual(comparison?.index, lastApplied)
@@ -85,6 +89,7 @@ describe.each([
     inCluster({ ...options, settings: {} }, function*(cluster, { leader }) {
       yield* Letters.on(cluster.client, name).propose({ [leader]: "x" })
       const node = cluster.node(leader)
+      assert.strictEqual((yield* node.status).titanLevel, name === undefined ? 5 : undefined)
       const index = (yield* node.status).lastLogIndex
       yield* Effect.sleep(6000)
       assert.deepStrictEqual(yield* alarms(cluster), [`${leader} diverged: ${machine}`])
@@ -104,13 +109,15 @@ describe.each([
   )
 
   it.effect(
-    "is found again after a restart in an idle cluster",
+    "does not serve after a restart",
     inCluster(options, function*(cluster, { odd }) {
       yield* Letters.on(cluster.client, name).propose({ [odd]: "x" })
       yield* compared
       yield* cluster.crash(odd)
       yield* compared
       yield* cluster.restart(odd)
+      assert.include((yield* Effect.flip(Letters.on(cluster.node(odd), name).readStale(undefined))).message, "differs")
+      assert.deepStrictEqual(yield* alarms(cluster), [`${odd} diverged: ${machine}`])
       yield* compared
       assert.deepStrictEqual(yield* alarms(cluster), [`${odd} diverged: ${machine}`])
     })
@@ -169,6 +176,34 @@ describe("a diverged server", () => {
   )
 
   it.effect(
+    "refuses a stale read that has waited since before the verdict",
+    inCluster({ stateMachine: layer }, function*(cluster, { leader, odd }) {
+      yield* Letters.on(cluster.client).propose({ [odd]: "x" })
+      const minIndex = (yield* cluster.node(leader).status).lastLogIndex + 1
+      yield* Effect.forkChild(Effect.andThen(compared, Letters.on(cluster.client).propose({})))
+      const refusal = yield* Effect.flip(Letters.on(cluster.node(odd)).readStale(undefined, { minIndex }))
+      assert.include(refusal.message, "differs")
+    })
+  )
+
+  it.effect(
+    "that leads in a partition is found once the partition heals",
+    inCluster({ stateMachine: layer }, function*(cluster, { leader, odd }) {
+      yield* cluster.isolate(odd)
+      yield* Letters.on(cluster.node(leader)).propose({ [leader]: "x" })
+      yield* compared
+      assert.include(yield* alarms(cluster), `${leader} disputed: state machine`)
+      yield* cluster.heal
+      yield* compared
+      assert.deepStrictEqual(yield* alarms(cluster), [`${leader} diverged: state machine`])
+      yield* cluster.isolate(yield* cluster.awaitLeader)
+      yield* compared
+      assert.notStrictEqual(yield* cluster.awaitLeader, leader)
+      assert.strictEqual(yield* Letters.on(cluster.client).read(undefined), "ab")
+    })
+  )
+
+  it.effect(
     "serves again once it agrees",
     inCluster({ stateMachine: layer }, function*(cluster, { odd }) {
       yield* Letters.on(cluster.client).propose({ [odd]: "a" })
@@ -183,7 +218,59 @@ describe("a diverged server", () => {
   )
 })
 
+describe("a stored verdict", () => {
+  const verdict = (machine: string): string => JSON.stringify({ diverged: [{ machine, index: 1 }] })
+  const store = verdict("key-value store")
+  const cases: ReadonlyArray<readonly [string, TestCluster.LayerOptions, string, number]> = [
+    ["ends when the states agree, even if all servers have one", {}, store, 3],
+    ["ends if its machine is no longer compared", {}, verdict("gone"), 3],
+    ["is dropped with comparisons off", { settings: { compareIntervalMs: 0 } }, store, 0],
+    ["is dropped by the only member", { size: 1 }, store, 0],
+    ["is dropped if it is unreadable", {}, "{", 0]
+  ]
+  for (const [title, options, notes, alarmsAtStart] of cases) {
+    it.effect(
+      title,
+      inCluster(options, function*(cluster) {
+        yield* compared
+        for (const [id, disk] of cluster.disks) {
+          yield* cluster.crash(id)
+          assert.isUndefined(verdictOn(disk))
+          Object.assign(disk, { verdictNotes: Buffer.from(notes) })
+        }
+        for (const id of cluster.ids) yield* cluster.restart(id)
+        assert.lengthOf(yield* alarms(cluster), alarmsAtStart)
+        yield* compared
+        yield* KeyValueClient.make(cluster.client).put("key", "value")
+        assert.isEmpty(yield* alarms(cluster))
+        for (const disk of cluster.disks.values()) {
+          assert.deepStrictEqual(JSON.parse(new TextDecoder().decode(verdictOn(disk))), { diverged: [] })
+        }
+      })
+    )
+  }
+})
+
 describe("comparisons", () => {
+  const timed = byNode((id) =>
+    PlainMachine.make({
+      initial: {},
+      usesTime: true,
+      apply: (_, odd, at: CommandContext) => at.setTimer("later", at.timeMs + (id === odd ? 60_001 : 60_000), null)
+    }).layer
+  )
+  it.effect(
+    "cover timers",
+    inCluster({ machines: { timed: { layer: timed } } }, function*(cluster) {
+      yield* PlainMachine.on(cluster.client, "timed").propose("none")
+      yield* compared
+      yield* assertAgreed(cluster)
+      yield* PlainMachine.on(cluster.client, "timed").propose("n2")
+      yield* compared
+      assert.deepStrictEqual(yield* alarms(cluster), ["n2 diverged: timed"])
+    })
+  )
+
   it.effect(
     "only report if no majority agrees",
     inCluster({ stateMachine: layer }, function*(cluster) {
@@ -301,15 +388,26 @@ describe("comparisons", () => {
   )
 
   it.effect(
-    "find no difference after a restart from a snapshot of the store",
-    inCluster({}, function*(cluster, { odd }) {
+    "find no difference in a store with leases, jobs, compactions and restarts",
+    inCluster({}, function*(cluster) {
       const store = KeyValueClient.make(cluster.client)
-      for (const key of ["z", "a", "z"]) yield* store.put(key, key)
-      yield* cluster.node(odd).takeSnapshot
-      yield* cluster.crash(odd)
-      yield* cluster.restart(odd)
-      yield* compared
-      yield* assertAgreed(cluster)
+      const jobs = yield* Effect.provideService(JobQueue.make({ name: "mail" }), KeyValueClient.KeyValueClient, store)
+      for (const id of cluster.ids) {
+        for (const ttl of ["1 hour", "2 seconds"] as const) {
+          const lease = yield* store.leases.grant({ ttl })
+          for (const key of ["z", "a", "z"]) yield* store.put(`${key} ${ttl}`, id, { lease })
+        }
+        yield* jobs.add(id)
+        yield* jobs.add(id, { delay: "1 second" })
+        yield* store.compact()
+        yield* cluster.node(id).takeSnapshot
+        yield* cluster.crash(id)
+        yield* store.put("missed", id)
+        yield* cluster.restart(id)
+        yield* Effect.sleep(5000)
+        yield* assertAgreed(cluster)
+      }
+      for (const disk of cluster.disks.values()) assert.isUndefined(verdictOn(disk))
     })
   )
 })
