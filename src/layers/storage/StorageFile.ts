@@ -317,6 +317,16 @@ const makeWritingThen = (writing: Semaphore.Semaphore) => {
 const besideLog = (opened: Opened | undefined, write: Effect.Effect<void, StorageError>) =>
   Effect.uninterruptible(Effect.catchIf(write, File.isFailedDirectorySync, opened?.writer.fail ?? Effect.fail))
 
+const notesIn = (
+  name: MachineFile.Name,
+  directory: string,
+  identity: Storage["Service"]["identity"],
+  opened: () => Opened | undefined
+) => ({
+  read: MachineFile.read(directory, identity, name),
+  write: (notes: Uint8Array) => besideLog(opened(), MachineFile.write(directory, identity, notes, name))
+})
+
 const optionNames: KnownOptions.Names<Options> = {
   directory: true,
   clusterId: true,
@@ -367,17 +377,13 @@ const make = Effect.fnUntraced(function*(options: Options) {
         ? Effect.fail(failed(directory, `${directory} is not recovered yet: call recover first`))
         : use(opened)
     )
-  const notesIn = (name: MachineFile.Name) => ({
-    read: MachineFile.read(directory, identity, name),
-    write: (notes: Uint8Array) => besideLog(opened, MachineFile.write(directory, identity, notes, name))
-  })
 
   return Storage.of({
     identity,
     knownDisks,
     rememberDisks: (known) => besideLog(opened, DisksFile.write(directory, identity, known)),
-    machineNotes: notesIn("machine"),
-    verdictNotes: notesIn("verdict"),
+    machineNotes: notesIn("machine", directory, identity, () => opened),
+    verdictNotes: notesIn("verdict", directory, identity, () => opened),
     recover: (initial) => writing.withPermit(Effect.uninterruptible(recoverOnce(initial))),
     begin: (configuration) =>
       whenRecovered((opened) => writingThen(opened, Effect.suspend(() => begin(opened, directory, configuration)))),
