@@ -72,8 +72,8 @@ export class OwnVerdict {
   }
 
   /**
-   * Returns the first state of a server with its stored verdict. Drops the verdict if the wrong state
-   * is gone, or if no comparison could lift it.
+   * Returns the first state of a server with its stored verdict. Drops the verdict if the wrong
+   * state is gone, or if no comparison could lift it.
    */
   recall(state: NodeState, hashing: StateHashing | undefined): Effect.Effect<NodeState> {
     return Effect.flatMap(this.#read(), (diverged) => {

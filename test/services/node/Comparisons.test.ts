@@ -1,7 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
@@ -12,73 +11,22 @@ import type { CommandContext } from "../../../src/services/named-machines/PlainC
 import * as PlainMachine from "../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import { firstFailure, ready } from "../../../src/services/status/Readiness.ts"
-import { StartingNode } from "../../../src/testing/cluster/Nodes.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-
-type Cluster = TestCluster.TestCluster
-type Machine = Layer.Layer<StateMachine.StateMachine>
-
-/** A command has a text for some servers, whose letters become keys. The others add "ab". */
-const letters = (id: string, value: Schema.Codec<boolean | null> = Schema.Boolean) =>
-  StateMachine.make({
-    command: Schema.Record(Schema.String, Schema.String),
-    result: Schema.Void,
-    query: Schema.Void,
-    answer: Schema.String,
-    state: Schema.Record(Schema.String, value),
-    initial: {},
-    apply: (state, texts) => ({
-      state: { ...state, ...Object.fromEntries(Array.from(texts[id] ?? "ab", (letter) => [letter, true])) },
-      result: undefined
-    }),
-    respond: (state) => Object.keys(state).join("")
-  })
-
-const Letters = letters("")
-const byNode = (make: (id: string) => Machine): Machine => Layer.unwrap(Effect.map(StartingNode, make))
-const layer = byNode((id) => letters(id).layer)
-const settings = { compareIntervalMs: 500 }
-const compared = Effect.sleep(2000)
-
-interface Roles {
-  readonly leader: string
-  readonly odd: string
-  readonly other: string
-}
-
-const inCluster = (
-  options: TestCluster.LayerOptions,
-  test: (cluster: Cluster, roles: Roles) => Effect.fn.Return<void, unknown>
-) =>
-() =>
-  Effect.gen(function*() {
-    const cluster = yield* TestCluster.TestCluster
-    const leader = yield* cluster.awaitLeader
-    const [odd = "", other = ""] = cluster.ids.filter((id) => id !== leader)
-    yield* Effect.gen(() => test(cluster, { leader, odd, other }))
-  }).pipe(
-    Effect.provide(
-      Layer.provideMerge(TestCluster.layer({ settings, skipIdleTime: false, ...options }), Logger.layer([]))
-    )
-  )
-
-const alarms = (cluster: Cluster) =>
-  Effect.map(
-    cluster.statuses,
-    (statuses) =>
-      statuses.flatMap(({ comparison, id }) =>
-        (["diverged", "disputed"] as const).flatMap((kind) =>
-          (comparison?.[kind] ?? []).map(({ machine }) => `${id} ${kind}: ${machine}`)
-        )
-      ).toSorted()
-  )
-
-const verdictOn = (disk: object): Uint8Array | undefined => Reflect.get(disk, "verdictNotes")
-
-const assertAgreed = Effect.fnUntraced(function*(cluster: Cluster) {
-  assert.deepStrictEqual(yield* alarms(cluster), [])
-  for (const { comparison, lastApplied } of yield* cluster.statuses) assert.strictEqual(comparison?.index, lastApplied)
-})
+import {
+  alarms,
+  assertAgreed,
+  byNode,
+  type Cluster,
+  compared,
+  inCluster,
+  layer,
+  Letters,
+  letters,
+  type Machine,
+  type Roles,
+  settings,
+  verdictOn
+} from "./comparedCluster.ts"
 
 describe.each([
   { name: undefined, machine: "state machine", options: { stateMachine: layer } },
@@ -216,39 +164,6 @@ describe("a diverged server", () => {
       assert.strictEqual(yield* Letters.on(cluster.node(odd)).read(undefined), "ab")
     })
   )
-})
-
-describe("a stored verdict", () => {
-  const verdict = (machine: string): string => JSON.stringify({ diverged: [{ machine, index: 1 }] })
-  const store = verdict("key-value store")
-  const cases: ReadonlyArray<readonly [string, TestCluster.LayerOptions, string, number]> = [
-    ["ends when the states agree, even if all servers have one", {}, store, 3],
-    ["ends if its machine is no longer compared", {}, verdict("gone"), 3],
-    ["is dropped with comparisons off", { settings: { compareIntervalMs: 0 } }, store, 0],
-    ["is dropped by the only member", { size: 1 }, store, 0],
-    ["is dropped if it is unreadable", {}, "{", 0]
-  ]
-  for (const [title, options, notes, alarmsAtStart] of cases) {
-    it.effect(
-      title,
-      inCluster(options, function*(cluster) {
-        yield* compared
-        for (const [id, disk] of cluster.disks) {
-          yield* cluster.crash(id)
-          assert.isUndefined(verdictOn(disk))
-          Object.assign(disk, { verdictNotes: Buffer.from(notes) })
-        }
-        for (const id of cluster.ids) yield* cluster.restart(id)
-        assert.lengthOf(yield* alarms(cluster), alarmsAtStart)
-        yield* compared
-        yield* KeyValueClient.make(cluster.client).put("key", "value")
-        assert.isEmpty(yield* alarms(cluster))
-        for (const disk of cluster.disks.values()) {
-          assert.deepStrictEqual(JSON.parse(new TextDecoder().decode(verdictOn(disk))), { diverged: [] })
-        }
-      })
-    )
-  }
 })
 
 describe("comparisons", () => {
