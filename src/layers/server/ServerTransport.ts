@@ -41,9 +41,19 @@ export const routes = Layer.unwrap(Effect.map(
     inbox === undefined ? Layer.empty : Layer.provide(Layer.fresh(RaftHttp.layer), Layer.succeed(PeerInbox, inbox))
 ))
 
+const withoutTls =
+  "tls protects only the clients of this server, because the program has replaced the transport: that transport must "
+  + "itself encrypt the messages between servers and authenticate their senders"
+
+interface Options {
+  readonly cluster: Cluster
+  readonly security: { readonly tls: unknown }
+  readonly transport?: OwnLayers.OwnTransport | undefined
+}
+
 /** `sockets` is the transport on the server's port. */
 export const layer = (
-  options: { readonly cluster: Cluster; readonly transport?: OwnLayers.OwnTransport | undefined },
+  options: Options,
   sockets: Layer.Layer<Transport | PeerInbox, never, Storage>
 ): Layer.Layer<Transport | Peers, SettingsError, Storage> =>
   Layer.effectContext(Effect.gen(function*() {
@@ -59,5 +69,8 @@ export const layer = (
     const context = yield* Layer.build(
       transport === undefined ? standard : OwnLayers.transport(transport(id, standard, { clusterId }))
     )
+    if (inbox === undefined && options.security.tls !== undefined) {
+      yield* Effect.annotateLogs(Effect.logWarning(withoutTls), { node: id })
+    }
     return Context.add(context, Peers, { inbox: Context.getOrUndefined(context, PeerInbox) ?? inbox, urls })
   }))
