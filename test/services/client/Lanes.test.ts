@@ -4,6 +4,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
+import * as LaneCommands from "../../../src/services/client/LaneCommands.ts"
 import * as Reply from "../../../src/services/machine/Reply.ts"
 import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { Overloaded } from "../../../src/services/RaftErrors.ts"
@@ -36,6 +37,15 @@ const after = <A, E>(ms: number, effect: Effect.Effect<A, E>) =>
   Effect.flatMap(Effect.forkChild(effect), (fiber) => Effect.andThen(TestClock.adjust(ms), Fiber.join(fiber)))
 
 describe("a command in a lane", () => {
+  it.effect("keeps its lane behind a decorator, unless that replaces its bytes", () =>
+    Effect.gen(function*() {
+      const { client } = yield* start(() => Effect.succeed(slow))
+      const through = (propose: typeof client.propose) =>
+        LaneCommands.propose({ ...client, propose }, () => quick.slice(), (lane) => lane("a", false)(slow))
+      assert.deepEqual(yield* through((command) => client.propose(command)), slow)
+      assert.deepEqual(yield* through((command) => client.propose(command.slice())), quick)
+    }))
+
   it.effect("asks under one number for as long as the leader says that it runs", () =>
     Effect.gen(function*() {
       const { lane, numbers } = yield* start((attempt) => attempt < 30 ? running : Effect.succeed(slow))

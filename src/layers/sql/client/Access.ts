@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import { randomFillSync } from "node:crypto"
+import * as LaneCommands from "../../../services/client/LaneCommands.ts"
 import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
@@ -123,11 +124,17 @@ const direct = (client: Client, name: string): Access => {
   const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
     Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
   const send = (given: Run, way: Way, store?: Uint8Array, revise?: Revise): Effect.Effect<Outcome, SqlFailure> => {
-    const lane = client.lane?.(`${way} ${name}`, way !== "shared")
+    const plain = (): Uint8Array => NamedRequests.encode(machine, encodeCommand({ _tag: "Run", ...given }, store))
     const encode = (run: Run): Uint8Array =>
-      NamedRequests.encode(machine, encodeCommand({ _tag: "Run", ...run, ...(lane && { isPolled: true }) }, store))
+      NamedRequests.encode(machine, encodeCommand({ _tag: "Run", ...run, isPolled: true }, store))
     return Effect.flatMap(
-      Effect.suspend(() => lane?.(encode(given), () => revise?.(encode)) ?? client.propose(encode(given))),
+      Effect.suspend(() =>
+        LaneCommands.propose(
+          client,
+          plain,
+          (lane) => lane(`${way} ${name}`, way !== "shared")(encode(given), () => revise?.(encode))
+        )
+      ),
       (reply) =>
         reply[0] === Reply.unreadable[0]
           ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
