@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { StorageError } from "../Storage.ts"
 import * as CommandLevels from "./CommandLevels.ts"
+import { isUnambiguous } from "./ConvertedCommands.ts"
 import type { Format } from "./Extensions.ts"
 import type { StateMachine } from "./Machine.ts"
 import type { Committed } from "./Requests.ts"
@@ -58,6 +59,15 @@ export class Reader {
     return writers.some((writer) => this.#changesFrom(writer).misread !== undefined)
   }
 
+  /** True if a wrapper passes on a command of this program that no writer can have meant otherwise. */
+  #isConverted(command: Uint8Array, writers: Writers): boolean {
+    const { command: present, reread, wrapper } = this.#format
+    const again = wrapper === undefined ? undefined : reread(command)
+    const { content } = CommandLevels.read(command)
+    return again !== undefined && SchemaNotes.areSame(again, command)
+      && writers.every((writer) => !this.mayMisread([writer]) || isUnambiguous(content, writer.form, present))
+  }
+
   /**
    * Returns the reason why this program must not apply a command, if there is one. If no writer is
    * known, it only tries to decode the command. Bytes that no schema can have produced are a
@@ -66,15 +76,15 @@ export class Reader {
    * cluster has refused them.
    */
   problem(command: Uint8Array, writers: Writers): string | undefined {
-    // The log of a wrapped machine also has the commands that it has refused.
-    if (writers.length === 0 && this.#format.wrapper !== undefined) return undefined
     const { content, level } = CommandLevels.read(command)
     if (level > this.#levelMax || !isFramed(content)) return undefined
     const changes = writers.map(this.#changesFrom)
     const first = (kind: keyof SchemaChanges.Changes) =>
       changes.map((one) => one[kind]).find((change) => change !== undefined)
     const misread = first("misread")
-    if (misread !== undefined) return `would be read as a different command: ${misread}`
+    if (misread !== undefined) {
+      return this.#isConverted(command, writers) ? undefined : `would be read as a different command: ${misread}`
+    }
     if (writers.length > 0 && changes.every(SchemaChanges.areNone)) return undefined
     const again = this.#format.reread(command)
     const lost = first("lost")
@@ -165,13 +175,15 @@ export class CommandGuard {
 
   #check(commands: ReadonlyArray<Committed>): void {
     const { reader } = this.#options
-    const { writers } = this.#notes
+    const { assumedIndex = 0, writers } = this.#notes
     const first = commands[0]?.index ?? 0
     const last = commands.at(-1)?.index ?? 0
     const present = SchemaNotes.writersAt(writers, first)
-    if (reader.isSafe(present) && writers.every(({ from }) => from <= first || from > last)) return
+    const isSafe = reader.isSafe(present) && writers.every(({ from }) => from <= first || from > last)
+    if (isSafe && first > assumedIndex) return
     for (const { command, index } of commands) {
       const problem = reader.problem(command, SchemaNotes.writersAt(writers, index))
+        ?? (index <= assumedIndex ? reader.problem(command, []) : undefined)
       if (problem === undefined) continue
       throw stoppedAt(index, problem)
     }

@@ -18,9 +18,14 @@ export interface Stored {
   readonly writers: ReadonlyArray<Writer>
 }
 
+/**
+ * A packed command without a known schema is checked only when it is applied. Nothing suggests a
+ * change there, and a rehearsal would refuse every wrapper that keeps a state.
+ */
 const isInDoubt = (reader: Reader, { committed: { command }, writers }: Stored): boolean =>
-  !reader.isSafe(writers) && !TimeEntries.isMarked(command)
-  && (!isFramed(CommandLevels.read(command).content) || reader.problem(command, writers) !== undefined)
+  isFramed(CommandLevels.read(command).content)
+    ? reader.problem(command, writers) !== undefined
+    : !reader.isSafe(writers) && !TimeEntries.isMarked(command)
 
 const stateful = "has an earlier schema, and cannot be checked because the wrapper of apply keeps a state"
 

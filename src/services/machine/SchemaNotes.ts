@@ -33,6 +33,8 @@ const Notes = Schema.Struct({
    * may have used another one.
    */
   isUnsure: Schema.Boolean,
+  /** Up to this index, a wrapped machine is only assumed to have written the commands. */
+  assumedIndex: Schema.optionalKey(Schema.Int),
   /** Versions of Titan without this field did not update the notes for a wrapped machine. */
   coversWrappers: Schema.optionalKey(Schema.Boolean)
 })

@@ -33,10 +33,11 @@ export const findFormat = (machine: StateMachine["Service"]): Format | undefined
 const keepCommands =
   `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or ${CommandGuard.replaceCommands}`
 
-/** Lists the commands of clients that follow the snapshot. */
+/** Lists the commands of clients that follow the snapshot and can be checked. */
 function* unappliedIn(
   { entries, snapshot }: Recovered,
-  known: ReadonlyArray<SchemaNotes.Writer>
+  known: ReadonlyArray<SchemaNotes.Writer>,
+  hasNotes: boolean
 ): Generator<Rehearsal.Stored> {
   let writers = known
   for (const entry of entries) {
@@ -44,21 +45,20 @@ function* unappliedIn(
     const command = SchemaNotes.commandIn(entry)
     if (command === undefined || index <= snapshot.last.index) continue
     const form = SchemaNotes.declared(command)
-    if (form === undefined) {
+    if (form !== undefined) writers = SchemaNotes.withWriter(writers, { from: index + 1, form, isAlone: true })
+    else if (hasNotes || writers.length > 0) {
       yield { committed: { index, term, command }, writers: SchemaNotes.writersAt(writers, index) }
-    } else writers = SchemaNotes.withWriter(writers, { from: index + 1, form, isAlone: true })
+    }
   }
 }
 
 /** Returns the reason why this program must not apply these commands, if there is one. */
 const unappliedProblem = Effect.fnUntraced(function*(
   reader: CommandGuard.Reader,
-  unapplied: Iterable<Rehearsal.Stored>,
-  hasNotes: boolean
+  unapplied: Iterable<Rehearsal.Stored>
 ) {
   for (const { committed: { command, index }, writers } of unapplied) {
     if (index % 1000 === 999) yield* Effect.yieldNow
-    if (writers.length === 0 && !hasNotes) continue
     const problem = reader.problem(command, writers)
     if (problem !== undefined) return `the command of entry ${index} ${problem}`
   }
@@ -248,8 +248,8 @@ export const open = Effect.fnUntraced(function*<A>(
   const known = noted?.writers ?? []
   const reader = new CommandGuard.Reader(format, supportedLevel(machine))
   const { wrapper } = format
-  const unapplied = unappliedIn(recovered, known)
-  if (wrapper === undefined) yield* requireFit(yield* unappliedProblem(reader, unapplied, machineNotes !== undefined))
+  const unapplied = unappliedIn(recovered, known, machineNotes !== undefined)
+  if (wrapper === undefined) yield* requireFit(yield* unappliedProblem(reader, unapplied))
   const { last } = recovered.snapshot
   const stateChanges = yield* stateChangesSince(noted, format)
   const initial = yield* beginChecked(format, noted?.initial, last.index === 0)
@@ -259,11 +259,11 @@ export const open = Effect.fnUntraced(function*<A>(
   // A wrapper may need the restored state.
   if (wrapper !== undefined) yield* requireFit(yield* Rehearsal.problem(wrapper, reader, [...unapplied]))
   const log = yield* withoutTail(storage, recovered, (writers) => !reader.mayMisread(writers), known)
-  // Without notes, `unappliedProblem` has checked that this program reads every command. A wrapped
-  // machine is taken to have written them.
-  const next = known.length === 0
-    ? last.index + 1
-    : Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index) + 1
+  const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)
+  // Without notes, this program has read every command by now, except for packed ones.
+  const next = (known.length === 0 ? last.index : lastIndex) + 1
+  const isAssumed = known.length === 0 && wrapper !== undefined && machineNotes !== undefined
+  const assumedIndex = isAssumed ? lastIndex : noted?.assumedIndex ?? 0
   const guard = yield* CommandGuard.make({
     machine,
     format,
@@ -278,6 +278,7 @@ export const open = Effect.fnUntraced(function*<A>(
       }),
       ...(format.state === undefined ? {} : { state: format.state }),
       ...(initial === undefined ? {} : { initial }),
+      ...(assumedIndex > last.index && { assumedIndex }),
       coversWrappers: true,
       isUnsure: noted?.isUnsure ?? Configuration.isSame(recovered.configuration, Configuration.unknown)
     }

@@ -90,7 +90,9 @@ class CheckedWrapper implements Wrapper {
 export const adopted = (given: Service): Service => {
   const machine = completed(given)
   const { format, onTitanLevel } = machine
-  if (format?.gate === undefined || format.apply === machine.apply) return machine
+  if (format?.gate === undefined) return machine
+  format.gate.isHidden = false
+  if (format.apply === machine.apply) return machine
   const outer = owning(machine)
   const wrapper = new CheckedWrapper(outer, format, format.gate)
   const { apply } = wrapper

@@ -5,6 +5,8 @@ import type { Committed } from "./Requests.ts"
 
 /** The entrance of the inner `apply`. */
 export interface Gate {
+  /** True until a node has found the machine, or the machine has warned that none has. */
+  isHidden: boolean
   /** Returns the commands to apply instead. */
   admit: ((commands: ReadonlyArray<Committed>) => Effect.Effect<ReadonlyArray<Committed>>) | undefined
 }

@@ -38,8 +38,8 @@ const writersOf = (form: SchemaLayout | undefined): Opened["writers"] =>
   form === undefined ? [] : [{ from: 0, form, isAlone: true }]
 
 /**
- * Returns the commands of one machine that have a known schema. Earlier versions of Titan declared
- * none for a wrapped machine, so the next declared schema counts for their commands.
+ * Returns the commands of one machine. Earlier versions of Titan declared no schema for a wrapped
+ * machine, so the next declared one, if any, counts for their commands.
  */
 const storedFor = (
   name: string,
@@ -60,7 +60,7 @@ const storedFor = (
     if (writers === undefined || writers.length === 0) continue
     for (const committed of waiting.splice(0)) stored.push({ committed, writers })
   }
-  return stored
+  return [...stored, ...waiting.map((committed) => ({ committed, writers: [] }))]
 }
 
 export class NamedMachine {
@@ -73,6 +73,8 @@ export class NamedMachine {
   #opened: Opened | undefined
   /** True if this program has the schema of the present commands. */
   #isCurrent = false
+  /** The last command that the log had at the start. */
+  #storedIndex = 0
 
   constructor(name: string, machine: StateMachine["Service"]) {
     this.name = name
@@ -151,6 +153,7 @@ export class NamedMachine {
   rehearse(commands: ReadonlyArray<Committed>): Effect.Effect<string | undefined> {
     const wrapper = this.#format?.wrapper
     if (wrapper === undefined || this.#reader === undefined) return Effect.undefined
+    this.#storedIndex = commands.at(-1)?.index ?? 0
     return Effect.map(
       Rehearsal.problem(wrapper, this.#reader, storedFor(this.name, this.#opened, commands)),
       (problem) => problem && `${problem} (state machine ${this.name})`
@@ -158,8 +161,12 @@ export class NamedMachine {
   }
 
   #check(commands: ReadonlyArray<Committed>): void {
+    const writers = this.#opened?.writers ?? []
+    // Leaders append any bytes for a wrapped machine, and a client's mistake must not stop a server.
+    const isUnchecked = writers.length === 0 && this.#format?.wrapper !== undefined
     for (const { command, index } of commands) {
-      const problem = this.#innerProblem(command, this.#opened?.writers ?? [])
+      if (isUnchecked && index > this.#storedIndex) return
+      const problem = this.#innerProblem(command, writers)
       if (problem !== undefined) throw CommandGuard.stoppedAt(index, `${problem} (state machine ${this.name})`)
     }
   }

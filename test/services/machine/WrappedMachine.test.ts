@@ -4,11 +4,16 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { gunzipSync, gzipSync } from "node:zlib"
 import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
+import { describe as layoutOf } from "../../../src/services/machine/SchemaLayout.ts"
+import * as SchemaNotes from "../../../src/services/machine/SchemaNotes.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
+import { Storage } from "../../../src/services/Storage.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 const { whileTimePasses } = TestCluster
@@ -75,10 +80,17 @@ const fourMembers = wrapping(({ apply, query, restore, snapshot }) => ({
   snapshot
 }))
 
+const byHand = wrapping((machine) => ({
+  apply: (commands) => machine.apply(commands),
+  query: (query) => Effect.withSpan(machine.query(query), "query"),
+  restore: (content) => machine.restore(content),
+  snapshot: Effect.suspend(() => machine.snapshot)
+}))
+
 /** Hides the schemas, so that the node stores what released versions stored for a wrapper. */
 const released = wrapping((machine) => ({
   apply: (commands) => machine.apply(commands),
-  query: machine.query,
+  query: (query) => Effect.suspend(() => machine.query(query)),
   restore: (content) => machine.restore(content),
   snapshot: Effect.suspend(() => machine.snapshot)
 }))
@@ -89,6 +101,7 @@ const decorators: ReadonlyArray<readonly [string, (layer: Machine) => Machine, C
   ["around", traced, identity],
   ["a spread", converting(identity), identity],
   ["four members", fourMembers, identity],
+  ["delegation by hand", byHand, identity],
   ["packed commands", unpacking, gzipSync],
   ["nested decorators", (layer) => traced(unpacking(traced(layer))), gzipSync]
 ]
@@ -139,14 +152,65 @@ for (const name of [undefined, "account"]) {
         }))
     }
 
-    it.effect("opens a log without schemas that has a refused command, and then protects it", () =>
+    it.effect("opens a log without schemas, and then protects it", () =>
       Effect.gen(function*() {
-        const { deposit, restart } = yield* deposited(released(unpacking(first.layer)), gzipSync)
-        yield* deposit("unknown")
+        const { restart } = yield* deposited(released(unpacking(first.layer)), gzipSync)
         assert.strictEqual(yield* restart(unpacking(first.layer)), "100")
         yield* TestClock.adjust("1 second")
         assert.match(yield* restart(unpacking(renamed.layer)), /command\.cents is new and required/)
         assert.strictEqual(yield* restart(unpacking(first.layer)), "100")
+      }))
+
+    it.effect("refuses a log without schemas that it cannot read", () =>
+      Effect.gen(function*() {
+        const { restart } = yield* deposited(released(first.layer))
+        assert.match(yield* restart(byHand(renamed.layer)), /cannot be read: its schema refuses it/)
+        assert.strictEqual(yield* restart(migrating(renamed.layer)), "100")
+      }))
+
+    it.effect("stops at each start before a packed command without a schema that it cannot read", () =>
+      Effect.gen(function*() {
+        const { cluster, restart } = yield* deposited(released(unpacking(first.layer)), gzipSync)
+        for (let i = 0; i < 2; i++) {
+          const refusal = yield* Effect.catchCause(
+            restart(unpacking(renamed.layer)),
+            (cause) => Effect.succeed(Cause.pretty(cause))
+          )
+          assert.match((yield* cluster.takeViolation)?.message ?? refusal, /cannot be read/)
+        }
+        assert.strictEqual(yield* restart(unpacking(first.layer)), "100")
+      }))
+
+    it.effect("warns once if a wrapper hides it", () =>
+      Effect.gen(function*() {
+        for (const [decorate, count] of [[byHand, 0], [traced, 0], [released, 1]] as const) {
+          const lines: Array<string> = []
+          const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
+          const logged = StateMachine.around(first.layer, {
+            apply: (next) => Effect.provideService(Effect.provide(next, logger), References.MinimumLogLevel, "Warn")
+          })
+          yield* (yield* deposited(decorate(logged))).deposit("amount")
+          assert.lengthOf(lines, count)
+        }
+      }))
+
+    it.effect("may change the type of a field only if it converts old commands", () =>
+      Effect.gen(function*() {
+        const command = Schema.Struct({ amount: Schema.String })
+        const { layer } = StateMachine.reducer({
+          command,
+          state: Schema.Int,
+          initial: 0,
+          apply: (total, { amount }) => total + Number(amount)
+        })
+        const toText = converting((bytes) =>
+          StateMachine.codec(command).encode({
+            amount: String(StateMachine.codec(commandOf("amount")).decode(bytes)["amount"])
+          })
+        )
+        const { restart } = yield* deposited(unpacking(first.layer), gzipSync)
+        assert.match(yield* restart(unpacking(layer)), /would be read as a different command/)
+        assert.strictEqual(yield* restart(unpacking(toText(layer))), "100")
       }))
 
     it.effect("may convert old commands, unless the check would make it drop them", () =>
@@ -178,3 +242,23 @@ for (const name of [undefined, "account"]) {
       }))
   })
 }
+
+it.effect("ignores notes that a release has not updated for a wrapped machine", () =>
+  Effect.gen(function*() {
+    const stale = SchemaNotes.notes.encode({
+      writers: [{ from: 1, form: layoutOf(Schema.String), isAlone: false }],
+      state: layoutOf(Schema.String),
+      isUnsure: false
+    })
+    const noting = Effect.tap(Storage, ({ machineNotes }) => machineNotes?.write(stale) ?? Effect.die("no notes"))
+    const cluster = yield* TestCluster.make({
+      size: 1,
+      seed: 1,
+      stateMachine: converting(identity)(first.layer),
+      storage: (_, standard) => Layer.provide(Layer.effect(Storage, noting), standard)
+    })
+    yield* whileTimePasses(first.on(cluster.client).propose({ amount: 100 }))
+    yield* cluster.crash("n1")
+    yield* whileTimePasses(cluster.restart("n1"))
+    assert.strictEqual(yield* whileTimePasses(first.on(cluster.client).read()), 100)
+  }))
