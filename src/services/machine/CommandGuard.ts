@@ -59,7 +59,7 @@ export class Reader {
     return writers.some((writer) => this.#changesFrom(writer).misread !== undefined)
   }
 
-  /** True if a wrapper passes on a command of this program that no writer can have meant otherwise. */
+  /** True if a wrapper passes on a valid command that no writer can have meant otherwise. */
   #isConverted(command: Uint8Array, writers: Writers): boolean {
     const { command: present, reread, wrapper } = this.#format
     const again = wrapper === undefined ? undefined : reread(command)

@@ -162,7 +162,7 @@ export class NamedMachine {
 
   #check(commands: ReadonlyArray<Committed>): void {
     const writers = this.#opened?.writers ?? []
-    // Leaders append any bytes for a wrapped machine, and a client's mistake must not stop a server.
+    // Leaders append any bytes for a wrapped machine, and a wrong one must not stop a server.
     const isUnchecked = writers.length === 0 && this.#format?.wrapper !== undefined
     for (const { command, index } of commands) {
       if (isUnchecked && index > this.#storedIndex) return

@@ -109,9 +109,24 @@ const accept = (name: string, outcome: Outcome): Effect.Effect<Outcome, SqlFailu
     ? Effect.fail(full(name))
     : Effect.succeed(outcome)
 
+const proposing = (client: Client, name: string) => (given: Run, way: Way, store?: Uint8Array, revise?: Revise) => {
+  const encode = (run: Run, isPolled: boolean): Uint8Array =>
+    NamedRequests.encode(
+      machinePrefix + name,
+      encodeCommand({ _tag: "Run", ...run, ...(isPolled && { isPolled }) }, store)
+    )
+  const polled = (run: Run): Uint8Array => encode(run, true)
+  return LaneCommands.propose(
+    client,
+    () => encode(given, false),
+    (lane) => lane(`${way} ${name}`, way !== "shared")(polled(given), () => revise?.(polled))
+  )
+}
+
 const direct = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
   const own = client.ownDatabases?.get(name)
+  const propose = proposing(client, name)
   const waiters = new TransactionQueue()
   const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
     reply[0] === Reply.understood ? accept(name, replies.decode(reply)) : Effect.mapError(
@@ -123,24 +138,14 @@ const direct = (client: Client, name: string): Access => {
     )
   const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
     Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
-  const send = (given: Run, way: Way, store?: Uint8Array, revise?: Revise): Effect.Effect<Outcome, SqlFailure> => {
-    const plain = (): Uint8Array => NamedRequests.encode(machine, encodeCommand({ _tag: "Run", ...given }, store))
-    const encode = (run: Run): Uint8Array =>
-      NamedRequests.encode(machine, encodeCommand({ _tag: "Run", ...run, isPolled: true }, store))
-    return Effect.flatMap(
-      Effect.suspend(() =>
-        LaneCommands.propose(
-          client,
-          plain,
-          (lane) => lane(`${way} ${name}`, way !== "shared")(encode(given), () => revise?.(encode))
-        )
-      ),
+  const send = (given: Run, way: Way, store?: Uint8Array, revise?: Revise): Effect.Effect<Outcome, SqlFailure> =>
+    Effect.flatMap(
+      Effect.suspend(() => propose(given, way, store, revise)),
       (reply) =>
         reply[0] === Reply.unreadable[0]
           ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
           : decode(reply)
     )
-  }
   const groups = new WriteBatching((given, revise) => send(given, "shared", undefined, revise))
   const run: Access["run"] = (given, way, store) => {
     const isWrite = given.holdMs === undefined && store === undefined

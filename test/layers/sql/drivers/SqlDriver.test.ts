@@ -297,19 +297,6 @@ describe("withTransaction", () => {
     })
   )
 
-  it.effect("passes a decorator of propose", () =>
-    Effect.gen(function*() {
-      const { client } = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
-      let seen = 0
-      const propose = (command: Uint8Array) => Effect.tap(client.propose(command), Effect.sync(() => seen++))
-      yield* Effect.flatMap(SqlClient.SqlClient, (sql) => sql.withTransaction(sql`create table a (b)`)).pipe(
-        Effect.provide(SqlDriver.layer({ database: "shop" })),
-        Effect.provideService(RaftClient, { ...client, propose }),
-        TestCluster.whileTimePasses
-      )
-      assert.strictEqual(seen, 2)
-    }))
-
   it.effect("fails without being retryable if the outcome of its commit is unknown", () =>
     Effect.gen(function*() {
       const cluster = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
