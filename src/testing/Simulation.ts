@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as KnownOptions from "../services/KnownOptions.ts"
+import { purity } from "../services/machine/StateAudit.ts"
 import * as OwnLayers from "../services/OwnLayers.ts"
 import * as Trace from "./picture/Trace.ts"
 import type { Service } from "./programs/Service.ts"
@@ -240,6 +241,11 @@ const actLines = ({ operator, size }: Swarm.Plan): ReadonlyArray<string> =>
     )
   ]
 
+const eventLines = (trace: ReadonlyArray<string>, lines: number): ReadonlyArray<string> => {
+  const title = trace.length > lines ? `the last ${lines} of ${trace.length} events:` : "all events:"
+  return lines === 0 ? [] : ["", title, Trace.header, ...trace.slice(-lines)]
+}
+
 /**
  * Formats a failure for people: the broken property, the faults that matter, the last events, and
  * how to run it again.
@@ -270,10 +276,11 @@ export const format = (
 ): string => {
   const { plan, trace } = report
   KnownOptions.check(options, { replay: true, lines: true }, "the report of a failure")
-  const lines = options.lines ?? 60
+  // The messages between servers don't explain an impure function.
+  const lines = options.lines ?? (property === purity ? 0 : 60)
   return [
     `seed ${seed} breaks: ${property}`,
-    detail,
+    property === purity ? detail.replace(`${purity}: `, "") : detail,
     "",
     `${plan.size} nodes; settings ${JSON.stringify(plan.settings)}; ${plan.clients.count} clients`,
     `faults that matter (${plan.faults.length}):`,
@@ -283,10 +290,7 @@ export const format = (
       }`
     ),
     ...actLines(plan),
-    "",
-    trace.length > lines ? `the last ${lines} of ${trace.length} events:` : "all events:",
-    Trace.header,
-    ...trace.slice(-lines),
+    ...eventLines(trace, lines),
     "",
     `again: ${options.replay}`
   ].join("\n")

@@ -161,10 +161,12 @@ export interface Diagnostics {
   /**
    * Turns on checks of the machine's own functions. `TestCluster` uses it, and `make` provides it.
    * `report` also gets the name of a broken invariant. `observe` sees each command that succeeds.
+   * Servers with the same `cluster` compare their outcomes.
    */
   readonly audit?: (
     report: (problem: string, invariant?: string) => void,
-    observe?: (state: unknown, change: Change) => void
+    observe?: (state: unknown, change: Change) => void,
+    cluster?: object
   ) => void
   /** Shows commands and the state in pictures of test runs. `make` provides it. */
   readonly inspect?: Inspection

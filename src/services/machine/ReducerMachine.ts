@@ -7,6 +7,7 @@ import { ownMachinesLevel } from "../../domain/Levels.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import { EventHistory } from "./EventHistory.ts"
 import type { Format } from "./Extensions.ts"
+import { KnownOutcomes } from "./KnownOutcomes.ts"
 import { initialBytesMax } from "./Limits.ts"
 import type { Service } from "./Machine.ts"
 import * as ReducerContent from "./ReducerContent.ts"
@@ -84,7 +85,12 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
   const held = new ReducerState({ ...reducer, codecs, usesTime, timers, history })
   // The history comes last, so that subscribers see it change together with the state.
   const parts = [timers, history]
-  const answer = answering(codecs, (query: Q) => reducer.respond(held.state, query))
+  const answer = answering(codecs, (query: Q) => {
+    const { audit, state } = held
+    return audit === undefined
+      ? reducer.respond(state, query)
+      : audit.responding(state, () => reducer.respond(state, query))
+  })
   const position = Effect.sync(() => Reply.success(positions.encode(history.index)))
   return {
     apply: held.apply,
@@ -103,9 +109,10 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
     },
     clocks: usesTime || history.hasEvents ? [clockOf(timers, usesTime)] : [],
     ...(usesTime && { limits: () => timers.limits() }),
-    audit: (report, observe) => {
+    audit: (report, observe, cluster = {}) => {
       const state = { encode: (value: S) => content.encode(value, "Ordered"), decode: content.decode }
-      held.audit = new Audit({ state, result: codecs.result }, report)
+      held.audit = new Audit({ state, result: codecs.result }, report, KnownOutcomes.of(cluster, reducer.apply))
+      held.state = held.audit.copyOf(held.state)
       held.observe = observe
     },
     stateHashing: hashingOf(definition, held, timers),

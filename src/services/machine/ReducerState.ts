@@ -84,10 +84,17 @@ export class ReducerState<S, C, R> {
     const command = decoded(codecs.command, bytes, `the command of entry ${index}`)
     if (command === undefined) return Reply.unreadable
     const before = this.state
-    this.audit?.applying(before)
-    let next: Applied<S, C, R> | undefined
+    const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
     try {
-      next = apply(before, command.value, usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at)
+      const next: Applied<S, C, R> = this.audit === undefined
+        ? apply(before, command.value, place)
+        : this.audit.applying(() => apply(before, command.value, place), {
+          at: place,
+          state: before,
+          bytes,
+          command: command.value,
+          again: () => apply(before, codecs.command.decode(bytes), place)
+        })
       const reply = Reply.success(codecs.result.encode(next.result))
       const events = next.events === undefined || !this.hasLevel ? undefined : history.encode(next.events)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
@@ -104,7 +111,7 @@ export class ReducerState<S, C, R> {
       failures.push({ index, message, cause })
       return Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
     } finally {
-      this.audit?.applied(index, before, next)
+      this.audit?.applied()
     }
   }
 

@@ -338,8 +338,8 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     roleFor: (kind: RequestKind, bytes) =>
       route(bytes, (machine, request) => namedRole(machine, kind, request), () => undefined),
     permit: permitting(store, parts),
-    audit: (report) => {
-      for (const machine of all) machine.audit?.(report)
+    audit: (report, _, cluster) => {
+      for (const machine of all) machine.audit?.(report, undefined, cluster)
     },
     ...(store.inspect === undefined ? {} : { inspect: inspectAll(store.inspect, parts) }),
     ...(store.levels === undefined ? {} : { levels: tellingAll(store.levels, parts) }),

@@ -7,6 +7,7 @@ import * as Stream from "effect/Stream"
 import * as DeepJson from "../machine/DeepJson.ts"
 import { guard } from "../machine/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/JsonDraft.ts"
+import { wrapping } from "../machine/KnownOutcomes.ts"
 import { asJsonText } from "../machine/StateContent.ts"
 import * as StateMachine from "../StateMachine.ts"
 import * as PlainContext from "./PlainContext.ts"
@@ -149,13 +150,16 @@ export const reducerOf = (
     initial: finished(given.initial, "initial"),
     event: given.usesEvents === true ? Json : undefined,
     usesTime: given.usesTime === true,
-    apply: (before, command, { index, timeMs }: { readonly index: number; readonly timeMs?: number }) => {
-      const { at, collected } = PlainContext.make(index, timeMs, given.usesEvents === true)
-      mode.hasApplied = true
-      const draft = JsonDraft.make(before, mode.isLegacy)
-      const result = JsonDraft.finish(guard(() => given.apply(draft, command, at)), "result")
-      return { state: finished(draft, "state"), result, ...collected() }
-    },
+    apply: wrapping(
+      given,
+      (before: object, command: unknown, { index, timeMs }: { readonly index: number; readonly timeMs?: number }) => {
+        const { at, collected } = PlainContext.make(index, timeMs, given.usesEvents === true)
+        mode.hasApplied = true
+        const draft = JsonDraft.make(before, mode.isLegacy)
+        const result = JsonDraft.finish(guard(() => given.apply(draft, command, at)), "result")
+        return { state: finished(draft, "state"), result, ...collected() }
+      }
+    ),
     respond: (state, question) => {
       if (given.query === undefined) throw new TypeError("this state machine has no query")
       // Drops what the query changes by mistake.

@@ -13,6 +13,7 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import type { Saved } from "../../domain/Session.ts"
 import { step } from "../../domain/Step.ts"
 import { findFormat } from "../../services/machine/StartupCheck.ts"
+import { purity } from "../../services/machine/StateAudit.ts"
 import * as SessionContent from "../../services/node/SessionContent.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
 import { Storage, type StorageError } from "../../services/Storage.ts"
@@ -206,13 +207,14 @@ export class InvariantChecks {
     })
 
   readonly machine = (id: NodeId) => (inner: StateMachine["Service"]) => {
-    inner.audit?.((problem, invariant) => {
+    const report = (problem: string, invariant?: string): void => {
       // The node goes on, so that the picture has the state that breaks the invariant.
       if (invariant !== undefined) return this.#violated(new Violation(invariant, `${id}: ${problem}`), id)
       this.guard(() => {
-        throw new Violation("the functions of a state machine are pure and match its schemas", `${id}: ${problem}`)
+        throw new Violation(purity, `${id}: ${problem}`)
       }, id)
-    })
+    }
+    inner.audit?.(report, undefined, this)
     this.#recorder?.machine(id, inner)
     this.figure3.levels.started(inner)
     this.figure3.sessions.inspection = inner.inspect

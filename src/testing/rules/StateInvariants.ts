@@ -92,14 +92,14 @@ export const withInvariant = <S, C, R, Q, A>(
   const rules = rulesOf(invariant as Invariant<unknown, unknown, unknown>)
   const checked = (inner: StateMachine["Service"]): StateMachine["Service"] => ({
     ...inner,
-    audit: (report, observe) =>
+    audit: (report, observe, cluster) =>
       inner.audit?.(report, (state, change) => {
         observe?.(state, change)
         for (const [name, rule] of rules) {
           const verdict = verdictOf(() => rule(state, change))
           if (verdict !== undefined) report(`the rule ${verdict} ${evidenceOf(state, change)}`, name)
         }
-      })
+      }, cluster)
   })
   return Layer.fresh(
     Layer.provide(Layer.effect(StateMachine, Effect.map(StateMachine, checked)), machineOf(machine).layer)

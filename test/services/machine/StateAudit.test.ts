@@ -10,8 +10,10 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { encodingProblem } from "../../../src/services/machine/StateAudit.ts"
+import * as PlainMachine from "../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { quietly } from "../../layers/storageDirectory.ts"
 
 class Account extends Schema.Class<Account>("Account")({ owner: Schema.String, balance: Schema.Finite }) {}
 
@@ -89,6 +91,16 @@ describe("a test cluster", () => {
   }
 })
 
+it.effect("a test cluster finds a variable outside of the state", () =>
+  Effect.gen(function*() {
+    let next = 0
+    const ids = { initial: [], apply: (state: Array<number>) => void state.push(next++) }
+    const cluster = yield* TestCluster.make({ size: 3, seed: 1, machines: { ids: PlainMachine.make(ids) } })
+    yield* TestCluster.whileTimePasses(Effect.exit(PlainMachine.on(cluster.client, "ids").propose(null)))
+    yield* TestClock.adjust(1000)
+    assert.include(String(yield* cluster.takeViolation), "apply has returned different states")
+  }).pipe(quietly))
+
 describe("a value that is deeper than the stack", () => {
   /** Overflows the stack at a chosen depth. A real stack ends at a depth that varies. */
   const overflowingAt = (depth: number): unknown =>
@@ -152,4 +164,68 @@ describe("a state that its schema refuses", () => {
       yield* TestCluster.whileTimePasses(cluster.client.propose(encode(1)))
       assert.strictEqual((yield* cluster.node("n1").status).snapshot.last.index, 0)
     }))
+})
+
+describe("the audit of a machine", () => {
+  /** Applies the commands 1 to `count`, asks once, and returns the findings. */
+  const findings = (apply: (state: Array<unknown>, n: number) => Array<unknown>, count = 1, respond = Array.isArray) =>
+    Effect.runSync(
+      Effect.gen(function*() {
+        const found: Array<string> = []
+        const machine = yield* StateMachine.StateMachine
+        machine.audit?.((problem) => found.push(problem))
+        const { encode } = StateMachine.codec(Schema.Int)
+        for (let index = 1; index <= count; index++) yield* machine.apply([{ index, term: 1, command: encode(index) }])
+        yield* machine.query(StateMachine.codec(Schema.Void).encode())
+        return found.join("\n")
+      }).pipe(
+        quietly,
+        Effect.provide(
+          StateMachine.make({
+            ...schemas,
+            result: Schema.Void,
+            state: Schema.mutable(Schema.Array(Schema.Unknown)),
+            initial: [],
+            apply: (state, n) => ({ state: apply(state, n), result: undefined }),
+            respond: (state) => void respond(state)
+          }).layer
+        )
+      )
+    )
+
+  it.each<[string, () => unknown]>([
+    ["Date.now", () => Date.now() > Date.UTC(2020, 0)],
+    ["Date.now", () => Date.now() > Date.UTC(2020, 0) ? assert.fail("too late") : 0],
+    ["new Date", () => new Date().getUTCFullYear()],
+    ["performance.now", () => performance.now() > 1e9],
+    ["Math.random", () => Math.random() < 1e-6],
+    ["crypto.randomUUID", () => crypto.randomUUID()]
+  ])("names %s and its line if it decides the outcome", (source, read) => {
+    assert.match(findings(() => [read()]), new RegExp(`It calls ${source}\\(\\) at .*StateAudit.test.ts\\S*:\\d+`))
+  })
+
+  it("accepts a clock that only measures, and restores the globals", () => {
+    const globals = () => [Date, Date.now, Date.prototype.constructor, Math.random, performance.now, crypto.randomUUID]
+    const before = globals()
+    const logged: Array<unknown> = []
+    assert.isEmpty(findings((_, n) => {
+      logged.push(new Date(), Date.now(), Math.random())
+      return [n]
+    }))
+    assert.sameOrderedMembers(globals(), before)
+  })
+
+  it("runs a pure function once, with ordinary dates", () => {
+    const seen: Array<unknown> = []
+    findings(() => [seen.push(new Date(5) instanceof Date, new Date(5).constructor === Date, Date.UTC(1970, 0))])
+    assert.deepStrictEqual(seen, [true, true, 0])
+  })
+
+  it("finds a rare modification", () => {
+    assert.include(findings((state, n) => n === 777 ? state.fill(0) : [n], 800), "state argument at entry 777")
+  })
+
+  it("finds a query that modifies the state", () => {
+    assert.include(findings(() => [1], 1, ((state: Array<unknown>) => state.pop()) as never), "respond modified")
+  })
 })

@@ -1,0 +1,119 @@
+/**
+ * Notices a function that reads a clock or random numbers, and can give it those of another server.
+ * Only tests use it. The globals are replaced for the time of one synchronous call.
+ */
+
+/** The clocks and the luck of another server. */
+export interface Elsewhere {
+  readonly aheadMs: number
+  /** Later numbers are real, so that a loop which waits for a certain one ends. */
+  readonly firstRandom: number
+}
+
+export interface Reading {
+  readonly source: string
+  readonly kind: "clock" | "random"
+  /** The file and line of the caller. */
+  readonly place: string | undefined
+}
+
+type Method = (...given: Array<unknown>) => unknown
+
+interface Source extends Omit<Reading, "place"> {
+  readonly holder: () => object
+  readonly key: string
+  readonly moved?: (value: number, elsewhere: Elsewhere, isFirst: boolean) => number
+}
+
+const later: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + aheadMs
+
+/** Sources without `moved` give another value with each call anyway. */
+const sources: ReadonlyArray<Source> = [
+  { source: "Date.now", kind: "clock", holder: () => Date, key: "now", moved: later },
+  { source: "performance.now", kind: "clock", holder: () => performance, key: "now", moved: later },
+  { source: "process.hrtime.bigint", kind: "clock", holder: () => process.hrtime, key: "bigint" },
+  {
+    source: "Math.random",
+    kind: "random",
+    holder: () => Math,
+    key: "random",
+    moved: (value, { firstRandom }, isFirst) => isFirst ? firstRandom : value
+  },
+  { source: "crypto.randomUUID", kind: "random", holder: () => crypto, key: "randomUUID" },
+  { source: "crypto.getRandomValues", kind: "random", holder: () => crypto, key: "getRandomValues" }
+]
+
+/** Simulations turn stack traces off. */
+const callerOf = (called: Function): string | undefined => {
+  const { stackTraceLimit } = Error
+  const holder: { stack?: string } = {}
+  Error.stackTraceLimit = 1
+  Error.captureStackTrace(holder, called)
+  Error.stackTraceLimit = stackTraceLimit
+  return /^ +at (.+)$/m.exec(holder.stack ?? "")?.[1]
+}
+
+export class AmbientValues {
+  /** The first reading of each source. */
+  readonly readings = new Map<string, Reading>()
+  readonly #undo: Array<() => void> = []
+  #elsewhere: Elsewhere | undefined
+
+  constructor(elsewhere?: Elsewhere) {
+    this.#elsewhere = elsewhere
+  }
+
+  during<A>(work: () => A): A {
+    this.#watchDates()
+    for (const source of sources) this.#watch(source)
+    try {
+      return work()
+    } finally {
+      // The work may have kept a replaced function.
+      this.#elsewhere = undefined
+      for (const undo of this.#undo.splice(0)) undo()
+    }
+  }
+
+  #note({ kind, source }: Omit<Reading, "place">, called: Function): void {
+    if (!this.readings.has(source)) this.readings.set(source, { source, kind, place: callerOf(called) })
+  }
+
+  #replace(holder: object, key: string, descriptor: PropertyDescriptor): void {
+    const before = Reflect.getOwnPropertyDescriptor(holder, key)
+    if (!Reflect.defineProperty(holder, key, { ...descriptor, configurable: true })) return
+    this.#undo.push(() => before ? Reflect.defineProperty(holder, key, before) : Reflect.deleteProperty(holder, key))
+  }
+
+  #watch(source: Source): void {
+    const { key, moved } = source
+    const holder = source.holder()
+    const real: Method = Reflect.get(holder, key)
+    const value: Method = (...given) => {
+      const isFirst = !this.readings.has(source.source)
+      this.#note(source, value)
+      const result = real.apply(holder, given)
+      return this.#elsewhere && moved ? moved(Number(result), this.#elsewhere, isFirst) : result
+    }
+    this.#replace(holder, key, { value })
+  }
+
+  #watchDates(): void {
+    const real = Date
+    const { constructor } = real.prototype
+    const construct = (_: object, given: Array<unknown>, target: Function): object => {
+      const date: Date = Reflect.construct(real, given, target)
+      if (given.length > 0) return date
+      this.#note({ source: "new Date", kind: "clock" }, construct)
+      date.setTime(date.getTime() + (this.#elsewhere?.aheadMs ?? 0))
+      return date
+    }
+    this.#replace(globalThis, "Date", { value: new Proxy(real, { construct }) })
+    // Libraries test for `value.constructor === Date`, which must stay true.
+    const get = (): Function => {
+      globalThis.Date = real
+      return constructor
+    }
+    this.#replace(real.prototype, "constructor", { get })
+  }
+}

@@ -1,0 +1,40 @@
+/**
+ * Remembers the states that a function has returned on the servers of one test cluster. This finds
+ * impure functions whatever they read, such as a variable of their module or `node:crypto`.
+ */
+
+const callsMax = 2000
+
+const origins = new WeakMap<object, object>()
+
+/** Declares that each server wraps the user's `origin` in a function of its own. */
+export const wrapping = <F extends object>(origin: object, apply: F): F => {
+  origins.set(apply, origin)
+  return apply
+}
+
+export const digest = (bytes: Uint8Array): string =>
+  process.getBuiltinModule("node:crypto").hash("sha256", bytes, "base64")
+
+const ofClusters = new WeakMap<object, WeakMap<object, KnownOutcomes>>()
+
+export class KnownOutcomes {
+  readonly #byCall = new Map<string, string>()
+
+  static of(cluster: object, apply: object): KnownOutcomes {
+    const origin = origins.get(apply) ?? apply
+    const all = ofClusters.get(cluster) ?? new WeakMap<object, KnownOutcomes>()
+    const known = all.get(origin) ?? new KnownOutcomes()
+    ofClusters.set(cluster, all.set(origin, known))
+    return known
+  }
+
+  /** Returns false if the same call has had another outcome. */
+  agree(call: string, outcome: string): boolean {
+    const known = this.#byCall.get(call)
+    if (known !== undefined) return known === outcome
+    if (this.#byCall.size === callsMax) this.#byCall.clear()
+    this.#byCall.set(call, outcome)
+    return true
+  }
+}
