@@ -116,8 +116,8 @@ export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>
     /** Compares the orders with the outcomes, the jobs, and each server's file. */
     check: Effect.fnUntraced(function*(directories: ReadonlyArray<string>) {
       // Released clients give up a slow statement at the third change of leader.
-      const expected = /^not-applied .*(?:feature level 4.*(?:upgrade|connect) n\d|slow statement changed 3 times)/
-      for (const refusal of refusals) assert.match(refusal, expected, refusal)
+      const allowed = /^not-applied .*(?:feature level 4.*(?:upgrade|connect) n\d|slow statement changed 3 times)/
+      for (const refusal of refusals) assert.match(refusal, allowed, refusal)
       const rows = yield* Effect.promise(() => current.database("shop").all("select id from orders"))
       assert.sameMembers(rows.map(({ id }) => id), acknowledged)
       assert.strictEqual((yield* Effect.promise(() => old.queue("emails").counts())).waiting, rows.length)
