@@ -18,6 +18,7 @@
  *   the memory of an idle server
  * - `step`: proposals per second of the pure core, with three servers in one process and no input
  *   or output
+ * - `test-cluster`: the processor time of a job, a put or another event in simulated time
  * - `wal`: records and bytes per second of the write-ahead log, compared with plain writes and
  *   syncs of the same bytes
  * - `minimal`: the same load on three processes that only read, write and sync, as an upper bound
@@ -96,6 +97,7 @@ import * as Sql from "./sql.ts"
 import * as Start from "./start.ts"
 import * as Step from "./step.ts"
 import * as Store from "./store.ts"
+import * as TestCluster from "./testCluster.ts"
 import * as Versus from "./versus.ts"
 import * as VersusBullMQ from "./versusBullMQ.ts"
 import * as VersusDbos from "./versusDbos.ts"
@@ -181,6 +183,7 @@ const benches = {
   leases: Leases.bench(options),
   locks: Locks.bench(options),
   "job-commands": JobCommands.bench,
+  "test-cluster": TestCluster.bench,
   limits: Limits.bench(options),
   failover: Failover.bench(options),
   busy: Busy.bench(options),

@@ -266,10 +266,7 @@ export const advanceCommitIndex = (state: LeaderState, nowMs: number): LeaderSta
     role: {
       ...state.role,
       uncommittedBytes: state.role.uncommittedBytes - committedBytes,
-      announceMs: Math.min(
-        state.role.announceMs,
-        nowMs + Math.ceil(state.settings.heartbeatIntervalMs / announcementsPerHeartbeat)
-      )
+      announceMs: Math.min(state.role.announceMs, nowMs + announcementDelayMs(state.settings))
     }
   }
 }
@@ -280,6 +277,9 @@ export const advanceCommitIndex = (state: LeaderState, nowMs: number): LeaderSta
  * next command earlier, whose entry tells the followers without a further message.
  */
 const announcementsPerHeartbeat = 25
+
+export const announcementDelayMs = ({ heartbeatIntervalMs }: NodeState["settings"]): number =>
+  Math.ceil(heartbeatIntervalMs / announcementsPerHeartbeat)
 
 /** Returns the time since which a majority, this server included, has been heard. */
 export const quorumContactMs = (state: LeaderState, nowMs: number): number =>

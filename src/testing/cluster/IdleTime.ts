@@ -10,6 +10,9 @@
  * Everything else goes on by the test's clock: wall clocks, the timers of the program and of state
  * machines, and leases that nobody renews. So nothing needs to be predicted. Every request and
  * fault wakes the cluster, which goes on from the moment at which it fell asleep.
+ *
+ * The quiet moment is long after the start and after a disturbance, because nodes react to those by
+ * their timers. Later it only lets the followers hear of the last commit.
  */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -17,12 +20,23 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { SuspendLease, TestHooks } from "../../services/TestHooks.ts"
+import { Timers } from "./Timers.ts"
 
 /** Clocks count whole nanoseconds, so a sleep can end this much too early, in milliseconds. */
 const roundingMs = 1e-3
 
 /** The highest age of the answer that a loop has when it pauses, in milliseconds. */
 const answerMsMax = 300
+
+/** The times for which a cluster stays awake, in milliseconds. Skipped time doesn't count. */
+export interface QuietTimes {
+  /** The time after a request. */
+  readonly shortMs: number
+  /** The time after a request while the cluster recovers. */
+  readonly longMs: number
+  /** The length of the recovery after the start or a disturbance. */
+  readonly recoveryMs: number
+}
 
 export class IdleTime {
   readonly #clock: Clock.Clock
@@ -32,6 +46,9 @@ export class IdleTime {
   /** The time of all sleeps that have ended. */
   #sleptMs = 0
   #activeAtMs = 0
+  #disturbedAtMs = 0
+  /** The sleepers that stood still, by the end of their sleep. Most wakes are too short for them. */
+  readonly #parked = new Timers()
   #requests = 0
   #clockChanges = 0
   /** The test's time of the latest step that has changed a log, a term or a role. */
@@ -45,7 +62,7 @@ export class IdleTime {
 
   constructor(clock: Clock.Clock) {
     this.#clock = clock
-    this.#activeAtMs = this.#nowMs
+    this.onActivity()
   }
 
   get #presentSleepMs(): number {
@@ -61,8 +78,14 @@ export class IdleTime {
     return (this.#asleepSinceMs ?? monotonicMs(this.#clock)) - this.#sleptMs
   }
 
-  /** Wakes the cluster, and keeps it awake for a quiet moment. */
+  /** Reports a disturbance: a fault, an election, or anything else that is not routine. */
   onActivity(): void {
+    this.#disturbedAtMs = this.#nowMs
+    this.onRoutine()
+  }
+
+  /** Wakes the cluster, and keeps it awake for a quiet moment. */
+  onRoutine(): void {
     this.#activeAtMs = this.#nowMs
     if (this.#asleepSinceMs === undefined) return
     const ms = this.#presentSleepMs
@@ -76,9 +99,9 @@ export class IdleTime {
     this.#awake.openUnsafe()
   }
 
-  /** Like `onActivity`, and lets every loop that polls ask once more. */
+  /** Like `onRoutine`, and lets every loop that polls ask once more. */
   onChange(): void {
-    this.onActivity()
+    this.onRoutine()
     this.#changedAtMs = monotonicMs(this.#clock)
   }
 
@@ -93,12 +116,12 @@ export class IdleTime {
     const count = (more: number) =>
       Effect.sync(() => {
         this.#requests += more
-        this.onActivity()
+        this.onRoutine()
       })
     return Effect.acquireUseRelease(count(1), () => request, () => count(-1))
   }
 
-  /** The yield lets the caller of `onActivity` finish what it does. */
+  /** The yield lets the caller of `onRoutine` finish what it does. */
   readonly #woken = Effect.andThen(this.#awake.await, Effect.yieldNow)
 
   /** Sleeps for a time in which the cluster is awake. */
@@ -106,12 +129,21 @@ export class IdleTime {
     return Effect.suspend(() => {
       const endMs = this.#nowMs + Duration.toMillis(duration)
       const rest: Effect.Effect<void> = Effect.suspend(() => {
-        if (this.#asleepSinceMs !== undefined) return Effect.andThen(this.#woken, rest)
+        if (this.#asleepSinceMs !== undefined) return Effect.andThen(this.#park(endMs), rest)
         const leftMs = endMs - this.#nowMs
         return leftMs < roundingMs ? Effect.void : Effect.andThen(this.#clock.sleep(Duration.millis(leftMs)), rest)
       })
       return Effect.andThen(this.#clock.sleep(duration), rest)
     })
+  }
+
+  #park(endMs: number): Effect.Effect<void> {
+    return Effect.callback((resume) => Effect.sync(this.#parked.add(endMs, () => resume(Effect.yieldNow))))
+  }
+
+  /** Lets the sleepers go on whose sleep ends within `ms`. */
+  #unpark(ms: number): void {
+    while (this.#parked.firstMs < this.#nowMs + ms + roundingMs) this.#parked.fireFirst()
   }
 
   readonly pause: TestHooks["pause"] = (ms, dueInMs) =>
@@ -139,7 +171,7 @@ export class IdleTime {
     pause: (ms, dueInMs) => this.#onOwnClock(ms, () => this.pause(ms, dueInMs)),
     pausePolling: (ms) => this.#onOwnClock(ms, () => this.#pausePolling(ms)),
     setRenewed: (lease, by) => {
-      this.onActivity()
+      this.onRoutine()
       if (by === this.#clock) this.#renewed.add(lease)
       else this.#renewed.delete(lease)
     },
@@ -168,15 +200,29 @@ export class IdleTime {
     if (hasEnded) this.onActivity()
   }
 
-  /** Puts the cluster to sleep whenever it is healthy, and has been quiet for `quietMs`. */
-  run(quietMs: number, isHealthy: Effect.Effect<boolean>): Effect.Effect<never> {
-    const leftMs = (): number => this.#activeAtMs + quietMs - this.#nowMs
-    const watching = Effect.forever(Effect.gen({ self: this }, function*() {
-      yield* this.#clock.sleep(Duration.millis(leftMs() < roundingMs ? quietMs : leftMs()))
-      if (!(yield* isHealthy) || this.#requests > 0 || leftMs() >= roundingMs) return
-      if (this.#asleepSinceMs === undefined) this.#fallAsleep()
-      yield* this.#woken
-    }))
-    return Effect.ensuring(watching, Effect.sync(() => this.onActivity()))
+  /** Puts the cluster to sleep whenever it is healthy, and has been quiet for long enough. */
+  run({ longMs, recoveryMs, shortMs }: QuietTimes, isHealthy: Effect.Effect<boolean>): Effect.Effect<never> {
+    const leftMs = (): number => {
+      const isRecovering = this.#activeAtMs - this.#disturbedAtMs < recoveryMs
+      return this.#activeAtMs + (isRecovering ? longMs : shortMs) - this.#nowMs
+    }
+    const isQuiet = (): boolean => this.#requests === 0 && leftMs() < roundingMs
+    const watching = Effect.gen({ self: this }, function*() {
+      for (;;) {
+        // The pauses double while a request or a fault keeps the cluster awake.
+        const ms = leftMs() < roundingMs ? Math.min(longMs, this.#nowMs - this.#activeAtMs) : leftMs()
+        this.#unpark(ms)
+        yield* this.#clock.sleep(Duration.millis(ms))
+        // A request can begin during the health check.
+        if (!isQuiet() || !(yield* isHealthy) || !isQuiet()) continue
+        if (this.#asleepSinceMs === undefined) this.#fallAsleep()
+        yield* this.#woken
+      }
+    })
+    const stop = Effect.sync(() => {
+      this.onRoutine()
+      this.#unpark(Infinity)
+    })
+    return Effect.ensuring(watching, stop)
   }
 }

@@ -8,8 +8,10 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { TestClock } from "effect/testing/TestClock"
 import * as Configuration from "../../domain/Configuration.ts"
+import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
+import { announcementDelayMs } from "../../domain/Replication.ts"
 import * as Settings from "../../domain/Settings.ts"
 import type * as Step from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
@@ -23,25 +25,31 @@ import * as TestHooks from "../../services/TestHooks.ts"
 import { decide } from "../rules/Majorities.ts"
 import { aroundCalls } from "./Calls.ts"
 import type { Options } from "./ClusterOptions.ts"
-import type { IdleTime } from "./IdleTime.ts"
+import type { IdleTime, QuietTimes } from "./IdleTime.ts"
 import type { Process } from "./Process.ts"
 import { asTestClock, SimulatedTime } from "./SimulatedTime.ts"
 
+const isSameRole = (a: NodeState, b: NodeState): boolean => a.term === b.term && a.role._tag === b.role._tag
+
 const isSamePlace = (a: NodeState, b: NodeState): boolean =>
-  a.term === b.term && a.role._tag === b.role._tag && a.log === b.log && a.commitIndex === b.commitIndex
+  isSameRole(a, b) && a.log === b.log && a.commitIndex === b.commitIndex
+
+/** The events of a healthy cluster that serves requests. */
+const routine = new Set<Event["_tag"]>(["Ticked", "Received", "Propose", "Applied", "Read", "OpenSession", "Compared"])
 
 /** Reports every step but those of a heartbeat. */
 export const withSteps = (idle: IdleTime, step: typeof Step.step): typeof Step.step => (before, event, nowMs) => {
   const stepped = step(before, event, nowMs)
+  if (!routine.has(event._tag) || !isSameRole(before, stepped.state)) idle.onActivity()
   if (!isSamePlace(before, stepped.state)) idle.onChange()
-  else if (event._tag !== "Ticked" && event._tag !== "Received") idle.onActivity()
+  else if (event._tag !== "Ticked" && event._tag !== "Received") idle.onRoutine()
   return stepped
 }
 
 /** Reports requests, whose deadlines would stand still with the node's clock. */
 export const withNodeRequests = (idle: IdleTime, node: RaftNode.Service): RaftNode.Service => {
   const { changes, halted, measures, status, whileLeading, ...requests } = node
-  const woken = Effect.sync(() => idle.onActivity())
+  const woken = Effect.sync(() => idle.onRoutine())
   const wrapped = aroundCalls(requests, { effect: (call) => idle.during(call), stream: Stream.onStart(woken) })
   return { ...wrapped, changes, halted, measures, status, whileLeading }
 }
@@ -164,6 +172,14 @@ const duringLongMoves = (clock: TestClock, skipping: Effect.Effect<never>): Effe
   return Effect.acquireRelease(install, () => Effect.sync(() => isOpen = false))
 }
 
+const quietTimes = (settings: Required<Settings.Settings>): QuietTimes => ({
+  shortMs: announcementDelayMs(settings) + 1,
+  // Raft reacts to every change within an election timeout.
+  longMs: settings.electionTimeoutMsMax,
+  // This includes the first comparison of the states.
+  recoveryMs: Settings.defaults.compareIntervalMs + 4 * settings.electionTimeoutMsMax
+})
+
 /** Skips idle time until the scope closes. */
 export const skipIdleTime = Effect.fnUntraced(function*(
   options: Options,
@@ -178,8 +194,7 @@ export const skipIdleTime = Effect.fnUntraced(function*(
   const hasNoFault = (): boolean =>
     links.isReliable(settings) && [...cluster.processes.values()].every(({ isSteady }) => isSteady)
   const isHealthy = Effect.map(cluster.statuses, (statuses) => hasNoFault() && isSettled(statuses))
-  // Raft reacts to every change within an election timeout.
-  const skipping = idle.run(settings.electionTimeoutMsMax, isHealthy)
+  const skipping = idle.run(quietTimes(settings), isHealthy)
   const clock = asTestClock(yield* Clock.Clock)
   const isOwnClock = (yield* Scheduler.Scheduler) instanceof SimulatedTime
   yield* clock === undefined || isOwnClock ? Effect.forkScoped(skipping) : duringLongMoves(clock, skipping)
