@@ -38,7 +38,10 @@ const withPromises = (begin: (titan: Awaited<ReturnType<typeof serve>>) => unkno
   Effect.acquireUseRelease(
     Effect.promise(serve),
     (titan) =>
-      Effect.andThen(Effect.sync(() => void begin(titan)), measure((ms) => Effect.promise(() => titan.clock.advance(ms)))),
+      Effect.andThen(
+        Effect.sync(() => void begin(titan)),
+        measure((ms) => Effect.promise(() => titan.clock.advance(ms)))
+      ),
     (titan) => Effect.promise(() => titan.close())
   )
 

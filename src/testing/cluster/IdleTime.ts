@@ -47,6 +47,7 @@ export class IdleTime {
   #sleptMs = 0
   #activeAtMs = 0
   #disturbedAtMs = 0
+  #recoveryMs = Infinity
   /** The sleepers that stood still, by the end of their sleep. Most wakes are too short for them. */
   readonly #parked = new Timers()
   #requests = 0
@@ -69,6 +70,14 @@ export class IdleTime {
     return this.#asleepSinceMs === undefined ? 0 : monotonicMs(this.#clock) - this.#asleepSinceMs
   }
 
+  get isAwake(): boolean {
+    return this.#asleepSinceMs === undefined
+  }
+
+  get #isRecovering(): boolean {
+    return this.#activeAtMs - this.#disturbedAtMs < this.#recoveryMs
+  }
+
   skippedMs(): number {
     return this.#sleptMs + this.#presentSleepMs
   }
@@ -82,6 +91,7 @@ export class IdleTime {
   onActivity(): void {
     this.#disturbedAtMs = this.#nowMs
     this.onRoutine()
+    this.#unpark(Infinity)
   }
 
   /** Wakes the cluster, and keeps it awake for a quiet moment. */
@@ -149,9 +159,14 @@ export class IdleTime {
   readonly pause: TestHooks["pause"] = (ms, dueInMs) =>
     Effect.suspend(() => {
       const clockChanges = this.#clockChanges
+      const endMs = this.#nowMs + ms
       return Effect.flatMap(Effect.sleep(ms), () => {
         if (this.#asleepSinceMs === undefined || this.#clockChanges > clockChanges) return Effect.void
-        return Effect.raceFirst(this.#woken, Effect.sleep(Math.max(0, dueInMs?.() ?? Infinity)))
+        // A renewed lease ages only while the cluster is awake, so most wakes need no renewal.
+        if (dueInMs === undefined && !this.#isRecovering) return this.#park(endMs)
+        const restMs = dueInMs?.() ?? Infinity
+        if (restMs <= 0) return Effect.void
+        return restMs === Infinity ? this.#woken : Effect.raceFirst(this.#woken, Effect.sleep(restMs))
       })
     })
 
@@ -202,13 +217,17 @@ export class IdleTime {
 
   /** Puts the cluster to sleep whenever it is healthy, and has been quiet for long enough. */
   run({ longMs, recoveryMs, shortMs }: QuietTimes, isHealthy: Effect.Effect<boolean>): Effect.Effect<never> {
-    const leftMs = (): number => {
-      const isRecovering = this.#activeAtMs - this.#disturbedAtMs < recoveryMs
-      return this.#activeAtMs + (isRecovering ? longMs : shortMs) - this.#nowMs
-    }
+    this.#recoveryMs = recoveryMs
+    const leftMs = (): number => this.#activeAtMs + (this.#isRecovering ? longMs : shortMs) - this.#nowMs
+    const wallAheadMs = (): number => this.#clock.currentTimeMillisUnsafe() - monotonicMs(this.#clock)
     const isQuiet = (): boolean => this.#requests === 0 && leftMs() < roundingMs
     const watching = Effect.gen({ self: this }, function*() {
-      for (;;) {
+      for (let aheadMs = wallAheadMs();;) {
+        // The test can set its wall clock back, which counts whole milliseconds.
+        if (wallAheadMs() < aheadMs - 1) {
+          aheadMs = wallAheadMs()
+          this.onActivity()
+        }
         // The pauses double while a request or a fault keeps the cluster awake.
         const ms = leftMs() < roundingMs ? Math.min(longMs, this.#nowMs - this.#activeAtMs) : leftMs()
         this.#unpark(ms)

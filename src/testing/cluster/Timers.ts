@@ -10,14 +10,19 @@ interface Timer {
 
 const isBefore = (a: Timer, b: Timer): boolean => a.atMs < b.atMs || (a.atMs === b.atMs && a.number < b.number)
 
+/** Smaller heaps keep their cancelled timers until these are due. */
+const sweepLengthMin = 256
+
 export class Timers {
   /** A binary heap: the timer at position `i` is before those at `2 * i + 1` and `2 * i + 2`. */
-  readonly #heap: Array<Timer> = []
+  #heap: Array<Timer> = []
   #added = 0
+  #sweepLength = sweepLengthMin
 
   /** Sets a timer. Returns a function that cancels it. */
   add(atMs: number, fire: () => void): () => void {
     const timer: Timer = { atMs, number: this.#added++, fire, isCancelled: false }
+    if (this.#heap.length >= this.#sweepLength) this.#sweep()
     let at = this.#heap.length
     this.#heap.push(timer)
     while (at > 0) {
@@ -45,6 +50,12 @@ export class Timers {
   /** Removes the timer of `firstMs`, and calls it. */
   fireFirst(): void {
     if (this.firstMs < Infinity) this.#pop()?.fire()
+  }
+
+  /** Drops cancelled timers, which hold their fibers. A sorted array is a heap. */
+  #sweep(): void {
+    this.#heap = this.#heap.filter(({ isCancelled }) => !isCancelled).toSorted((a, b) => isBefore(a, b) ? -1 : 1)
+    this.#sweepLength = Math.max(sweepLengthMin, 2 * this.#heap.length)
   }
 
   #pop(): Timer | undefined {

@@ -11,6 +11,7 @@ import * as StateMachine from "../../../src/services/StateMachine.ts"
 import { Draws } from "../../../src/testing/Draws.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { cuttable, startProcess } from "../../layers/coordination/programs.ts"
+import { type Periodic, periodic } from "./periodic.ts"
 import { databases, uses } from "./uses.ts"
 
 type Cluster = TestCluster.TestCluster
@@ -28,10 +29,20 @@ const faults = [
   (cluster: Cluster, id: string) => cluster.crash(id)
 ]
 
+const warmUpMs = 20_000
+
+/** Keeps a new cluster awake until it has recovered from its start, and so takes short wakes. */
+const warmUp = Effect.gen(function*() {
+  const store = yield* KeyValueClient.KeyValueClient
+  yield* Effect.replicateEffect(Effect.delay(store.get("key"), 250), 32)
+  yield* TestClock.setTime(warmUpMs)
+})
+
 /** Runs some uses at random times. Returns what they have noted and when, and the traffic. */
 const run = (seed: number, names: ReadonlyArray<keyof typeof uses>, skipIdleTime: boolean) =>
   Effect.gen(function*() {
     const cluster = yield* TestCluster.TestCluster
+    yield* warmUp
     const draws = new Draws(seed)
     const notes = new Map<string, Array<readonly [text: string, atMs: number]>>()
     for (const name of names) {
@@ -43,7 +54,7 @@ const run = (seed: number, names: ReadonlyArray<keyof typeof uses>, skipIdleTime
     }
     const fault = draws.pick(faults)(cluster, yield* follower(cluster), draws.between(1000, 40_000))
     yield* Effect.forkChild(Effect.delay(fault, draws.between(1000, 40_000)))
-    yield* TestClock.setTime(lengthMs)
+    yield* TestClock.setTime(warmUpMs + lengthMs)
     return { notes: structuredClone(notes), messages: cluster.network.delivered() }
   }).pipe(Effect.provide(TestCluster.layer({ seed, databases, skipIdleTime }))) as Effect.Effect<
     { notes: Map<string, Array<readonly [string, number]>>; messages: number }
@@ -134,6 +145,46 @@ describe("skipping idle time", () => {
       assert.deepStrictEqual(done, ["a", "b"])
     }))
 
+  const stepsMax: Record<keyof typeof periodic, number> = {
+    "put": 18,
+    "lock": 60,
+    "cron job": 33,
+    "scheduled job": 37,
+    "delayed job": 46,
+    "insert": 18
+  }
+
+  for (const name of Object.keys(periodic) as Array<keyof typeof periodic>) {
+    it.effect(`leaves at most ${stepsMax[name]} steps for one ${name} per minute`, () => {
+      const work: Periodic = periodic[name]
+      let steps = 0
+      let events = 0
+      return Effect.gen(function*() {
+        yield* warmUp
+        yield* Effect.forkChild(work.run(Effect.sync(() => void events++)))
+        yield* TestClock.adjust("70 seconds")
+        steps = 0
+        events = 0
+        yield* TestClock.adjust("20 minutes")
+        assert.strictEqual(events, 20)
+        assert.isAtMost(steps / events, stepsMax[name])
+      }).pipe(Effect.provide(TestCluster.layer({ ...work.options, skipIdleTime: true, observe: () => void steps++ })))
+    })
+  }
+
+  it.effect("still renews leases and compares states when all wakes are short", () =>
+    Effect.gen(function*() {
+      const { statuses } = yield* TestCluster.TestCluster
+      const store = yield* KeyValueClient.KeyValueClient
+      yield* warmUp
+      const lease = yield* store.lease({ ttl: "1 second" })
+      const { revision } = yield* store.put("key", "", { lease })
+      yield* Effect.replicateEffect(Effect.delay(store.get("key"), "2 seconds"), 400)
+      assert.isAbove(yield* lease.remainingMs, 500)
+      assert.strictEqual((yield* store.get("key"))._tag, "Some")
+      for (const { comparison } of yield* statuses) assert.isAtLeast(comparison?.index ?? 0, revision)
+    }).pipe(Effect.scoped, Effect.provide(TestCluster.layer({ settings: { compareIntervalMs: 500 } }))))
+
   const disturbances: Record<string, (cluster: Cluster, id: string) => Effect.Effect<unknown>> = {
     "a partition": (cluster, id) => cluster.isolate(id),
     "a pause": (cluster, id) => cluster.pause(id),
@@ -147,6 +198,7 @@ describe("skipping idle time", () => {
       Effect.gen(function*() {
         const cluster = yield* TestCluster.TestCluster
         const id = yield* follower(cluster)
+        yield* warmUp
         yield* TestClock.adjust("1 day")
         const before = cluster.network.delivered()
         yield* disturb(cluster, id)
