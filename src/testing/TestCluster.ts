@@ -210,7 +210,8 @@ const networkOf = (
     seed: options.seed,
     // Delays follow the test's clock: a message travels on while its sender is paused, and whatever
     // the sender's clock does.
-    after: (delayMs, arrive) => outside(Effect.andThen(sleep(delayMs), Effect.sync(arrive))),
+    after: (delayMs, arrive) =>
+      delayMs === 0 && idle?.isAwake === true ? arrive() : outside(Effect.andThen(sleep(delayMs), Effect.sync(arrive))),
     ...options.network,
     ...tapOf(options, recorder)
   })
