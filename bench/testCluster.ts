@@ -7,17 +7,16 @@ import * as TestCluster from "../src/testing/TestCluster.ts"
 import { type Periodic, periodic } from "../test/testing/cluster/periodic.ts"
 import { cell } from "./table.ts"
 
-const minutesPerDay = 1440
-const dayMs = minutesPerDay * 60_000
-const warmUpMs = dayMs / 6
+const events = 360
+const warmUpMs = 120 * 60_000
 
-/** Returns the milliseconds per event in a day. */
+/** Returns the milliseconds per event. */
 const measure = Effect.fnUntraced(function*(advance: (ms: number) => Effect.Effect<void>) {
   yield* advance(warmUpMs)
   const before = process.cpuUsage()
-  yield* advance(dayMs)
+  yield* advance(events * 60_000)
   const { system, user } = process.cpuUsage(before)
-  return (system + user) / 1000 / minutesPerDay
+  return (system + user) / 1000 / events
 })
 
 const withEffect = ({ options, run }: Periodic): Effect.Effect<number> =>
@@ -47,6 +46,7 @@ const withPromises = (begin: (titan: Awaited<ReturnType<typeof serve>>) => unkno
 
 const rows: Record<string, Effect.Effect<number>> = {
   ...Object.fromEntries(Object.entries(periodic).map(([name, work]) => [name, withEffect(work)])),
+  "cron job, one server": withEffect({ ...periodic["cron job"], options: { size: 1 } }),
   "cron job, serveInMemory": withPromises((titan) => titan.cron.run("sweep", "* * * * *", () => {})),
   "timer, serveInMemory": withPromises((titan) => titan.machine("alarm").propose("ring"))
 }
