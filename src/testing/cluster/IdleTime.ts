@@ -48,7 +48,7 @@ export class IdleTime {
   #activeAtMs = 0
   #disturbedAtMs = 0
   #recoveryMs = Infinity
-  /** The sleepers that stood still, by the end of their sleep. Most wakes are too short for them. */
+  /** The sleepers that stood still, by their deadlines. Most wakes are too short for them. */
   readonly #parked = new Timers()
   #requests = 0
   #clockChanges = 0
