@@ -159,8 +159,8 @@ export const layerWithLimits = (limits: Limits): Layer.Layer<StateMachine> => la
  * @category layers
  * @since 0.2.0
  */
-export const layerWithMachines = (machines: NamedLayers.Machines, limits: Limits = {}): Layer.Layer<StateMachine> =>
-  Layer.fresh(Layer.effect(
+export const layerWithMachines = (machines: NamedLayers.Machines, limits: Limits = {}): Layer.Layer<StateMachine> => {
+  const store = Layer.fresh(Layer.effect(
     StateMachine,
     Effect.zipWith(
       Effect.context<never>(),
@@ -168,6 +168,9 @@ export const layerWithMachines = (machines: NamedLayers.Machines, limits: Limits
       (context, built) => StateMachine.of(combine(makeStore(limits, context), built))
     )
   ))
+  NamedLayers.storeLayers.add(store)
+  return store
+}
 
 /**
  * The key-value store as the state machine of a node. Each build of the layer creates a new, empty

@@ -31,7 +31,7 @@ import * as TestHooks from "../services/TestHooks.ts"
 import { inSimulatedTime, layerProblem } from "./cluster/ClusterLayer.ts"
 import type { LayerOptions, Options } from "./cluster/ClusterOptions.ts"
 import { ClusterPicture } from "./cluster/ClusterPicture.ts"
-import { connect } from "./cluster/Connection.ts"
+import { connect, type Nodes as RunningNodes } from "./cluster/Connection.ts"
 import { IdleTime } from "./cluster/IdleTime.ts"
 import { skipIdleTime, skipsIdleTime, WatchedNetwork } from "./cluster/IdleWatch.ts"
 import { InvariantChecks } from "./cluster/InvariantChecks.ts"
@@ -39,6 +39,7 @@ import { Nodes } from "./cluster/Nodes.ts"
 import { Process } from "./cluster/Process.ts"
 import * as Program from "./cluster/Program.ts"
 import { seededClient, seededHooks } from "./cluster/SeededHooks.ts"
+import * as ServerOptions from "./cluster/ServerOptions.ts"
 import { patienceMs } from "./cluster/SimulatedTime.ts"
 import { Draws } from "./Draws.ts"
 import { CurrentRecorder, type Recorder } from "./picture/Recorder.ts"
@@ -151,14 +152,12 @@ const optionNames: KnownOptions.Names<Options> = {
   size: true,
   spares: true,
   stateMachine: true,
-  databases: true,
-  machines: true,
+  commandBytesMax: true,
+  ...ServerOptions.names,
   seed: true,
   skipIdleTime: true,
-  settings: true,
   network: true,
   requestTimeoutMs: true,
-  waitingRequestsMax: true,
   ...OwnLayers.names,
   tap: true,
   observe: true,
@@ -219,6 +218,16 @@ const networkOf = (
   return idle === undefined ? { network, isReliable: () => false } : new WatchedNetwork(idle, network, options.network)
 }
 
+/** Returns the function that makes the clients of a cluster, and their hooks. */
+const clientsOf = (endpoints: ReadonlyArray<NodeId>, nodes: RunningNodes, seed: number, idle: IdleTime | undefined) => {
+  const draws = new Draws(seed).fork()
+  const seeded = { ...seededHooks(draws.fork()), roundTripMs: 0 }
+  const hooks = { ...seeded, ...idle?.hooks }
+  const makeClient = (options?: Options["client"]) =>
+    seededClient(RaftClient.make({ ...options, endpoints }, connect(nodes, hooks)), seeded, draws)
+  return { hooks, makeClient }
+}
+
 const leaderOnceElected = (leader: TestCluster["leader"]): Effect.Effect<NodeId> =>
   Effect.gen(function*() {
     for (let ms = 0; ms < patienceMs; ms += 10) {
@@ -277,9 +286,11 @@ const faultsOf = (nodes: Nodes, { network, processes }: Pick<TestCluster, "netwo
  * @category constructors
  * @since 0.1.0
  */
-export const make = Effect.fnUntraced(function*(options: Options) {
-  KnownOptions.check(options, optionNames, "a test cluster")
-  OwnLayers.check(options)
+export const make = Effect.fnUntraced(function*(given: Options) {
+  KnownOptions.check(given, optionNames, "a test cluster")
+  OwnLayers.check(given)
+  const checked = ServerOptions.check(given)
+  const options = { ...given, settings: checked.settings }
   const ids = Array.from({ length: options.size + (options.spares ?? 0) }, (_, i) => `n${i + 1}`)
   const first = Configuration.ofVoters(ids.slice(0, options.size))
   const clock = yield* Clock.Clock
@@ -295,9 +306,9 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const figure3 = new Figure3(diskOf)
   figure3.configuration = first
   const watch = new InvariantChecks(figure3, diskOf, options.observe, recorder)
-  const { databaseFile, prepare, stateMachine } = yield* Program.make(options)
+  const { databaseFile, prepare, ...server } = yield* Program.make(options, checked)
   const parent = yield* Scope.Scope
-  const nodes = new Nodes({ ...options, stateMachine }, { ids, first, network, watch, idle, disks, processes, parent })
+  const nodes = new Nodes({ ...options, ...server }, { ids, first, network, watch, idle, disks, processes, parent })
   const { of, up } = nodes
   yield* Effect.addFinalizer((exit) =>
     Effect.andThen(
@@ -311,16 +322,15 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   yield* Effect.orDie(Effect.forEach(ids, nodes.start, { discard: true }))
   const node = (id: NodeId) => of(up, id).node
   const running = () => [...up.keys()]
-  const draws = new Draws(options.seed).fork()
-  const seeded = { ...seededHooks(draws.fork()), roundTripMs: 0 }
-  const hooks = { ...seeded, ...idle?.hooks }
-  const connected = RaftClient.make({ endpoints: ids }, connect({ node, running, processes }, hooks))
-  const bare = yield* seededClient(connected, seeded, draws)
+  const { hooks, makeClient } = clientsOf(ids, { node, running, processes }, options.seed, idle)
+  const bare = yield* makeClient(options.client)
+  // As on a server, the options of the program's client don't apply to migrations.
+  const migrator = options.client === undefined ? undefined : yield* makeClient()
   const client = picture?.client(bare) ?? bare
   TestHooks.attach(client.read, hooks)
   const cluster: TestCluster = {
     ids,
-    client: yield* prepare(client),
+    client: yield* prepare(client, migrator),
     network,
     disks,
     processes,

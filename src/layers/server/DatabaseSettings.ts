@@ -59,7 +59,7 @@ const functionProblem = (name: string, given: unknown): string | undefined => {
 }
 
 /** Returns the reason why the options `functions` and `extensions` are invalid, if there is one. */
-export const additionsProblem = ({ extensions = [], functions = {} }: DatabaseOptions): string | undefined => {
+const additionsProblem = ({ extensions = [], functions = {} }: DatabaseOptions): string | undefined => {
   if (!Array.isArray(extensions) || !extensions.every((path) => typeof path === "string")) {
     return `extensions: expected a list of paths as strings, such as ["./vec0.so"], but it is ${shown(extensions)}`
   }

@@ -4,6 +4,7 @@
  */
 import * as Raft from "../../domain/Settings.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
+import type { Names } from "../../support/KnownOptions.ts"
 import { shown } from "../kv/Arguments.ts"
 import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
 import * as ValidValues from "./ValidValues.ts"
@@ -23,6 +24,31 @@ export type FlagOptions = {
   readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" | "size" ? string : never)
 }
 
+/** The settings of addresses, files and credentials. Test clusters take all others. */
+const deploymentKeys = [
+  "id",
+  "listen",
+  "etcdListen",
+  "peers",
+  "directory",
+  "backupDir",
+  "backupEvery",
+  "backupKeep",
+  "join",
+  "learner",
+  "allowedHosts",
+  "cluster",
+  "peerProtocol",
+  "certificate",
+  "key",
+  "ca",
+  "tokens",
+  "allowPlaintext"
+] as const satisfies ReadonlyArray<Key>
+
+/** The options that test clusters take too. */
+export type SharedFlagOptions = Omit<FlagOptions, NamesOf<typeof deploymentKeys[number]>>
+
 const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
 /** Returns all names of a setting. A name with a dot is inside of another option. */
@@ -33,10 +59,15 @@ const namesOf = (key: Key): ReadonlyArray<string> => {
   return [...new Set([option, camelCase(flag), camelCase(plural), ...nested])]
 }
 
+const outerNames = (some: ReadonlyArray<Key>): Readonly<Record<string, true>> =>
+  Object.fromEntries(some.flatMap(namesOf).filter((name) => !name.includes(".")).map((name) => [name, true]))
+
 /** The names of all `FlagOptions`. */
-export const names: Readonly<Record<string, true>> = Object.fromEntries(
-  keys.flatMap(namesOf).filter((name) => !name.includes(".")).map((name) => [name, true])
-)
+export const names = outerNames(keys)
+
+export const sharedNames = outerNames(keys.filter((key) => !deploymentKeys.some((one) => one === key))) as Names<
+  SharedFlagOptions
+>
 
 const valueAt = (options: object, name: string): unknown =>
   name.split(".").reduce<unknown>((outer, part) => Reflect.get(Object(outer), part), options)

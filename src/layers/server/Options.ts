@@ -106,6 +106,11 @@ export interface StoreLimits {
   readonly quotas?: ReadonlyArray<string> | string | undefined
 }
 
+/** The limits and times of a server and its client, which test clusters take too. */
+export interface SharedOptions
+  extends Omit<OptionNames.SharedFlagOptions, "databases">, Pick<Options, "client" | "settings">
+{}
+
 const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = {
   tls: true,
   token: true,
@@ -242,10 +247,14 @@ const withElectionTimeout = ({ heartbeatMs }: Given, described: Described): Desc
   return { ...described, description: { ...description, raft } }
 }
 
+/** Like `describe`, for options that no variables add to. */
+export const describeAlone = (options: Given): Effect.Effect<Described, SettingsError> =>
+  Effect.map(describe(options), (described) => withElectionTimeout(options, described))
+
 /** Returns the settings of a server that reads nothing but its options. */
 export const read = (options: Given): Effect.Effect<Described, SettingsError> =>
   Effect.filterOrFail(
-    Effect.map(describe(options), (described) => withElectionTimeout(options, described)),
+    describeAlone(options),
     ({ description }) => description.values.directory !== undefined,
     () => invalid(noDirectory)
   )

@@ -7,7 +7,7 @@ import { hostname } from "node:os"
 import { performance } from "node:perf_hooks"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import { defaults, type Settings } from "../../domain/Settings.ts"
+import { defaults } from "../../domain/Settings.ts"
 import { teamOf } from "../../services/client/GuardedNode.ts"
 import type { OwnStorage, OwnTransport } from "../../services/OwnLayers.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
@@ -22,7 +22,6 @@ import * as LogLevel from "../http/LogLevel.ts"
 import * as OtherProtocols from "../http/OtherProtocols.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import * as Store from "../KeyValueStore.ts"
-import { keyBytesMax } from "../kv/model/Limits.ts"
 import * as EventLoop from "../metrics/EventLoop.ts"
 import * as Metrics from "../metrics/Metrics.ts"
 import * as WorkloadSource from "../metrics/WorkloadSource.ts"
@@ -30,6 +29,7 @@ import * as TransportHttp from "../peer/TransportHttp.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import { Verifying } from "../storage/SnapshotBlocks.ts"
 import * as StorageFile from "../storage/StorageFile.ts"
+import * as Assembly from "./Assembly.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import { type Cluster, etcdUrl } from "./ClusterSettings.ts"
 import * as DashboardRoutes from "./DashboardRoutes.ts"
@@ -55,7 +55,7 @@ export type PeerProtocol = NonNullable<Values["peerProtocol"]>
 
 const transports = { rpc: TransportHttp.layer, frames: TransportSocket.layer }
 
-export interface Options {
+export interface Options extends Assembly.Options {
   readonly cluster: Cluster
   /**
    * The cluster id of the data directory, or of the cluster that this server creates or has joined.
@@ -67,11 +67,6 @@ export interface Options {
   readonly backups?: AutomaticBackups.Options | undefined
   /** Further host names that clients may use for this server, such as a load balancer's. */
   readonly allowedHosts: ReadonlyArray<string>
-  readonly settings: Partial<Settings>
-  /** The longest value of the key-value store. Absent if the server has another state machine. */
-  readonly valueBytesMax?: number | undefined
-  /** The longest command of another state machine. */
-  readonly commandBytesMax?: number | undefined
   readonly logSegmentBytes: number
   readonly peerProtocol: PeerProtocol
   readonly limits: OpenFileLimit.Limits
@@ -138,18 +133,6 @@ const observed = (
     })
   }))
 
-/** An upper bound for the size of an encoded command without its key and value. */
-const commandOverheadBytes = 256
-
-/**
- * Returns the longest command. Clients of `/rpc` send encoded commands, so the limit for values
- * becomes a limit for commands there.
- */
-const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
-  valueBytesMax === undefined
-    ? commandBytesMax ?? RaftNode.defaults.commandBytesMax
-    : valueBytesMax + keyBytesMax + commandOverheadBytes
-
 /** Returns the node with its storage and its transport. It needs a state machine. */
 export const node = (options: Options, verifying: Verifying) => {
   const { begins, id, urls } = options.cluster
@@ -167,14 +150,7 @@ export const node = (options: Options, verifying: Verifying) => {
   const configuration = begins._tag === "Join" || options.isToBeAdded === true
     ? Configuration.unknown
     : Configuration.ofVoters([...urls.keys()].toSorted(), urls)
-  const { waitingBytesMax, waitingRequestsMax } = options.limits
-  const raft = RaftNode.layer({
-    configuration,
-    settings: options.settings,
-    commandBytesMax: longestCommand(options),
-    waitingRequestsMax,
-    waitingBytesMax
-  })
+  const raft = RaftNode.layer({ configuration, ...Assembly.nodeOptions(options) })
   return AutomaticBackups.layer(options.backups).pipe(
     Layer.provideMerge(raft),
     Layer.provideMerge(ServerTransport.layer(options, transport)),

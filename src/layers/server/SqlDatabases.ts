@@ -49,6 +49,6 @@ export const open = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   return {
     machines,
     migrating: Layer.effectDiscard(Effect.forkScoped(migrating)),
-    forProgram: (client, deadlineMs = 5000) => ({ ...client, ownDatabases: own(cluster.url, deadlineMs) })
+    forProgram: (client, deadlineMs) => ({ ...client, ownDatabases: own(cluster.url, deadlineMs) })
   }
 })

@@ -3,59 +3,26 @@
  * loads its certificates and tokens, and finds out which cluster it belongs to.
  */
 import * as Effect from "effect/Effect"
-import * as Raft from "../../domain/Settings.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import type * as RaftClientHttp from "../client-protocol/RaftClientHttp.ts"
-import * as Quota from "../kv/rights/Quota.ts"
-import type { Databases } from "../sql/model/Options.ts"
 import * as DisposableFolders from "../storage/DisposableFolders.ts"
 import { permissionProblem } from "../storage/wal/File.ts"
+import * as Assembly from "./Assembly.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import * as ClusterLookup from "./ClusterLookup.ts"
 import * as ClusterSettings from "./ClusterSettings.ts"
 import * as DatabaseSettings from "./DatabaseSettings.ts"
+import { checkNumbers, type Description } from "./NumberChecks.ts"
 import * as OpenFileLimit from "./OpenFileLimit.ts"
 import * as Security from "./Security.ts"
 import { invalid, type ServerError } from "./ServerError.ts"
 import type * as ServerLayer from "./ServerLayer.ts"
-import { type Complete, complete, describe, givenIn, keys, type Values } from "./ServerSettings.ts"
-import { type Name, SettingNames } from "./SettingNames.ts"
+import { type Complete, complete } from "./ServerSettings.ts"
+import { SettingNames } from "./SettingNames.ts"
 import { awaitPredecessor } from "./Takeover.ts"
 
-/** A server as its flags, variables or options describe it. */
-export interface Description {
-  readonly values: Values
-  /** Settings of Raft in a program, which may have no flag. */
-  readonly raft?: Partial<Raft.Settings> | undefined
-  /** The databases of a program, with options that have no flag. */
-  readonly databases?: Databases | undefined
-}
-
-const rangeProblem = (values: Values, name: Name): string | undefined => {
-  for (const key of keys) {
-    const { max, min } = describe(key)
-    const value = values[key]
-    if (value === undefined || min === undefined) continue
-    if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= (max ?? Infinity)) continue
-    return `${name(key)} ${value}: expected ${max === undefined ? "a whole number above 0" : `${min} to ${max}`}`
-  }
-  const { historyBytesMax: history, storeBytesMax: most } = values
-  return most !== undefined && history !== undefined && history >= most
-    ? `${name("historyBytesMax")} ${history}: expected less than ${
-      name("storeBytesMax")
-    } ${most}, which includes the history`
-    : undefined
-}
-
-const electionTimeout = (text: string, name: Name): Effect.Effect<Partial<Raft.Settings>, SettingsError> => {
-  const [, min, max] = /^(\d{1,9})-(\d{1,9})$/.exec(text) ?? []
-  return min === undefined
-    ? Effect.fail(
-      invalid(`${name("electionTimeoutMs")} ${text}: expected MIN-MAX in milliseconds, such as 150-300`)
-    )
-    : Effect.succeed({ electionTimeoutMsMin: Number(min), electionTimeoutMsMax: Number(max) })
-}
+export { checkNumbers, type Description } from "./NumberChecks.ts"
 
 const parseCluster = Effect.fnUntraced(function*(values: Complete, isTls: boolean) {
   const { id, join = [], learner, peers = [] } = values
@@ -69,26 +36,6 @@ const parseCluster = Effect.fnUntraced(function*(values: Complete, isTls: boolea
     )
   }
   return parsed.value
-})
-
-/**
- * Checks the numbers, and returns the settings of Raft that aren't defaults, if all of them are
- * valid together.
- */
-export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Description) {
-  const name = yield* SettingNames
-  const problem = rangeProblem(values, name)
-  if (problem !== undefined) return yield* invalid(problem)
-  const quotas = Quota.parseAll(values.quotas ?? [])
-  if ("problem" in quotas) return yield* invalid(`${name("quotas")} ${quotas.problem}`)
-  const { electionTimeoutMs } = values
-  const overrides: Partial<Raft.Settings> = {
-    ...Object.fromEntries(Object.entries(givenIn(values)).filter(([key]) => Object.hasOwn(Raft.defaults, key))),
-    ...(electionTimeoutMs === undefined ? {} : yield* electionTimeout(electionTimeoutMs, name)),
-    ...raft
-  }
-  const made = Raft.make(overrides, name)
-  return "problems" in made ? yield* invalid(made.problems.join("; ")) : overrides
 })
 
 /** Checks all settings, and reads the migrations. Changes nothing. */
@@ -154,11 +101,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     logSegmentBytes,
     peerProtocol,
     limits,
-    storeLimits: {
-      storeBytesMax: values.storeBytesMax,
-      historyBytesMax: values.historyBytesMax,
-      quotas: values.quotas
-    },
+    storeLimits: Assembly.storeLimits(values),
     security
   }
   return { composition, membership, isNew }

@@ -4,6 +4,7 @@ import type { Numbering } from "../../domain/Numbering.ts"
 import type { Settings } from "../../domain/Settings.ts"
 import type { Machines } from "../../layers/KeyValueStore.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import type { SharedOptions } from "../../layers/server/Options.ts"
 import type { Databases } from "../../layers/sql/model/Options.ts"
 import type { Cluster, OwnTransport } from "../../services/OwnLayers.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
@@ -41,10 +42,15 @@ export const testedLayers = ({ storage, transport }: TestedLayers): TestedLayers
 /**
  * Options for a `TestCluster`: its size, its state machine, its settings and its observers.
  *
+ * **Details**
+ *
+ * Limits, times and `client` have the names, defaults and checks of `Server.layer`. Only
+ * `electionGraceMsMax` is 0 by default, so that timeouts are fixed.
+ *
  * @category options
  * @since 0.1.0
  */
-export interface Options extends TestedLayers {
+export interface Options extends SharedOptions, TestedLayers {
   /** The number of voters that the cluster begins with: the nodes n1 … n(size). */
   readonly size: number
   /**
@@ -70,11 +76,10 @@ export interface Options extends TestedLayers {
    * `make` skips only while the test adjusts its clock by a minute or more.
    */
   readonly skipIdleTime?: boolean
-  /** Unlike on a server, `electionGraceMsMax` is 0 by default, so that timeouts are fixed. */
-  readonly settings?: Partial<Settings>
+  /** With `stateMachine`: the longest command, in bytes. Default 8 MiB. */
+  readonly commandBytesMax?: number | string | undefined
   readonly network?: Omit<TransportMemory.NetworkOptions, "seed" | "tap">
   readonly requestTimeoutMs?: number
-  readonly waitingRequestsMax?: number
   /** Called with the fate of every message. */
   readonly tap?: TransportMemory.NetworkOptions["tap"]
   /** Called with every step of every node, after the step was checked. */
@@ -86,6 +91,11 @@ export interface Options extends TestedLayers {
   readonly picture?: string
   /** The first term and index of the new cluster. Default: from 1, whatever the clock says. */
   readonly numbering?: Numbering
+}
+
+/** Options whose `settings` have all given settings of Raft, as numbers. */
+export interface CheckedOptions extends Options {
+  readonly settings?: Partial<Settings>
 }
 
 /**

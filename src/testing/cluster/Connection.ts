@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { NodeId } from "../../domain/NodeId.ts"
+import * as RequestSizes from "../../layers/client-protocol/RequestSizes.ts"
 import { ofNode } from "../../services/client/Connection.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
@@ -39,12 +40,12 @@ export const connect = (nodes: Nodes, hooks = TestHooks.none): RaftClient.Connec
       return Effect.fail(new RaftClient.Unreachable({ reason: `${url} is down` }))
     }
     const node = nodes.node(url)
-    return Effect.succeed({
+    return Effect.succeed(RequestSizes.limited<RaftClient.Lost>({
       ...ofNode(node, (id) => id),
       subscribe: (request) =>
         Stream.interruptWhen(node.subscribe(request), silence(nodes.processes?.get(url), hooks)).pipe(
           // The client gets a message in a turn of its own process, which can be paused.
           Stream.tap(() => Effect.yieldNow)
         )
-    })
+    }))
   })

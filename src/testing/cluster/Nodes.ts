@@ -9,6 +9,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import { identity } from "effect/Function"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
 import * as Scheduler from "effect/Scheduler"
@@ -17,6 +18,7 @@ import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { countingFromOne } from "../../domain/Numbering.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import type { NodeOptions } from "../../layers/server/Assembly.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import { bound } from "../../services/BoundService.ts"
 import { findFormat } from "../../services/machine/StartupCheck.ts"
@@ -27,14 +29,17 @@ import * as RaftNode from "../../services/RaftNode.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
 import { Storage, type StorageError } from "../../services/Storage.ts"
 import { Transport } from "../../services/Transport.ts"
-import type { Options as ClusterOptions } from "./ClusterOptions.ts"
+import type { CheckedOptions } from "./ClusterOptions.ts"
 import type { IdleTime } from "./IdleTime.ts"
 import { withNodeRequests, withSteps, withUnskippedTime } from "./IdleWatch.ts"
 import type { InvariantChecks } from "./InvariantChecks.ts"
 import * as NodeTransport from "./NodeTransport.ts"
 import type { Process } from "./Process.ts"
 
-type Options = ClusterOptions & Required<Pick<ClusterOptions, "stateMachine">>
+interface Options extends CheckedOptions {
+  readonly stateMachine: Layer.Layer<StateMachine>
+  readonly node: NodeOptions | undefined
+}
 
 /** Tells the layers of a node which one they are built for. */
 export const StartingNode = Context.Reference<NodeId>("titan/testing/StartingNode", { defaultValue: () => "" })
@@ -58,13 +63,13 @@ interface Running {
 }
 
 const nodeLayer = (options: Options, configuration: Configuration.Configuration, step: Watching["step"]) => {
-  const { requestTimeoutMs, settings, waitingRequestsMax } = options
+  const { node, requestTimeoutMs, settings } = options
   return RaftNode.layer({
+    ...node,
     configuration,
     // Tests step the clock by hand, so a failover must not take longer because of earlier faults.
     settings: { electionGraceMsMax: 0, ...settings },
-    ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
-    ...(waitingRequestsMax === undefined ? {} : { waitingRequestsMax })
+    ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs })
   }).pipe(Layer.provide(Layer.succeed(RaftNode.Core)(step)))
 }
 
@@ -76,6 +81,17 @@ const slowed = (process: Process) => (machine: StateMachine["Service"]): StateMa
     return applyMs === 0 ? machine.apply(commands) : Effect.delay(machine.apply(commands), applyMs)
   }
   return { ...machine, apply, ...(format === undefined ? {} : { format: { ...format, apply } }) }
+}
+
+/**
+ * A new cluster of real servers begins with a snapshot (`Bootstrap.ts`), which may reorder the keys
+ * of the initial state. A cluster that counts from 1 has no such snapshot.
+ */
+const withStoredInitial = (machine: StateMachine["Service"]): StateMachine["Service"] => {
+  const initial = findFormat(machine)?.initial
+  const stored = initial?.encoded()
+  if (stored !== undefined) initial?.replace(stored)
+  return machine
 }
 
 /** Returns a function that builds a node within a scope. */
@@ -94,6 +110,7 @@ const makeStart = (
   const step = idle === undefined ? watch.step : withSteps(idle, watch.step)
   const member = nodeLayer(options, first, step)
   const spare = nodeLayer(options, Configuration.unknown, step)
+  const begun = options.numbering === undefined ? withStoredInitial : identity
   let cluster: OwnLayers.Cluster | undefined
   return (id: NodeId, scope: Scope.Scope) => {
     cluster ??= { clusterId: diskOf(id).identity.clusterId }
@@ -112,7 +129,7 @@ const makeStart = (
       ),
       Layer.effect(
         StateMachine,
-        Effect.map(StateMachine, (machine) => watch.machine(id)(slowed(processOf(id))(adopted(machine))))
+        Effect.map(StateMachine, (machine) => watch.machine(id)(slowed(processOf(id))(begun(adopted(machine)))))
       ).pipe(
         Layer.provide(idle === undefined ? given : withUnskippedTime(idle, processOf(id), given))
       )

@@ -9,23 +9,25 @@ import { join } from "node:path"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Random from "../../domain/Random.ts"
 import * as Store from "../../layers/KeyValueStore.ts"
-import { additionsProblem } from "../../layers/server/DatabaseSettings.ts"
+import * as Assembly from "../../layers/server/Assembly.ts"
+import * as DatabaseSettings from "../../layers/server/DatabaseSettings.ts"
+import { invalid } from "../../layers/server/ServerError.ts"
+import { SettingNames } from "../../layers/server/SettingNames.ts"
 import type { Client } from "../../layers/sql/client/Access.ts"
-import { machinePrefix, nameProblem } from "../../layers/sql/model/Limits.ts"
-import type { Databases } from "../../layers/sql/model/Options.ts"
-import { SettingsError } from "../../services/RaftErrors.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Options } from "./ClusterOptions.ts"
 import { StartingNode } from "./Nodes.ts"
+import * as ServerOptions from "./ServerOptions.ts"
 
 interface Program {
+  readonly node: Assembly.NodeOptions
   readonly stateMachine: Layer.Layer<StateMachine>
   readonly databaseFile: (id: NodeId, name: string) => string
   /**
    * Begins the migrations. Returns a client whose statements wait for them, and get random numbers
-   * that the cluster's seed determines.
+   * that the cluster's seed determines. `migrator` sends the migrations instead of that client.
    */
-  readonly prepare: <C extends Client>(client: C) => Effect.Effect<C, never, Scope.Scope>
+  readonly prepare: <C extends Client>(client: C, migrator?: Client) => Effect.Effect<C, never, Scope.Scope>
 }
 
 const noDatabase = (name: string): never => {
@@ -37,68 +39,51 @@ const temporaryDirectory = Effect.acquireRelease(
   (directory) => Effect.sync(() => rmSync(directory, { recursive: true, force: true }))
 )
 
-const loadSql = Effect.promise(() =>
-  Promise.all([
-    import("../../layers/sql/server/Machine.ts"),
-    import("../../layers/sql/server/Databases.ts"),
-    import("../../layers/sql/server/MigrationFiles.ts"),
-    import("../../layers/sql/server/UserFunctions.ts")
-  ])
+const storeWith = (machines: Store.Machines, { description }: ServerOptions.Checked): Layer.Layer<StateMachine> =>
+  Store.layerWithMachines(machines, Assembly.storeLimits(description.values))
+
+const withDatabases = Effect.fnUntraced(
+  function*({ client: limits, machines = {}, seed }: Options, checked: ServerOptions.Checked) {
+    const { databases, values } = checked.description
+    const described = yield* Effect.provideService(
+      DatabaseSettings.check(values, databases),
+      SettingNames,
+      checked.name
+    )
+    const names = described.map(({ name }) => name)
+    const problem = Assembly.databasesProblem(names, machines)
+    if (problem !== undefined) return yield* invalid(`${checked.name("databases")}: ${problem}`)
+    const Databases = yield* Effect.promise(() => import("../../layers/sql/server/Databases.ts"))
+    const directory = yield* temporaryDirectory
+    const { inThread, migrate, own } = Databases.make(described, directory)
+    let draw = { value: 0, state: seed >>> 0 }
+    const seeds = (length: number): Uint8Array =>
+      Uint8Array.from({ length }, () => (draw = Random.nextInt(draw.state, { min: 0, max: 256 })).value)
+    const program: Program = {
+      node: checked.node,
+      stateMachine: Layer.unwrap(
+        Effect.map(StartingNode, (id) => storeWith({ ...machines, ...inThread(join(directory, id)) }, checked))
+      ),
+      databaseFile: (id, name) => names.includes(name) ? Databases.fileOf(join(directory, id), name) : noDatabase(name),
+      prepare: (given, migrator = given) => {
+        const client = { ...migrator, seeds }
+        const migrating = Effect.provideService(migrate(client, client), References.MinimumLogLevel, "Warn")
+        const ownDatabases = own("the test cluster", limits?.deadlineMs)
+        return Effect.as(Effect.forkScoped(migrating), { ...given, seeds, ownDatabases })
+      }
+    }
+    return program
+  },
+  Effect.orDie
 )
 
-/** The longest wait of a statement for the migrations, in milliseconds. */
-const migrationsMs = 30_000
-
-const withDatabases = Effect.fnUntraced(function*(databases: Databases, { machines, seed }: Options) {
-  const message = Object.entries(databases).map(([name, options]) => nameProblem(name) ?? additionsProblem(options))
-    .find((problem) => problem !== undefined)
-  if (message !== undefined) throw new SettingsError({ message })
-  const [Machine, Server, MigrationFiles, Additions] = yield* loadSql
-  const directory = yield* temporaryDirectory
-  const described = Object.entries(databases).map(([name, options]) => ({
-    name,
-    bytesMax: options.bytesMax,
-    statementMsMax: options.statementMsMax,
-    recordsChanges: options.recordsChanges,
-    migrations: MigrationFiles.read(options.migrations ?? {}),
-    additions: Additions.make(options)
-  }))
-  const { migrate, own } = Server.make(described, directory)
-  const databaseFile: Program["databaseFile"] = (id, name) =>
-    Object.hasOwn(databases, name) ? join(directory, id, "sql", `${name}.db`) : noDatabase(name)
-  const machinesOf = (id: NodeId): Store.Machines =>
-    Object.fromEntries(
-      described.map((one) => [
-        machinePrefix + one.name,
-        Machine.layer({ ...one, path: databaseFile(id, one.name), isInThread: true })
-      ])
-    )
-  let draw = { value: 0, state: seed >>> 0 }
-  const seeds = (length: number): Uint8Array =>
-    Uint8Array.from({ length }, () => (draw = Random.nextInt(draw.state, { min: 0, max: 256 })).value)
-  const program: Program = {
-    stateMachine: Layer.unwrap(
-      Effect.map(StartingNode, (id) => Store.layerWithMachines({ ...machines, ...machinesOf(id) }))
-    ),
-    databaseFile,
-    prepare: (given) => {
-      const client = { ...given, seeds }
-      const migrating = Effect.provideService(migrate(client, client), References.MinimumLogLevel, "Warn")
-      return Effect.as(Effect.forkScoped(migrating), { ...client, ownDatabases: own("the test cluster", migrationsMs) })
-    }
-  }
-  return program
-})
-
-export const make = (options: Options): Effect.Effect<Program, never, Scope.Scope> => {
-  const { databases, machines, stateMachine } = options
-  if (stateMachine !== undefined && (databases ?? machines) !== undefined) {
-    const message = "databases and machines run beside the key-value store, so leave out stateMachine"
-    throw new SettingsError({ message })
-  }
-  return databases !== undefined ? withDatabases(databases, options) : Effect.succeed({
-    stateMachine: stateMachine ?? Store.layerWithMachines(machines ?? {}),
+export const make = (
+  options: Options,
+  checked: ServerOptions.Checked = ServerOptions.check(options)
+): Effect.Effect<Program, never, Scope.Scope> =>
+  checked.description.values.databases !== undefined ? withDatabases(options, checked) : Effect.succeed({
+    node: checked.node,
+    stateMachine: options.stateMachine ?? storeWith(options.machines ?? {}, checked),
     databaseFile: (_, name) => noDatabase(name),
     prepare: Effect.succeed
   })
-}

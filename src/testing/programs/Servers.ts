@@ -13,8 +13,10 @@ import * as Scope from "effect/Scope"
 import { ofVoters } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Numbering from "../../domain/Numbering.ts"
+import type { Settings } from "../../domain/Settings.ts"
 import { step } from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import type { NodeOptions } from "../../layers/server/Assembly.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
@@ -40,11 +42,23 @@ const watching = (defect: (text: string) => void): Watching => ({
   step
 })
 
+/** Adds the times of a plan, unless the service sets one of them: they must fit each other. */
+const settingsOf = (electionTimeoutMs: number, given: Partial<Settings> = {}): Partial<Settings> => {
+  const planned = {
+    electionTimeoutMsMin: electionTimeoutMs,
+    electionTimeoutMsMax: 2 * electionTimeoutMs,
+    heartbeatIntervalMs: Math.floor(electionTimeoutMs / 3)
+  }
+  return Object.keys(planned).some((name) => Object.hasOwn(given, name)) ? given : { ...planned, ...given }
+}
+
 export interface Options extends TestedLayers {
   readonly size: number
   readonly seed: number
   readonly electionTimeoutMs: number
   readonly stateMachine: Layer.Layer<StateMachine>
+  /** The limits and settings of a user's service. */
+  readonly node?: NodeOptions
   readonly clock: Clock.Clock
   readonly scheduler: Scheduler.Scheduler
   readonly simulator: Pick<Simulator, "after">
@@ -138,7 +152,7 @@ export class Servers {
   protected readonly begin = Effect.fnUntraced(
     { self: this },
     function*(this: Servers, disks: ReadonlyMap<NodeId, StorageMemory.Disk>) {
-      const { electionTimeoutMs, seed, simulator } = this.#options
+      const { electionTimeoutMs, node, seed, simulator } = this.#options
       const numbering = Numbering.at(this.nextMs)
       const number = ++this.#clusters
       const network = TransportMemory.makeNetwork({
@@ -152,11 +166,8 @@ export class Servers {
         size: ids.length,
         seed: seed + number,
         stateMachine: Layer.unwrap(StartingNode.useSync((id) => this.earlier.get(id) ?? this.stateMachine)),
-        settings: {
-          electionTimeoutMsMin: electionTimeoutMs,
-          electionTimeoutMsMax: 2 * electionTimeoutMs,
-          heartbeatIntervalMs: Math.floor(electionTimeoutMs / 3)
-        },
+        node,
+        settings: settingsOf(electionTimeoutMs, node?.settings),
         ...testedLayers(this.#options),
         numbering
       }, {

@@ -23,6 +23,9 @@ export type Machines = Readonly<
   Record<string, { readonly layer: Layer.Layer<StateMachine> } | PlainMachine.PlainMachine | Layer.Layer<StateMachine>>
 >
 
+/** The layers of the store, so that a test cluster can give them the limit on values. */
+export const storeLayers = new WeakSet<Layer.Layer<StateMachine>>()
+
 /** Returns the reason why `machines` is no valid option, if there is one. */
 export const problem = (machines: Machines): string | undefined => {
   for (const [name, given] of Object.entries(machines)) {

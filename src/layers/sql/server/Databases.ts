@@ -25,10 +25,12 @@ export interface Described extends Pick<DatabaseOptions, "bytesMax" | "statement
 export interface Databases {
   /** A state machine for each database, with its file in the data directory. */
   readonly machines: Machines
+  /** Returns the machines for one server of a test cluster. They start no processes. */
+  readonly inThread: (directory: string) => Machines
   /** Applies the migrations. `local` is a client that asks only this server. */
   readonly migrate: (cluster: Client, local: Client) => Effect.Effect<void>
   /** Returns the databases for the client of this server's program. */
-  readonly own: (url: string, deadlineMs: number) => ReadonlyMap<string, OwnDatabase>
+  readonly own: (url: string, deadlineMs?: number) => ReadonlyMap<string, OwnDatabase>
 }
 
 const migrate = ({ migrations, name }: Described, gate: MigrationGate, cluster: Client, local: Client) =>
@@ -54,25 +56,25 @@ const warnIfEmpty = ({ emptyDirectory: directory, name }: Described): Effect.Eff
     { database: name, directory }
   )
 
+export const fileOf = (directory: string, name: string): string => resolve(directory, "sql", `${name}.db`)
+
 export const make = (described: ReadonlyArray<Described>, directory: string): Databases => {
   const all = described.map((one) => [one, new MigrationGate(one.name, one.migrations.length > 0)] as const)
   const localReads = new Map<string, LocalReads.Read>()
-  return {
-    machines: Object.fromEntries(all.map(([{ name, ...options }, gate]) => [
+  const machinesIn = (folder: string, own: (name: string) => Partial<Machine.Options>): Machines =>
+    Object.fromEntries(all.map(([{ name, ...options }, gate]) => [
       machinePrefix + name,
-      Machine.layer({
-        ...options,
-        gate,
-        onLocalReads: (read) => localReads.set(name, read),
-        path: resolve(directory, "sql", `${name}.db`)
-      })
-    ])),
+      Machine.layer({ ...options, gate, path: fileOf(folder, name), ...own(name) })
+    ]))
+  return {
+    machines: machinesIn(directory, (name) => ({ onLocalReads: (read) => localReads.set(name, read) })),
+    inThread: (folder) => machinesIn(folder, () => ({ isInThread: true })),
     migrate: (cluster, local) =>
       Effect.forEach(all, ([one, gate]) => gate.isOpen ? warnIfEmpty(one) : migrate(one, gate, cluster, local), {
         concurrency: "unbounded",
         discard: true
       }),
-    own: (url, deadlineMs) =>
+    own: (url, deadlineMs = 5000) =>
       new Map(all.map(([{ name }, gate]) => [name, {
         migrating: () => gate.isOpen ? undefined : gate.enter(url, deadlineMs),
         readStale: (statement, minIndex) => localReads.get(name)?.(statement, minIndex)

@@ -1,0 +1,56 @@
+/** Reads the options that a test cluster shares with real servers, with their code. */
+import * as Effect from "effect/Effect"
+import type { Settings } from "../../domain/Settings.ts"
+import { storeLayers } from "../../layers/kv/machine/NamedLayers.ts"
+import * as Assembly from "../../layers/server/Assembly.ts"
+import { checkNumbers } from "../../layers/server/NumberChecks.ts"
+import { sharedNames } from "../../layers/server/OptionNames.ts"
+import { describeAlone, type Described, type SharedOptions } from "../../layers/server/Options.ts"
+import { invalid } from "../../layers/server/ServerError.ts"
+import { complete } from "../../layers/server/ServerSettings.ts"
+import { SettingNames } from "../../layers/server/SettingNames.ts"
+import * as ClientOptions from "../../services/client/ClientOptions.ts"
+import type * as KnownOptions from "../../services/KnownOptions.ts"
+import type { SettingsError } from "../../services/RaftErrors.ts"
+import type { Options } from "./ClusterOptions.ts"
+
+/** The options of servers that every kind of test cluster takes. */
+export interface ServerOptions extends SharedOptions, Pick<Options, "databases" | "machines"> {}
+
+export const names: KnownOptions.Names<ServerOptions> = { ...sharedNames, client: true, machines: true, settings: true }
+
+export interface Checked extends Described {
+  /** The settings of Raft that are given, under any of their names. */
+  readonly settings: Partial<Settings>
+  readonly node: Assembly.NodeOptions
+}
+
+const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.fn.Return<Checked, SettingsError> {
+  const { client, machines, stateMachine } = options
+  const described = yield* describeAlone(
+    Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(names, name)))
+  )
+  const settings = yield* Effect.provideService(checkNumbers(described.description), SettingNames, described.name)
+  const values = complete(described.description.values)
+  const ofStore = { databases: values.databases, machines, ...Assembly.storeLimits(values) }
+  const [needsStore] = Object.entries(ofStore).find(([, value]) => value !== undefined) ?? []
+  if (stateMachine !== undefined && needsStore !== undefined) {
+    return yield* invalid(`${needsStore} needs the cluster's own key-value store, so leave out stateMachine`)
+  }
+  const problem = ClientOptions.problem({ ...client, endpoints: ["n1"] })
+  if (problem !== undefined) return yield* invalid(problem)
+  const commandBytesMax = yield* Assembly.commandBytes(options.commandBytesMax)
+  const isStore = stateMachine === undefined || (storeLayers.has(stateMachine) && commandBytesMax === undefined)
+  const valueBytesMax = isStore ? values.valueBytesMax : undefined
+  return {
+    ...described,
+    settings,
+    node: Assembly.nodeOptions({ settings, valueBytesMax, commandBytesMax, limits: values })
+  }
+})
+
+/**
+ * Throws the `SettingsError` that a server would fail with. The checks have a fiber of their own,
+ * because further steps in the caller's fiber would change the run of every seed.
+ */
+export const check = (options: Partial<Options>): Checked => Effect.runSync(checking(options))
