@@ -2,6 +2,7 @@
  * The types of `serveInMemory`. They are apart from its code in `testing/InMemory.ts`, so that
  * programs don't need the declarations of the test kit.
  */
+import type { SharedOptions } from "../layers/server/Options.ts"
 import type * as Durations from "../services/Durations.ts"
 import type { Abortable } from "./Runner.ts"
 import type { ServeOptions } from "./Serve.ts"
@@ -12,7 +13,9 @@ import type { ServeOptions } from "./Serve.ts"
  * @category options
  * @since 0.2.0
  */
-export interface InMemoryOptions extends Pick<ServeOptions, "databases" | "log" | "logLevel" | "machines"> {
+export interface InMemoryOptions
+  extends SharedOptions, Pick<ServeOptions, "databases" | "log" | "logLevel" | "machines">
+{
   /** Decides the ids, delays and elections of the run. Default: 1. */
   readonly seed?: number | undefined
   /** The number of servers, which are named n1, n2 and so on. Default: 3. */

@@ -21,6 +21,7 @@ import { aroundCalls } from "./cluster/Calls.ts"
 import { layerProblem } from "./cluster/ClusterLayer.ts"
 import { type Client, followClient, followPromises } from "./cluster/FollowedClient.ts"
 import { ProgramTime } from "./cluster/ProgramTime.ts"
+import * as ServerOptions from "./cluster/ServerOptions.ts"
 import type { SimulatedTime } from "./cluster/SimulatedTime.ts"
 import * as TestCluster from "./TestCluster.ts"
 
@@ -33,8 +34,7 @@ type MakeClient<C> = (
 type Run = <A, E>(effect: Effect.Effect<A, E>, options?: Runner.Abortable) => Promise<A>
 
 const optionNames: KnownOptions.Names<InMemoryOptions> = {
-  databases: true,
-  machines: true,
+  ...ServerOptions.names,
   log: true,
   logLevel: true,
   seed: true,

@@ -27,15 +27,13 @@ interface Cluster {
 }
 
 export const layerProblem = (
-  { databases, seed, size = 1 }: {
-    readonly databases?: unknown
+  { seed, size = 1 }: {
     readonly seed?: unknown
     readonly size?: number | undefined
   }
 ): string | undefined =>
   Arguments.wholeNumber("seed", seed)
     ?? (Number.isInteger(size) && size > 0 ? undefined : "size: must be 1 or more servers")
-    ?? (Array.isArray(databases) ? "databases: must be an object, such as { shop: {} }" : undefined)
 
 const outerClockMoved = "the test has moved a TestClock that its cluster does not use; "
   + "add TestCluster.layer with Layer.provideMerge instead of Layer.provide"

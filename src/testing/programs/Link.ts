@@ -11,6 +11,7 @@ import * as Fiber from "effect/Fiber"
 import * as Queue from "effect/Queue"
 import * as Scheduler from "effect/Scheduler"
 import * as Stream from "effect/Stream"
+import * as RequestSizes from "../../layers/client-protocol/RequestSizes.ts"
 import { type Connection, ofNode } from "../../services/client/Connection.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import type { SubscriptionFailed } from "../../services/RaftErrors.ts"
@@ -141,7 +142,7 @@ export class Link {
         (id) => id
       )
       const through = this.#through
-      return Effect.succeed({
+      return Effect.succeed(RequestSizes.limited<RaftClient.Lost>({
         ...others,
         openSession: through(() => openSession),
         propose: (commands) => through(() => propose(commands), (answers) => answers.some(Exit.isSuccess)),
@@ -149,6 +150,6 @@ export class Link {
         readStale: (query, minIndex) => through(() => readStale(query, minIndex)),
         status: through(() => status),
         ...(subscribe === undefined ? {} : { subscribe: this.#subscribe(url, subscribe) })
-      })
+      }))
     })
 }

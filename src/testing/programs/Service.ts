@@ -11,7 +11,7 @@ import * as References from "effect/References"
 import * as Scope from "effect/Scope"
 import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
-import type { Options } from "../cluster/ClusterOptions.ts"
+import type { ServerOptions } from "../cluster/ServerOptions.ts"
 import type { Draws } from "../Draws.ts"
 import type { Program } from "./Program.ts"
 import type { Session, Stage } from "./Stage.ts"
@@ -25,7 +25,7 @@ type Call<A, S> = Effect.Effect<A, unknown, NoInfer<S> | Clients | Scope.Scope>
  * @category options
  * @since 0.2.0
  */
-export interface Service<W, S> extends Pick<Options, "databases" | "machines"> {
+export interface Service<W, S> extends ServerOptions {
   /** Makes everything outside of the programs, such as sent emails. Each run has a new world. */
   readonly world: () => W
   /** Returns the layer that each program builds when it starts. After an error it starts again. */

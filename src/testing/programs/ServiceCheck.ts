@@ -7,6 +7,7 @@ import { SettingsError } from "../../services/RaftErrors.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import * as ServerProgram from "../cluster/Program.ts"
 import { seededClient, seededHooks } from "../cluster/SeededHooks.ts"
+import * as ServerOptions from "../cluster/ServerOptions.ts"
 import { optionsText } from "../simulation/ReplayText.ts"
 import { attempts } from "../simulation/Shrinking.ts"
 import { type Common, type Plan, plan as planOf, type Scale, scaleDefault } from "./plan.ts"
@@ -98,7 +99,7 @@ const problemOf = <W, S>(service: Service<W, S>, options: ServiceOptions): strin
 }
 
 const validate = <W, S>(service: Service<W, S>, options: ServiceOptions): void => {
-  const parts = { world: true, layer: true, request: true, rules: true, databases: true, machines: true } as const
+  const parts = { world: true, layer: true, request: true, rules: true, ...ServerOptions.names } as const
   const numbers = { seeds: true, firstSeed: true, programs: true, size: true, faultyMs: true, settleMs: true } as const
   const message = KnownOptions.problem(service, parts, "a simulated service")
     ?? KnownOptions.problem(options, { ...numbers, ...OwnLayers.names, kinds: true, keep: true }, "a simulation")
@@ -126,7 +127,7 @@ const scaleOf = ({ faultyMs = 10_000, kinds: wanted = kinds, programs, size }: S
 
 const run = Effect.fnUntraced(
   function*<W, S>(service: Service<W, S>, plan: Plan, settleMs: number, layers: TestedLayers) {
-    const { prepare: migrating, stateMachine } = yield* ServerProgram.make({
+    const { node, prepare: migrating, stateMachine } = yield* ServerProgram.make({
       ...service,
       size: plan.size,
       seed: plan.seed
@@ -136,6 +137,7 @@ const run = Effect.fnUntraced(
     const feature: Feature = {
       name: plan.feature,
       outlivesWork: true,
+      clientOptions: service.client,
       client: (make, draws) => {
         const seeded = seededClient(make, seededHooks(draws.fork(), ++pid), draws.fork())
         // The operator applies the migrations, and the statements of all programs wait for them.
@@ -148,7 +150,7 @@ const run = Effect.fnUntraced(
     const { isBroken, program, report, simulator, stage } = prepare(plan, feature, {
       isTraced: true,
       simulator: (given) => new WaitingSimulator(given),
-      servers: (given) => new Servers({ ...given, ...layers, stateMachine })
+      servers: (given) => new Servers({ ...given, ...layers, node, stateMachine })
     })
     const session: ServiceSession<W, S> = new ServiceSession(service, stage, settleMs)
     const exit = yield* Effect.promise(() => simulator.runWaiting(program, isBroken))

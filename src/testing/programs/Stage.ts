@@ -45,6 +45,8 @@ export interface Feature {
   readonly flag?: string
   /** True if a program goes on in the background after its `work`. */
   readonly outlivesWork?: boolean
+  /** The options of all clients but the operator's. */
+  readonly clientOptions?: Omit<RaftClient.Options, "endpoints"> | undefined
   /** Changes how each program makes its client. The first one is the operator's. */
   readonly client?: (make: MakeClient, draws: Draws) => MakeClient
   readonly start: (stage: Stage, draws: Draws, plan: Plan) => Session
@@ -124,7 +126,7 @@ export class Stage {
     const process = new Process({ scheduler: simulator, clock })
     const link = new Link({ servers, simulator, clock, process, draws: draws.fork() })
     const scope = yield* Scope.make()
-    const make = RaftClient.make({ endpoints: servers.ids }, link.connect)
+    const make = RaftClient.make({ ...place > 0 && this.#feature.clientOptions, endpoints: servers.ids }, link.connect)
     const client = yield* inProcess(process)(Scope.provide(this.#feature.client?.(make, draws) ?? make, scope))
     const troubles = new Troubles(() => this.nowMs)
     const store = KeyValueClient.make(client)

@@ -11,6 +11,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { members } from "../../domain/Configuration.ts"
+import { countingFromOne } from "../../domain/Numbering.ts"
 import * as Settings from "../../domain/Settings.ts"
 import { describeDifference } from "../../services/status/StateComparison.ts"
 import { testedLayers } from "../cluster/ClusterOptions.ts"
@@ -224,7 +225,7 @@ const makeRunning = Effect.fnUntraced(function*(
     stateMachine: deployment?.stateMachine ?? stateMachine,
     seed,
     settings: { compareIntervalMs: 2 * electionMs(plan), ...plan.settings },
-    ...(plan.numbering === undefined ? {} : { numbering: plan.numbering }),
+    numbering: plan.numbering ?? countingFromOne,
     requestTimeoutMs: plan.requestTimeoutMs,
     waitingRequestsMax: plan.waitingRequestsMax,
     network: { ...plan.calm.network, after: (delayMs, arrive) => void simulator.after(delayMs, arrive) },

@@ -185,7 +185,7 @@ describe("TestCluster.layer", () => {
       assert.include(yield* refusal({ sead: 1 }), "sead")
       assert.include(yield* refusal({ seed: NaN }), "seed")
       assert.include(yield* refusal({ size: 2.5 }), "size: must be 1 or more servers")
-      assert.include(yield* refusal({ databases: ["shop"] }), "databases: must be an object")
+      assert.include(yield* refusal({ databases: [{}] }), "databases must be an object")
       const crash = Effect.flatMap(TestCluster.TestCluster, (cluster) => cluster.crash("node1"))
       assert.include(defectOf(yield* Effect.exit(inCluster()(crash))), "the cluster has no node node1")
     }))
