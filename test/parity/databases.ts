@@ -1,0 +1,101 @@
+/** Scenarios of SQL databases. */
+import { Txn } from "../../src/promise.ts"
+import { around, mib, outcome, type Scenario, take, text, times } from "./scenario.ts"
+
+export const databases: ReadonlyArray<Scenario> = [
+  {
+    claim: "a transaction commits a row and a job, and a watch sees the row",
+    run: async (titan) => {
+      const shop = titan.database("shop")
+      const queue = titan.queue("outbox")
+      await shop.get("select * from notes")
+      const changes = shop.watch("notes")
+      await shop.transaction(async (tx) => {
+        await tx.run("insert into notes values (1, 'tea')")
+        await tx.add(queue, 1)
+      })
+      return [
+        await shop.get("select * from notes where id = 1"),
+        (await queue.counts()).waiting,
+        (await take(1, changes)).length
+      ]
+    },
+    expected: [{ id: 1, body: "tea" }, 1, 1]
+  },
+  {
+    claim: "a refusal has its reason",
+    run: async (titan) => {
+      const shop = titan.database("shop")
+      return [
+        await outcome(shop.run("insert into notes (body) values ('twice'), ('twice')")),
+        await outcome(shop.get("select * from missing")),
+        await outcome(shop.run("attach ':memory:' as other")),
+        await outcome(
+          shop.transaction((tx) => tx.require(Txn.exists("missing")).then(() => tx.run("delete from notes")))
+        ),
+        await outcome(titan.database("other").get("select 1"))
+      ]
+    },
+    expected: ["Constraint", "Statement", "Refused", "Condition", "NoDatabase"].map((reason) =>
+      `DatabaseError ${reason}`
+    )
+  },
+  {
+    claim: "a statement has about 1 MiB",
+    run: (titan) =>
+      around(1, (count) => titan.database("shop").run("insert into notes (body) values (?)", [text(count * mib)])),
+    expected: ["ok", "TooLarge"]
+  },
+  {
+    claim: "a read returns 100,000 rows",
+    run: (titan) =>
+      around(
+        100_000,
+        (count) =>
+          titan.database("shop").execute(
+            "with recursive n(i) as (select 1 union all select i + 1 from n limit ?) select i from n",
+            [count]
+          )
+      ),
+    expected: ["ok", "DatabaseError Limit"]
+  },
+  {
+    claim: "a read returns 8 MiB",
+    run: (titan) => around(8, (count) => titan.database("shop").get("select zeroblob(?)", [count * 1_000_000])),
+    expected: ["ok", "DatabaseError Limit"]
+  },
+  {
+    claim: "a write returns 1 MiB",
+    run: (titan) =>
+      around(
+        1,
+        (count) =>
+          titan.database("shop").get("insert into notes default values returning zeroblob(?)", [count * 1_000_000])
+      ),
+    expected: ["ok", "DatabaseError Limit"]
+  },
+  {
+    claim: "a batch has 10,000 statements",
+    run: (titan) => around(10_000, (count) => titan.database("shop").batch(times(count, () => ({ sql: "select 1" })))),
+    expected: ["ok", "DatabaseError Limit"]
+  },
+  {
+    claim: "databaseBytesMax limits a database",
+    setup: "limits of its own",
+    run: (titan) => outcome(titan.database("shop").run("insert into notes (body) values (zeroblob(500000))")),
+    expected: "DatabaseError Full"
+  },
+  {
+    claim: "a database that records no changes has no watches",
+    setup: "limits of its own",
+    run: (titan) => outcome(take(1, titan.database("shop").watch("notes"))),
+    expected: "SubscriptionFailed Refused"
+  },
+  {
+    claim: "a failed migration fails the statements of the server's program",
+    setup: "limits of its own",
+    except: { connect: "DatabaseError Statement" },
+    run: (titan) => outcome(titan.database("broken").get("select * from notes")),
+    expected: "DatabaseError Migration"
+  }
+]
