@@ -53,7 +53,7 @@ const remote = async (options: Options): Promise<TitanClient> => {
 }
 
 const layered = async (options: Options): Promise<TitanClient> => {
-  const runtime = ManagedRuntime.make(Layer.provideMerge(TestCluster.layer(options), Logger.layer([])))
+  const runtime = ManagedRuntime.make(Layer.provideMerge(TestCluster.layer({ ...options, size: 1 }), Logger.layer([])))
   const promises = Runner.make(runtime, Effect.runPromiseWith(await runtime.context()))
   return {
     ...Store.make(promises),
