@@ -186,10 +186,9 @@ export class Audit<S, R> {
     const next = Result.getOrUndefined(outcome)
     const after = next ? this.#encoded(next.state) : undefined
     const call = [at.index, at.term, Reflect.get(at, "timeMs"), digest(before), digest(bytes)].join()
-    if (after === undefined || this.#known.agree(call, `${digest(after)} ${formatted([next?.events, next?.timers])}`)) {
-      return undefined
-    }
-    return `apply has returned different states, events or timers for entry ${at.index}, with the same arguments. `
+    const others = formatted([next?.result, next?.events, next?.timers])
+    if (after === undefined || this.#known.agree(call, `${digest(after)} ${others}`)) return undefined
+    return `apply has returned different outcomes for entry ${at.index}, with the same arguments. `
       + "Keep all variables in the state, and put times and random values into the command"
   }
 

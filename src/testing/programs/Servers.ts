@@ -18,6 +18,7 @@ import { step } from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import type { NodeOptions } from "../../layers/server/Assembly.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
+import { purity } from "../../services/machine/StateAudit.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import { Nodes, StartingNode, type Watching } from "../cluster/Nodes.ts"
@@ -30,13 +31,16 @@ import type { Simulator } from "../simulation/Simulator.ts"
  */
 const betweenMs = 24 * 3_600_000
 
-/** Finds only defects. */
-const watching = (defect: (text: string) => void): Watching => ({
+/** Finds only defects, and the mistakes of users' machines. */
+const watching = (defect: Servers["onDefect"]): Watching => ({
   started: () => {},
   halted: (id, _, cause) => {
     for (const reason of cause.reasons) if (reason._tag === "Die") defect(`${id}: ${String(reason.defect)}`)
   },
-  machine: () => (machine) => machine,
+  machine: (id) => (machine) => {
+    machine.audit?.((problem, invariant = purity) => defect(`${id}: ${problem}`, invariant), undefined, defect)
+    return machine
+  },
   storage: () => (storage) => storage,
   transport: () => (transport) => transport,
   step
@@ -75,8 +79,8 @@ export class Servers {
   readonly ids: ReadonlyArray<NodeId>
   readonly processes: ReadonlyMap<NodeId, Process>
   readonly #options: Options
-  /** Called when a server stops because of a defect. */
-  onDefect: (text: string) => void = () => {}
+  /** Called when a server stops because of a defect, or its machine breaks `property`. */
+  onDefect: (text: string, property?: string) => void = () => {}
   /** The servers that start with the state machine of a release. */
   readonly earlier = new Map<NodeId, Layer.Layer<StateMachine>>()
   /** The state machine of the other servers, from their next start on. */
@@ -174,7 +178,7 @@ export class Servers {
         ids,
         first: ofVoters(ids),
         network,
-        watch: watching((text) => this.onDefect(text)),
+        watch: watching((text, property) => this.onDefect(text, property)),
         disks,
         processes: this.processes,
         parent: yield* Scope.make()

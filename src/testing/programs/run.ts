@@ -145,7 +145,7 @@ export const prepare = <T extends Simulator, S extends Servers>(
   const time = { clock, scheduler: simulator, simulator }
   const servers = parts.servers({ ...time, size, seed: draws.below(2 ** 31), electionTimeoutMs })
   const stage = new Stage({ simulator, clock, servers, note, feature })
-  servers.onDefect = (text) => stage.fail("no defects", text)
+  servers.onDefect = (text, property = "no defects") => stage.fail(property, text)
   return {
     simulator,
     stage,

@@ -11,7 +11,9 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { encodingProblem } from "../../../src/services/machine/StateAudit.ts"
 import * as PlainMachine from "../../../src/services/named-machines/PlainMachine.ts"
+import { RaftClient } from "../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
+import * as Simulation from "../../../src/testing/Simulation.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { quietly } from "../../layers/storageDirectory.ts"
 
@@ -98,8 +100,21 @@ it.effect("a test cluster finds a variable outside of the state", () =>
     const cluster = yield* TestCluster.make({ size: 3, seed: 1, machines: { ids: PlainMachine.make(ids) } })
     yield* TestCluster.whileTimePasses(Effect.exit(PlainMachine.on(cluster.client, "ids").propose(null)))
     yield* TestClock.adjust(1000)
-    assert.include(String(yield* cluster.takeViolation), "apply has returned different states")
+    assert.include(String(yield* cluster.takeViolation), "apply has returned different outcomes")
   }).pipe(quietly))
+
+it.effect("the simulation of a service audits its machines", () =>
+  Effect.gen(function*() {
+    const times = { initial: [], apply: (state: Array<number>) => void state.push(Date.now()) }
+    const { message } = yield* Effect.flip(Simulation.checkService({
+      machines: { times },
+      world: () => ({}),
+      layer: () => Layer.empty,
+      request: () => Effect.flatMap(RaftClient, (client) => PlainMachine.on(client, "times").propose(null)),
+      rules: { holds: () => true }
+    }, { seeds: 1, size: 1, kinds: [] }))
+    assert.include(message, "It calls Date.now()")
+  }))
 
 describe("a value that is deeper than the stack", () => {
   /** Overflows the stack at a chosen depth. A real stack ends at a depth that varies. */

@@ -1,4 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
+import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import type { Recording } from "../../../src/testing/picture/Recording.ts"
@@ -66,20 +67,23 @@ describe("a recorded run", () => {
 
   it("shows the server whose state machine computes something else, and how the command got there", () => {
     let builds = 0
-    const Counter = StateMachine.make({
-      command: Schema.Struct({ add: Schema.Int }),
-      result: Schema.Int,
-      query: Schema.Void,
-      answer: Schema.Int,
-      state: Schema.Struct({ total: Schema.Int }),
-      initial: { total: 0 },
-      // The bug: what the function returns depends on how often it was called.
-      apply: ({ total }, { add }) => {
-        const sum = total + add + (++builds % 5 === 0 ? 1000 : 0)
-        return { state: { total: sum }, result: sum }
-      },
-      respond: ({ total }) => total
-    })
+    const counter = () =>
+      StateMachine.make({
+        command: Schema.Struct({ add: Schema.Int }),
+        result: Schema.Int,
+        query: Schema.Void,
+        answer: Schema.Int,
+        state: Schema.Struct({ total: Schema.Int }),
+        initial: { total: 0 },
+        // The bug: what the function returns depends on how often it was called.
+        apply: ({ total }, { add }) => {
+          const sum = total + add + (++builds % 5 === 0 ? 1000 : 0)
+          return { state: { total: sum }, result: sum }
+        },
+        respond: ({ total }) => total
+      })
+    // Servers with the same function would fail its audit first.
+    const Counter = { ...counter(), layer: Layer.suspend(() => counter().layer) }
     const workload = workloadOf(Counter, { command: () => ({ add: 1 }), query: () => undefined })
     const [, { calls, events, messages, violation }] = record(Swarm.plan(1, { size: 3, keep: [] }), workload)
     assert.strictEqual(violation?.property, "every server gets the same result from an entry")
