@@ -9,9 +9,17 @@ import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
+import type * as Scope from "effect/Scope"
 
 /** Stops the time of a lease. Returns a function that lets it go on, unless it has ended. */
 export type SuspendLease = (lease: number) => (() => void) | undefined
+
+/** A lock, permit, leadership, scheduled run or job, which a program holds with a lease. */
+export interface Holding {
+  readonly key: string
+  readonly name: string
+  readonly ttlMs: number
+}
 
 export interface TestHooks {
   readonly uuid: () => string
@@ -19,6 +27,8 @@ export interface TestHooks {
   readonly random: Effect.Effect<number>
   /** Returns a higher number with each call. */
   readonly serial: () => number
+  /** Tells a simulation what the program holds until the scope closes, so that it can aim faults. */
+  readonly holding?: (holding: Holding) => Effect.Effect<void, never, Scope.Scope>
   /** Replaces the process id and the name of the machine. */
   readonly host?: { readonly pid: number; readonly name: string }
   /** The time that a request takes while the cluster has a leader, if that is known. */

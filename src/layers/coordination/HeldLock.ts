@@ -125,6 +125,8 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     yield* Deferred.into(fail("unknown"), lost)
   }))
   yield* Effect.addFinalizer(() => Effect.sync(() => isDeleted = true))
+  const { holding } = TestHooks.of(store)
+  if (holding !== undefined) yield* holding({ key, name, ttlMs: lease.ttlMs })
   const remainingMs = Effect.suspend(() => isDeleted ? Effect.succeed(0) : lease.remainingMs)
   return {
     name,

@@ -3,9 +3,11 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
 import { Buffer } from "node:buffer"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
+import * as TestHooks from "../../../services/TestHooks.ts"
 import { finishWithin, finishWithinProblem } from "../../coordination/GracefulStop.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import * as Json from "../../kv/client/Json.ts"
@@ -17,7 +19,14 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { WorkOptions } from "../model/JobOptions.ts"
-import { attemptsDefault, concurrencyDefault, concurrencyMax, overlapMs, timeMax } from "../model/Limits.ts"
+import {
+  attemptsDefault,
+  concurrencyDefault,
+  concurrencyMax,
+  overlapMs,
+  timeMax,
+  ttlMsDefault
+} from "../model/Limits.ts"
 import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
 import * as Children from "./Children.ts"
@@ -236,6 +245,13 @@ export const work = <A, B, E, R>(
   options: WorkOptions
 ): Effect.Effect<void, Malformed, R> => {
   const { attempts = attemptsDefault, concurrency = concurrencyDefault } = options
+  const { holding } = TestHooks.of(queue.store)
+  const announced = ({ id, worker }: HeldJob, attempting: Effect.Effect<Ending, never, R>) =>
+    holding === undefined ? attempting : Effect.scopedWith((scope) => {
+      const ttlMs = Arguments.toMs(options.ttl ?? ttlMsDefault)
+      const held = holding({ key: queue.keys.runningAt(worker, id), name: `${id} of ${queue.keys.name}`, ttlMs })
+      return Effect.andThen(Scope.provide(held, scope), attempting)
+    })
   const running = finishWithin(options.finishWithin, (requested) =>
     Effect.scoped(Effect.gen(function*() {
       const worker = yield* QueueWorker.make(queue, options)
@@ -246,7 +262,7 @@ export const work = <A, B, E, R>(
           Effect.flatMap(worker.jobs.take(attempts, restore, onLost), (job) => {
             const traced = Spans.processing(queue.keys.name, job, attempt(worker, job, performer, ofWorker, restore))
             // The wait for the leader's time can be interrupted, too.
-            return Effect.map(Effect.exit(traced), (exit) => {
+            return Effect.map(Effect.exit(announced(job, traced)), (exit) => {
               worker.jobs.end(job, exit._tag === "Success" ? exit.value : released)
             })
           })
