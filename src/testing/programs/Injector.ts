@@ -4,10 +4,10 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type { Draws } from "../Draws.ts"
-import { type AtWrite, type Fault, inWords, type Operation, type Planned } from "./plan.ts"
+import { type Aimed, type AtWrite, type Fault, inWords, isAimed, type Operation, type Planned } from "./plan.ts"
 import type { Program } from "./Program.ts"
 import type { Servers } from "./Servers.ts"
-import type { Stage } from "./Stage.ts"
+import type { Director, Stage } from "./Stage.ts"
 
 /** The longest time for which a fault waits for its cue or its write. */
 const cueMsMax = 5000
@@ -15,6 +15,7 @@ const cueMsMax = 5000
 interface Parts {
   readonly stage: Stage
   readonly draws: Draws
+  readonly director?: Director | undefined
   /** Begins a fault that an operator causes. */
   readonly operate: (fault: Operation) => Effect.Effect<Ending>
   /** Starts the next program on a machine. */
@@ -32,20 +33,23 @@ export class Injector {
   readonly #stage: Stage
   readonly #servers: Servers
   readonly #draws: Draws
+  readonly #director: Director | undefined
   readonly #operate: Parts["operate"]
   readonly #succeed: Parts["succeed"]
 
-  constructor({ draws, operate, stage, succeed }: Parts) {
+  constructor({ director, draws, operate, stage, succeed }: Parts) {
     this.#stage = stage
     this.#servers = stage.servers
     this.#draws = draws
+    this.#director = director
     this.#operate = operate
     this.#succeed = succeed
   }
 
   readonly inject = (planned: Planned): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {
-      yield* Effect.sleep(planned.fromMs)
+      yield* this.#director?.until(planned.fromMs) ?? Effect.sleep(planned.fromMs)
+      if (isAimed(planned.fault)) return yield* this.#director?.inject(planned, planned.fault) ?? Effect.void
       this.#stage.note(`fault ${planned.number} begins: ${inWords(planned.fault)}`)
       const { end } = yield* this.#begin(planned.fault)
       yield* Effect.sleep(planned.toMs - planned.fromMs)
@@ -53,15 +57,24 @@ export class Injector {
       yield* end
     })
 
+  /** Tells the director when a fault strikes and when it ends. */
+  #told(begin: Effect.Effect<Ending>, fault: Fault, program?: Program): Effect.Effect<Ending> {
+    const director = this.#director
+    return director === undefined ? begin : Effect.suspend(() => {
+      const ended = Effect.sync(director.struck(fault, program))
+      return Effect.map(begin, ({ end }) => ({ end: Effect.andThen(ended, end) }))
+    })
+  }
+
   /** Begins a fault, and returns how it ends. */
-  #begin(fault: Fault): Effect.Effect<Ending> {
+  #begin(fault: Exclude<Fault, Aimed>): Effect.Effect<Ending> {
     switch (fault._tag) {
       case "CrashLeader":
       case "IsolateLeader":
       case "PauseLeader":
       case "Outage":
       case "Transfer":
-        return this.#disturbServers(fault._tag)
+        return this.#told(this.#disturbServers(fault._tag), fault)
       case "LongOutage":
         return this.#cutPower(fault.cue)
       case "Kill":
@@ -74,7 +87,9 @@ export class Injector {
       case "Late":
       case "WallClock": {
         const program = this.#stage.at(fault.place)
-        return program === undefined ? Effect.succeed(atOnce) : this.#disturb(program, fault)
+        if (program === undefined) return Effect.succeed(atOnce)
+        const begin = this.#disturb(program, fault)
+        return "nth" in fault ? begin : this.#told(begin, fault, program)
       }
       default:
         return this.#operate(fault)
@@ -135,12 +150,13 @@ export class Injector {
   /** Kills or cuts off a program at its `nth` write from now on. It is spared if it writes less. */
   #atWrite(program: Program, { _tag, nth, place }: AtWrite): Effect.Effect<Ending> {
     const { onWrite } = program.link
-    const disturb = this.#disturb(program, { _tag: _tag === "CutAfterWrite" ? "Cut" : "Kill", place })
+    const plain: Fault = { _tag: _tag === "CutAfterWrite" ? "Cut" : "Kill", place }
+    const disturb = this.#told(this.#disturb(program, plain), { _tag, nth, place }, program)
     let left = nth
     let ending = atOnce
     const hit = Latch.makeUnsafe()
     const listener = (moment: "Before" | "After"): void => {
-      if (!_tag.includes(moment) || program.isDead || --left !== 0) return
+      if (!_tag.includes(moment) || program.isDead || this.#director?.isOutlasting === true || --left !== 0) return
       ending = Effect.runSync(disturb)
       this.#stage.simulator.scheduleTask(() => hit.openUnsafe())
     }

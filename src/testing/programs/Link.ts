@@ -12,7 +12,7 @@ import * as Queue from "effect/Queue"
 import * as Scheduler from "effect/Scheduler"
 import * as Stream from "effect/Stream"
 import * as RequestSizes from "../../layers/client-protocol/RequestSizes.ts"
-import { type Connection, ofNode } from "../../services/client/Connection.ts"
+import { type Answers, type Connection, ofNode } from "../../services/client/Connection.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import type { SubscriptionFailed } from "../../services/RaftErrors.ts"
 import type { Process } from "../cluster/Process.ts"
@@ -41,6 +41,23 @@ const unreachable = (reason: string) => Effect.fail(new RaftClient.Unreachable({
 
 type Subscribe = NonNullable<Connection["subscribe"]>
 
+/** A batch of commands or queries that a program sends to a server. */
+export interface Call {
+  readonly kind: "Write" | "Read" | "StaleRead"
+  readonly server: string
+  readonly requests: ReadonlyArray<Uint8Array>
+}
+
+/** Follows one call. */
+export interface Passage {
+  /** Calls `send` when the call may leave. */
+  readonly admit: (send: () => void) => void
+  /** Takes the server's answers, before the program can know them. A refused request has none. */
+  readonly answered: (answers: ReadonlyArray<Uint8Array | undefined>) => void
+}
+
+const valuesOf = (answers: Answers<unknown>) => answers.map((one) => Exit.isSuccess(one) ? one.value : undefined)
+
 export class Link {
   readonly #parts: Parts
   /** While true, nothing arrives in either direction. */
@@ -50,6 +67,7 @@ export class Link {
   lateMsMax = 0
   /** Called before a write is sent, and when it has taken effect but the program can't know yet. */
   readonly onWrite = new Set<(moment: "Before" | "After") => void>()
+  onCall: ((call: Call) => Passage) | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -73,19 +91,25 @@ export class Link {
   /** Sends a call and waits for its answer. Interrupting the wait takes nothing back. */
   readonly #through = <A, E>(
     call: () => Effect.Effect<A, E>,
-    isWritten?: (answer: A) => boolean
+    about?: Call & { readonly answersOf: (answer: A) => ReadonlyArray<Uint8Array | undefined> }
   ): Effect.Effect<A, E | RaftClient.Lost> =>
     Effect.callback<A, E | RaftClient.Lost>((resume) => {
       const { process, simulator } = this.#parts
       const arrive = (exit: Exit.Exit<A, E | RaftClient.Lost>) => process.scheduleTask(() => resume(exit))
       const lose = () => void simulator.after(silenceMs, () => arrive(Exit.fail(lost)))
-      if (isWritten !== undefined) this.onWrite.forEach((tell) => tell("Before"))
+      const isWrite = about?.kind === "Write"
+      if (isWrite) this.onWrite.forEach((tell) => tell("Before"))
       if (this.isCut) return lose()
+      const passage = about && this.onCall?.(about)
       const answer = (exit: Exit.Exit<A, E>): void => {
-        if (Exit.isSuccess(exit) && isWritten?.(exit.value) === true) this.onWrite.forEach((tell) => tell("After"))
+        const answers = Exit.isSuccess(exit) ? about?.answersOf(exit.value) ?? [] : []
+        passage?.answered(answers)
+        if (isWrite && answers.some((one) => one !== undefined)) this.onWrite.forEach((tell) => tell("After"))
         return this.isCut ? lose() : void simulator.after(this.#delayMs(), () => arrive(exit))
       }
-      simulator.after(this.#delayMs(), () => this.#outside(Effect.suspend(call)).addObserver(answer))
+      const send = () =>
+        void simulator.after(this.#delayMs(), () => this.#outside(Effect.suspend(call)).addObserver(answer))
+      return passage === undefined ? send() : passage.admit(send)
     })
 
   /** Delivers a message to the program, and ends when the program has taken it. */
@@ -145,9 +169,27 @@ export class Link {
       return Effect.succeed(RequestSizes.limited<RaftClient.Lost>({
         ...others,
         openSession: through(() => openSession),
-        propose: (commands) => through(() => propose(commands), (answers) => answers.some(Exit.isSuccess)),
-        read: (queries, consistency) => through(() => read(queries, consistency)),
-        readStale: (query, minIndex) => through(() => readStale(query, minIndex)),
+        propose: (commands) =>
+          through(() => propose(commands), {
+            kind: "Write",
+            server: url,
+            requests: commands.map(({ command }) => command),
+            answersOf: valuesOf
+          }),
+        read: (queries, consistency) =>
+          through(() => read(queries, consistency), {
+            kind: "Read",
+            server: url,
+            requests: queries,
+            answersOf: valuesOf
+          }),
+        readStale: (query, minIndex) =>
+          through(() => readStale(query, minIndex), {
+            kind: "StaleRead",
+            server: url,
+            requests: [query],
+            answersOf: ({ answer }) => [answer]
+          }),
         status: through(() => status),
         ...(subscribe === undefined ? {} : { subscribe: this.#subscribe(url, subscribe) })
       }))

@@ -13,8 +13,12 @@ import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import type { ServerOptions } from "../cluster/ServerOptions.ts"
 import type { Draws } from "../Draws.ts"
+import { Activity } from "./Activity.ts"
+import { Aim } from "./Aim.ts"
+import type { Plan } from "./plan.ts"
 import type { Program } from "./Program.ts"
 import type { Session, Stage } from "./Stage.ts"
+import { Story } from "./Story.ts"
 
 type Clients = KeyValueClient | RaftClient
 type Call<A, S> = Effect.Effect<A, unknown, NoInfer<S> | Clients | Scope.Scope>
@@ -45,23 +49,37 @@ const pauseMsMax = 1000
 const textOf = (value: unknown): string =>
   typeof value === "string" || value instanceof Error ? String(value) : Formatter.format(value)
 
+export interface Limits {
+  readonly settleMs: number
+  /** The programs make no more requests than this. */
+  readonly requestsMax: number
+}
+
 export class ServiceSession<W, S> implements Session {
   succeeded = 0
   failed = 0
+  requests = 0
   lastError = "none"
   readonly settleMs: number
+  readonly story: Story
+  readonly activity: Activity
+  readonly director: Aim
+  readonly #requestsMax: number
   readonly #service: Service<W, S>
   readonly #stage: Stage
   readonly #world: W
   readonly #scopes: Array<Scope.Closeable> = []
   readonly #built = new Map<Program, Context.Context<S | Clients>>()
-  #requests = 0
 
-  constructor(service: Service<W, S>, stage: Stage, settleMs: number) {
+  constructor(service: Service<W, S>, stage: Stage, plan: Plan, { requestsMax, settleMs }: Limits) {
     this.#service = service
     this.#stage = stage
     this.#world = service.world()
     this.settleMs = settleMs
+    this.#requestsMax = requestsMax
+    this.story = new Story(stage)
+    this.activity = new Activity(stage, this.story)
+    this.director = new Aim(stage, plan, this.activity, this.story)
   }
 
   /** Builds the layer. Its scope stays open after the last request, so that workers go on. */
@@ -81,18 +99,24 @@ export class ServiceSession<W, S> implements Session {
   })
 
   #request(program: Program, context: Context.Context<S | Clients>): Effect.Effect<void> {
-    const id = ++this.#requests
+    if (this.director.isQuiet || this.requests >= this.#requestsMax) return Effect.void
+    const id = ++this.requests
+    this.story.add(program, `begins request ${id}`)
     const request = Effect.suspend(() => this.#service.request(this.#world, { id, draws: program.draws }))
     return Effect.match(program.waitingFor(`request ${id}`, Effect.provideContext(Effect.scoped(request), context)), {
-      onSuccess: () => void this.succeeded++,
+      onSuccess: () => {
+        this.succeeded++
+        this.story.add(program, `ends request ${id}`)
+      },
       onFailure: (error) => {
         this.failed++
-        this.#stage.note(`${program.name} fails request ${id}: ${this.lastError = textOf(error)}`)
+        this.story.add(program, `fails request ${id}: ${this.lastError = textOf(error)}`)
       }
     })
   }
 
   readonly work = (program: Program): Effect.Effect<void, unknown> => {
+    this.activity.follow(program)
     const logger = Logger.make(({ message }) =>
       this.#stage.note(`${program.name} logs: ${[message].flat().map(textOf).join(" ")}`)
     )
@@ -124,6 +148,7 @@ export class ServiceSession<W, S> implements Session {
   readonly end = Effect.fnUntraced({ self: this }, function*(this: ServiceSession<W, S>, operator: Program) {
     const [, context] = [...this.#built].findLast(([{ isDead }]) => !isDead) ?? []
     if (context === undefined) return this.#stage.fail("Liveness", "no program runs after the faults")
+    this.story.close()
     for (const [name, rule] of Object.entries(this.#service.rules)) {
       const asked = Effect.suspend(() => {
         const answer = rule(this.#world)

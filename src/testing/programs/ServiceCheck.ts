@@ -9,11 +9,21 @@ import * as ServerProgram from "../cluster/Program.ts"
 import { seededClient, seededHooks } from "../cluster/SeededHooks.ts"
 import * as ServerOptions from "../cluster/ServerOptions.ts"
 import { optionsText } from "../simulation/ReplayText.ts"
-import { attempts } from "../simulation/Shrinking.ts"
-import { type Common, type Plan, plan as planOf, type Scale, scaleDefault } from "./plan.ts"
+import { withAimed } from "./AimedPlan.ts"
+import {
+  aimedKinds,
+  type Common,
+  isAimed,
+  type Kind,
+  type Plan,
+  plan as planOf,
+  type Scale,
+  scaleDefault
+} from "./plan.ts"
 import { format, prepare, type Report } from "./run.ts"
 import { Servers } from "./Servers.ts"
-import { type Service, ServiceSession } from "./Service.ts"
+import { type Limits, type Service, ServiceSession } from "./Service.ts"
+import { numbersOf, shrink } from "./ServiceShrinking.ts"
 import type { Feature } from "./Stage.ts"
 import { EndlessWait, WaitingSimulator } from "./WaitingSimulator.ts"
 
@@ -31,8 +41,9 @@ const kinds = [
   "IsolateLeader",
   "PauseLeader",
   "Outage",
-  "Transfer"
-] as const satisfies ReadonlyArray<Common>
+  "Transfer",
+  ...aimedKinds
+] as const satisfies ReadonlyArray<Kind>
 
 /**
  * Options for `checkService`: how many runs to make, and what they have in common.
@@ -48,7 +59,10 @@ export interface ServiceOptions extends TestedLayers {
   readonly programs?: number
   /** The number of servers. By default, the seed chooses 1 or 3. */
   readonly size?: number
-  /** The simulated time with requests and faults, in milliseconds. Default 10,000. */
+  /**
+   * The simulated time with requests and faults, in milliseconds. Default 10,000. A fault that
+   * outlasts a lease adds its own time.
+   */
   readonly faultyMs?: number
   /**
    * The simulated time between the last request and the rules, in milliseconds. Default 60,000.
@@ -126,7 +140,7 @@ const scaleOf = ({ faultyMs = 10_000, kinds: wanted = kinds, programs, size }: S
 })
 
 const run = Effect.fnUntraced(
-  function*<W, S>(service: Service<W, S>, plan: Plan, settleMs: number, layers: TestedLayers) {
+  function*<W, S>(service: Service<W, S>, plan: Plan, limits: Limits, layers: TestedLayers) {
     const { node, prepare: migrating, stateMachine } = yield* ServerProgram.make({
       ...service,
       size: plan.size,
@@ -138,8 +152,9 @@ const run = Effect.fnUntraced(
       name: plan.feature,
       outlivesWork: true,
       clientOptions: service.client,
-      client: (make, draws) => {
-        const seeded = seededClient(make, seededHooks(draws.fork(), ++pid), draws.fork())
+      client: (make, draws, name) => {
+        const hooks = { ...seededHooks(draws.fork(), ++pid), holding: session.activity.holdingOf(name) }
+        const seeded = seededClient(make, hooks, draws.fork())
         // The operator applies the migrations, and the statements of all programs wait for them.
         return pid === 1
           ? Effect.map(Effect.flatMap(seeded, migrating), (client) => ofDatabases = client)
@@ -152,9 +167,10 @@ const run = Effect.fnUntraced(
       simulator: (given) => new WaitingSimulator(given),
       servers: (given) => new Servers({ ...given, ...layers, node, stateMachine })
     })
-    const session: ServiceSession<W, S> = new ServiceSession(service, stage, settleMs)
+    const session: ServiceSession<W, S> = new ServiceSession(service, stage, plan, limits)
     const exit = yield* Effect.promise(() => simulator.runWaiting(program, isBroken))
-    const ran = { ...report(exit), succeeded: session.succeeded, failed: session.failed, lastError: session.lastError }
+    const { failed, lastError, requests, story, succeeded } = session
+    const ran = { ...report(exit), succeeded, failed, lastError, requests, story: story.lines() }
     for (const end of [session.close, stage.servers.stop]) yield* Effect.promise(() => simulator.runWaiting(end))
     const error = exit?._tag === "Failure" ? Cause.squash(exit.cause) : undefined
     return error instanceof EndlessWait ? yield* Effect.die(error) : ran
@@ -163,42 +179,37 @@ const run = Effect.fnUntraced(
   Effect.uninterruptible
 )
 
+/** The number of last events in a report. */
+const eventsMax = 20
+
 const differs = "This seed gave another run when it was repeated. Take time and random numbers from Effect, "
   + "and keep all state in the layer or in the world."
-
-const numbersOf = ({ plan }: Report): ReadonlyArray<number> => plan.faults.map(({ number }) => number)
 
 /** Fails with the fields of `SimulationFailed`. */
 export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, options: ServiceOptions) {
   validate(service, options)
   const { firstSeed = 1, seeds = 10, settleMs = 60_000 } = options
-  const atAnyTime = (options.kinds ?? kinds).filter((kind) => !kind.endsWith("Write"))
-  const runSeed = (seed: number, keep = options.keep) => {
-    const overrides = { scale: scaleOf(options), kinds: atAnyTime, ...keep && { keep } }
-    return run(service, planOf(seed, ["the service"], overrides), settleMs, testedLayers(options))
+  const wanted: ReadonlyArray<Kind> = options.kinds ?? kinds
+  const atAnyTime = wanted.filter((_tag): _tag is Common => !_tag.endsWith("Write") && !isAimed({ _tag }))
+  const runSeed = (seed: number, keep = options.keep, requestsMax = Infinity) => {
+    const plan = withAimed(planOf(seed, ["the service"], { scale: scaleOf(options), kinds: atAnyTime }), wanted)
+    const faults = plan.faults.filter(({ number }) => keep?.includes(number) ?? true)
+    return run(service, { ...plan, faults }, { settleMs, requestsMax }, testedLayers(options))
   }
   const fail = (report: Report, warning = "") => {
     const { seed } = report.plan
     const keep = numbersOf(report)
     const again = optionsText({ ...options, firstSeed: seed, seeds: 1, keep })
-    const message = format(report, `Simulation.checkService(service, ${again})${warning}`)
+    const message = format(report, `Simulation.checkService(service, ${again})${warning}`, eventsMax)
     return Effect.fail({ seed, keep, property: report.violation?.property ?? "", message })
   }
   let succeeded = 0
   let failed = 0
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-    let report = yield* runSeed(seed)
-    const property = report.violation?.property
-    if (property !== undefined) {
-      const search = attempts(numbersOf(report))
-      for (let next = search.next(); next.done !== true;) {
-        const fewer = yield* runSeed(seed, next.value)
-        if (fewer.violation?.property === property) report = fewer
-        next = search.next(report === fewer)
-      }
-      const again = yield* runSeed(seed, numbersOf(report))
-      const isSame = again.violation?.property === property && again.simulatedMs === report.simulatedMs
-      return yield* fail(report, isSame ? "" : `\n${differs}`)
+    const report = yield* runSeed(seed)
+    if (report.violation !== undefined) {
+      const { isRepeatable, smallest } = yield* shrink(report, (keep, requestsMax) => runSeed(seed, keep, requestsMax))
+      return yield* fail(smallest, isRepeatable ? "" : `\n${differs}`)
     }
     succeeded += report.succeeded
     failed += report.failed

@@ -14,10 +14,23 @@ import type { Draws } from "../Draws.ts"
 import { Violation } from "../rules/Figure3.ts"
 import type { Simulator } from "../simulation/Simulator.ts"
 import { Link } from "./Link.ts"
-import type { Fault, Plan, Scale } from "./plan.ts"
+import type { Aimed, Fault, Plan, Planned, Scale } from "./plan.ts"
 import { inProcess, type Needs, Program } from "./Program.ts"
 import type { Servers } from "./Servers.ts"
 import { type Kind, Troubles } from "./Troubles.ts"
+
+/** Injects the aimed faults of a run, and keeps the other faults out of their way. */
+export interface Director {
+  readonly inject: (planned: Planned, fault: Aimed) => Effect.Effect<void>
+  /** True while a fault outlasts a lease. No other fault begins meanwhile. */
+  readonly isOutlasting: boolean
+  /** Sleeps until a time of the plan, which stands still while a fault outlasts a lease. */
+  readonly until: (plannedMs: number) => Effect.Effect<void>
+  /** Notes that another fault strikes. Call the result at its end. */
+  readonly struck: (fault: Fault, program?: Program) => () => void
+  /** The longest time for which a dead program can keep others waiting. */
+  readonly ttlMsLongest: number
+}
 
 /** One feature in one run: the work of its programs, and the model that judges them. */
 export interface Session {
@@ -27,6 +40,7 @@ export interface Session {
   readonly operate?: (program: Program) => Effect.Effect<void, unknown, Needs>
   /** The time between the end of all `work` and `end`. */
   readonly settleMs?: number
+  readonly director?: Director
   /** Runs in one more program when all others have ended. */
   readonly end?: (program: Program) => Effect.Effect<void, unknown, Needs>
 }
@@ -48,7 +62,7 @@ export interface Feature {
   /** The options of all clients but the operator's. */
   readonly clientOptions?: Omit<RaftClient.Options, "endpoints"> | undefined
   /** Changes how each program makes its client. The first one is the operator's. */
-  readonly client?: (make: MakeClient, draws: Draws) => MakeClient
+  readonly client?: (make: MakeClient, draws: Draws, name: string) => MakeClient
   readonly start: (stage: Stage, draws: Draws, plan: Plan) => Session
 }
 
@@ -127,7 +141,7 @@ export class Stage {
     const link = new Link({ servers, simulator, clock, process, draws: draws.fork() })
     const scope = yield* Scope.make()
     const make = RaftClient.make({ ...place > 0 && this.#feature.clientOptions, endpoints: servers.ids }, link.connect)
-    const client = yield* inProcess(process)(Scope.provide(this.#feature.client?.(make, draws) ?? make, scope))
+    const client = yield* inProcess(process)(Scope.provide(this.#feature.client?.(make, draws, name) ?? make, scope))
     const troubles = new Troubles(() => this.nowMs)
     const store = KeyValueClient.make(client)
     const program = new Program({ place, name, process, link, client, store, draws, troubles })

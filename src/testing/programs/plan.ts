@@ -22,6 +22,25 @@ export type Fault =
   | { readonly _tag: "Late"; readonly place: number; readonly ratio: number; readonly delayMsMax: number }
   | { readonly _tag: "WallClock"; readonly place: number; readonly byMs: number }
   | Operation
+  | Aimed
+
+/** The kinds of faults that wait until any program of a service does what they aim at. */
+export const aimedKinds = [
+  "PauseHolder",
+  "CutHolder",
+  "PauseAfterRead",
+  "PauseAfterWrite",
+  "LoseAnswer",
+  "LateWrite",
+  "LagFollower"
+] as const
+
+export interface Aimed {
+  readonly _tag: typeof aimedKinds[number]
+}
+
+export const isAimed = (fault: { readonly _tag: Kind }): fault is Aimed =>
+  aimedKinds.some((kind) => kind === fault._tag)
 
 /** A fault that waits for a write of its program, because a random time rarely hits one. */
 export interface AtWrite {
@@ -63,7 +82,7 @@ export const kinds = [
 ] as const satisfies ReadonlyArray<Kind>
 
 /** The kinds of faults that a run can ask for. */
-export type Common = Exclude<Kind, "LongOutage">
+export type Common = Exclude<Kind, "LongOutage" | Aimed["_tag"]>
 
 /** A fault and its time, in milliseconds since the start of the run. */
 export interface Planned {

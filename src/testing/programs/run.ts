@@ -14,13 +14,15 @@ import { atOnce, type Ending, Injector } from "./Injector.ts"
 import { describe, type Operation, type Plan } from "./plan.ts"
 import type { Program } from "./Program.ts"
 import type { Options as ServerOptions, Servers } from "./Servers.ts"
-import { type Feature, Stage } from "./Stage.ts"
+import { type Director, type Feature, Stage } from "./Stage.ts"
 
 export interface Report {
   readonly plan: Plan
   readonly violation: { readonly property: string; readonly detail: string } | undefined
   readonly simulatedMs: number
   readonly trace: ReadonlyArray<string>
+  /** The few events that explain the run of a service. */
+  readonly story?: ReadonlyArray<string>
 }
 
 /** The parts in which the runs of Titan's features and those of a user's service differ. */
@@ -54,10 +56,11 @@ const startingAt = (clock: Clock.Clock, epochMs: number): Clock.Clock => {
 }
 
 /** The time in which every program must end once the faults are over, in milliseconds. */
-const patienceMs = 120_000
+const patienceMsMin = 120_000
 
 /** Waits until all programs that are alive have ended. */
-const ended = (stage: Stage): Effect.Effect<void> => {
+const ended = (stage: Stage, director: Director | undefined): Effect.Effect<void> => {
+  const patienceMs = patienceMsMin + (director?.ttlMsLongest ?? 0)
   const living = () =>
     stage.programs.filter(({ isDead, main }) => !isDead && main?.pollUnsafe() === undefined && main !== undefined)
   const all = Effect.repeat(Effect.as(Effect.sleep(100), living), { until: (living) => living().length === 0 })
@@ -77,7 +80,7 @@ const scenario = Effect.fnUntraced(function*<S extends Servers>(
   feature: Feature,
   { explain = () => Effect.void, operations }: Parts<Simulator, S>
 ) {
-  const { end, operate, settleMs, work } = feature.start(stage, draws.fork(), plan)
+  const { director, end, operate, settleMs, work } = feature.start(stage, draws.fork(), plan)
   const start = Effect.fnUntraced(function*(place: number) {
     if (stage.isOver) return
     const program: Program = yield* stage.program(place, draws.fork())
@@ -87,7 +90,7 @@ const scenario = Effect.fnUntraced(function*<S extends Servers>(
   const operator = yield* stage.program(0, draws.fork())
   const ofFaults = draws.fork()
   const operation = operations?.(stage, servers, operator, ofFaults) ?? (() => Effect.succeed(atOnce))
-  const injector = new Injector({ stage, draws: ofFaults, operate: operation, succeed: start })
+  const injector = new Injector({ stage, director, draws: ofFaults, operate: operation, succeed: start })
   if (operate !== undefined) yield* stage.start(operator, operate(operator))
   const isMissing = stage.troubles.begin("Unreachable")
   const creating = Effect.andThen(
@@ -98,16 +101,16 @@ const scenario = Effect.fnUntraced(function*<S extends Servers>(
     creating,
     Effect.forEach(Array.from({ length: plan.programs }, (_, i) => i + 1), start, { discard: true }),
     Effect.forEach(plan.faults, injector.inject, { concurrency: "unbounded", discard: true }),
-    Effect.sleep(plan.faultyMs)
+    director?.until(plan.faultyMs) ?? Effect.sleep(plan.faultyMs)
   ], { concurrency: "unbounded", discard: true })
   stage.note("the faults have ended")
   stage.isOver = true
-  yield* ended(stage)
+  yield* ended(stage, director)
   if (stage.violation !== undefined) return yield* explain(stage, operator)
   if (settleMs !== undefined) yield* Effect.sleep(settleMs)
   if (end !== undefined && stage.violation === undefined) {
     yield* stage.start(operator, end(operator))
-    yield* ended(stage)
+    yield* ended(stage, director)
     if (stage.violation !== undefined) yield* explain(stage, operator)
   }
 })
@@ -161,12 +164,13 @@ export const prepare = <T extends Simulator, S extends Servers>(
 }
 
 /** Formats a run for people. `replay` is the command or call that runs it again. */
-export const format = ({ plan, trace, violation }: Report, replay: string, lines = 60): string => {
+export const format = ({ plan, story = [], trace, violation }: Report, replay: string, lines = 60): string => {
   const { clusterFromMs, faults, feature, programs, seed, size } = plan
   return [
     `seed ${seed} breaks: ${violation?.property ?? "nothing"}`,
     violation?.detail.replace(`${violation.property}: `, "") ?? "every property holds",
     "",
+    ...story.length === 0 ? [] : ["what happened, in milliseconds:", ...story, ""],
     `${feature}: ${programs} programs, a cluster of ${size} that starts after ${clusterFromMs} ms; faults (${faults.length}):`,
     ...faults.map(describe),
     "",

@@ -1,0 +1,110 @@
+/** Reads from the bytes of a request what a service does with it. */
+import { Buffer } from "node:buffer"
+import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
+import { encodings } from "../../layers/kv/v1/Protocol.ts"
+import { codecs, decoded, extensionKind, isNew } from "../../layers/kv/v2/Messages.ts"
+import type { Operation } from "../../layers/kv/v2/Operations.ts"
+import { jobCommands } from "../../layers/queue/model/JobCodecs.ts"
+import { machinePrefix } from "../../layers/sql/model/Limits.ts"
+import * as Sql from "../../layers/sql/model/Messages.ts"
+import * as NamedRequests from "../../services/machine/NamedRequests.ts"
+import { cut } from "../Values.ts"
+
+export interface Action {
+  readonly text: string
+  /** The key, queue, database or machine. */
+  readonly subject: string
+  /** The lease of the key that is written. */
+  readonly lease?: number | undefined
+}
+
+const textOf = (bytes: Uint8Array = new Uint8Array()): string => Buffer.from(bytes).toString()
+
+/** Clients use these keys by themselves, to keep what their programs hold. */
+const routine: ReadonlyArray<Area> = ["cron", "elections", "flows", "locks", "queues", "runs", "semaphores"]
+
+const onKey = (verb: string, key: string, lease?: number): Action | undefined =>
+  routine.some((area) => key.startsWith(prefixOf(area)))
+    ? undefined
+    : { text: `${verb} key ${cut(key, 60)}`, subject: `key ${key}`, lease }
+
+const writes = (value: Uint8Array | undefined): string => `writes ${JSON.stringify(cut(textOf(value), 30))} to`
+
+const ofOperation = (operation: Operation): Action | undefined => {
+  if (operation._tag === "Put") return onKey(writes(operation.value), textOf(operation.key), operation.lease)
+  if (operation._tag !== "Txn") {
+    return onKey(operation._tag === "Get" ? "reads" : "deletes", textOf(operation.keys.from))
+  }
+  const all = operation.then.flatMap((one) => ofOperation(one) ?? [])
+  return all[0] && { ...all[0], text: all.map(({ text }) => text).join(" and ") }
+}
+
+const ofStatement = (subject: string, statement: Sql.Statement | undefined, verb = "runs"): Action => ({
+  subject,
+  text: statement === undefined
+    ? `uses database ${subject.slice(machinePrefix.length)}`
+    : `${verb} "${cut(statement.sql.replace(/\s+/g, " "), 70)}"${
+      statement.values.length > 0 ? ` with ${statement.values.join(", ")}` : ""
+    }`
+})
+
+const ofMachine = ({ name, request }: NamedRequests.Request, isWrite: boolean): Action => {
+  if (!name.startsWith(machinePrefix)) {
+    return { subject: name, text: `${isWrite ? "changes" : "reads"} machine ${name}` }
+  }
+  const sent = isWrite ? Sql.decodeCommand(request) : decoded(Sql.queries, request)
+  if (sent?._tag === "Read") return ofStatement(name, sent.statement)
+  if (sent?._tag !== "Run" || sent.isGroup === true) return ofStatement(name, undefined)
+  return ofStatement(name, Sql.decodeWork(sent.work)?.statements.at(-1), sent.holdMs === undefined ? "commits" : "runs")
+}
+
+const jobVerbs: Partial<Record<string, string>> = {
+  Add: "adds a job to",
+  Debounce: "adds a job to",
+  Flow: "adds jobs to",
+  Send: "sends a message to a job of",
+  Steps: "records a step of a job of"
+}
+
+const ofQueue = (request: Uint8Array): Action | undefined => {
+  const command = decoded(jobCommands, request)
+  const verb = command && jobVerbs[command.action._tag]
+  return verb === undefined ? undefined : { subject: `queue ${command?.queue}`, text: `${verb} ${command?.queue}` }
+}
+
+const storeCommandOf = (request: Uint8Array) => {
+  const command = decoded(codecs.command, request)
+  return command?._tag === "InTimeline" ? command.command : command
+}
+
+/** Returns nothing for the routine of a client, such as the renewal of a lease. */
+export const actionOf = (request: Uint8Array, isWrite: boolean): Action | undefined => {
+  if (NamedRequests.isNamed(request)) return ofMachine(NamedRequests.decode(request), isWrite)
+  if (request[0] === extensionKind) return ofQueue(request)
+  if (isNew(request)) {
+    const sent = isWrite ? storeCommandOf(request) : decoded(codecs.query, request)
+    const inner = sent?._tag === "InTimeline" ? sent.query : sent
+    return inner !== undefined && "operation" in inner ? ofOperation(inner.operation) : undefined
+  }
+  const sent = isWrite ? decoded(encodings.command, request) : decoded(encodings.query, request)
+  if (sent?._tag === "Put") return onKey(writes(sent.value), sent.key)
+  return sent && onKey(isWrite ? "deletes" : "reads", sent._tag === "List" ? sent.prefix : sent.key)
+}
+
+export type Outcome =
+  | { readonly _tag: "Granted"; readonly lease: number; readonly ttlMs: number }
+  | { readonly _tag: "RevokeLease"; readonly lease: number }
+  | { readonly _tag: "Refused" }
+
+/** Returns the outcome of a write, if it concerns a lease or was refused. */
+export const outcomeOf = (request: Uint8Array, answer: Uint8Array): Outcome | undefined => {
+  const refused: Outcome = { _tag: "Refused" }
+  if (NamedRequests.isNamed(request)) return decoded(Sql.replies, answer)?._tag === "Failed" ? refused : undefined
+  if (request[0] === extensionKind) return undefined
+  if (!isNew(request)) return decoded(encodings.result, answer)?._tag === "RevisionMismatch" ? refused : undefined
+  const command = storeCommandOf(request)
+  if (command?._tag === "RevokeLease") return command
+  const result = decoded(codecs.result, answer)
+  if (result?._tag === "Granted") return result
+  return result?._tag !== "Done" || result.result._tag === "Ran" && !result.result.succeeded ? refused : undefined
+}

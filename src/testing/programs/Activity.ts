@@ -1,0 +1,146 @@
+/** Follows what the programs of a service read, write and hold. */
+import * as Effect from "effect/Effect"
+import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
+import type { Holding } from "../../services/TestHooks.ts"
+import { type Action, actionOf, type Outcome, outcomeOf } from "./Actions.ts"
+import type { Call, Passage } from "./Link.ts"
+import type { Program } from "./Program.ts"
+import type { Stage } from "./Stage.ts"
+import type { Story } from "./Story.ts"
+
+export interface Hold {
+  readonly program: Program
+  /** A word such as "lock" or "job". */
+  readonly noun: string
+  readonly subject: string
+  readonly ttlMs: number
+  readonly sinceMs: number
+  /** The id of the lease, for a key that the service has written itself. */
+  readonly lease?: number
+}
+
+/** A moment at which a fault can strike. */
+export interface Moment {
+  readonly at: "Taken" | "Holding" | "BeforeWrite" | "AfterWrite" | "AfterRead"
+  readonly program: Program
+  readonly hold?: Hold
+  /** Keeps a write from leaving, until the result is called. */
+  readonly delay?: () => () => void
+}
+
+const nouns: ReadonlyArray<readonly [Area, string]> = [
+  ["locks", "lock"],
+  ["semaphores", "a permit of"],
+  ["elections", "the leadership of"],
+  ["queues", "job"]
+]
+
+/** The longest lease that a fault outlasts, because the simulation skips no time. */
+const ttlMsMax = 3_600_000
+
+/** A key with a longer lease counts as data that expires, and not as a claim. */
+const keyTtlMsMax = 300_000
+
+export class Activity {
+  readonly listeners = new Set<(moment: Moment) => void>()
+  readonly holds = new Set<Hold>()
+  /** The length of the latest hold with each noun, or 0 during the first one. */
+  readonly lengthsMs = new Map<string, number>()
+  ttlMsLongest = 0
+  readonly #stage: Stage
+  readonly #story: Story
+  readonly #programs = new Map<string, Program>()
+  readonly #ttlsMs = new Map<number, number>()
+
+  constructor(stage: Stage, story: Story) {
+    this.#stage = stage
+    this.#story = story
+  }
+
+  follow(program: Program): void {
+    this.#programs.set(program.name, program)
+    program.link.onCall = (call) => this.#passage(program, call)
+  }
+
+  /** Returns the hook `holding` for the client of a program. */
+  readonly holdingOf = (programName: string) => ({ key, name, ttlMs }: Holding) => {
+    const program = this.#programs.get(programName)
+    if (program === undefined) return Effect.void
+    const noun = nouns.find(([area]) => key.startsWith(prefixOf(area)))?.[1] ?? "a run of"
+    const hold: Hold = { program, noun, subject: `${noun} ${name}`, ttlMs, sinceMs: this.#stage.nowMs }
+    const take = Effect.sync(() => {
+      this.#story.add(program, `takes ${hold.subject}`, hold.subject)
+      this.#take(hold)
+    })
+    const leave = Effect.sync(() => {
+      this.#story.add(program, `ends its work with ${hold.subject}`, hold.subject)
+      this.#leave(hold)
+    })
+    // A pause stops a running fiber only when it yields.
+    return Effect.flatMap(
+      Effect.acquireRelease(take, () => leave),
+      () => program.process.isPaused ? Effect.yieldNow : Effect.void
+    )
+  }
+
+  #tell(moment: Moment): void {
+    for (const listener of this.listeners) listener(moment)
+  }
+
+  #take(hold: Hold): void {
+    if (hold.ttlMs > ttlMsMax) return
+    this.holds.add(hold)
+    this.ttlMsLongest = Math.max(this.ttlMsLongest, hold.ttlMs)
+    if (!this.lengthsMs.has(hold.noun)) this.lengthsMs.set(hold.noun, 0)
+    this.#tell({ at: "Taken", program: hold.program, hold })
+  }
+
+  #leave(hold: Hold): void {
+    if (this.holds.delete(hold)) this.lengthsMs.set(hold.noun, this.#stage.nowMs - hold.sinceMs)
+  }
+
+  /** A key with a lease is held until its next write, or until the lease is revoked. */
+  #followLeases(program: Program, action: Action | undefined, outcome: Outcome | undefined): void {
+    if (outcome?._tag === "Refused") return
+    if (outcome?._tag === "Granted") return void this.#ttlsMs.set(outcome.lease, outcome.ttlMs)
+    for (const hold of this.holds) {
+      if (outcome === undefined ? hold.subject === action?.subject : hold.lease === outcome.lease) this.#leave(hold)
+    }
+    if (action?.lease === undefined) return
+    const { lease, subject } = action
+    const ttlMs = this.#ttlsMs.get(lease) ?? Infinity
+    if (ttlMs <= keyTtlMsMax) this.#take({ program, noun: "key", subject, ttlMs, lease, sinceMs: this.#stage.nowMs })
+  }
+
+  #passage(program: Program, { kind, requests, server }: Call): Passage {
+    const isWrite = kind === "Write"
+    const actions = requests.map((request) => actionOf(request, isWrite))
+    const source = kind === "StaleRead" ? ` (a stale read at ${server})` : ""
+    return {
+      admit: (send) => {
+        let isDelayed = false
+        const delay = () => {
+          isDelayed = true
+          return send
+        }
+        if (isWrite && actions.some((one) => one !== undefined)) this.#tell({ at: "BeforeWrite", program, delay })
+        if (!isDelayed) send()
+      },
+      answered: (answers) =>
+        requests.forEach((request, i) => {
+          const answer = answers[i]
+          const action = actions[i]
+          if (answer === undefined) return
+          const outcome = isWrite ? outcomeOf(request, answer) : undefined
+          const isRefused = outcome?._tag === "Refused"
+          if (action !== undefined) {
+            this.#story.add(program, action.text + (isRefused ? " (refused)" : source), action.subject)
+          }
+          if (isWrite) {
+            this.#followLeases(program, action, outcome)
+          }
+          if (action !== undefined) this.#tell({ at: isWrite && !isRefused ? "AfterWrite" : "AfterRead", program })
+        })
+    }
+  }
+}

@@ -1,0 +1,199 @@
+/** Injects the faults that wait until a program reads, writes or holds something. */
+import * as Effect from "effect/Effect"
+import { Draws } from "../Draws.ts"
+import type { Activity, Hold, Moment } from "./Activity.ts"
+import type { Aimed, Fault, Plan, Planned } from "./plan.ts"
+import type { Program } from "./Program.ts"
+import type { Director, Stage } from "./Stage.ts"
+import { seconds, type Story, textsOf } from "./Story.ts"
+
+/** The time between two looks of a fault that waits. */
+const lookMs = 200
+
+/** The time for which a holder's fault waits for the moment that it prefers. */
+const choosyMs = 2000
+
+/** The time for which the other programs make requests at the beginning of a holder's fault. */
+const busyMs = 1000
+
+/** The time between the end of a cut and its late write, in which the program can look for it. */
+const lateMs = 2000
+
+/** Strikes if the moment suits, and then returns the rest of the fault. */
+type Trap = (moment: Moment) => Effect.Effect<void> | undefined
+
+const isUndisturbed = ({ isDead, link, process }: Program): boolean => !isDead && !link.isCut && !process.isPaused
+
+export class Aim implements Director {
+  readonly #stage: Stage
+  readonly #plan: Plan
+  readonly #activity: Activity
+  readonly #story: Story
+  #outlasting: { readonly sinceMs: number; readonly ttlMs: number } | undefined
+  #outlastedMs = 0
+
+  constructor(stage: Stage, plan: Plan, activity: Activity, story: Story) {
+    this.#stage = stage
+    this.#plan = plan
+    this.#activity = activity
+    this.#story = story
+  }
+
+  get isOutlasting(): boolean {
+    return this.#outlasting !== undefined
+  }
+
+  /** True while the run only waits for a lease to end. Requests would cost much and show little. */
+  get isQuiet(): boolean {
+    if (this.#outlasting === undefined) return false
+    const passedMs = this.#stage.nowMs - this.#outlasting.sinceMs
+    return passedMs > busyMs && passedMs < this.#outlasting.ttlMs
+  }
+
+  get ttlMsLongest(): number {
+    return this.#activity.ttlMsLongest
+  }
+
+  get #plannedMs(): number {
+    return (this.#outlasting?.sinceMs ?? this.#stage.nowMs) - this.#outlastedMs
+  }
+
+  until(plannedMs: number): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const leftMs = Math.max(plannedMs - this.#plannedMs, this.isOutlasting ? lookMs : 0)
+      return leftMs === 0 ? Effect.void : Effect.andThen(Effect.sleep(leftMs), this.until(plannedMs))
+    })
+  }
+
+  struck(fault: Fault, program?: Program): () => void {
+    return this.#story.strike(program, textsOf(fault))
+  }
+
+  inject({ fromMs, number, toMs }: Planned, { _tag }: Aimed): Effect.Effect<void> {
+    // Each fault has its own draws, so that it stays the same when others are left out.
+    const draws = new Draws(Math.imul(this.#plan.seed, 0x9e3779b1) + number)
+    const ms = toMs - fromMs
+    const lasting = (end: () => void, forMs = ms) => Effect.delay(Effect.sync(end), forMs)
+    switch (_tag) {
+      case "PauseHolder":
+      case "CutHolder":
+        return this.#atHolder(_tag === "PauseHolder" ? "Pause" : "Cut", ms, draws)
+      case "PauseAfterRead":
+        return this.#at("AfterRead", draws, ({ program }) => lasting(this.#disturb("Pause", program, "after its read")))
+      case "PauseAfterWrite":
+        return this.#at(
+          "AfterWrite",
+          draws,
+          ({ program }) => lasting(this.#disturb("Pause", program, "after its write"))
+        )
+      case "LoseAnswer":
+        return this.#at(
+          "AfterWrite",
+          draws,
+          ({ program }) => lasting(this.#disturb("Cut", program, "before it gets the answer to its write"))
+        )
+      case "LateWrite":
+        return this.#at("BeforeWrite", draws, ({ delay, program }) => {
+          const send = delay?.()
+          const end = this.#disturb("Cut", program, "while its write is stuck in the network")
+          return Effect.andThen(lasting(end), lasting(() => send?.(), lateMs))
+        })
+      case "LagFollower":
+        return this.#at("AfterWrite", draws, () => this.#lag(ms, draws))
+      default:
+        return _tag satisfies never
+    }
+  }
+
+  /** Pauses a program or cuts it off, until the result is called. */
+  #disturb(_tag: "Pause" | "Cut", program: Program, when: string, subject?: string): () => void {
+    const [begins, ...ends] = textsOf({ _tag, place: program.place })
+    const ended = this.#story.strike(program, [`${begins} ${when}`, ...ends], subject)
+    if (_tag === "Pause") program.process.pause()
+    else program.link.isCut = true
+    return () => {
+      if (program.isDead) return
+      ended()
+      if (_tag === "Pause") program.process.resume()
+      else program.link.isCut = false
+    }
+  }
+
+  /** Offers moments to a trap, until it strikes or the time for faults is over. */
+  readonly #ambush = Effect.fnUntraced({ self: this }, function*(this: Aim, trap: Trap, draws: Draws) {
+    const { holds, lengthsMs, listeners } = this.#activity
+    let rest: Effect.Effect<void> | undefined
+    const offerSoon = (hold: Hold, withinMs: number) =>
+      this.#stage.simulator.after(draws.unit() * withinMs, () => {
+        if (holds.has(hold) && listeners.has(offer)) offer({ at: "Holding", program: hold.program, hold })
+      })
+    const offer = (moment: Moment): void => {
+      if (rest !== undefined || this.isOutlasting || !isUndisturbed(moment.program)) return
+      rest = trap(moment)
+      if (moment.at === "Taken" && moment.hold) offerSoon(moment.hold, lengthsMs.get(moment.hold.noun) ?? 0)
+    }
+    const isWaiting = (): boolean => rest === undefined && this.#plannedMs + lookMs < this.#plan.faultyMs
+    listeners.add(offer)
+    while (isWaiting()) {
+      if (!this.isOutlasting) holds.forEach((hold) => offerSoon(hold, lookMs))
+      yield* Effect.sleep(lookMs)
+    }
+    listeners.delete(offer)
+    yield* rest ?? Effect.void
+  })
+
+  /** Strikes at one of the next moments of a kind, so that every call of a request has a chance. */
+  #at(at: Moment["at"], draws: Draws, strike: Trap): Effect.Effect<void> {
+    return this.#ambush((moment) => moment.at === at && draws.happens(0.4) ? strike(moment) : undefined, draws)
+  }
+
+  /** Strikes a holder before its work, during it, or as it sends a write. */
+  #atHolder(kind: "Pause" | "Cut", marginMs: number, draws: Draws): Effect.Effect<void> {
+    const { holds, lengthsMs } = this.#activity
+    const preferred = draws.pick(["Taken", "Holding", "BeforeWrite", "BeforeWrite"])
+    const luck = draws.unit()
+    let firstMs: number | undefined
+    return this.#ambush((moment) => {
+      // A leadership that is always held must not draw all faults away from short locks.
+      const noun = [...lengthsMs.keys()][Math.floor(luck * lengthsMs.size)]
+      const own = moment.hold ? [moment.hold] : [...holds].filter(({ program }) => program === moment.program)
+      const hold = own.find((one) => one.noun === noun) ?? own[0]
+      if (hold === undefined) return undefined
+      firstMs ??= this.#plannedMs
+      const isChoosy = this.#plannedMs < Math.min(firstMs + choosyMs, this.#plan.faultyMs - choosyMs)
+      const suits = isChoosy ? moment.at === preferred && hold.noun === noun : draws.happens(0.5)
+      return suits ? this.#outlast(kind, hold, moment, marginMs) : undefined
+    }, draws)
+  }
+
+  #outlast(kind: "Pause" | "Cut", { program, subject, ttlMs }: Hold, { delay }: Moment, marginMs: number) {
+    const stage = this.#stage
+    const sinceMs = stage.nowMs
+    const send = delay?.()
+    const when = `while it holds ${subject} (ttl ${seconds(ttlMs)})${send === undefined ? "" : " and sends a write"}`
+    const end = this.#disturb(kind, program, when, subject)
+    this.#outlasting = { sinceMs, ttlMs }
+    return Effect.gen({ self: this }, function*() {
+      yield* Effect.sleep(ttlMs + marginMs)
+      // A new leader gives each lease its whole time again.
+      while (stage.troubles.has(stage.nowMs - ttlMs - marginMs)) yield* Effect.sleep(lookMs)
+      this.#outlastedMs += stage.nowMs - sinceMs
+      this.#outlasting = undefined
+      end()
+      send?.()
+    })
+  }
+
+  /** Delays all messages to a follower, which goes on serving stale reads and watches. */
+  readonly #lag = Effect.fnUntraced({ self: this }, function*(this: Aim, ms: number, draws: Draws) {
+    const { ids, leader, network } = this.#stage.servers
+    if (ids.length < 3) return
+    const leading = yield* leader
+    const follower = draws.pick(ids.filter((id) => id !== leading))
+    const end = this.#story.strike(undefined, [`follower ${follower} falls behind`, `${follower} catches up`])
+    for (const id of ids) network?.slow(id, follower, ms)
+    yield* Effect.sleep(ms)
+    for (const id of ids) network?.slow(id, follower, 0)
+    end()
+  })
+}

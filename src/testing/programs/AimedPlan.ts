@@ -1,0 +1,36 @@
+/** Adds the aimed faults to the plan of a service. */
+import { Draws } from "../Draws.ts"
+import { type Aimed, aimedKinds, type Kind, type Plan, type Planned } from "./plan.ts"
+
+interface Rate {
+  /** The average time between two faults of this kind. */
+  readonly everyMs: number
+  /** Each lasts this long and up to a second more. A holder's fault adds the `ttl` of its lease. */
+  readonly ms: number
+}
+
+/** A lost answer and a late write last longer than a client's deadline. */
+const rates: Record<Aimed["_tag"], Rate> = {
+  PauseHolder: { everyMs: 10_000, ms: 2500 },
+  CutHolder: { everyMs: 50_000, ms: 2500 },
+  PauseAfterRead: { everyMs: 5000, ms: 500 },
+  PauseAfterWrite: { everyMs: 10_000, ms: 500 },
+  LoseAnswer: { everyMs: 20_000, ms: 5000 },
+  LateWrite: { everyMs: 30_000, ms: 5000 },
+  LagFollower: { everyMs: 10_000, ms: 3000 }
+}
+
+/** The other faults keep their numbers and times, because users have stored them in `keep`. */
+export const withAimed = (plan: Plan, wanted: ReadonlyArray<Kind>): Plan => {
+  const draws = new Draws(Math.imul(plan.seed, 0xc2b2ae35) ^ 0x27d4eb2f)
+  const faults: Array<Planned> = [...plan.faults]
+  for (const _tag of aimedKinds.filter((kind) => wanted.includes(kind))) {
+    const { everyMs, ms } = rates[_tag]
+    for (let left = plan.faultyMs / everyMs; draws.happens(left); left--) {
+      // An early beginning leaves time to wait for the target.
+      const fromMs = Math.floor(0.7 * plan.faultyMs * draws.unit() ** 2)
+      faults.push({ number: faults.length + 1, fromMs, toMs: fromMs + ms + draws.between(1, 1000), fault: { _tag } })
+    }
+  }
+  return { ...plan, faults }
+}
