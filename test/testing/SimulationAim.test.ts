@@ -66,7 +66,7 @@ describe("checkService aims its faults", { tags: "slow" }, () => {
       })
       assert.match(
         yield* reportOf(request, { kinds: ["PauseAfterRead"] }),
-        /paused after its read\n.* writes "" to key k/
+        /paused after its read[^]* writes "" to key k\n.* resumes/
       )
     }))
 

@@ -101,10 +101,12 @@ export const outcomeOf = (request: Uint8Array, answer: Uint8Array): Outcome | un
   const refused: Outcome = { _tag: "Refused" }
   if (NamedRequests.isNamed(request)) return decoded(Sql.replies, answer)?._tag === "Failed" ? refused : undefined
   if (request[0] === extensionKind) return undefined
-  if (!isNew(request)) return decoded(encodings.result, answer)?._tag === "RevisionMismatch" ? refused : undefined
+  // The first byte of a reply says whether the request was understood.
+  const body = answer.subarray(1)
+  if (!isNew(request)) return decoded(encodings.result, body)?._tag === "RevisionMismatch" ? refused : undefined
   const command = storeCommandOf(request)
   if (command?._tag === "RevokeLease") return command
-  const result = decoded(codecs.result, answer)
+  const result = decoded(codecs.result, body)
   if (result?._tag === "Granted") return result
   return result?._tag !== "Done" || result.result._tag === "Ran" && !result.result.succeeded ? refused : undefined
 }

@@ -150,7 +150,7 @@ export class Injector {
   /** Kills or cuts off a program at its `nth` write from now on. It is spared if it writes less. */
   #atWrite(program: Program, { _tag, nth, place }: AtWrite): Effect.Effect<Ending> {
     const { onWrite } = program.link
-    const plain: Fault = { _tag: _tag === "CutAfterWrite" ? "Cut" : "Kill", place }
+    const plain = { _tag: _tag === "CutAfterWrite" ? "Cut" : "Kill", place } as const
     const disturb = this.#told(this.#disturb(program, plain), { _tag, nth, place }, program)
     let left = nth
     let ending = atOnce
