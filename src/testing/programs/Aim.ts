@@ -13,11 +13,17 @@ const lookMs = 200
 /** The time for which a holder's fault waits for the moment that it prefers. */
 const choosyMs = 2000
 
+/** The extra time for which a holder's fault waits for the successor of a killed holder. */
+const successorMs = 10_000
+
 /** The time for which the other programs make requests at the beginning of a holder's fault. */
 const busyMs = 1000
 
 /** The time between the end of a cut and its late write, in which the program can look for it. */
 const lateMs = 2000
+
+/** Seeds prefer these moments in turn, so that a few seeds try them all. */
+const holderMoments: ReadonlyArray<Moment["at"]> = ["BeforeWrite", "Taken", "BeforeWrite", "Holding"]
 
 /** Strikes if the moment suits, and then returns the rest of the fault. */
 type Trap = (moment: Moment) => Effect.Effect<void> | undefined
@@ -120,27 +126,31 @@ export class Aim implements Director {
   }
 
   /** Offers moments to a trap, until it strikes or the time for faults is over. */
-  readonly #ambush = Effect.fnUntraced({ self: this }, function*(this: Aim, trap: Trap, draws: Draws) {
-    const { holds, lengthsMs, listeners } = this.#activity
-    let rest: Effect.Effect<void> | undefined
-    const offerSoon = (hold: Hold, withinMs: number) =>
-      this.#stage.simulator.after(draws.unit() * withinMs, () => {
-        if (holds.has(hold) && listeners.has(offer)) offer({ at: "Holding", program: hold.program, hold })
-      })
-    const offer = (moment: Moment): void => {
-      if (rest !== undefined || this.isOutlasting || !isUndisturbed(moment.program)) return
-      rest = trap(moment)
-      if (moment.at === "Taken" && moment.hold) offerSoon(moment.hold, lengthsMs.get(moment.hold.noun) ?? 0)
+  readonly #ambush = Effect.fnUntraced(
+    { self: this },
+    function*(this: Aim, trap: Trap, draws: Draws, overtimeMs = (): number => 0) {
+      const { holds, lengthsMs, listeners } = this.#activity
+      let rest: Effect.Effect<void> | undefined
+      const offerSoon = (hold: Hold, withinMs: number) =>
+        this.#stage.simulator.after(draws.unit() * withinMs, () => {
+          if (holds.has(hold) && listeners.has(offer)) offer({ at: "Holding", program: hold.program, hold })
+        })
+      const offer = (moment: Moment): void => {
+        if (rest !== undefined || this.isOutlasting || !isUndisturbed(moment.program)) return
+        rest = trap(moment)
+        if (moment.at === "Taken" && moment.hold) offerSoon(moment.hold, lengthsMs.get(moment.hold.noun) ?? 0)
+      }
+      const isWaiting = (): boolean =>
+        rest === undefined && this.#plannedMs + lookMs < this.#plan.faultyMs + overtimeMs()
+      listeners.add(offer)
+      while (isWaiting()) {
+        if (!this.isOutlasting) holds.forEach((hold) => offerSoon(hold, lookMs))
+        yield* Effect.sleep(lookMs)
+      }
+      listeners.delete(offer)
+      yield* rest ?? Effect.void
     }
-    const isWaiting = (): boolean => rest === undefined && this.#plannedMs + lookMs < this.#plan.faultyMs
-    listeners.add(offer)
-    while (isWaiting()) {
-      if (!this.isOutlasting) holds.forEach((hold) => offerSoon(hold, lookMs))
-      yield* Effect.sleep(lookMs)
-    }
-    listeners.delete(offer)
-    yield* rest ?? Effect.void
-  })
+  )
 
   /** Strikes at one of the next moments of a kind, so that every call of a request has a chance. */
   #at(at: Moment["at"], draws: Draws, strike: Trap): Effect.Effect<void> {
@@ -150,20 +160,24 @@ export class Aim implements Director {
   /** Strikes a holder before its work, during it, or as it sends a write. */
   #atHolder(kind: "Pause" | "Cut", marginMs: number, draws: Draws): Effect.Effect<void> {
     const { holds, lengthsMs } = this.#activity
-    const preferred = draws.pick(["Taken", "Holding", "BeforeWrite", "BeforeWrite"])
+    const preferred = holderMoments[this.#plan.seed % holderMoments.length]
     const luck = draws.unit()
-    let firstMs: number | undefined
-    return this.#ambush((moment) => {
+    const overtimeMs = (): number => [...holds].some(({ program }) => program.isDead) ? successorMs : 0
+    let first: { readonly program: Program; readonly ms: number } | undefined
+    const trap: Trap = (moment) => {
       // A leadership that is always held must not draw all faults away from short locks.
       const noun = [...lengthsMs.keys()][Math.floor(luck * lengthsMs.size)]
       const own = moment.hold ? [moment.hold] : [...holds].filter(({ program }) => program === moment.program)
       const hold = own.find((one) => one.noun === noun) ?? own[0]
       if (hold === undefined) return undefined
-      firstMs ??= this.#plannedMs
-      const isChoosy = this.#plannedMs < Math.min(firstMs + choosyMs, this.#plan.faultyMs - choosyMs)
-      const suits = isChoosy ? moment.at === preferred && hold.noun === noun : draws.happens(0.5)
+      if (first === undefined || first.program.isDead) first = { program: hold.program, ms: this.#plannedMs }
+      const isChoosy = this.#plannedMs < Math.min(first.ms + choosyMs, this.#plan.faultyMs + overtimeMs() - choosyMs)
+      const suits = isChoosy
+        ? moment.at === preferred && hold.noun === noun
+        : draws.happens(moment.at === "Holding" ? 0.2 : 0.5)
       return suits ? this.#outlast(kind, hold, moment, marginMs) : undefined
-    }, draws)
+    }
+    return this.#ambush(trap, draws, overtimeMs)
   }
 
   #outlast(kind: "Pause" | "Cut", { program, subject, ttlMs }: Hold, { delay }: Moment, marginMs: number) {
