@@ -27,7 +27,7 @@ export interface TestHooks {
   readonly random: Effect.Effect<number>
   /** Returns a higher number with each call. */
   readonly serial: () => number
-  /** Tells a simulation what the program holds until the scope closes, so that it can aim faults. */
+  /** Tells a simulation what the program holds until the scope closes. */
   readonly holding?: (holding: Holding) => Effect.Effect<void, never, Scope.Scope>
   /** Replaces the process id and the name of the machine. */
   readonly host?: { readonly pid: number; readonly name: string }

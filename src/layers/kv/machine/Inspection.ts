@@ -6,7 +6,8 @@ import * as ByteKeys from "../store/ByteKeys.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 import * as Protocol from "../v1/Protocol.ts"
-import { codecs, extensionKind, isNew } from "../v2/Messages.ts"
+import { codecs, decoded, extensionKind, isNew } from "../v2/Messages.ts"
+import type { Operation } from "../v2/Operations.ts"
 import type { Extension } from "./Extension.ts"
 
 /** The most keys that are shown. */
@@ -52,3 +53,16 @@ export const make = (store: LocalStore, extension: Extension): Inspection => ({
     }
   }
 })
+
+/** Shows a request of the first protocol as an operation, without its condition or limits. */
+export const asOperation = (request: Uint8Array, isWrite: boolean): Operation | undefined => {
+  const sent = isWrite ? decoded(Protocol.encodings.command, request) : decoded(Protocol.encodings.query, request)
+  if (sent === undefined) return undefined
+  const key = Buffer.from(sent._tag === "List" ? sent.prefix : sent.key)
+  if (sent._tag === "Put") return { _tag: "Put", key, value: sent.value }
+  return { _tag: isWrite ? "Delete" : "Get", keys: { from: key } }
+}
+
+/** Returns true if a result of the first protocol says that a condition did not hold. */
+export const isMismatch = (result: Uint8Array): boolean =>
+  decoded(Protocol.encodings.result, result)?._tag === "RevisionMismatch"
