@@ -1,7 +1,7 @@
 /** Reads from the bytes of a request what a service does with it. */
 import { Buffer } from "node:buffer"
+import { asOperation, isMismatch } from "../../layers/kv/machine/Inspection.ts"
 import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
-import { encodings } from "../../layers/kv/v1/Protocol.ts"
 import { codecs, decoded, extensionKind, isNew } from "../../layers/kv/v2/Messages.ts"
 import type { Operation } from "../../layers/kv/v2/Operations.ts"
 import { jobCommands } from "../../layers/queue/model/JobCodecs.ts"
@@ -14,6 +14,8 @@ export interface Action {
   readonly text: string
   /** The key, queue, database or machine. */
   readonly subject: string
+  /** True for a statement of a transaction that is still open. */
+  readonly isTentative?: boolean
   /** The lease of the key that is written. */
   readonly lease?: number | undefined
 }
@@ -55,7 +57,9 @@ const ofMachine = ({ name, request }: NamedRequests.Request, isWrite: boolean): 
   const sent = isWrite ? Sql.decodeCommand(request) : decoded(Sql.queries, request)
   if (sent?._tag === "Read") return ofStatement(name, sent.statement)
   if (sent?._tag !== "Run" || sent.isGroup === true) return ofStatement(name, undefined)
-  return ofStatement(name, Sql.decodeWork(sent.work)?.statements.at(-1), sent.holdMs === undefined ? "commits" : "runs")
+  const isTentative = sent.holdMs !== undefined
+  const last = Sql.decodeWork(sent.work)?.statements.at(-1)
+  return { ...ofStatement(name, last, isTentative ? "runs" : "commits"), isTentative }
 }
 
 const jobVerbs: Partial<Record<string, string>> = {
@@ -86,9 +90,8 @@ export const actionOf = (request: Uint8Array, isWrite: boolean): Action | undefi
     const inner = sent?._tag === "InTimeline" ? sent.query : sent
     return inner !== undefined && "operation" in inner ? ofOperation(inner.operation) : undefined
   }
-  const sent = isWrite ? decoded(encodings.command, request) : decoded(encodings.query, request)
-  if (sent?._tag === "Put") return onKey(writes(sent.value), sent.key)
-  return sent && onKey(isWrite ? "deletes" : "reads", sent._tag === "List" ? sent.prefix : sent.key)
+  const operation = asOperation(request, isWrite)
+  return operation && ofOperation(operation)
 }
 
 export type Outcome =
@@ -103,7 +106,7 @@ export const outcomeOf = (request: Uint8Array, answer: Uint8Array): Outcome | un
   if (request[0] === extensionKind) return undefined
   // The first byte of a reply says whether the request was understood.
   const body = answer.subarray(1)
-  if (!isNew(request)) return decoded(encodings.result, body)?._tag === "RevisionMismatch" ? refused : undefined
+  if (!isNew(request)) return isMismatch(body) ? refused : undefined
   const command = storeCommandOf(request)
   if (command?._tag === "RevokeLease") return command
   const result = decoded(codecs.result, body)

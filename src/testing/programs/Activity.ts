@@ -115,6 +115,7 @@ export class Activity {
   #passage(program: Program, { kind, requests, server }: Call): Passage {
     const isWrite = kind === "Write"
     const actions = requests.map((request) => actionOf(request, isWrite))
+    const changes = (action: Action | undefined) => isWrite && action !== undefined && action.isTentative !== true
     const source = kind === "StaleRead" ? ` (a stale read at ${server})` : ""
     return {
       admit: (send) => {
@@ -123,7 +124,7 @@ export class Activity {
           isDelayed = true
           return send
         }
-        if (isWrite && actions.some((one) => one !== undefined)) this.#tell({ at: "BeforeWrite", program, delay })
+        if (actions.some(changes)) this.#tell({ at: "BeforeWrite", program, delay })
         if (!isDelayed) send()
       },
       answered: (answers) =>
@@ -139,7 +140,9 @@ export class Activity {
           if (isWrite) {
             this.#followLeases(program, action, outcome)
           }
-          if (action !== undefined) this.#tell({ at: isWrite && !isRefused ? "AfterWrite" : "AfterRead", program })
+          if (action !== undefined) {
+            this.#tell({ at: changes(action) && !isRefused ? "AfterWrite" : "AfterRead", program })
+          }
         })
     }
   }

@@ -169,11 +169,11 @@ const mistake = <W, S>(
 export const mistakes = [
   mistake("an ignored fencing token", 1, /former holder/, ledger),
   mistake("a read and then a write without a condition", 1, /sold twice/, tickets),
-  mistake("an email outside of its job", 5, /gets an email/, shop),
+  mistake("an email outside of its job", 1, /gets an email/, shop),
   mistake("a charge outside of its step", 1, /charged twice/, payments),
   mistake("an unknown outcome taken as not applied", 1, /refunded booking/, bookings),
   mistake("a stale read taken as fresh", 1, /revoked token/, logins),
-  mistake("a deposed leader that still writes", 4, /next number/, batches),
+  mistake("a deposed leader that still writes", 2, /next number/, batches),
   mistake("a select and an insert outside of a transaction", 1, /used twice/, invoices),
   mistake("two writes without a transaction", 1, /balance/, transfers)
 ]
