@@ -6,7 +6,7 @@ import * as Option from "effect/Option"
 import * as Semaphore from "../../src/layers/coordination/Semaphore.ts"
 import { KeyValueClient } from "../../src/layers/kv/KeyValueClient.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
-import { ledger } from "./mistakes/services.ts"
+import { bookings, ledger } from "./mistakes/services.ts"
 
 type Service = Simulation.Service<Array<number>, never>
 
@@ -79,6 +79,13 @@ describe("checkService aims its faults", { tags: "slow" }, () => {
         if (yield* Effect.delay(exists, 3000)) seen.push(-1)
       })
       assert.include(yield* reportOf(request, { kinds: ["LateWrite"] }), "its write is stuck in the network")
+    }))
+
+  it.effect("an answer is lost for longer than the client's own deadline", () =>
+    Effect.gen(function*() {
+      const service = { ...bookings(false), client: { deadlineMs: 20_000 } }
+      const { message } = yield* Effect.flip(Simulation.checkService(service, { ...brief, kinds: ["LoseAnswer"] }))
+      assert.include(message, "OutcomeUnknown")
     }))
 
   it.effect("a follower lags for seconds", () =>

@@ -10,18 +10,22 @@ interface Rate {
 }
 
 /** A lost answer and a late write last longer than a client's deadline. */
-const rates: Record<Aimed["_tag"], Rate> = {
+const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
   PauseHolder: { everyMs: 10_000, ms: 2500 },
   CutHolder: { everyMs: 50_000, ms: 2500 },
   PauseAfterRead: { everyMs: 5000, ms: 500 },
   PauseAfterWrite: { everyMs: 10_000, ms: 500 },
-  LoseAnswer: { everyMs: 20_000, ms: 5000 },
-  LateWrite: { everyMs: 30_000, ms: 5000 },
+  LoseAnswer: { everyMs: 20_000, ms: deadlineMs },
+  LateWrite: { everyMs: 30_000, ms: deadlineMs },
   LagFollower: { everyMs: 10_000, ms: 3000 }
-}
+})
+
+/** The longest deadline that a fault outlasts, because the other programs stay busy meanwhile. */
+const deadlineMsMax = 60_000
 
 /** The other faults keep their numbers and times, because users have stored them in `keep`. */
-export const withAimed = (plan: Plan, wanted: ReadonlyArray<Kind>): Plan => {
+export const withAimed = (plan: Plan, wanted: ReadonlyArray<Kind>, deadlineMs = 5000): Plan => {
+  const rates = ratesOf(Math.min(deadlineMs, deadlineMsMax))
   const draws = new Draws(Math.imul(plan.seed, 0xc2b2ae35) ^ 0x27d4eb2f)
   const faults: Array<Planned> = [...plan.faults]
   for (const _tag of aimedKinds.filter((kind) => wanted.includes(kind))) {

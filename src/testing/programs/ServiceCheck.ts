@@ -192,7 +192,11 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
   const wanted: ReadonlyArray<Kind> = options.kinds ?? kinds
   const atAnyTime = wanted.filter((_tag): _tag is Common => !_tag.endsWith("Write") && !isAimed({ _tag }))
   const runSeed = (seed: number, keep = options.keep, requestsMax = Infinity) => {
-    const plan = withAimed(planOf(seed, ["the service"], { scale: scaleOf(options), kinds: atAnyTime }), wanted)
+    const plan = withAimed(
+      planOf(seed, ["the service"], { scale: scaleOf(options), kinds: atAnyTime }),
+      wanted,
+      service.client?.deadlineMs
+    )
     const faults = plan.faults.filter(({ number }) => keep?.includes(number) ?? true)
     return run(service, { ...plan, faults }, { settleMs, requestsMax }, testedLayers(options))
   }

@@ -64,7 +64,7 @@ const payments = (isRight: boolean): Service<Map<string | symbol, number>> => ({
   rules: { "no order is charged twice": (charges) => unique([...charges.values()]) }
 })
 
-const bookings = (isRight: boolean): Service<Set<string>> => ({
+export const bookings = (isRight: boolean): Service<Set<string>> => ({
   world: () => new Set(),
   layer: () => Layer.empty,
   request: (refunded, { id }) =>
