@@ -24,7 +24,8 @@ export class ZoneOffsets {
   }
 
   offsetMs(ms: number): number {
-    return DateTime.zonedOffset(DateTime.makeZonedUnsafe(ms, { timeZone: this.#zone }))
+    // Effect keeps each zone's formatter, and one from Vitest's fake timers takes 0 for "now".
+    return DateTime.zonedOffset(DateTime.makeZonedUnsafe(ms === 0 ? 1 : ms, { timeZone: this.#zone }))
   }
 
   /**
