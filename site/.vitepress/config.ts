@@ -137,6 +137,7 @@ export default defineConfig({
         ["Commands", "/reference/cli"],
         ["HTTP API", "/reference/http"],
         ["Job queues", "/reference/job-queue"],
+        ["Simulated time", "/reference/simulated-time"],
         ["Errors", "/reference/errors"],
         ["Metrics", "/reference/metrics"],
         ["Files", "/reference/files"]

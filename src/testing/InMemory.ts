@@ -75,8 +75,9 @@ const clockOf = ({ clock }: SimulatedTime, time: ProgramTime, run: Run): InMemor
     })
   return {
     now: clock.currentTimeMillisUnsafe,
-    advance: (duration) => time.follow(run(advance(duration)), {}),
-    sleep: (duration, options) => time.follow(sleep(duration, options))
+    advance: (duration) => time.follow(run(advance(duration)), { patienceMs: 0 }),
+    sleep: (duration, options) =>
+      time.follow(sleep(duration, options), undefined, () => `clock.sleep(${JSON.stringify(duration)})`)
   }
 }
 

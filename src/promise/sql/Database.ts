@@ -3,7 +3,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as ManagedRuntime from "effect/ManagedRuntime"
 // Tests with fake timers replace the global function.
-import { setTimeout } from "node:timers"
 import type { Reading } from "../../layers/kv/Arguments.ts"
 import { malformed, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
 import type * as Txn from "../../layers/kv/client/Txn.ts"
@@ -11,6 +10,7 @@ import * as Sql from "../../layers/sql/Database.ts"
 import { nameProblem } from "../../layers/sql/model/Limits.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
+import * as RealTime from "../../support/RealTime.ts"
 import { forCaller, fromProgram } from "../Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "../Runner.ts"
 import * as OutsideWrites from "./OutsideWrites.ts"
@@ -157,7 +157,7 @@ const following = (given: Run): readonly [Run, settled: () => Promise<void>] => 
     while (open.size > 0) {
       await Promise.allSettled(open)
       // The program may answer a result with another call, as in `forEach(async …)`.
-      await new Promise((resolve) => setTimeout(resolve))
+      await RealTime.sleep(1)
     }
     // The function has returned, so it can't handle the later errors.
     await (earlier.find(({ isUsed }) => !isUsed) ?? failed[0])

@@ -3,9 +3,10 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { Cache, CacheOptions } from "../../promise/Cache.ts"
 import type { CircuitBreaker, CircuitBreakerOptions } from "../../promise/CircuitBreaker.ts"
-import { callSite, forCaller } from "../../promise/Errors.ts"
+import { type CallSite, callSite, forCaller } from "../../promise/Errors.ts"
 import type { PromiseLocks } from "../../promise/Locks.ts"
 import type { Promises } from "../../promise/Runner.ts"
+import type { Work } from "../../promise/RunningWork.ts"
 import type { Database } from "../../promise/sql/Database.ts"
 import type { Call, ProgramTime } from "./ProgramTime.ts"
 
@@ -18,9 +19,18 @@ export interface Client extends Pick<PromiseLocks, "acquire">, Pick<Promises, "c
 
 const CurrentCall = Context.Reference<Call | undefined>("titan/testing/CurrentCall", { defaultValue: () => undefined })
 
+/** The folder of Titan's own modules. */
+const ownFolder = import.meta.url.replace(/^file:\/\/|testing\/cluster\/[^/]*$/g, "")
+
+/** Returns the program's line of a call, such as "at shop.test.ts:12:5". */
+const placeOf = (site: CallSite): string =>
+  String(site.stack).split("\n").slice(1).find((frame) => !frame.includes(ownFolder))?.trim() ?? "of Titan"
+
+const nameOf = ({ kind, name }: Work) => (): string => `${kind} ${JSON.stringify(name)}`
+
 const followIterator = <A>(iterator: AsyncIterableIterator<A>, time: ProgramTime): AsyncIterableIterator<A> => {
   const { next, [Symbol.asyncIterator]: loop } = iterator
-  iterator.next = () => time.follow(next.call(iterator))
+  iterator.next = () => time.follow(next.call(iterator), undefined, () => "a watch or another iterator")
   // A loop gets another object, whose own `Symbol.asyncIterator` returns itself.
   iterator[Symbol.asyncIterator] = () => {
     const inner = loop.call(iterator)
@@ -34,14 +44,17 @@ export const followPromises = (promises: Promises, time: ProgramTime): Promises 
   run: (ask, options) => {
     // V8 can't find the caller of a followed promise.
     const site = callSite()
-    return time.follow(promises.run(ask, options).catch((error: unknown) => Promise.reject(forCaller(error, site))), {})
+    const result = promises.run(ask, options).catch((error: unknown) => Promise.reject(forCaller(error, site)))
+    return time.follow(result, {}, () => `a call ${placeOf(site)}`)
   },
   work: (work, ask, options) => {
     const call: Call = {}
-    const asked: typeof ask = (...given) => Effect.provideService(ask(...given), CurrentCall, call)
+    const asked: typeof ask = (...given) =>
+      time.named(Effect.provideService(ask(...given), CurrentCall, call), nameOf(work))
     return time.follow(promises.work(work, asked, options), work.isLasting === true ? undefined : call)
   },
-  workUntilClosed: (...given) => time.follow(promises.workUntilClosed(...given)),
+  workUntilClosed: (work, ask, options) =>
+    time.follow(promises.workUntilClosed(work, (...given) => time.named(ask(...given), nameOf(work)), options)),
   untilSettled: (work, ...others) =>
     Effect.flatMap(CurrentCall, (call) => promises.untilSettled(() => time.run(work, call), ...others)),
   iterate: (...given) => followIterator(promises.iterate(...given), time),

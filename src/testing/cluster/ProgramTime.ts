@@ -5,13 +5,14 @@
  * - while the test awaits a call, for up to `patienceMs`;
  * - while requests are under way, so that workers do what is due.
  *
- * The first two wait for callbacks of the program that do real input or output.
+ * `SimulatedTime` makes all three wait for real work.
  */
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
-import { AsyncLocalStorage, createHook } from "node:async_hooks"
-import { clearTimeout, setTimeout } from "node:timers"
-import { type Pace, patienceMs, realWaitMsMax, realWaitWarning, type SimulatedTime } from "./SimulatedTime.ts"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { isMainThread } from "node:worker_threads"
+import * as RealTime from "../../support/RealTime.ts"
+import { realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
+import { type Pace, patienceMs, type SimulatedTime } from "./SimulatedTime.ts"
 
 /** The time after a request in which its consequences arrive, in milliseconds. */
 const echoMs = 50
@@ -19,8 +20,17 @@ const echoMs = 50
 /** The time after the program's last action for which requests move the clock, in milliseconds. */
 const requestsMs = 6000
 
-/** The real wait for a callback that has begun no operation, but may have used an open socket. */
-const socketMsMax = 200
+/**
+ * The time that requests get at once during real work, in milliseconds. A test may give its workers
+ * a short real pause, in which they need an election. A transaction keeps its turn for longer.
+ */
+const headStartMs = 500
+
+/** The real wait for a callback that has begun no operation, but may have asked a worker thread. */
+const threadMsMax = 200
+
+/** In another thread, the port is that of the test runner. */
+const hasThreads = (): boolean => isMainThread && process.getActiveResourcesInfo().includes("MessagePort")
 
 /** Fake timers move by a tenth of the time since the program's last action, within these limits. */
 const stepMsMin = 10
@@ -29,8 +39,8 @@ const stepMsMax = 60_000
 /** The names that `async_hooks` has for Node's operations. */
 const operations = /^(?!PROMISE$)(?:[A-Z\d_]+|Timeout|Immediate)$/
 
-const warning = "A call of Titan has waited for a minute of simulated time. "
-  + "For a longer wait, keep its promise, call advance, and then await the promise."
+const advice = "Only calls move the clock, each by up to a minute. "
+  + "Keep the promise, call titan.clock.advance, and then await the promise. If the test is over, close the cluster."
 
 /** A callback of the program that has not ended. */
 interface Callback {
@@ -38,7 +48,9 @@ interface Callback {
   waits: number
   /** The sign of real input or output since its last wait. */
   input: "unknown" | "begun" | "none"
-  hasWaitedForSocket: boolean
+  hasWaitedForThread: boolean
+  /** The real time since which the clock waits for it. */
+  sinceMs?: number | undefined
 }
 
 const isWorking = ({ input, waits }: Callback): boolean => waits === 0 && input !== "none"
@@ -75,13 +87,8 @@ export class ProgramTime implements Pace {
   #requestedAtMs = 0
   #actedAtMs = 0
   #tickedMs: number
-  #realTimer: NodeJS.Timeout | undefined
-  readonly #hook = createHook({
-    init: (_, type) => {
-      const callback = type === "PROMISE" || Fiber.getCurrent() !== undefined ? undefined : this.#inside.getStore()
-      if (callback !== undefined && operations.test(type)) callback.input = "begun"
-    }
-  })
+  /** The descriptions of all that may wait for the clock. */
+  readonly #named = new Set<() => string>()
 
   constructor(time: SimulatedTime, tick: ((ms: number) => void) | undefined) {
     this.#time = time
@@ -91,9 +98,26 @@ export class ProgramTime implements Pace {
 
   close(): void {
     this.#callbacks.clear()
-    this.#hook.disable()
     this.#inside.disable()
-    clearTimeout(this.#realTimer)
+  }
+
+  onBegun(type: string): void {
+    const callback = type === "PROMISE" ? undefined : this.#inside.getStore()
+    if (callback !== undefined && operations.test(type)) callback.input = "begun"
+  }
+
+  /** Names an effect in the warning about a test that hangs. */
+  named<A, E>(effect: Effect.Effect<A, E>, name: () => string): Effect.Effect<A, E> {
+    return Effect.suspend(() => {
+      this.#named.add(name)
+      return Effect.ensuring(effect, Effect.sync(() => this.#named.delete(name)))
+    })
+  }
+
+  explain(): string | undefined {
+    const names = new Set([...this.#named].map((name) => name()))
+    if (names.size === 0 && this.#awaited.size === 0) return undefined
+    return `Simulated time stands still, and these wait: ${[...names].join("; ") || "a call of Titan"}. ${advice}`
   }
 
   #onAction(): void {
@@ -113,7 +137,7 @@ export class ProgramTime implements Pace {
   }
 
   /** Follows a promise of Titan. With `call`, time passes while the test awaits it. */
-  follow<A>(promise: Promise<A>, call?: Call): Promise<A> {
+  follow<A>(promise: Promise<A>, call?: Call, name?: () => string): Promise<A> {
     let isAwaited = false
     return onAwaited(promise, () => {
       if (isAwaited) return
@@ -122,9 +146,16 @@ export class ProgramTime implements Pace {
       const callback = inside !== undefined && this.#callbacks.has(inside) ? inside : undefined
       if (callback !== undefined) callback.waits++
       else if (call !== undefined) this.#awaited.set(call, this.#time.nowMs + (call.patienceMs ?? patienceMs))
+      if (name !== undefined) this.#named.add(name)
       const end = (): void => {
-        if (callback !== undefined) Object.assign(callback, { waits: callback.waits - 1, input: "unknown" })
-        if (call !== undefined && this.#awaited.delete(call)) this.#actedAtMs = this.#time.nowMs
+        if (name !== undefined) this.#named.delete(name)
+        if (callback !== undefined) {
+          Object.assign(callback, { waits: callback.waits - 1, input: "unknown", sinceMs: undefined })
+        }
+        if (call !== undefined && this.#awaited.delete(call)) {
+          this.#actedAtMs = this.#time.nowMs
+          if (this.#awaited.size === 0) this.#time.work.renew()
+        }
         this.#time.wake()
       }
       void Reflect.apply(Promise.prototype.then, promise, [end, end])
@@ -135,38 +166,49 @@ export class ProgramTime implements Pace {
 
   /** Runs a callback of the program, which may be the work of `call`. */
   async run<A>(work: () => Promise<A> | A, call: Call = {}): Promise<A> {
-    const callback: Callback = call.callback = { waits: 0, input: "unknown", hasWaitedForSocket: false }
+    const callback: Callback = call.callback = { waits: 0, input: "unknown", hasWaitedForThread: false }
     this.#callbacks.add(callback)
-    this.#hook.enable()
     this.#onAction()
     try {
       return await this.#inside.run(callback, work)
     } finally {
       call.callback = undefined
       this.#callbacks.delete(callback)
-      if (this.#callbacks.size === 0) this.#hook.disable()
       this.#onAction()
     }
   }
 
-  /** Returns whether a callback waits for the world, and sets a real timer that ends the wait. */
-  #waitsForWorld(): boolean {
-    const waiting = [...this.#callbacks].filter((callback) => {
-      if (callback.waits > 0) return false
-      const mayUseSocket = (): boolean =>
-        !callback.hasWaitedForSocket && process.getActiveResourcesInfo().includes("TCPSocketWrap")
-      if (callback.input === "unknown" && !mayUseSocket()) callback.input = "none"
-      return callback.input !== "none"
-    })
-    if (waiting.length === 0) return false
-    const hasBegun = waiting.some(({ input }) => input === "begun")
-    const giveUp = (): void => {
-      if (hasBegun) process.emitWarning(realWaitWarning)
-      for (const callback of waiting) Object.assign(callback, { input: "none", hasWaitedForSocket: true })
-      this.#time.wake()
+  holdsClock(): boolean {
+    let isHeld = false
+    let isLate = false
+    for (const callback of this.#callbacks) {
+      if (!isWorking(callback)) continue
+      const hasBegun = callback.input === "begun"
+      const threadMs = hasBegun || callback.hasWaitedForThread || !hasThreads() ? 0 : threadMsMax
+      callback.sinceMs ??= RealTime.nowMs()
+      if (RealTime.nowMs() - callback.sinceMs < (hasBegun ? realWaitMsMax : threadMs)) {
+        isHeld = true
+        continue
+      }
+      isLate ||= hasBegun
+      callback.hasWaitedForThread ||= threadMs > 0
+      callback.input = "none"
+      callback.sinceMs = undefined
     }
-    this.#realTimer = setTimeout(giveUp, hasBegun ? realWaitMsMax : socketMsMax)
-    return true
+    if (isLate) warnOfLongWait("a callback that has begun real input or output")
+    return isHeld
+  }
+
+  allowedMs(realMs: number): number {
+    const { nowMs } = this.#time
+    if (this.#requestsEndMs > nowMs) return Math.max(realMs, headStartMs)
+    return this.#callsEndMs > nowMs ? realMs : 0
+  }
+
+  /** The time up to which the awaited calls move the clock. */
+  get #callsEndMs(): number {
+    const ends = [...this.#awaited].filter(([{ callback }]) => callback?.waits !== 0).map(([, endMs]) => endMs)
+    return Math.max(this.#time.nowMs, ...ends)
   }
 
   /** Returns whether work is under way that has become due. */
@@ -179,19 +221,11 @@ export class ProgramTime implements Pace {
   }
 
   limitMs(isAdjusting: boolean): number {
-    clearTimeout(this.#realTimer)
     const { nowMs } = this.#time
     const stepMs = Math.min(Math.max((nowMs - this.#actedAtMs) / 10, stepMsMin), stepMsMax)
     const stepEndMs = this.#tick === undefined ? Infinity : nowMs + stepMs
     if (this.#requestsEndMs > nowMs) return Math.min(this.#requestsEndMs, stepEndMs)
-    if (this.#waitsForWorld()) return nowMs
-    if (isAdjusting) return stepEndMs
-    const ends = [...this.#awaited].filter(([{ callback }]) => callback?.waits !== 0).map(([, endMs]) => endMs)
-    const endMs = Math.max(nowMs, ...ends)
-    if (ends.length > 0 && endMs === nowMs) {
-      this.#realTimer = setTimeout(() => process.emitWarning(warning), realWaitMsMax)
-    }
-    return Math.min(endMs, stepEndMs)
+    return isAdjusting ? stepEndMs : Math.min(this.#callsEndMs, stepEndMs)
   }
 
   onMoved(): void {

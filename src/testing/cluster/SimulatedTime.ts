@@ -5,21 +5,24 @@
  * - as far as a request to the cluster needs, and otherwise
  * - up to `patienceMs` after the test has last run or written anything.
  *
- * It stands still while a fiber waits for a promise or for real input or output, which so take no
- * simulated time. Fibers run in the order in which they became ready, so a run repeats exactly.
+ * It waits for the program's real work, as docs/reference/simulated-time.md says. Fibers run in the
+ * order in which they became ready, so a run repeats exactly.
  */
 import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Scheduler from "effect/Scheduler"
 import * as Semaphore from "effect/Semaphore"
 import type { TestClock } from "effect/testing/TestClock"
 import { AsyncLocalStorage } from "node:async_hooks"
-import { performance } from "node:perf_hooks"
-import { clearTimeout, setImmediate, setTimeout } from "node:timers"
-import { type AnyFiber, watchRealWaits } from "./RealWaits.ts"
+import * as RealTime from "../../support/RealTime.ts"
+import { ownClocks } from "./ManualClock.ts"
+import { PromiseWaits } from "./PromiseWaits.ts"
+import { type AnyFiber, RealWork, unseen } from "./RealWork.ts"
+import * as Stalls from "./Stalls.ts"
 import { Timers } from "./Timers.ts"
 
 /** The simulated time that passes by itself, in milliseconds. */
@@ -28,19 +31,19 @@ export const patienceMs = 60_000
 /** The simulated time by which `adjust` may go too far, in milliseconds. */
 const finishMsMax = 20
 
-/** The time for which a real wait stops the clock, in milliseconds. It may need the clock. */
-export const realWaitMsMax = 2000
-
-export const realWaitWarning = "The simulated clock has waited 2 seconds for a promise or for real input or output, "
-  + "and goes on without it. Replace that part of the program with a fake."
+/** Requests wait this long for real work, so that short work doesn't change a run. */
+const stillMs = 250
 
 /** The real time after which Node gets a turn, so that a test runner can end an endless test. */
 const sliceMs = 100
 
-/** The real time after which a clock that has run out of patience says so. */
-const warningMs = 2000
+/** The number of steps after which the real time is read. */
+const turnStepsMax = 64
 
-const warning = "The test waits, and a minute of simulated time has passed by itself. "
+const stallWarning = (sleepMs: number | undefined): string =>
+  `The test waits for ${
+    sleepMs === undefined ? "a job, a lock or another event" : `a sleep of ${Duration.format(Duration.millis(sleepMs))}`
+  }, and a minute of simulated time has passed by itself. `
   + "For a longer wait, fork the call, and move the clock with TestClock.adjust."
 
 const longJumpMs = 10 * 365 * 86_400_000
@@ -49,14 +52,16 @@ const longJumpWarning = "TestClock.setTime passes every night since the clock's 
   + "To begin at a date, give TestCluster.layer the option startTime."
 
 /** The clock that waits for the real work of a fiber. `adjust` doesn't wait within `withLive`. */
-export const WatchingClock = Context.Reference<object | undefined>("titan/testing/WatchingClock", {
+export const WatchingClock = Context.Reference<object | "live" | undefined>("titan/testing/WatchingClock", {
   defaultValue: () => undefined
 })
 
-const { nextTick } = process
-const { queueMicrotask } = globalThis
+const resolved = Promise.resolve()
 
-const isRunning = (fiber: AnyFiber): boolean => fiber.pollUnsafe() === undefined
+/** A fake of `nextTick` has its clock as a field. */
+const nextTick: (run: () => void) => void = "clock" in process.nextTick
+  ? (run) => void RealTime.turn().then(run)
+  : process.nextTick
 
 const toNanos = (ms: number): bigint => BigInt(Math.floor(ms)) * 1_000_000n + BigInt(Math.round(ms % 1 * 1e6))
 
@@ -64,7 +69,14 @@ const toNanos = (ms: number): bigint => BigInt(Math.floor(ms)) * 1_000_000n + Bi
 export interface Pace {
   /** Returns the monotonic time up to which the clock may move now. */
   limitMs(isAdjusting: boolean): number
+  /** Returns whether a callback of the program waits for something real. */
+  holdsClock(): boolean
+  /** Returns the simulated time that may pass in `realMs` of real work. */
+  allowedMs(realMs: number): number
+  onBegun(type: string): void
   onMoved(): void
+  /** Says what waits for the clock. */
+  explain(): string | undefined
 }
 
 export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher {
@@ -91,42 +103,74 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   #latest: AnyFiber | undefined
   /** Tells for each fiber whether it is one of the test, which nothing in here has started. */
   readonly #isOfTest = new WeakMap<AnyFiber, boolean>()
-  /** Fibers that wait for something real, and the fibers of the test that have begun since. */
-  readonly #promised = new Map<AnyFiber, Array<AnyFiber>>()
-  readonly #hook = watchRealWaits((fiber) => {
-    // The fiber of the test also runs outside of the layer, where this clock can't follow it.
-    const isSimulated = this.#isOfTest.has(fiber) && fiber.getRef(WatchingClock) === this
-    if (isSimulated && !this.#isRequestingTurn) this.#promised.set(fiber, [])
+  readonly #promised = new PromiseWaits()
+  readonly work: RealWork = new RealWork({
+    onBegun: (type) => this.#onBegun(type),
+    onResolved: () => {
+      this.#seesPromises = true
+      this.#hasMicrotasks = true
+    }
   })
-  #isRequestingTurn = false
+  /** The times at which the clock began to wait for real work. */
+  #held: { readonly realMs: number; readonly nowMs: number } | undefined
+  #isPolling = false
+  /** The latest sleep of the test that doesn't end by itself. */
+  #longSleep: { readonly ms: number; readonly endMs: number } | undefined
+  #turns = 0
+  readonly #endWatch: () => void
 
   /** Keeps the async context of a caller out of the turns that it causes. */
   readonly #outside = AsyncLocalStorage.snapshot()
   #isScheduled = false
   #isInTurn = false
   #sliceEndMs = 0
-  #realTimer: NodeJS.Timeout | undefined
-  #isClosed = false
+  /** False after `close`, and in runtimes without hooks for promises. */
+  #seesPromises = false
+  #hasMicrotasks = false
+  #hasTicks = false
 
   constructor(startMs: number, live: TestClock["withLive"]) {
     this.#wallAheadMs = startMs
     this.#firstId = Effect.runFork(Effect.void).id
-    this.#hook.enable()
+    this.work.enable()
     this.clock = this.#makeClock(live)
+    ownClocks.add(this.clock)
+    this.#endWatch = Stalls.watch({ work: this.work, progress: () => this.#turns, explain: () => this.#explain() })
   }
 
   /** Time still passes afterwards, because the test's own scope may close later, and need some. */
   close(): void {
-    this.#isClosed = true
-    this.#hook.disable()
-    clearTimeout(this.#realTimer)
+    this.#seesPromises = false
+    this.work.disable()
+    this.#endWatch()
+  }
+
+  #explain(): string | undefined {
+    if (this.pace !== undefined) return this.pace.explain()
+    const sleep = this.#longSleep
+    return this.#live > 0 ? undefined : stallWarning(sleep && sleep.endMs > this.#nowMs ? sleep.ms : undefined)
+  }
+
+  #onBegun(type: string): boolean {
+    this.#hasMicrotasks = true
+    if (type === "TickObject") this.#hasTicks = true
+    const fiber = Fiber.getCurrent()
+    if (fiber === undefined) {
+      this.pace?.onBegun(type)
+      return true
+    }
+    // The fiber of the test also runs outside of the layer, where this clock can't follow it.
+    const watching = fiber.getRef(WatchingClock)
+    // A stream begins with a tick, even if nothing ever arrives.
+    if (watching === this && this.#isOfTest.has(fiber) && type !== "TickObject") this.#promised.begin(fiber)
+    return watching !== "live"
   }
 
   // ---- Scheduler
 
   /** Effect calls this before every operation, so it also tells which fiber runs. */
   shouldYield(fiber: AnyFiber): boolean {
-    if (this.#promised.size > 0) this.#promised.delete(fiber)
+    this.#promised.end(fiber)
     if (fiber !== this.#latest || !this.#isInTurn) this.#onRunning(fiber)
     return fiber.currentOpCount >= fiber.getRef(Scheduler.MaxOpsBeforeYield)
   }
@@ -137,9 +181,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     if (isOfTest === undefined) {
       isOfTest = !this.#isInTurn || fiber.id < this.#firstId
       this.#isOfTest.set(fiber, isOfTest)
-      if (isOfTest) { for (const later of this.#promised.values()) later.push(fiber) }
+      if (isOfTest) this.#promised.onStarted(fiber)
     }
     if (isOfTest) this.renewPatience()
+    if (fiber.id < this.#firstId && this.#goal === undefined) this.work.renew()
     this.#schedule()
   }
 
@@ -166,31 +211,40 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#isRequestingTurn = true
-    if (this.pace === undefined) this.#requestTurn()
-    else this.#outside(this.#requestTurn)
-    this.#isRequestingTurn = false
+    if (this.pace === undefined) unseen(this.#requestTurn)
+    else this.#outside(unseen, this.#requestTurn)
   }
 
   readonly #requestTurn = (): void => {
-    if (performance.now() < this.#sliceEndMs) return queueMicrotask(() => nextTick(this.#turn))
-    setImmediate(() => {
-      this.#sliceEndMs = performance.now() + sliceMs
-      this.#turn()
+    if (RealTime.nowMs() < this.#sliceEndMs) return void resolved.then(this.#afterMicrotasks)
+    void RealTime.turn().then(() => {
+      this.#sliceEndMs = RealTime.nowMs() + sliceMs
+      return this.#afterMicrotasks()
     })
   }
 
+  readonly #afterMicrotasks = (): void => unseen(() => nextTick(this.#turn))
+
+  /** Takes steps until Node has something to run between two of them. */
   readonly #turn = (): void => {
-    clearTimeout(this.#realTimer)
-    this.#isScheduled = false
-    this.#latest = undefined
+    const hasTicks = this.#hasTicks
+    let hasMore = true
+    this.#turns++
+    this.#hasMicrotasks = hasTicks
+    this.#hasTicks = false
     this.#isInTurn = true
     try {
-      if (this.#tasks.length > 0) this.#runTasks()
-      else if (!this.#advance()) return
-      this.#schedule()
+      for (let steps = 0; hasMore && steps < turnStepsMax; steps++) {
+        this.#latest = undefined
+        if (this.#tasks.length > 0) this.#runTasks()
+        // Streams go on through chains of ticks, between which no work is to be seen.
+        else if (!hasTicks) hasMore = this.#advance()
+        if (this.#hasMicrotasks || !this.#seesPromises) break
+      }
     } finally {
       this.#isInTurn = false
+      this.#isScheduled = false
+      if (hasMore) this.#schedule()
     }
   }
 
@@ -219,35 +273,53 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     return Effect.acquireUseRelease(count(1), () => request, () => count(-1))
   }
 
-  /** A promise that has called back into the cluster waits for it, not for the world. */
-  get #waitsForWorld(): boolean {
-    for (const fiber of this.#promised.keys()) if (!isRunning(fiber)) this.#promised.delete(fiber)
-    return [...this.#promised.values()].some((later) => !later.some(isRunning))
+  /** Returns whether real work keeps the clock from moving to `toMs`, and then tries again soon. */
+  #isHeld(toMs: number): boolean {
+    // All three are asked, so that their two seconds run at the same time.
+    const isPromised = this.#promised.holdsClock()
+    const isCalledBack = this.pace?.holdsClock() === true
+    if (!this.work.holdsClock() && !isPromised && !isCalledBack) {
+      this.#held = undefined
+      return false
+    }
+    const held = this.#held ??= { realMs: RealTime.nowMs(), nowMs: this.#nowMs }
+    const realMs = RealTime.nowMs() - held.realMs
+    const allowedMs = this.pace?.allowedMs(realMs) ?? (this.#requests > 0 ? realMs - stillMs : 0)
+    if (toMs < held.nowMs + allowedMs) return false
+    // Real time in which no call waits must not be made up for later.
+    if (allowedMs === 0) this.#held = undefined
+    if (!this.#isPolling) void unseen(() => RealTime.sleep(1).then(this.#poll))
+    this.#isPolling = true
+    return true
+  }
+
+  readonly #poll = (): void => {
+    this.#isPolling = false
+    this.#schedule()
+  }
+
+  /** Ends the wait for real work, because nothing needs the clock. */
+  #rest(): false {
+    this.#held = undefined
+    this.work.renew()
+    return false
   }
 
   /** Moves to the next timer, or to the end of an `adjust`. Returns false if time must not pass. */
   #advance(): boolean {
-    if (this.#live > 0 && this.#requests === 0 && this.#goal === undefined) return false
-    if (this.#waitsForWorld) {
-      this.#realTimer = setTimeout(() => {
-        process.emitWarning(realWaitWarning)
-        this.#promised.clear()
-        this.#schedule()
-      }, realWaitMsMax)
-      return false
-    }
+    if (this.#live > 0 && this.#requests === 0 && this.#goal === undefined) return this.#rest()
     const { firstMs } = this.#timers
     const goal = this.#goal
     const nextMs = Math.min(firstMs, goal?.atMs ?? Infinity)
     if (this.pace !== undefined && nextMs > this.#nowMs) return this.#follow(this.pace, nextMs)
     if (this.pace !== undefined) this.renewPatience()
+    else if (this.#isHeld(nextMs)) return false
     if (goal !== undefined && goal.atMs < firstMs) {
       this.#nowMs = goal.atMs
       goal.reached()
       return true
     }
     if (firstMs === Infinity || (goal === undefined && this.#requests === 0 && firstMs > this.#patientUntilMs)) {
-      if (!this.#isClosed) this.#realTimer = setTimeout(() => process.emitWarning(warning), warningMs).unref()
       return false
     }
     this.#nowMs = firstMs
@@ -257,7 +329,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   #follow(pace: Pace, nextMs: number): boolean {
     const toMs = Math.min(nextMs, pace.limitMs(this.#goal !== undefined))
-    if (toMs <= this.#nowMs || toMs === Infinity) return false
+    if (toMs <= this.#nowMs || toMs === Infinity) return this.#rest()
+    if (this.#isHeld(toMs)) return false
     this.#nowMs = toMs
     pace.onMoved()
     return true
@@ -292,6 +365,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     if (ms <= 0) return Effect.void
     if (ms === Infinity) return Effect.never
     return Effect.callback((resume) => {
+      const isLong = ms > patienceMs && this.#latest !== undefined && this.#latest.id < this.#firstId
+      if (isLong) this.#longSleep = { ms, endMs: this.#nowMs + ms }
       this.#schedule()
       return Effect.sync(this.#timers.add(this.#nowMs + ms, () => resume(Effect.void)))
     })
@@ -320,7 +395,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
       withLive: (effect) =>
         Effect.acquireUseRelease(
           countLive(1),
-          () => live(Effect.provideService(effect, WatchingClock, undefined)),
+          () => live(Effect.provideService(effect, WatchingClock, "live")),
           () => countLive(-1)
         ),
       stateUnsafe: () => ({

@@ -4,9 +4,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { performance } from "node:perf_hooks"
-import { setImmediate, setTimeout } from "node:timers/promises"
-import { type AnyFiber, watchRealWaits } from "../cluster/RealWaits.ts"
+import * as Fiber from "effect/Fiber"
+import * as RealTime from "../../support/RealTime.ts"
+import { type AnyFiber, type Background, RealWork, unseen } from "../cluster/RealWork.ts"
 import { Simulator } from "../simulation/Simulator.ts"
 
 /** The longest real time of one wait, in milliseconds. */
@@ -14,6 +14,12 @@ const waitMsMax = 4000
 
 /** The real time after which Node gets a turn, so that a test runner can end a long test. */
 const sliceMs = 200
+
+/** Shared, so that endless work delays only the first of many runs. */
+const background: Background = new Map()
+
+const turn = (): Promise<void> => unseen(RealTime.turn)
+const pause = (): Promise<void> => unseen(() => RealTime.sleep(1))
 
 /** A fiber has waited too long for something outside of the simulation. */
 export class EndlessWait extends Error {
@@ -25,9 +31,17 @@ export class WaitingSimulator extends Simulator {
   /** The fibers whose last operation has begun something real, with Node's name for that. */
   readonly #waiting = new Map<AnyFiber, string>()
   readonly #held: Array<() => void> = []
-  readonly #hook = watchRealWaits((fiber, type) => {
-    if (this.#fibers.has(fiber)) this.#waiting.set(fiber, type)
+  readonly #work = new RealWork({
+    background,
+    onBegun: (type) => {
+      const fiber = Fiber.getCurrent()
+      // A stream begins with a tick, and may need other fibers to go on.
+      if (type === "TickObject") this.#hasTicks = true
+      else if (fiber !== undefined && this.#fibers.has(fiber)) this.#waiting.set(fiber, type)
+      return true
+    }
   })
+  #hasTicks = false
 
   /** Effect calls this between any two operations of a fiber, so it shows that a wait has ended. */
   override shouldYield(fiber: AnyFiber): boolean {
@@ -46,9 +60,9 @@ export class WaitingSimulator extends Simulator {
   }
 
   async #wait(): Promise<void> {
-    const endMs = performance.now() + waitMsMax
-    for (await setImmediate(); this.#isWaiting(); await setTimeout(1)) {
-      if (performance.now() < endMs) continue
+    const endMs = RealTime.nowMs() + waitMsMax
+    for (await turn(); this.#isWaiting(); await pause()) {
+      if (RealTime.nowMs() < endMs) continue
       const [type] = this.#waiting.values()
       this.#waiting.clear()
       throw new EndlessWait(
@@ -61,21 +75,25 @@ export class WaitingSimulator extends Simulator {
 
   /** Does the same as `run`, but returns its errors and `EndlessWait` as defects. */
   async runWaiting(program: Effect.Effect<void>, until = () => false): Promise<Exit.Exit<void> | undefined> {
-    this.#hook.enable()
+    this.#work.enable()
     const fiber = Effect.runForkWith(this.services())(program, { scheduler: this })
     try {
       while (fiber.pollUnsafe() === undefined && !until()) {
-        await (this.#isWaiting() ? this.#wait() : setImmediate())
-        const endMs = performance.now() + sliceMs
+        if (this.#isWaiting()) await this.#wait()
+        else await (this.#work.holdsClock() ? pause() : turn())
+        this.#hasTicks = false
+        const endMs = RealTime.nowMs() + sliceMs
         const isDone = (): boolean => this.#isWaiting() || fiber.pollUnsafe() !== undefined || until()
         for (const task of this.#held.splice(0)) this.scheduleTask(task)
-        this.run(Effect.never, { until: () => isDone() || performance.now() > endMs })
+        this.run(Effect.never, {
+          until: () => isDone() || this.#hasTicks || this.#work.holdsClock() || RealTime.nowMs() > endMs
+        })
       }
       return fiber.pollUnsafe()
     } catch (error) {
       return Exit.die(error)
     } finally {
-      this.#hook.disable()
+      this.#work.disable()
       fiber.interruptUnsafe()
     }
   }

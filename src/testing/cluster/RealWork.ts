@@ -1,0 +1,180 @@
+/** Detects the real work of a program, for which every simulated clock waits. */
+import type * as Fiber from "effect/Fiber"
+import { createHook } from "node:async_hooks"
+import { subscribe, unsubscribe } from "node:diagnostics_channel"
+import type { Socket } from "node:net"
+import * as RealTime from "../../support/RealTime.ts"
+import * as RealOperations from "./RealOperations.ts"
+import { type HttpRequest, RealSockets } from "./RealSockets.ts"
+
+export type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+/** The real time for which work stops the clock, in milliseconds. It may need the clock. */
+export const realWaitMsMax = 2000
+
+export const warnOfLongWait = (name: string): void =>
+  process.emitWarning(
+    `The simulated clock has waited 2 seconds for ${name}, and goes on without it. `
+      + "If the test depends on that part of the program, replace it with a fake."
+  )
+
+let isUnseen = false
+
+/** Hides the promises and timers that the test kit itself makes in `begin`. */
+export const unseen = <A>(begin: () => A): A => {
+  const before = isUnseen
+  isUnseen = true
+  try {
+    return begin()
+  } finally {
+    isUnseen = before
+  }
+}
+
+/** The sources of work that has lasted too long, with the real time at which each was last seen. */
+export type Background = Map<unknown, number>
+
+interface Options {
+  /** Hears of each new resource and promise. Returns false if the clock must not wait for it. */
+  readonly onBegun?: (type: string) => boolean
+  readonly onResolved?: () => void
+  readonly background?: Background
+}
+
+type Work = Pick<RealOperations.Operation, "name" | "source">
+
+export class RealWork {
+  readonly #options: Options
+  readonly #operations = new Map<unknown, RealOperations.Operation>()
+  readonly #sockets = new RealSockets()
+  readonly #background: Background
+  /** The present wait. It has all sources, because a loop may alternate between several. */
+  #wait: { readonly sinceMs: number; readonly sources: Background } | undefined
+  #hasBegun = false
+  #isEnabled = false
+  #seesCallbacks = false
+  readonly #beginnings: ReturnType<typeof createHook>
+  /** Slows every fiber, so it is enabled only while there are operations or sockets. */
+  readonly #callbacks = createHook({
+    before: (id) => {
+      this.#sockets.beforeCallback(id)
+      if (this.#operations.get(id)?.endsWithCallback !== true) return
+      this.#operations.delete(id)
+      this.#sockets.scan()
+    }
+  })
+
+  /** `fetch` compiles its parser before its first request, which no resource shows. */
+  readonly #channels = Object.entries({
+    "undici:request:create": (message: unknown): void => {
+      const { request } = message as { readonly request: HttpRequest }
+      this.#add(request, { name: "fetch", state: () => request.aborted || request.completed ? "ended" : "working" })
+    },
+    "undici:client:sendHeaders": (message: unknown): void => {
+      const { request, socket } = message as { readonly request: HttpRequest; readonly socket: Socket }
+      this.#operations.delete(request)
+      // A WebSocket never completes its request.
+      if (!Reflect.get(request, "upgrade")) this.#sockets.requests.set(socket, request)
+    }
+  })
+
+  constructor(options: Options = {}) {
+    this.#options = options
+    this.#background = options.background ?? new Map()
+    const { onResolved } = options
+    this.#beginnings = createHook({ init: this.#onInit, ...onResolved && { promiseResolve: onResolved } })
+  }
+
+  enable(): void {
+    this.#isEnabled = true
+    this.#beginnings.enable()
+    for (const [name, listener] of this.#channels) subscribe(name, listener)
+    this.#sockets.reset()
+    this.#find()
+  }
+
+  disable(): void {
+    this.#isEnabled = false
+    this.#beginnings.disable()
+    for (const [name, listener] of this.#channels) unsubscribe(name, listener)
+    this.#operations.clear()
+    this.#watchCallbacks(false)
+  }
+
+  readonly #onInit = (id: number, type: string, _: number, resource: RealOperations.Resource): void => {
+    if (type === "effect/Fiber" || isUnseen || this.#options.onBegun?.(type) === false || type === "PROMISE") return
+    if (type !== "Timeout") return this.#add(id, RealOperations.of(type, resource))
+    const sockets = this.#sockets
+    sockets.scan()
+    this.#add(
+      id,
+      RealOperations.ofTimer(resource, this.#onInit, sockets.isServing ? () => sockets.isServing : undefined)
+    )
+  }
+
+  #add(id: unknown, operation: RealOperations.Operation | undefined): void {
+    if (operation === undefined) return
+    this.#operations.set(id, operation)
+    this.#hasBegun = true
+    this.#watchCallbacks(true)
+  }
+
+  #watchCallbacks(isNeeded: boolean): void {
+    if (isNeeded === this.#seesCallbacks) return
+    this.#seesCallbacks = isNeeded
+    if (isNeeded) this.#callbacks.enable()
+    else this.#callbacks.disable()
+  }
+
+  #find(): ReadonlyArray<Work> {
+    if (!this.#isEnabled) return []
+    const found = this.#sockets.scan().map((source): Work => ({ name: "data on a socket", source }))
+    for (const [id, operation] of this.#operations) {
+      const state = operation.state()
+      if (state === "ended") this.#operations.delete(id)
+      if (state === "working") found.push(operation)
+    }
+    this.#watchCallbacks(this.#operations.size > 0 || !this.#sockets.isEmpty)
+    return found
+  }
+
+  /** Returns the work under way, without that of the background. */
+  #foreground(): ReadonlyArray<Work> {
+    const found = this.#find()
+    if (this.#background.size === 0) return found
+    const nowMs = RealTime.nowMs()
+    for (const { name, source = name } of found) if (this.#background.has(source)) this.#background.set(source, nowMs)
+    for (const [source, seenMs] of this.#background) if (nowMs - seenMs > realWaitMsMax) this.#background.delete(source)
+    return found.filter(({ name, source = name }) => !this.#background.has(source))
+  }
+
+  /** Returns whether the program is at work or in a pause, or has been since the last call. */
+  showsLife(): boolean {
+    const hasBegun = this.#hasBegun && this.#background.size === 0
+    this.#hasBegun = false
+    return this.#foreground().length > 0 || hasBegun
+      || [...this.#operations.values()].some(({ state }) => state() === "pause")
+  }
+
+  /** Begins a new wait, because the test has made progress. */
+  renew(): void {
+    this.#wait = undefined
+  }
+
+  /** Returns whether the clock must wait. Work that makes it wait too long becomes background. */
+  holdsClock(): boolean {
+    const found = this.#foreground()
+    if (found.length === 0) {
+      this.renew()
+      return false
+    }
+    const nowMs = RealTime.nowMs()
+    const { sinceMs, sources } = this.#wait ??= { sinceMs: nowMs, sources: new Map() }
+    for (const { name, source = name } of found) sources.set(source, nowMs)
+    if (nowMs - sinceMs < realWaitMsMax) return true
+    for (const [source, seenMs] of sources) if (nowMs - seenMs < realWaitMsMax / 2) this.#background.set(source, nowMs)
+    warnOfLongWait([...new Set(found.map(({ name }) => name))].join(" and "))
+    this.renew()
+    return false
+  }
+}

@@ -1,0 +1,46 @@
+/** Warns of a test that waits for a simulated clock which nothing moves. */
+import * as RealTime from "../../support/RealTime.ts"
+import { type RealWork, unseen } from "./RealWork.ts"
+
+/** Counts checks instead of time, so that a machine that stands still causes no warning. */
+const quietChecksMax = 8
+const checkMs = 250
+
+interface Watched {
+  readonly work: RealWork
+  /** Returns a number that changes while the test goes on. */
+  readonly progress: () => number
+  /** Says what waits and how to move the clock, if anything waits. */
+  readonly explain: () => string | undefined
+}
+
+const warners = new Set<() => void>()
+const warnAll = (): void => warners.forEach((warn) => warn())
+
+/** Warns after two quiet seconds, or when the event loop runs empty. Returns the watch's end. */
+export const watch = ({ explain, progress, work }: Watched): () => void => {
+  let said: string | undefined
+  let seen = progress()
+  let quietChecks = 0
+  const warn = (): void => {
+    const text = explain()
+    if (text !== undefined && text !== said) process.emitWarning(text)
+    said = text
+  }
+  const checkLater = (): void => void unseen(() => RealTime.sleep(checkMs, { ref: false }).then(check))
+  const check = (): void => {
+    if (!warners.has(warn)) return
+    quietChecks = work.showsLife() || progress() !== seen ? 0 : quietChecks + 1
+    seen = progress()
+    if (quietChecks === quietChecksMax) warn()
+    checkLater()
+  }
+  // The listener of `node:test` ends the test, and so closes its cluster.
+  if (warners.size === 0) process.prependListener("beforeExit", warnAll)
+  warners.add(warn)
+  checkLater()
+  return () => {
+    warners.delete(warn)
+    if (warners.size === 0) process.off("beforeExit", warnAll)
+  }
+}

@@ -1,0 +1,101 @@
+/** @module-tag slow */
+import { afterAll, assert, beforeAll, describe, it, vi } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { createHash, pbkdf2Sync, randomBytes } from "node:crypto"
+import { readFileSync } from "node:fs"
+import { setTimeout as sleep } from "node:timers/promises"
+import { gzipSync } from "node:zlib"
+import { serveInMemory } from "../../../src/promise.ts"
+import { RealWork } from "../../../src/testing/cluster/RealWork.ts"
+import { WaitingSimulator } from "../../../src/testing/programs/WaitingSimulator.ts"
+import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { open, type Wait } from "./realWaits.ts"
+
+const promised = (wait: Wait) => new Promise<void>((resolve) => wait(() => resolve()))
+
+describe("simulated time", { concurrent: false }, () => {
+  let world: Awaited<ReturnType<typeof open>>
+  beforeAll(async () => void (world = await open()))
+  afterAll(() => world.close())
+
+  /** Begins each wait outside of its fiber, as a stream does. */
+  const waitForAll = Effect.gen(function*() {
+    const late: Array<string> = []
+    for (const [name, wait] of Object.entries(world.waits)) {
+      const beforeMs = yield* Clock.currentTimeMillis
+      const waiting = Effect.callback<void>((resume) => process.nextTick(wait, () => resume(Effect.void)))
+      yield* Effect.timeoutOption(waiting, 100)
+      if ((yield* Clock.currentTimeMillis) > beforeMs) late.push(name)
+      yield* Effect.sleep(1)
+    }
+    assert.deepEqual(late, [])
+  })
+
+  it.effect("stands still for real work in TestCluster.layer", () => Effect.provide(waitForAll, TestCluster.layer()))
+
+  it.effect("is no faster than real work in whileTimePasses", () =>
+    Effect.gen(function*() {
+      yield* TestCluster.make({ size: 1, seed: 1 })
+      yield* TestCluster.whileTimePasses(Effect.timeout(Effect.promise(() => sleep(100)), 200))
+    }))
+
+  it("stands still for real work in a simulation", async () => {
+    assert.deepEqual(await new WaitingSimulator({ seed: 1 }).runWaiting(waitForAll), Exit.void)
+  })
+
+  it.for(["inside", "outside"])("waits for real work %s of a callback", async (place) => {
+    using warned = vi.spyOn(process, "emitWarning")
+    await using titan = await serveInMemory({ size: 1 })
+    const late: Array<string> = []
+    for (const [name, wait] of Object.entries(world.waits)) {
+      const work = () => Promise.race([promised(wait), titan.clock.sleep("10s").then(() => name)])
+      const result = place === "inside" ? titan.lock("a", work) : work()
+      await titan.clock.advance("20s")
+      if (await result === name) late.push(name)
+    }
+    assert.deepEqual([late, warned.mock.calls], [[], []])
+  })
+
+  it("leaves a transaction its turn while another write waits", async () => {
+    const migrations = { "1": "create table stock (n integer); insert into stock values (100)" }
+    await using titan = await serveInMemory({ size: 1, databases: { shop: { migrations } } })
+    const shop = titan.database("shop")
+    const tx = await shop.begin()
+    await tx.get("select n from stock")
+    const takeOne = promised(world.query).then(() => tx.run("update stock set n = 99")).then(() => tx.commit())
+    await Promise.all([takeOne, shop.run("update stock set n = n + 10")])
+    assert.deepEqual(await shop.all("select n from stock"), [{ n: 109 }])
+  })
+
+  it("doesn't wait for idle sockets, intervals, time limits or synchronous calls", () => {
+    const work = new RealWork()
+    work.enable()
+    const timers = [setInterval(() => {}, 5), setTimeout(() => {}, 1000), setTimeout(() => {}, 5).unref()]
+    createHash("sha256").update(gzipSync(readFileSync(import.meta.filename))).digest()
+    pbkdf2Sync(randomBytes(8), "b", 1, 8, "sha256")
+    const isHeld = work.holdsClock()
+    work.disable()
+    timers.forEach(clearTimeout)
+    assert.isFalse(isHeld)
+  })
+
+  it("waits only once for an endless loop, and still for other work", async () => {
+    using warned = vi.spyOn(process, "emitWarning").mockReturnValue()
+    await using titan = await serveInMemory({ size: 1 })
+    const stop = new AbortController()
+    const loop = async () => {
+      while (!stop.signal.aborted) await sleep(5)
+    }
+    const looping = loop()
+    await titan.clock.advance("1 day")
+    const days = sleep(15).then(() => Math.floor(titan.clock.now() / 86_400_000))
+    await titan.clock.advance("1 day")
+    stop.abort()
+    await looping
+    assert.strictEqual(await days, 1)
+    assert.lengthOf(warned.mock.calls, 1)
+    assert.match(String(warned.mock.calls), /a timer of .*RealWork.test.ts/)
+  })
+})

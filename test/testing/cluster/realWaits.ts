@@ -1,0 +1,61 @@
+/** Real work of every kind, with callbacks, so that no promise shows it. */
+import { execFile } from "node:child_process"
+import { pbkdf2 } from "node:crypto"
+import { once } from "node:events"
+import { createReadStream } from "node:fs"
+import { readFile } from "node:fs/promises"
+import { createServer, get } from "node:http"
+import { type AddressInfo, connect } from "node:net"
+import { Worker } from "node:worker_threads"
+import { createGzip } from "node:zlib"
+
+export type Wait = (done: () => void) => unknown
+
+/** Servers that the clock can't look into: one echoes, and one speaks HTTP. */
+const remote = `
+  const echo = require("node:net").createServer((socket) => socket.on("data", (data) => setTimeout(() => socket.write(data), 15)))
+  const web = require("node:http").createServer((_, response) => { response.write("a"); setTimeout(() => response.end(), 15) })
+  echo.listen(0, "127.0.0.1", () => web.listen(0, "127.0.0.1", () =>
+    require("node:worker_threads").parentPort.postMessage([echo.address().port, web.address().port])))`
+
+const fetching = (port: number): Wait => (done) =>
+  fetch(`http://127.0.0.1:${port}`).then((got) => got.text()).then(done)
+const getting = (port: number): Wait => (done) => get(`http://127.0.0.1:${port}`, (got) => got.resume().on("end", done))
+
+export const open = async () => {
+  const thread = new Worker(remote, { eval: true, execArgv: [] })
+  const [[echoPort, webPort]] = await once(thread, "message")
+  thread.unref()
+  const own = createServer((_, response) => {
+    response.write("a")
+    const timer = setInterval(() => response.end(() => clearInterval(timer)), 15)
+  })
+  await once(own.listen(0, "127.0.0.1"), "listening")
+  const { port } = own.address() as AddressInfo
+  const database = connect(echoPort, "127.0.0.1")
+  await once(database, "connect")
+  const query: Wait = (done) => database.once("data", done).write("select")
+  const waits: Record<string, Wait> = {
+    "timer": (done) => setTimeout(done, 15),
+    "file": (done) => readFile(import.meta.filename).then(done),
+    "file stream": (done) => createReadStream(import.meta.filename, { highWaterMark: 500 }).resume().on("end", done),
+    "zlib": (done) => createGzip().end(Buffer.alloc(1e6)).resume().on("end", done),
+    "crypto": (done) => pbkdf2("a", "b", 10_000, 8, "sha256", done),
+    "child process": (done) => execFile(process.execPath, ["--version"], done),
+    "worker": (done) => new Worker("", { eval: true, execArgv: [] }).on("exit", done),
+    "two queries": (done) => query(() => query(done)),
+    "fetch": fetching(webPort),
+    "fetch again": fetching(webPort),
+    "http": getting(webPort),
+    "http again": getting(webPort),
+    "own fetch": fetching(port),
+    "own http": getting(port),
+    "own http again": getting(port)
+  }
+  const close = async (): Promise<void> => {
+    database.destroy()
+    own.close().closeAllConnections()
+    await thread.terminate()
+  }
+  return { waits, query, close }
+}
