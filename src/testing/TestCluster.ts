@@ -35,6 +35,7 @@ import { connect, type Nodes as RunningNodes } from "./cluster/Connection.ts"
 import { IdleTime } from "./cluster/IdleTime.ts"
 import { skipIdleTime, skipsIdleTime, WatchedNetwork } from "./cluster/IdleWatch.ts"
 import { InvariantChecks } from "./cluster/InvariantChecks.ts"
+import * as ManualClock from "./cluster/ManualClock.ts"
 import { Nodes } from "./cluster/Nodes.ts"
 import { Process } from "./cluster/Process.ts"
 import * as Program from "./cluster/Program.ts"
@@ -326,7 +327,8 @@ export const make = Effect.fnUntraced(function*(given: Options) {
   const bare = yield* makeClient(options.client)
   // As on a server, the options of the program's client don't apply to migrations.
   const migrator = options.client === undefined ? undefined : yield* makeClient()
-  const client = picture?.client(bare) ?? bare
+  const pictured = picture?.client(bare) ?? bare
+  const client = ManualClock.isManual(clock) ? yield* ManualClock.watch(pictured) : pictured
   TestHooks.attach(client.read, hooks)
   const cluster: TestCluster = {
     ids,
@@ -414,6 +416,7 @@ const passing = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R
       if (ms > patienceMs) {
         return yield* Effect.die(new Error(`the effect has not ended after ${patienceMs} ms of simulated time`))
       }
+      yield* ManualClock.keepPace(10)
       yield* TestClock.adjust(10)
     }
     return yield* Fiber.join(fiber)
