@@ -454,8 +454,9 @@ export const check = <S, const C, R, const Q, A>(
  * **Details**
  *
  * Programs are killed, also just before and after their writes. They are stopped, paused and cut
- * off, and so are the servers. Fails at the first seed that breaks a rule. The error message names
- * the rule, the faults that matter, and the call that runs only this seed.
+ * off, and so are the servers. Some faults aim at a program that holds a lock or a job, or has just
+ * read or written. Fails at the first seed that breaks a rule. The error message names the rule,
+ * tells who did what, and gives the call that runs only this seed.
  *
  * **Gotchas**
  *
