@@ -56,6 +56,8 @@ export const WatchingClock = Context.Reference<object | "live" | undefined>("tit
   defaultValue: () => undefined
 })
 
+const standard = new Scheduler.MixedScheduler()
+
 const resolved = Promise.resolve()
 
 /** A fake of `nextTick` has its clock as a field. */
@@ -172,7 +174,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   shouldYield(fiber: AnyFiber): boolean {
     this.#promised.end(fiber)
     if (fiber !== this.#latest || !this.#isInTurn) this.#onRunning(fiber)
-    return fiber.currentOpCount >= fiber.getRef(Scheduler.MaxOpsBeforeYield)
+    return standard.shouldYield(fiber)
   }
 
   #onRunning(fiber: AnyFiber): void {

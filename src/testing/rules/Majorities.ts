@@ -20,7 +20,7 @@ export const decide = (configuration: Voters, has: (id: NodeId) => boolean): boo
 
 /** Returns the greatest value that enough servers for a decision have reached. */
 export const reached = (configuration: Voters, valueOf: (id: NodeId) => number): number =>
-  voterGroups(configuration).flat().map(valueOf)
+  configuration.voters.concat(configuration.outgoing).map(valueOf)
     .filter((value) => decide(configuration, (id) => valueOf(id) >= value))
     .reduce((a, b) => Math.max(a, b), -Infinity)
 

@@ -18,5 +18,11 @@ export interface Observed {
 }
 
 /** Returns the messages that a step sends, at once or after a write. */
-export const sentBy = (commands: ReadonlyArray<Command>): ReadonlyArray<Send> =>
-  commands.flatMap((command) => command._tag === "Send" ? [command] : command._tag === "Persist" ? command.then : [])
+export const sentBy = (commands: ReadonlyArray<Command>): ReadonlyArray<Send> => {
+  const sent: Array<Send> = []
+  for (const command of commands) {
+    if (command._tag === "Send") sent.push(command)
+    else if (command._tag === "Persist") sent.push(...command.then)
+  }
+  return sent
+}

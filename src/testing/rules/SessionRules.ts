@@ -3,6 +3,7 @@
  * and compares them with every command that a server executes, every answer that a client gets and
  * every table in a snapshot.
  */
+import { Buffer } from "node:buffer"
 import type { Entry, LogIndex, Payload, Sequenced, SessionId } from "../../domain/Entry.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader } from "../../domain/NodeState.ts"
@@ -70,8 +71,7 @@ const used = (before: Table, index: LogIndex, { sequenced, timeMs }: Command): r
 const describeCommand = ({ sequence, session }: Pick<Sequenced, "session" | "sequence">): string =>
   `command ${sequence} of session ${session}`
 
-export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
-  a === b || (a.length === b.length && a.every((byte, i) => byte === b[i]))
+export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => a === b || Buffer.compare(a, b) === 0
 
 const shownMax = 200
 

@@ -27,7 +27,8 @@ export const ofBytes = (bytes: Uint8Array): ByteKey => {
   if (bytes.length > shortBytesMax) {
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1")
   }
-  return String.fromCharCode(...bytes)
+  // A spread would iterate, which is several times slower.
+  return Reflect.apply(String.fromCharCode, undefined, bytes)
 }
 
 /** Returns a new array with its own memory. */
