@@ -21,6 +21,11 @@ export interface Holding {
   readonly ttlMs: number
 }
 
+export interface Timetable {
+  /** Returns the first time of a schedule after `ms`, or `Infinity`. */
+  readonly after: (ms: number) => number
+}
+
 export interface TestHooks {
   readonly uuid: () => string
   /** Returns a number from 0 to below 1, for pauses and names. */
@@ -29,6 +34,8 @@ export interface TestHooks {
   readonly serial: () => number
   /** Tells a simulation what the program holds until the scope closes. */
   readonly holding?: (holding: Holding) => Effect.Effect<void, never, Scope.Scope>
+  /** Tells a simulation that the program has a scheduled job. */
+  readonly scheduled?: (name: string, times: Timetable) => void
   /** Replaces the process id and the name of the machine. */
   readonly host?: { readonly pid: number; readonly name: string }
   /** The time that a request takes while the cluster has a leader, if that is known. */

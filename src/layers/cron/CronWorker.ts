@@ -102,6 +102,7 @@ class Worker<E, R> {
     this.#changes = new CronTransactions(store, this.#view, options)
     this.#schedule = options.schedule
     this.#occurrences = new Occurrences(options.schedule)
+    TestHooks.of(store).scheduled?.(options.name, this.#occurrences)
   }
 
   get view(): CronView {
