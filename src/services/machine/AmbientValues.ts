@@ -27,10 +27,16 @@ interface Source extends Omit<Reading, "place"> {
 
 const later: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + aheadMs
 
+/** A monotonic clock never goes back, and metrics may refuse a negative duration. */
+const onward: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + Math.abs(aheadMs)
+
+/** A repetition prints nothing, because its lines would be duplicates with false times. */
+const printers = ["debug", "error", "info", "log", "warn"] as const
+
 /** Sources without `moved` give another value with each call anyway. */
 const sources: ReadonlyArray<Source> = [
   { source: "Date.now", kind: "clock", holder: () => Date, key: "now", moved: later },
-  { source: "performance.now", kind: "clock", holder: () => performance, key: "now", moved: later },
+  { source: "performance.now", kind: "clock", holder: () => performance, key: "now", moved: onward },
   { source: "process.hrtime.bigint", kind: "clock", holder: () => process.hrtime, key: "bigint" },
   {
     source: "Math.random",
@@ -66,6 +72,7 @@ export class AmbientValues {
   during<A>(work: () => A): A {
     this.#watchDates()
     for (const source of sources) this.#watch(source)
+    if (this.#elsewhere !== undefined) printers.forEach((key) => this.#mute(key))
     try {
       return work()
     } finally {
@@ -83,6 +90,12 @@ export class AmbientValues {
     const before = Reflect.getOwnPropertyDescriptor(holder, key)
     if (!Reflect.defineProperty(holder, key, { ...descriptor, configurable: true })) return
     this.#undo.push(() => before ? Reflect.defineProperty(holder, key, before) : Reflect.deleteProperty(holder, key))
+  }
+
+  #mute(key: string): void {
+    const real: Method = Reflect.get(console, key)
+    const value: Method = (...given) => this.#elsewhere ? undefined : real.apply(console, given)
+    this.#replace(console, key, { value })
   }
 
   #watch(source: Source): void {

@@ -58,13 +58,16 @@ export const encodingProblem = <T>(value: T, { decode, encode }: Codec<T>): stri
 /** The name of the property that these checks guard. */
 export const purity = "the functions of a state machine are pure and match its schemas"
 
-/** About fifty years, and no whole number of days, hours, minutes or seconds. */
-const farMs = 1_591_234_567_891
+/** Fifty years, and about a third of a year, week, day, hour, minute and second. */
+const farMs = Date.UTC(2020, 4, 2, 8, 20, 20, 333)
 
-const elsewheres: ReadonlyArray<Elsewhere> = [
-  { aheadMs: farMs, firstRandom: 0 },
-  { aheadMs: -farMs, firstRandom: 1 - 2 ** -40 }
-]
+/** Each repetition goes a day, an hour and a minute further, so that a rare date is met too. */
+const strideMs = 90_061_001
+
+const elsewheres = (repetition: number): ReadonlyArray<Elsewhere> => {
+  const aheadMs = farMs + repetition % 365 * strideMs
+  return [{ aheadMs, firstRandom: 0 }, { aheadMs: -aheadMs, firstRandom: 1 - 2 ** -40 }]
+}
 
 const advice: Readonly<Record<Reading["kind"], string>> = {
   clock: "Give the machine usesTime: true and read timeMs from the third argument, or put the time into the command",
@@ -107,6 +110,7 @@ export class Audit<S, R> {
   readonly #report: (problem: string) => void
   readonly #budgets = { commands: new Budget(), repetitions: new Budget(), queries: new Budget() }
   readonly #known: KnownOutcomes
+  #repetitions = 0
   #problem: string | undefined
 
   constructor(
@@ -175,7 +179,7 @@ export class Audit<S, R> {
     const here = this.#textOf(outcome)
     const isSame = (elsewhere: Elsewhere): boolean =>
       this.#textOf(new AmbientValues(elsewhere).during(() => Result.try(call.again))) === here
-    if (elsewheres.every(isSame)) return undefined
+    if (elsewheres(this.#repetitions++).every(isSame)) return undefined
     const lines = [...readings.values()].map(({ kind, place, source }) =>
       `It calls ${source}()${place === undefined ? "" : ` at ${place}`}. ${advice[kind]}`
     )

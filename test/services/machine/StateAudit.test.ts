@@ -2,7 +2,7 @@
  * Tests that `TestCluster` detects mistakes in state machines at the first command. Otherwise they
  * would show only after a snapshot or on another server.
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
@@ -212,6 +212,8 @@ describe("the audit of a machine", () => {
     ["Date.now", () => Date.now() > Date.UTC(2020, 0)],
     ["Date.now", () => Date.now() > Date.UTC(2020, 0) ? assert.fail("too late") : 0],
     ["new Date", () => new Date().getUTCFullYear()],
+    ["new Date", () => new Date().getUTCDay()],
+    ["new Date", () => new Date().getUTCHours() < 12],
     ["performance.now", () => performance.now() > 1e9],
     ["Math.random", () => Math.random() < 1e-6],
     ["crypto.randomUUID", () => crypto.randomUUID()]
@@ -228,6 +230,22 @@ describe("the audit of a machine", () => {
       return [n]
     }))
     assert.sameOrderedMembers(globals(), before)
+  })
+
+  it("finds a clock that matters in one hour of the day", () => {
+    const hour = (new Date().getUTCHours() + 3) % 24
+    assert.include(findings(() => [new Date().getUTCHours() === hour], 24), "It calls new Date")
+  })
+
+  it("prints a log line once, and measures no negative time", ({ onTestFinished }) => {
+    const log = vi.spyOn(console, "log").mockReturnValue()
+    onTestFinished(() => log.mockRestore())
+    assert.isEmpty(findings(() => {
+      console.log(Date.now())
+      assert.isAbove(performance.now(), 0)
+      return []
+    }))
+    assert.lengthOf(log.mock.calls, 1)
   })
 
   it("runs a pure function once, with ordinary dates", () => {
