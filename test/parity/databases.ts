@@ -41,6 +41,18 @@ export const databases: ReadonlyArray<Scenario> = [
     )
   },
   {
+    claim: "a write overtakes an idle transaction, which then has a conflict",
+    run: async (titan) => {
+      const shop = titan.database("shop")
+      const tx = await shop.begin()
+      await tx.get("select count(*) from notes")
+      await tx.run("insert into notes (body) values ('idle')")
+      await shop.run("insert into notes (body) values ('overtakes')")
+      return [await outcome(tx.commit()), await shop.all("select body from notes where body in ('idle', 'overtakes')")]
+    },
+    expected: ["DatabaseError Conflict", [{ body: "overtakes" }]]
+  },
+  {
     claim: "a statement has about 1 MiB",
     run: (titan) =>
       around(1, (count) => titan.database("shop").run("insert into notes (body) values (?)", [text(count * mib)])),
