@@ -18,6 +18,15 @@ const reportOf = (request: Service["request"], options: Simulation.ServiceOption
   return Effect.map(Effect.flip(Simulation.checkService(service, { ...brief, ...options })), ({ message }) => message)
 }
 
+it.each<[string, object, object]>([
+  ["seeds belongs in the second argument", { seeds: 3 }, {}],
+  ["valueBytesMax belongs in the service", {}, { valueBytesMax: 5 }],
+  ["request must return an Effect, but returned a promise", { request: async () => {} }, {}]
+])("checkService says that %s", async (words, parts, options) => {
+  const check = Simulation.checkService({ ...ledger(true), ...parts }, { ...brief, keep: [], ...options })
+  assert.include(await Effect.runPromise(check).then(String, String), words)
+})
+
 describe("checkService aims its faults", { tags: "slow" }, () => {
   it.effect("a pause outlasts a long ttl, and the last line of the report repeats it", () =>
     Effect.gen(function*() {
@@ -36,6 +45,9 @@ describe("checkService aims its faults", { tags: "slow" }, () => {
 
   it.effect("programs may wait for the long lease of a killed holder", () =>
     Simulation.checkService(ledger(true, { ttl: "3 minutes" }), { ...brief, seeds: 2, kinds: ["KillBeforeWrite"] }))
+
+  it.effect("programs may wait for the long lease of a killed waiter", () =>
+    Simulation.checkService(ledger(true, { ttl: "5 minutes" }), { firstSeed: 5, seeds: 1, keep: [2, 5], settleMs: 0 }))
 
   it.effect("a pause outlasts a permit", () =>
     Effect.gen(function*() {

@@ -102,7 +102,11 @@ export class Activity {
   /** A key with a lease is held until its next write, or until the lease is revoked. */
   #followLeases(program: Program, action: Action | undefined, outcome: Outcome | undefined): void {
     if (outcome?._tag === "Refused") return
-    if (outcome?._tag === "Granted") return void this.#ttlsMs.set(outcome.lease, outcome.ttlMs)
+    if (outcome?._tag === "Granted") {
+      // A program that dies in the queue of a lock blocks it too, although it never holds it.
+      if (outcome.ttlMs <= ttlMsMax) this.ttlMsLongest = Math.max(this.ttlMsLongest, outcome.ttlMs)
+      return void this.#ttlsMs.set(outcome.lease, outcome.ttlMs)
+    }
     for (const hold of this.holds) {
       if (outcome === undefined ? hold.subject === action?.subject : hold.lease === outcome.lease) this.#leave(hold)
     }

@@ -46,8 +46,12 @@ export interface Service<W, S> extends ServerOptions {
 /** The longest pause between two requests of a program, in milliseconds. */
 const pauseMsMax = 1000
 
-const textOf = (value: unknown): string =>
-  typeof value === "string" || value instanceof Error ? String(value) : Formatter.format(value)
+const textOf = (value: unknown): string => {
+  // The `name` of some errors is that of a lock.
+  if (value instanceof Error && "_tag" in value) return [value._tag, value.message].filter(Boolean).join(": ")
+  if (value instanceof Promise) return "a promise; wrap it in Effect.promise"
+  return typeof value === "string" || value instanceof Error ? String(value) : Formatter.format(value)
+}
 
 export interface Limits {
   readonly settleMs: number
@@ -102,7 +106,10 @@ export class ServiceSession<W, S> implements Session {
     if (this.director.isQuiet || this.requests >= this.#requestsMax) return Effect.void
     const id = ++this.requests
     this.story.add(program, `begins request ${id}`)
-    const request = Effect.suspend(() => this.#service.request(this.#world, { id, draws: program.draws }))
+    const request = Effect.suspend(() => {
+      const call = this.#service.request(this.#world, { id, draws: program.draws })
+      return Effect.isEffect(call) ? call : Effect.die(`request must return an Effect, but returned ${textOf(call)}`)
+    })
     return Effect.match(program.waitingFor(`request ${id}`, Effect.provideContext(Effect.scoped(request), context)), {
       onSuccess: () => {
         this.succeeded++

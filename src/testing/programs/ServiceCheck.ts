@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as OwnLayers from "../../services/OwnLayers.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
+import type { TestHooks, Timetable } from "../../services/TestHooks.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import * as ServerProgram from "../cluster/Program.ts"
 import { seededClient, seededHooks } from "../cluster/SeededHooks.ts"
@@ -21,6 +22,7 @@ import {
   scaleDefault
 } from "./plan.ts"
 import { format, prepare, type Report } from "./run.ts"
+import { startBeforeJob } from "./Schedules.ts"
 import { Servers } from "./Servers.ts"
 import { type Limits, type Service, ServiceSession } from "./Service.ts"
 import { numbersOf, shrink } from "./ServiceShrinking.ts"
@@ -112,11 +114,19 @@ const problemOf = <W, S>(service: Service<W, S>, options: ServiceOptions): strin
   return isKnown ? undefined : `kinds must be a list with some of ${kinds.join(", ")}`
 }
 
+const misplaced = (given: object, others: object, place: string): string | undefined => {
+  const name = Object.keys(others).find((one) => Reflect.get(Object(given), one) !== undefined)
+  return name && `${name} belongs in ${place}`
+}
+
 const validate = <W, S>(service: Service<W, S>, options: ServiceOptions): void => {
   const parts = { world: true, layer: true, request: true, rules: true, ...ServerOptions.names } as const
   const numbers = { seeds: true, firstSeed: true, programs: true, size: true, faultyMs: true, settleMs: true } as const
-  const message = KnownOptions.problem(service, parts, "a simulated service")
-    ?? KnownOptions.problem(options, { ...numbers, ...OwnLayers.names, kinds: true, keep: true }, "a simulation")
+  const ofRuns = { ...numbers, ...OwnLayers.names, kinds: true, keep: true } as const
+  const message = misplaced(service, ofRuns, "the second argument, after the service")
+    ?? misplaced(options, parts, "the service, beside layer and rules")
+    ?? KnownOptions.problem(service, parts, "a simulated service")
+    ?? KnownOptions.problem(options, ofRuns, "a simulation")
     ?? OwnLayers.problem(options)
     ?? problemOf(service, options)
   if (message !== undefined) throw new SettingsError({ message })
@@ -146,6 +156,7 @@ const run = Effect.fnUntraced(
       size: plan.size,
       seed: plan.seed
     })
+    const schedules = new Map<string, Timetable>()
     let pid = 0
     let ofDatabases = {}
     const feature: Feature = {
@@ -153,7 +164,11 @@ const run = Effect.fnUntraced(
       outlivesWork: true,
       clientOptions: service.client,
       client: (make, draws, name) => {
-        const hooks = { ...seededHooks(draws.fork(), ++pid), holding: session.activity.holdingOf(name) }
+        const hooks: TestHooks = {
+          ...seededHooks(draws.fork(), ++pid),
+          holding: session.activity.holdingOf(name),
+          scheduled: (job, times) => schedules.set(job, times)
+        }
         const seeded = seededClient(make, hooks, draws.fork())
         // The operator applies the migrations, and the statements of all programs wait for them.
         return pid === 1
@@ -170,7 +185,7 @@ const run = Effect.fnUntraced(
     const session: ServiceSession<W, S> = new ServiceSession(service, stage, plan, limits)
     const exit = yield* Effect.promise(() => simulator.runWaiting(program, isBroken))
     const { failed, lastError, requests, story, succeeded } = session
-    const ran = { ...report(exit), succeeded, failed, lastError, requests, story: story.lines() }
+    const ran = { ...report(exit), succeeded, failed, lastError, requests, schedules, story: story.lines() }
     for (const end of [session.close, stage.servers.stop]) yield* Effect.promise(() => simulator.runWaiting(end))
     const error = exit?._tag === "Failure" ? Cause.squash(exit.cause) : undefined
     return error instanceof EndlessWait ? yield* Effect.die(error) : ran
@@ -191,14 +206,19 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
   const { firstSeed = 1, seeds = 10, settleMs = 60_000 } = options
   const wanted: ReadonlyArray<Kind> = options.kinds ?? kinds
   const atAnyTime = wanted.filter((_tag): _tag is Common => !_tag.endsWith("Write") && !isAimed({ _tag }))
-  const runSeed = (seed: number, keep = options.keep, requestsMax = Infinity) => {
+  const runSeed = (seed: number, startMs?: number, keep = options.keep, requestsMax = Infinity) => {
     const plan = withAimed(
       planOf(seed, ["the service"], { scale: scaleOf(options), kinds: atAnyTime }),
       wanted,
       service.client?.deadlineMs
     )
     const faults = plan.faults.filter(({ number }) => keep?.includes(number) ?? true)
-    return run(service, { ...plan, faults }, { settleMs, requestsMax }, testedLayers(options))
+    return run(
+      service,
+      { ...plan, faults, epochMs: startMs ?? plan.epochMs },
+      { settleMs, requestsMax },
+      testedLayers(options)
+    )
   }
   const fail = (report: Report, warning = "") => {
     const { seed } = report.plan
@@ -210,9 +230,14 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
   let succeeded = 0
   let failed = 0
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-    const report = yield* runSeed(seed)
+    const first = yield* runSeed(seed)
+    const startMs = first.violation === undefined ? startBeforeJob(first.schedules, first.plan) : undefined
+    const report = startMs === undefined ? first : yield* runSeed(seed, startMs)
     if (report.violation !== undefined) {
-      const { isRepeatable, smallest } = yield* shrink(report, (keep, requestsMax) => runSeed(seed, keep, requestsMax))
+      const { isRepeatable, smallest } = yield* shrink(
+        report,
+        (keep, requestsMax) => runSeed(seed, startMs, keep, requestsMax)
+      )
       return yield* fail(smallest, isRepeatable ? "" : `\n${differs}`)
     }
     succeeded += report.succeeded

@@ -5,6 +5,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Election from "../../../src/layers/coordination/Election.ts"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
+import * as CronJob from "../../../src/layers/cron/CronJob.ts"
 import * as Txn from "../../../src/layers/kv/client/Txn.ts"
 import { KeyValueClient, type Service as Store } from "../../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../../src/layers/queue/JobQueue.ts"
@@ -154,6 +155,20 @@ const transfers = (isRight: boolean): Service<undefined> => ({
   }
 })
 
+/** Another program repeats an interrupted run, so the bank must drop a payout for the same night. */
+const payouts = (isRight: boolean): Service<Array<number>> => ({
+  world: () => [],
+  layer: (nights) => {
+    const pay = ({ at }: CronJob.Run) =>
+      Effect.sync(() => {
+        if (!isRight || !nights.includes(at.getTime())) nights.push(at.getTime())
+      })
+    return Layer.effectDiscard(Effect.forkScoped(CronJob.run("payout", "0 3 * * *", pay, { restarts: 1 })))
+  },
+  request: () => Effect.void,
+  rules: { "no night is paid twice": unique }
+})
+
 const mistake = <W, S>(
   name: string,
   seed: number,
@@ -175,5 +190,6 @@ export const mistakes = [
   mistake("a stale read taken as fresh", 1, /revoked token/, logins),
   mistake("a deposed leader that still writes", 2, /next number/, batches),
   mistake("a select and an insert outside of a transaction", 1, /used twice/, invoices),
-  mistake("two writes without a transaction", 1, /balance/, transfers)
+  mistake("two writes without a transaction", 1, /balance/, transfers),
+  mistake("a nightly job that can't be repeated", 1, /paid twice/, payouts)
 ]
