@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Semaphore from "../../src/layers/coordination/Semaphore.ts"
+import * as CronJob from "../../src/layers/cron/CronJob.ts"
 import { KeyValueClient } from "../../src/layers/kv/KeyValueClient.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { bookings, ledger } from "./mistakes/services.ts"
@@ -48,6 +49,23 @@ describe("checkService aims its faults", { tags: "slow" }, () => {
 
   it.effect("programs may wait for the long lease of a killed waiter", () =>
     Simulation.checkService(ledger(true, { ttl: "5 minutes" }), { firstSeed: 5, seeds: 1, keep: [2, 5], settleMs: 0 }))
+
+  it.effect("a program dies in the middle of a nightly run", () =>
+    Effect.gen(function*() {
+      const work = Effect.fnUntraced(function*(open: Array<number>) {
+        open.push(1)
+        yield* (yield* KeyValueClient).put("report", "")
+        open.pop()
+      })
+      const service: Service = {
+        world: () => [],
+        layer: (open) => Layer.effectDiscard(Effect.forkScoped(CronJob.run("report", "0 3 * * *", () => work(open)))),
+        request: () => Effect.void,
+        rules: { "each run ends": (open) => open.length === 0 }
+      }
+      const { message } = yield* Effect.flip(Simulation.checkService(service, { ...brief, kinds: ["KillScheduled"] }))
+      assert.include(message, "is killed before a write, during a run of report")
+    }))
 
   it.effect("a pause outlasts a permit", () =>
     Effect.gen(function*() {

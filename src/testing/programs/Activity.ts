@@ -28,6 +28,8 @@ export interface Moment {
   readonly delay?: () => () => void
 }
 
+export const scheduledRun = "a run of"
+
 const nouns: ReadonlyArray<readonly [Area, string]> = [
   ["locks", "lock"],
   ["semaphores", "a permit of"],
@@ -66,7 +68,7 @@ export class Activity {
   readonly holdingOf = (programName: string) => ({ key, name, ttlMs }: Holding) => {
     const program = this.#programs.get(programName)
     if (program === undefined) return Effect.void
-    const noun = nouns.find(([area]) => key.startsWith(prefixOf(area)))?.[1] ?? "a run of"
+    const noun = nouns.find(([area]) => key.startsWith(prefixOf(area)))?.[1] ?? scheduledRun
     const hold: Hold = { program, noun, subject: `${noun} ${name}`, ttlMs, sinceMs: this.#stage.nowMs }
     const take = Effect.sync(() => {
       this.#story.add(program, `takes ${hold.subject}`, hold.subject)

@@ -1,7 +1,7 @@
 /** Injects the faults that wait until a program reads, writes or holds something. */
 import * as Effect from "effect/Effect"
 import { Draws } from "../Draws.ts"
-import type { Activity, Hold, Moment } from "./Activity.ts"
+import { type Activity, type Hold, type Moment, scheduledRun } from "./Activity.ts"
 import type { Aimed, Fault, Plan, Planned } from "./plan.ts"
 import type { Program } from "./Program.ts"
 import type { Director, Stage } from "./Stage.ts"
@@ -75,7 +75,11 @@ export class Aim implements Director {
     return this.#story.strike(program, textsOf(fault))
   }
 
-  inject({ fromMs, number, toMs }: Planned, { _tag }: Aimed): Effect.Effect<void> {
+  inject(
+    { fromMs, number, toMs }: Planned,
+    { _tag }: Aimed,
+    succeed: (place: number) => Effect.Effect<void>
+  ): Effect.Effect<void> {
     // Each fault has its own draws, so that it stays the same when others are left out.
     const draws = new Draws(Math.imul(this.#plan.seed, 0x9e3779b1) + number)
     const ms = toMs - fromMs
@@ -106,6 +110,15 @@ export class Aim implements Director {
         })
       case "LagFollower":
         return this.#at("AfterWrite", draws, () => this.#lag(ms, draws))
+      case "KillScheduled":
+        return this.#ambush(({ at, delay, program }) => {
+          const run = [...this.#activity.holds].find((hold) => hold.program === program && hold.noun === scheduledRun)
+          if (run === undefined || at !== "BeforeWrite" || draws.happens(0.4)) return undefined
+          delay?.()
+          this.#story.strike(program, [`is killed before a write, during ${run.subject}`], run.subject)
+          this.#stage.kill(program)
+          return Effect.delay(succeed(program.place), ms)
+        }, draws)
       default:
         return _tag satisfies never
     }

@@ -17,7 +17,8 @@ const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
   PauseAfterWrite: { everyMs: 10_000, ms: 500 },
   LoseAnswer: { everyMs: 20_000, ms: deadlineMs },
   LateWrite: { everyMs: 30_000, ms: deadlineMs },
-  LagFollower: { everyMs: 10_000, ms: 3000 }
+  LagFollower: { everyMs: 10_000, ms: 3000 },
+  KillScheduled: { everyMs: 10_000, ms: 0 }
 })
 
 /** The longest deadline that a fault outlasts, because the other programs stay busy meanwhile. */

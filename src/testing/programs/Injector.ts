@@ -49,7 +49,9 @@ export class Injector {
   readonly inject = (planned: Planned): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {
       yield* this.#director?.until(planned.fromMs) ?? Effect.sleep(planned.fromMs)
-      if (isAimed(planned.fault)) return yield* this.#director?.inject(planned, planned.fault) ?? Effect.void
+      if (isAimed(planned.fault)) {
+        return yield* this.#director?.inject(planned, planned.fault, this.#succeed) ?? Effect.void
+      }
       this.#stage.note(`fault ${planned.number} begins: ${inWords(planned.fault)}`)
       const { end } = yield* this.#begin(planned.fault)
       yield* Effect.sleep(planned.toMs - planned.fromMs)

@@ -209,7 +209,7 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
   const runSeed = (seed: number, startMs?: number, keep = options.keep, requestsMax = Infinity) => {
     const plan = withAimed(
       planOf(seed, ["the service"], { scale: scaleOf(options), kinds: atAnyTime }),
-      wanted,
+      wanted.filter((kind) => kind !== "KillScheduled" || startMs !== undefined),
       service.client?.deadlineMs
     )
     const faults = plan.faults.filter(({ number }) => keep?.includes(number) ?? true)

@@ -21,7 +21,11 @@ import { type Kind, Troubles } from "./Troubles.ts"
 
 /** Injects the aimed faults of a run, and keeps the other faults out of their way. */
 export interface Director {
-  readonly inject: (planned: Planned, fault: Aimed) => Effect.Effect<void>
+  readonly inject: (
+    planned: Planned,
+    fault: Aimed,
+    succeed: (place: number) => Effect.Effect<void>
+  ) => Effect.Effect<void>
   /** True while a fault outlasts a lease. No other fault begins meanwhile. */
   readonly isOutlasting: boolean
   /** Sleeps until a time of the plan, which stands still while a fault outlasts a lease. */

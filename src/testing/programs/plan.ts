@@ -32,7 +32,8 @@ export const aimedKinds = [
   "PauseAfterWrite",
   "LoseAnswer",
   "LateWrite",
-  "LagFollower"
+  "LagFollower",
+  "KillScheduled"
 ] as const
 
 export interface Aimed {

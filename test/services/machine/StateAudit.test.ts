@@ -241,6 +241,7 @@ describe("the audit of a machine", () => {
     const log = vi.spyOn(console, "log").mockReturnValue()
     onTestFinished(() => log.mockRestore())
     assert.isEmpty(findings(() => {
+      // oxlint-disable-next-line no-console
       console.log(Date.now())
       assert.isAbove(performance.now(), 0)
       return []
