@@ -5,7 +5,7 @@ import type { Plan } from "./plan.ts"
 /** The part of the time for faults after which the job is due. All aimed faults wait by then. */
 const dueRatio = 0.7
 
-/** Returns a start shortly before a rare job is due, if there is one. Seeds take the jobs in turn. */
+/** Returns a start shortly before a rare job is due, if any. Seeds take the jobs in turn. */
 export const startBeforeJob = (
   schedules: ReadonlyMap<string, Timetable>,
   { epochMs, faultyMs, seed }: Plan

@@ -155,7 +155,7 @@ const transfers = (isRight: boolean): Service<undefined> => ({
   }
 })
 
-/** Another program repeats an interrupted run, so the bank must drop a payout for the same night. */
+/** Another program repeats an interrupted run, so the bank must drop a second payout. */
 const payouts = (isRight: boolean): Service<Array<number>> => ({
   world: () => [],
   layer: (nights) => {
