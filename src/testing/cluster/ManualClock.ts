@@ -5,7 +5,7 @@ import type * as Scope from "effect/Scope"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import * as RealTime from "../../support/RealTime.ts"
 import { aroundCalls } from "./Calls.ts"
-import { RealWork, unseen } from "./RealWork.ts"
+import { RealWork, unseen, workOf } from "./RealWork.ts"
 import * as Stalls from "./Stalls.ts"
 
 /** The test clocks that move by themselves, and have their own watch. */
@@ -14,13 +14,12 @@ export const ownClocks = new WeakSet<Clock.Clock>()
 /** Returns whether only the test moves the clock. */
 export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && !ownClocks.has(clock)
 
-const workOf = new WeakMap<Clock.Clock, RealWork>()
-
 /** Pauses for `ms` of real time if real work is under way. */
 export const keepPace = (ms: number): Effect.Effect<void> =>
-  Clock.clockWith((clock) =>
-    workOf.get(clock)?.holdsClock() === true ? Effect.promise(() => unseen(() => RealTime.sleep(ms))) : Effect.void
-  )
+  Clock.clockWith((clock) => {
+    const [oldest] = workOf.get(clock) ?? []
+    return oldest?.holdsClock() === true ? Effect.promise(() => unseen(() => RealTime.sleep(ms))) : Effect.void
+  })
 
 /** Watches until the scope closes. Returns a client that counts its calls. */
 export const watch = <C extends RaftClient["Service"]>(client: C): Effect.Effect<C, never, Scope.Scope> =>
@@ -41,13 +40,14 @@ export const watch = <C extends RaftClient["Service"]>(client: C): Effect.Effect
     const work = new RealWork()
     const start = Effect.sync(() => {
       work.enable()
-      workOf.set(clock, work)
+      workOf.set(clock, new Set(workOf.get(clock)).add(work))
       return Stalls.watch({ work, explain, progress: () => clock.currentTimeMillisUnsafe() + ended })
     })
     const stop = (endWatch: () => void) =>
       Effect.sync(() => {
         endWatch()
         work.disable()
+        workOf.get(clock)?.delete(work)
       })
     return Effect.as(Effect.acquireRelease(start, stop), counting)
   })

@@ -49,6 +49,8 @@ interface Callback {
   /** The sign of real input or output since its last wait. */
   input: "unknown" | "begun" | "none"
   hasWaitedForThread: boolean
+  hasDoneRealWork?: true
+  hasEnded: boolean
   /** The real time since which the clock waits for it. */
   sinceMs?: number | undefined
 }
@@ -103,7 +105,14 @@ export class ProgramTime implements Pace {
 
   onBegun(type: string): void {
     const callback = type === "PROMISE" ? undefined : this.#inside.getStore()
-    if (callback !== undefined && operations.test(type)) callback.input = "begun"
+    if (callback === undefined || !operations.test(type)) return
+    callback.input = "begun"
+    callback.hasDoneRealWork = true
+  }
+
+  owner(): Callback | undefined {
+    const callback = this.#inside.getStore()
+    return callback?.hasEnded === false ? callback : undefined
   }
 
   /** Names an effect in the warning about a test that hangs. */
@@ -142,8 +151,7 @@ export class ProgramTime implements Pace {
     return onAwaited(promise, () => {
       if (isAwaited) return
       isAwaited = true
-      const inside = this.#inside.getStore()
-      const callback = inside !== undefined && this.#callbacks.has(inside) ? inside : undefined
+      const callback = this.owner()
       if (callback !== undefined) callback.waits++
       else if (call !== undefined) this.#awaited.set(call, this.#time.nowMs + (call.patienceMs ?? patienceMs))
       if (name !== undefined) this.#named.add(name)
@@ -166,14 +174,22 @@ export class ProgramTime implements Pace {
 
   /** Runs a callback of the program, which may be the work of `call`. */
   async run<A>(work: () => Promise<A> | A, call: Call = {}): Promise<A> {
-    const callback: Callback = call.callback = { waits: 0, input: "unknown", hasWaitedForThread: false }
+    const callback: Callback = call.callback = {
+      waits: 0,
+      input: "unknown",
+      hasWaitedForThread: false,
+      hasEnded: false
+    }
     this.#callbacks.add(callback)
     this.#onAction()
     try {
       return await this.#inside.run(callback, work)
     } finally {
       call.callback = undefined
+      callback.hasEnded = true
       this.#callbacks.delete(callback)
+      // Many short jobs in a row are not one long wait.
+      if (callback.hasDoneRealWork) this.#time.work.renew()
       this.#onAction()
     }
   }

@@ -17,7 +17,7 @@ export interface HttpRequest {
 /** A socket with the fields that Node's types leave out. */
 interface NodeSocket extends Socket {
   readonly server?: object | null
-  readonly _handle?: { readonly getAsyncId?: () => number } | null
+  readonly _handle?: { readonly getAsyncId?: () => number; readonly reading?: boolean } | null
   readonly _httpMessage?: { readonly res?: { readonly complete: boolean } | null } | null
 }
 
@@ -83,6 +83,12 @@ export class RealSockets {
     return socket.bytesWritten > answered || RealTime.nowMs() < expectedUntilMs
   }
 
+  /** Returns whether back-pressure stops the data. The reader may be waiting for the clock. */
+  #isBlocked(socket: NodeSocket): boolean {
+    const { _handle: handle, _httpMessage: message, readableLength } = socket
+    return readableLength > 0 && (handle?.reading === false || this.requests.has(socket) || Boolean(message))
+  }
+
   /** Returns the sockets that wait for another process, or whose data is on its way. */
   scan(): ReadonlyArray<Socket> {
     const sockets = referencedSockets()
@@ -92,6 +98,7 @@ export class RealSockets {
       const { _handle: handle, server } = socket
       if (server) return false
       this.#byAsyncId.set(handle?.getAsyncId?.(), socket)
+      if (this.#isBlocked(socket)) return false
       const expectsData = this.#expectsData(socket)
       const peer = socket.connecting ? undefined : sockets.find((other) => other.server && arePeers(socket, other))
       if (peer === undefined) return expectsData

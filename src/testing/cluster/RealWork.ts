@@ -1,5 +1,6 @@
 /** Detects the real work of a program, for which every simulated clock waits. */
-import type * as Fiber from "effect/Fiber"
+import * as Clock from "effect/Clock"
+import * as Fiber from "effect/Fiber"
 import { createHook } from "node:async_hooks"
 import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import type { Socket } from "node:net"
@@ -18,17 +19,39 @@ export const warnOfLongWait = (name: string): void =>
       + "If the test depends on that part of the program, replace it with a fake."
   )
 
-let isUnseen = false
+interface Shared {
+  isUnseen: boolean
+  readonly workOf: WeakMap<Clock.Clock, Set<RealWork>>
+}
+
+/** `titan-raft/promise` bundles a copy of this module. Clocks must not wait for each other. */
+const key = Symbol.for("titan/testing/RealWork")
+const shared: Shared = Reflect.get(globalThis, key) ?? { isUnseen: false, workOf: new WeakMap() }
+Object.defineProperty(globalThis, key, { value: shared, configurable: true })
 
 /** Hides the promises and timers that the test kit itself makes in `begin`. */
 export const unseen = <A>(begin: () => A): A => {
-  const before = isUnseen
-  isUnseen = true
+  const before = shared.isUnseen
+  shared.isUnseen = true
   try {
     return begin()
   } finally {
-    isUnseen = before
+    shared.isUnseen = before
   }
+}
+
+/** The detectors of the clusters that run on each of Effect's own test clocks. */
+export const workOf: Shared["workOf"] = shared.workOf
+
+/** Those clusters have Effect's default scheduler, which calls `setImmediate` all the time. */
+const isClusterTask = (type: string): boolean => {
+  const clock = type === "Immediate" ? Fiber.getCurrent()?.getRef(Clock.Clock) : undefined
+  return clock !== undefined && workOf.has(clock)
+}
+
+/** A part of the program whose timers count only until it ends. */
+export interface Owner {
+  readonly hasEnded: boolean
 }
 
 /** The sources of work that has lasted too long, with the real time at which each was last seen. */
@@ -38,6 +61,7 @@ interface Options {
   /** Hears of each new resource and promise. Returns false if the clock must not wait for it. */
   readonly onBegun?: (type: string) => boolean
   readonly onResolved?: () => void
+  readonly owner?: () => Owner | undefined
   readonly background?: Background
 }
 
@@ -102,14 +126,15 @@ export class RealWork {
   }
 
   readonly #onInit = (id: number, type: string, _: number, resource: RealOperations.Resource): void => {
-    if (type === "effect/Fiber" || isUnseen || this.#options.onBegun?.(type) === false || type === "PROMISE") return
+    if (type === "effect/Fiber" || shared.isUnseen || this.#options.onBegun?.(type) === false) return
+    if (type === "PROMISE" || isClusterTask(type)) return
     if (type !== "Timeout") return this.#add(id, RealOperations.of(type, resource))
     const sockets = this.#sockets
     sockets.scan()
-    this.#add(
-      id,
-      RealOperations.ofTimer(resource, this.#onInit, sockets.isServing ? () => sockets.isServing : undefined)
-    )
+    const isServing = sockets.isServing ? () => sockets.isServing : undefined
+    const timer = RealOperations.ofTimer(resource, this.#onInit, isServing)
+    const owner = this.#options.owner?.()
+    this.#add(id, timer && owner ? { ...timer, state: () => owner.hasEnded ? "ended" : timer.state() } : timer)
   }
 
   #add(id: unknown, operation: RealOperations.Operation | undefined): void {

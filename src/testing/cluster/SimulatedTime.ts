@@ -21,7 +21,7 @@ import { AsyncLocalStorage } from "node:async_hooks"
 import * as RealTime from "../../support/RealTime.ts"
 import { ownClocks } from "./ManualClock.ts"
 import { PromiseWaits } from "./PromiseWaits.ts"
-import { type AnyFiber, RealWork, unseen } from "./RealWork.ts"
+import { type AnyFiber, type Owner, RealWork, unseen } from "./RealWork.ts"
 import * as Stalls from "./Stalls.ts"
 import { Timers } from "./Timers.ts"
 
@@ -76,6 +76,8 @@ export interface Pace {
   /** Returns the simulated time that may pass in `realMs` of real work. */
   allowedMs(realMs: number): number
   onBegun(type: string): void
+  /** Returns the callback of the program that is running. */
+  owner(): Owner | undefined
   onMoved(): void
   /** Says what waits for the clock. */
   explain(): string | undefined
@@ -108,6 +110,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   readonly #promised = new PromiseWaits()
   readonly work: RealWork = new RealWork({
     onBegun: (type) => this.#onBegun(type),
+    owner: () => this.pace?.owner(),
     onResolved: () => {
       this.#seesPromises = true
       this.#hasMicrotasks = true

@@ -35,9 +35,10 @@ describe("simulated time", { concurrent: false }, () => {
 
   it.effect("stands still for real work in TestCluster.layer", () => Effect.provide(waitForAll, TestCluster.layer()))
 
-  it.effect("is no faster than real work in whileTimePasses", () =>
+  it.effect("is no faster than real work in whileTimePasses, also after another cluster has ended", () =>
     Effect.gen(function*() {
       yield* TestCluster.make({ size: 1, seed: 1 })
+      yield* Effect.scoped(TestCluster.make({ size: 1, seed: 2 }))
       yield* TestCluster.whileTimePasses(Effect.timeout(Effect.promise(() => sleep(100)), 200))
     }))
 
@@ -78,6 +79,60 @@ describe("simulated time", { concurrent: false }, () => {
     const isHeld = work.holdsClock()
     work.disable()
     timers.forEach(clearTimeout)
+    assert.isFalse(isHeld)
+  })
+
+  it("doesn't wait for a response that the program doesn't read", async () => {
+    using warned = vi.spyOn(process, "emitWarning")
+    await using titan = await serveInMemory({ size: 1 })
+    const responses = await Promise.all(world.ports.map((port) => fetch(`http://127.0.0.1:${port}/3000000`)))
+    await titan.clock.advance("1h")
+    await Promise.all(responses.map((response) => response.arrayBuffer()))
+    assert.deepEqual(warned.mock.calls, [])
+  })
+
+  it("doesn't wait for a timer that a callback has left behind", async () => {
+    using warned = vi.spyOn(process, "emitWarning")
+    await using titan = await serveInMemory({ size: 1 })
+    let timer: NodeJS.Timeout | undefined
+    await titan.lock("a", () => void (timer = setTimeout(() => timer?.refresh(), 900)))
+    await titan.clock.advance("1h")
+    clearTimeout(timer)
+    assert.deepEqual(warned.mock.calls, [])
+  })
+
+  it("gives each of many jobs its own two seconds", async () => {
+    using warned = vi.spyOn(process, "emitWarning")
+    let seconds = process.uptime()
+    using _ = vi.spyOn(process, "uptime").mockImplementation(() => seconds)
+    await using titan = await serveInMemory({ size: 1 })
+    const queue = titan.queue<number>("mails")
+    for (let i = 0; i < 8; i++) await queue.add(i)
+    void queue.work(() => sleep(5).then(() => void (seconds += 0.4)))
+    await titan.clock.advance("1h")
+    assert.deepEqual(warned.mock.calls, [])
+  })
+
+  it.effect("doesn't wait for the fibers of TestCluster.make", () =>
+    Effect.gen(function*() {
+      yield* TestCluster.make({ size: 1, seed: 1 })
+      yield* Effect.yieldNow
+      const work = new RealWork()
+      work.enable()
+      yield* Effect.forkChild(Effect.yieldNow, { startImmediately: true })
+      const isHeld = work.holdsClock()
+      work.disable()
+      assert.isFalse(isHeld)
+    }))
+
+  it("doesn't wait for the timers of another copy of the test kit", async () => {
+    const copy = await import(`${new URL("../../../src/testing/cluster/RealWork.ts?copy", import.meta.url)}`)
+    assert.notStrictEqual(copy.RealWork, RealWork)
+    const work = new RealWork()
+    work.enable()
+    copy.unseen(() => sleep(1))
+    const isHeld = work.holdsClock()
+    work.disable()
     assert.isFalse(isHeld)
   })
 

@@ -14,21 +14,24 @@ export type Wait = (done: () => void) => unknown
 /** Servers that the clock can't look into: one echoes, and one speaks HTTP. */
 const remote = `
   const echo = require("node:net").createServer((socket) => socket.on("data", (data) => setTimeout(() => socket.write(data), 15)))
-  const web = require("node:http").createServer((_, response) => { response.write("a"); setTimeout(() => response.end(), 15) })
+  const web = require("node:http").createServer(({ url }, response) => { response.write(Buffer.alloc(url.slice(1) * 1 || 1)); setTimeout(() => response.end(), 15) })
   echo.listen(0, "127.0.0.1", () => web.listen(0, "127.0.0.1", () =>
     require("node:worker_threads").parentPort.postMessage([echo.address().port, web.address().port])))`
 
-const fetching = (port: number): Wait => (done) =>
-  fetch(`http://127.0.0.1:${port}`).then((got) => got.text()).then(done)
+const fetching = (port: number, bytes = 1): Wait => (done) =>
+  fetch(`http://127.0.0.1:${port}/${bytes}`).then((got) => got.text()).then(done)
 const getting = (port: number): Wait => (done) => get(`http://127.0.0.1:${port}`, (got) => got.resume().on("end", done))
 
 export const open = async () => {
   const thread = new Worker(remote, { eval: true, execArgv: [] })
   const [[echoPort, webPort]] = await once(thread, "message")
   thread.unref()
-  const own = createServer((_, response) => {
-    response.write("a")
-    const timer = setInterval(() => response.end(() => clearInterval(timer)), 15)
+  const own = createServer(({ url = "" }, response) => {
+    response.write(Buffer.alloc(Number(url.slice(1)) || 1))
+    const timer = setInterval(() => {
+      clearInterval(timer)
+      response.end()
+    }, 15)
   })
   await once(own.listen(0, "127.0.0.1"), "listening")
   const { port } = own.address() as AddressInfo
@@ -46,6 +49,8 @@ export const open = async () => {
     "two queries": (done) => query(() => query(done)),
     "fetch": fetching(webPort),
     "fetch again": fetching(webPort),
+    "download": fetching(webPort, 3e6),
+    "own download": fetching(port, 3e6),
     "http": getting(webPort),
     "http again": getting(webPort),
     "own fetch": fetching(port),
@@ -57,5 +62,5 @@ export const open = async () => {
     own.close().closeAllConnections()
     await thread.terminate()
   }
-  return { waits, query, close }
+  return { waits, query, close, ports: [webPort, port] }
 }
