@@ -37,7 +37,8 @@ export const watch = <C extends RaftClient["Service"]>(client: C): Effect.Effect
     const explain = (): string =>
       `${begun > ended ? "A request to the cluster" : "The test"} waits, and nothing moves the TestClock. `
       + "Put the wait into TestCluster.whileTimePasses, fork it and call TestClock.adjust, or use TestCluster.layer."
-    const work = new RealWork()
+    // `adjust` lets immediates run, and a pause for those of the nodes would change the run.
+    const work = new RealWork({ onBegun: (type) => type !== "Immediate" })
     const start = Effect.sync(() => {
       work.enable()
       workOf.set(clock, new Set(workOf.get(clock)).add(work))

@@ -7,6 +7,7 @@ import { createHash, pbkdf2Sync, randomBytes } from "node:crypto"
 import { readFileSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
 import { gzipSync } from "node:zlib"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import { serveInMemory } from "../../../src/promise.ts"
 import { RealWork } from "../../../src/testing/cluster/RealWork.ts"
 import { WaitingSimulator } from "../../../src/testing/programs/WaitingSimulator.ts"
@@ -135,6 +136,14 @@ describe("simulated time", { concurrent: false }, () => {
     work.disable()
     assert.isFalse(isHeld)
   })
+
+  it.effect("makes no real pause in whileTimePasses without real work", () =>
+    Effect.gen(function*() {
+      const store = KeyValueClient.make((yield* TestCluster.make({ size: 3, seed: 1 })).client)
+      using holdsClock = vi.spyOn(RealWork.prototype, "holdsClock")
+      for (let i = 0; i < 40; i++) yield* TestCluster.whileTimePasses(store.put("a", "1"))
+      assert.notInclude(holdsClock.mock.results.map(({ value }) => value), true)
+    }))
 
   it("waits only once for an endless loop, and still for other work", async () => {
     using warned = vi.spyOn(process, "emitWarning").mockReturnValue()
