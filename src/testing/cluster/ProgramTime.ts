@@ -10,7 +10,7 @@
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { isMainThread } from "node:worker_threads"
-import * as RealTime from "../../support/RealTime.ts"
+import * as RealTime from "../../services/RealTime.ts"
 import { realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
 import { type Pace, patienceMs, type SimulatedTime } from "./SimulatedTime.ts"
 

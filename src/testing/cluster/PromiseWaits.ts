@@ -1,6 +1,6 @@
 /** Keeps account of the fibers whose last operation has begun a promise or something real. */
 import { executionAsyncId } from "node:async_hooks"
-import * as RealTime from "../../support/RealTime.ts"
+import * as RealTime from "../../services/RealTime.ts"
 import { type AnyFiber, realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
 
 interface Wait {

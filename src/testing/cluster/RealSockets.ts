@@ -1,6 +1,6 @@
 /** Finds the sockets on which the program expects data, also those that are older than the test. */
 import { Socket } from "node:net"
-import * as RealTime from "../../support/RealTime.ts"
+import * as RealTime from "../../services/RealTime.ts"
 
 /** The real time in which the rest of an answer arrives, in milliseconds. */
 const answerRestMs = 5

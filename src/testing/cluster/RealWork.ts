@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import { createHook } from "node:async_hooks"
 import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import type { Socket } from "node:net"
-import * as RealTime from "../../support/RealTime.ts"
+import * as RealTime from "../../services/RealTime.ts"
 import * as RealOperations from "./RealOperations.ts"
 import { type HttpRequest, RealSockets } from "./RealSockets.ts"
 

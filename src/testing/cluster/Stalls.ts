@@ -1,5 +1,5 @@
 /** Warns of a test that waits for a simulated clock which nothing moves. */
-import * as RealTime from "../../support/RealTime.ts"
+import * as RealTime from "../../services/RealTime.ts"
 import { type RealWork, unseen } from "./RealWork.ts"
 
 /** Counts checks instead of time, so that a machine that stands still causes no warning. */

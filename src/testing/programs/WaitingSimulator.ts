@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as RealTime from "../../support/RealTime.ts"
+import * as RealTime from "../../services/RealTime.ts"
 import { type AnyFiber, type Background, RealWork, unseen } from "../cluster/RealWork.ts"
 import { Simulator } from "../simulation/Simulator.ts"
 
