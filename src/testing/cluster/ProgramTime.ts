@@ -29,7 +29,7 @@ const headStartMs = 500
 /** The real wait for a callback that has begun no operation, but may have asked a worker thread. */
 const threadMsMax = 200
 
-/** In another thread, the port is that of the test runner. */
+/** In another thread, the port belongs to the test runner. */
 const hasThreads = (): boolean => isMainThread && process.getActiveResourcesInfo().includes("MessagePort")
 
 /** Fake timers move by a tenth of the time since the program's last action, within these limits. */

@@ -163,7 +163,7 @@ export class RealWork {
     return found
   }
 
-  /** Returns the work under way, without that of the background. */
+  /** Returns the work under way, except for background work. */
   #foreground(): ReadonlyArray<Work> {
     const found = this.#find()
     if (this.#background.size === 0) return found
