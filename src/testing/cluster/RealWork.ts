@@ -43,7 +43,7 @@ export const unseen = <A>(begin: () => A): A => {
 /** The detectors of the clusters that run on each of Effect's own test clocks. */
 export const workOf: Shared["workOf"] = shared.workOf
 
-/** Those clusters have Effect's default scheduler, which calls `setImmediate` all the time. */
+/** A cluster of `make` has Effect's default scheduler, which calls `setImmediate` all the time. */
 const isClusterTask = (type: string): boolean => {
   const clock = type === "Immediate" ? Fiber.getCurrent()?.getRef(Clock.Clock) : undefined
   return clock !== undefined && workOf.has(clock)

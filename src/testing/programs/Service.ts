@@ -47,7 +47,7 @@ export interface Service<W, S> extends ServerOptions {
 const pauseMsMax = 1000
 
 const textOf = (value: unknown): string => {
-  // The `name` of some errors is that of a lock.
+  // Some errors have the name of a lock in `name`.
   if (value instanceof Error && "_tag" in value) return [value._tag, value.message].filter(Boolean).join(": ")
   if (value instanceof Promise) return "a promise; wrap it in Effect.promise"
   return typeof value === "string" || value instanceof Error ? String(value) : Formatter.format(value)

@@ -12,7 +12,7 @@ const nextWarning = async (): Promise<string> => {
 }
 
 describe("a test that hangs gets a warning", { concurrent: false }, () => {
-  it("that names all that waits, also under fake timers", async ({ onTestFinished }) => {
+  it("with the name of each wait, also under fake timers", async ({ onTestFinished }) => {
     vi.useFakeTimers()
     onTestFinished(() => void vi.useRealTimers())
     await using titan = await serveInMemory({ size: 1 })
