@@ -127,7 +127,7 @@ describe("Simulation.check", () => {
         let count = 0
         const machine = listMachine((text) => `${text} ${++count}`)
         const failed = yield* Effect.flip(Simulation.check(machine, texts, { seeds: 20, size: 3, faultyMs: 1000 }))
-        assert.include(["Liveness", "Linearizability"], failed.property)
+        assert.include(failed.message, "apply has returned different outcomes")
         assert.match(
           failed.message,
           /again: Simulation\.check\(machine, workload, \{"size":3,"faultyMs":1000,"firstSeed":\d+,"seeds":1,"keep":\[/

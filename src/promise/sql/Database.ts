@@ -2,7 +2,6 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as ManagedRuntime from "effect/ManagedRuntime"
-// Tests with fake timers replace the global function.
 import type { Reading } from "../../layers/kv/Arguments.ts"
 import { malformed, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
 import type * as Txn from "../../layers/kv/client/Txn.ts"
