@@ -42,7 +42,7 @@ describe("a server with few turns of the event loop", () => {
     const work = (): void => {
       slices++
       nowMs += 5
-      schedule(work)
+      if (slices < 10) schedule(work)
     }
     schedule(work)
     await turned()
