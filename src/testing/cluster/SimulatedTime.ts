@@ -319,8 +319,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     if (this.pace !== undefined && nextMs > this.#nowMs) return this.#follow(this.pace, nextMs)
     if (this.pace !== undefined) this.renewPatience()
     else if (this.#isHeld(nextMs)) return false
-    if (goal !== undefined && goal.atMs < firstMs) {
-      this.#nowMs = goal.atMs
+    // Jobs are due at whole milliseconds of the wall clock, but their timers end at any fraction.
+    if (goal !== undefined && this.#wallMsAt(goal.atMs) < this.#wallMsAt(firstMs)) {
+      this.#nowMs = Math.max(this.#nowMs, goal.atMs)
       goal.reached()
       return true
     }
@@ -330,6 +331,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     this.#nowMs = firstMs
     this.#timers.fireFirst()
     return true
+  }
+
+  #wallMsAt(monotonicMs: number): number {
+    return Math.floor(monotonicMs + this.#wallAheadMs)
   }
 
   #follow(pace: Pace, nextMs: number): boolean {
@@ -378,7 +383,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   }
 
   #makeClock(live: TestClock["withLive"]): TestClock {
-    const millis = (): number => Math.floor(this.#nowMs + this.#wallAheadMs)
+    const millis = (): number => this.#wallMsAt(this.#nowMs)
     const nanos = (): bigint => toNanos(this.#nowMs + this.#wallAheadMs)
     const monotonic = (): bigint => toNanos(this.#nowMs)
     const countLive = (more: number) => Effect.sync(() => void (this.#live += more))

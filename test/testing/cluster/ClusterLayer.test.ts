@@ -72,6 +72,14 @@ describe("TestCluster.layer", () => {
         assert.deepStrictEqual(done, [seed])
       }).pipe(inCluster({ seed }))))
 
+  it.effect("fires the timers of the last millisecond of adjust, and none of the next", () =>
+    Effect.gen(function*() {
+      const fired: Array<number> = []
+      for (const ms of [10.9, 11]) yield* Effect.forkChild(Effect.delay(Effect.sync(() => fired.push(ms)), ms))
+      yield* TestClock.adjust(10)
+      assert.deepStrictEqual([fired, yield* Clock.currentTimeMillis], [[10.9], 10])
+    }).pipe(inCluster()))
+
   it.effect("lets a call return that waits for retries and for the sleeps of a worker", () =>
     Effect.gen(function*() {
       const queue = yield* JobQueue.make({ name: "q", payload: Schema.Int, result: Schema.Int, backoff: "5 seconds" })
