@@ -21,12 +21,12 @@ export const warnOfLongWait = (name: string): void =>
 
 interface Shared {
   isUnseen: boolean
-  readonly workOf: WeakMap<Clock.Clock, Set<RealWork>>
+  readonly manualClocks: WeakSet<Clock.Clock>
 }
 
 /** `titan-raft/promise` bundles a copy of this module. Clocks must not wait for each other. */
 const key = Symbol.for("titan/testing/RealWork")
-const shared: Shared = Reflect.get(globalThis, key) ?? { isUnseen: false, workOf: new WeakMap() }
+const shared: Shared = Reflect.get(globalThis, key) ?? { isUnseen: false, manualClocks: new WeakSet() }
 Object.defineProperty(globalThis, key, { value: shared, configurable: true })
 
 /** Hides the promises and timers that the test kit itself makes in `begin`. */
@@ -40,13 +40,13 @@ export const unseen = <A>(begin: () => A): A => {
   }
 }
 
-/** The detectors of the clusters that run on each of Effect's own test clocks. */
-export const workOf: Shared["workOf"] = shared.workOf
+/** Effect's own test clocks on which clusters run. */
+export const manualClocks: Shared["manualClocks"] = shared.manualClocks
 
 /** A cluster of `make` has Effect's default scheduler, which calls `setImmediate` all the time. */
 const isClusterTask = (type: string): boolean => {
   const clock = type === "Immediate" ? Fiber.getCurrent()?.getRef(Clock.Clock) : undefined
-  return clock !== undefined && workOf.has(clock)
+  return clock !== undefined && manualClocks.has(clock)
 }
 
 /** A part of the program whose timers count only until it ends. */
