@@ -287,29 +287,29 @@ const faultsOf = (nodes: Nodes, { network, processes }: Pick<TestCluster, "netwo
  * @category constructors
  * @since 0.1.0
  */
-export const make = Effect.fnUntraced(function*(given: Options) {
-  KnownOptions.check(given, optionNames, "a test cluster")
-  OwnLayers.check(given)
-  const checked = ServerOptions.check(given)
-  const options = { ...given, settings: checked.settings }
-  const ids = Array.from({ length: options.size + (options.spares ?? 0) }, (_, i) => `n${i + 1}`)
-  const first = Configuration.ofVoters(ids.slice(0, options.size))
+export const make = Effect.fnUntraced(function*(options: Options) {
+  KnownOptions.check(options, optionNames, "a test cluster")
+  OwnLayers.check(options)
+  const checked = ServerOptions.check(options)
+  const complete = { ...options, settings: checked.settings }
+  const ids = Array.from({ length: complete.size + (complete.spares ?? 0) }, (_, i) => `n${i + 1}`)
+  const first = Configuration.ofVoters(ids.slice(0, complete.size))
   const clock = yield* Clock.Clock
-  const idle = skipsIdleTime(options, clock) ? new IdleTime(clock) : undefined
+  const idle = skipsIdleTime(complete, clock) ? new IdleTime(clock) : undefined
   const outer = { scheduler: yield* Scheduler.Scheduler, clock, idle }
   const context = yield* Effect.context<never>()
-  const { picture, recorder } = recordingOf(ids, options, context, clock)
-  const links = networkOf(options, context, idle, { picture, recorder })
+  const { picture, recorder } = recordingOf(ids, complete, context, clock)
+  const links = networkOf(complete, context, idle, { picture, recorder })
   const { network } = links
   const disks = new Map(ids.map((id) => [id, StorageMemory.makeDisk({ clusterId: "test", nodeId: id })] as const))
   const processes = new Map(ids.map((id) => [id, new Process(outer, recorder?.pauses(id))] as const))
-  const diskOf = (id: NodeId) => options.storage === undefined ? disks.get(id)?.durable() : undefined
+  const diskOf = (id: NodeId) => complete.storage === undefined ? disks.get(id)?.durable() : undefined
   const figure3 = new Figure3(diskOf)
   figure3.configuration = first
-  const watch = new InvariantChecks(figure3, diskOf, options.observe, recorder)
-  const { databaseFile, prepare, ...server } = yield* Program.make(options, checked)
+  const watch = new InvariantChecks(figure3, diskOf, complete.observe, recorder)
+  const { databaseFile, prepare, ...server } = yield* Program.make(complete, checked)
   const parent = yield* Scope.Scope
-  const nodes = new Nodes({ ...options, ...server }, { ids, first, network, watch, idle, disks, processes, parent })
+  const nodes = new Nodes({ ...complete, ...server }, { ids, first, network, watch, idle, disks, processes, parent })
   const { of, up } = nodes
   yield* Effect.addFinalizer((exit) =>
     Effect.andThen(
@@ -323,10 +323,10 @@ export const make = Effect.fnUntraced(function*(given: Options) {
   yield* Effect.orDie(Effect.forEach(ids, nodes.start, { discard: true }))
   const node = (id: NodeId) => of(up, id).node
   const running = () => [...up.keys()]
-  const { hooks, makeClient } = clientsOf(ids, { node, running, processes }, options.seed, idle)
-  const bare = yield* makeClient(options.client)
+  const { hooks, makeClient } = clientsOf(ids, { node, running, processes }, complete.seed, idle)
+  const bare = yield* makeClient(complete.client)
   // As on a server, the options of the program's client don't apply to migrations.
-  const migrator = options.client === undefined ? undefined : yield* makeClient()
+  const migrator = complete.client === undefined ? undefined : yield* makeClient()
   const pictured = picture?.client(bare) ?? bare
   const client = ManualClock.isManual(clock) ? yield* ManualClock.watch(pictured) : pictured
   TestHooks.attach(client.read, hooks)
@@ -353,7 +353,7 @@ export const make = Effect.fnUntraced(function*(given: Options) {
     leader: nodes.leader,
     awaitLeader: leaderOnceElected(nodes.leader)
   }
-  if (idle !== undefined) yield* skipIdleTime(options, idle, cluster, links)
+  if (idle !== undefined) yield* skipIdleTime(complete, idle, cluster, links)
   return cluster
 })
 

@@ -25,7 +25,11 @@ export const namedRole = (machine: Machine, kind: RequestKind, request: Uint8Arr
 export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
   higher(namedRole(machine, kind, request), usual[kind])
 
-/** Returns the members of a node with which front ends decide about a token's requests. */
+/**
+ * Returns the members of a node with which front ends decide about a token's requests.
+ *
+ * @internal
+ */
 export const accessRules = (
   machine: Pick<StateMachine["Service"], "permit" | "roleFor">,
   counts: { readonly refused: { Forbidden: number } }
