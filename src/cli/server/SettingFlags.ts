@@ -1,6 +1,7 @@
 /** The flags for the settings of a server, made from their table. */
 import * as Flag from "effect/cli/Flag"
 import * as Option from "effect/Option"
+import { deploymentKeys } from "../../layers/server/OptionNames.ts"
 import { describe, type Key, keys, type Values } from "../../layers/server/ServerSettings.ts"
 import * as Sources from "../settings/Sources.ts"
 
@@ -43,27 +44,7 @@ const optional = <K extends Key>(chosen: ReadonlyArray<K>): Optional<K> =>
 export const flags = { ...optional(keys), id: given.id }
 
 /** Settings that differ between the servers of `titan dev`, or that it chooses itself. */
-const ofOne: ReadonlySet<Key> = new Set<Key>([
-  "id",
-  "listen",
-  "etcdListen",
-  "peers",
-  "directory",
-  "backupDir",
-  "backupEvery",
-  "backupKeep",
-  "join",
-  "learner",
-  "allowedHosts",
-  "cluster",
-  "valueBytesMax",
-  "logSegmentBytes",
-  "certificate",
-  "key",
-  "ca",
-  "tokens",
-  "allowPlaintext"
-])
+const ofOne: ReadonlySet<Key> = new Set<Key>([...deploymentKeys, "valueBytesMax", "logSegmentBytes"])
 
 /** The flags that `titan dev` passes on to each of its servers. */
 export const shared = optional(keys.filter((key) => !ofOne.has(key)))

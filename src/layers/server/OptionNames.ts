@@ -24,8 +24,8 @@ export type FlagOptions = {
   readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" | "size" ? string : never)
 }
 
-/** The settings of addresses, files and credentials. Test clusters take all others. */
-const deploymentKeys = [
+/** The settings of addresses, files and credentials. */
+export const deploymentKeys = [
   "id",
   "listen",
   "etcdListen",
@@ -38,7 +38,6 @@ const deploymentKeys = [
   "learner",
   "allowedHosts",
   "cluster",
-  "peerProtocol",
   "certificate",
   "key",
   "ca",
@@ -46,8 +45,11 @@ const deploymentKeys = [
   "allowPlaintext"
 ] as const satisfies ReadonlyArray<Key>
 
+/** Test clusters take all other settings. */
+const realKeys = [...deploymentKeys, "peerProtocol"] as const
+
 /** The options that test clusters take too. */
-export type SharedFlagOptions = Omit<FlagOptions, NamesOf<typeof deploymentKeys[number]>>
+export type SharedFlagOptions = Omit<FlagOptions, NamesOf<typeof realKeys[number]>>
 
 const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
@@ -65,7 +67,7 @@ const outerNames = (some: ReadonlyArray<Key>): Readonly<Record<string, true>> =>
 /** The names of all `FlagOptions`. */
 export const names = outerNames(keys)
 
-export const sharedNames = outerNames(keys.filter((key) => !deploymentKeys.some((one) => one === key))) as Names<
+export const sharedNames = outerNames(keys.filter((key) => !realKeys.some((one) => one === key))) as Names<
   SharedFlagOptions
 >
 

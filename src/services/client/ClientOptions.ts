@@ -79,3 +79,5 @@ export const problem = (options: Options, others: Readonly<Record<string, true>>
     ? undefined
     : `sessions must be true or false, but is ${String(sessions)}`
 }
+
+export const deadlineMsDefault = 5000

@@ -1,4 +1,5 @@
 /** Adds the aimed faults to the plan of a service. */
+import { deadlineMsDefault } from "../../services/client/ClientOptions.ts"
 import { Draws } from "../Draws.ts"
 import { type Aimed, aimedKinds, type Kind, type Plan, type Planned } from "./plan.ts"
 
@@ -25,7 +26,11 @@ const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
 const deadlineMsMax = 60_000
 
 /** The other faults keep their numbers and times, because users have stored them in `keep`. */
-export const withAimed = (plan: Plan, wanted: ReadonlyArray<Kind>, deadlineMs = 5000): Plan => {
+export const withAimed = (
+  plan: Plan,
+  wanted: ReadonlyArray<Kind>,
+  deadlineMs = deadlineMsDefault
+): Plan => {
   const rates = ratesOf(Math.min(deadlineMs, deadlineMsMax))
   const draws = new Draws(Math.imul(plan.seed, 0xc2b2ae35) ^ 0x27d4eb2f)
   const faults: Array<Planned> = [...plan.faults]

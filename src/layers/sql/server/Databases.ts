@@ -1,6 +1,7 @@
 /** The databases of one server. Only a server that has some loads this module, and SQLite. */
 import * as Effect from "effect/Effect"
 import { resolve } from "node:path"
+import { deadlineMsDefault } from "../../../services/client/ClientOptions.ts"
 import type { Machines } from "../../KeyValueStore.ts"
 import type { Client, OwnDatabase } from "../client/Access.ts"
 import * as Database from "../Database.ts"
@@ -74,7 +75,7 @@ export const make = (described: ReadonlyArray<Described>, directory: string): Da
         concurrency: "unbounded",
         discard: true
       }),
-    own: (url, deadlineMs = 5000) =>
+    own: (url, deadlineMs = deadlineMsDefault) =>
       new Map(all.map(([{ name }, gate]) => [name, {
         migrating: () => gate.isOpen ? undefined : gate.enter(url, deadlineMs),
         readStale: (statement, minIndex) => localReads.get(name)?.(statement, minIndex)
