@@ -65,13 +65,14 @@ export const Record = Schema.Struct({
 })
 export type Record = typeof Record.Type
 
+const decoder = new TextDecoder()
+
 const jsonCodec = <T>(schema: Schema.Codec<T, unknown>) => {
   const json = Schema.fromJsonString(schema)
   const decode = Schema.decodeUnknownOption(json)
   return {
     encode: Schema.encodeSync(json),
-    decode: ({ value }: Pick<Entry, "value">): T | undefined =>
-      Option.getOrUndefined(decode(new TextDecoder().decode(value)))
+    decode: ({ value }: Pick<Entry, "value">): T | undefined => Option.getOrUndefined(decode(decoder.decode(value)))
   }
 }
 

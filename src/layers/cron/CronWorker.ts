@@ -60,6 +60,8 @@ export type Finish = () => void
 /** The work of a job. */
 export type Work<E, R> = (held: Held, run: Records.Run, finish: Finish) => Effect.Effect<unknown, E, R>
 
+type Decided = Deferred.Deferred<Decision.Decision, RequestError | LeaseLost>
+
 const describeEnd = (endedAt: number, exit: Exit.Exit<unknown, unknown>): End => {
   if (Exit.isSuccess(exit)) return { endedAt, result: "finished" }
   const error = Cause.squash(exit.cause)
@@ -218,42 +220,46 @@ class Worker<E, R> {
    * it is too early by the leader's clock.
    */
   readonly #start = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
-    const decided = yield* Deferred.make<Decision.Decision, RequestError | LeaseLost>()
-    const whole = Effect.gen({ self: this }, function*() {
-      const { giveUp, lease, nextId } = yield* RcRef.get(this.#claimants)
-      const nowMs = yield* this.#now(lease)
-      // After a restore, the known state belongs to another timeline.
-      const isPresent = this.#view.expect(yield* untilAnswered(this.#store.timeline))
-      if (!isPresent) return void (yield* Deferred.succeed(decided, Decision.again))
-      const { situation } = this.#view
-      const decision = situation === undefined ? Decision.again : this.#decide(situation, nowMs)
-      if (decision._tag === "Wait") return void (yield* Deferred.succeed(decided, decision))
-      const { unstarted } = this.#view
-      const id = nextId()
-      unstarted.add(id)
-      const attempt = Effect.tapErrorTag(
-        this.#changes.start(decision.run, { id, lease, nowMs }),
-        "LeaseNotFound",
-        () => giveUp
-      )
-      const reliable = untilReliable(lease, this.#options.graceMs)
-      const starting = yield* Effect.forkScoped(
-        lease.whileHeld(Effect.andThen(reliable, Effect.tap(attempt, () => reliable)))
-      )
-      const giveBack = Effect.flatMap(
-        Fiber.join(starting),
-        (started) => started === undefined ? Effect.void : this.#changes.giveBack(started)
-      )
-      const started = yield* Effect.onInterrupt(Fiber.join(starting), () => atStop(this.#store, giveBack))
-      unstarted.delete(id)
-      yield* Deferred.succeed(decided, decision)
-      if (started === undefined) return
-      yield* this.#isStopping ? giveBack : this.#view.whilePerforming(started.at, this.#perform(started, lease))
-    })
-    const safely = Effect.catchCause(Effect.scoped(whole), (cause) => Deferred.failCause(decided, cause))
+    const decided: Decided = Deferred.makeUnsafe()
+    const safely = Effect.catchCause(this.#attempt(decided), (cause) => Deferred.failCause(decided, cause))
     yield* FiberSet.run(this.#runs, Effect.asVoid(safely))
     return yield* Deferred.await(decided).pipe(Effect.onError(() => RcRef.invalidate(this.#claimants)))
   })
+
+  /** Completes `decided`, and then performs the run if this copy has started it. */
+  readonly #attempt = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, decided: Decided) {
+    const { giveUp, lease, nextId } = yield* RcRef.get(this.#claimants)
+    const nowMs = yield* this.#now(lease)
+    // After a restore, the known state belongs to another timeline. A bound lease then fails.
+    const { timeline } = this.#view
+    const isPresent = (timeline !== undefined && lease.isBoundTo?.(timeline.id) === true)
+      || this.#view.expect(yield* untilAnswered(this.#store.timeline))
+    if (!isPresent) return void (yield* Deferred.succeed(decided, Decision.again))
+    const { situation } = this.#view
+    const decision = situation === undefined ? Decision.again : this.#decide(situation, nowMs)
+    if (decision._tag === "Wait") return void (yield* Deferred.succeed(decided, decision))
+    const { unstarted } = this.#view
+    const id = nextId()
+    unstarted.add(id)
+    const attempt = Effect.tapErrorTag(
+      this.#changes.start(decision.run, { id, lease, nowMs }),
+      "LeaseNotFound",
+      () => giveUp
+    )
+    const reliable = untilReliable(lease, this.#options.graceMs)
+    const starting = yield* Effect.forkScoped(
+      lease.whileHeld(Effect.andThen(reliable, Effect.tap(attempt, () => reliable)))
+    )
+    const giveBack = Effect.flatMap(
+      Fiber.join(starting),
+      (started) => started === undefined ? Effect.void : this.#changes.giveBack(started)
+    )
+    const started = yield* Effect.onInterrupt(Fiber.join(starting), () => atStop(this.#store, giveBack))
+    unstarted.delete(id)
+    yield* Deferred.succeed(decided, decision)
+    if (started === undefined) return
+    yield* this.#isStopping ? giveBack : this.#view.whilePerforming(started.at, this.#perform(started, lease))
+  }, Effect.scoped)
 
   /**
    * Runs the work, and records how it has ended. Without this record, the run seems to be
@@ -262,7 +268,7 @@ class Worker<E, R> {
   readonly #perform = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, started: Started, lease: Lease) {
     const { graceMs, name, restarts } = this.#options
     const { at, key, token } = started
-    const run = `the run of the job ${name} for ${new Date(at).toISOString()}`
+    const run = (): string => `the run of the job ${name} for ${new Date(at).toISOString()}`
     const held = yield* hold({ store: this.#store, lease, name, key, token, graceMs })
     /** `undefined` while the work lasts, and if it was interrupted. */
     let result: Exit.Exit<unknown, unknown> | undefined
@@ -272,9 +278,9 @@ class Worker<E, R> {
       return Effect.void
     })
     let endedMs: number | undefined
-    const close = Effect.gen({ self: this }, function*() {
-      endedMs ??= yield* this.#now(lease)
-      yield* result === undefined
+    const close = Effect.flatMap(this.#now(lease), (nowMs) => {
+      endedMs ??= nowMs
+      return result === undefined
         ? this.#changes.interrupt(started)
         : this.#changes.end(started, describeEnd(endedMs, result))
     })
@@ -284,22 +290,20 @@ class Worker<E, R> {
       schedule: Schedule.spaced(retryMs)
     })
     const stopped = Effect.andThen(this.#stopping.await, Effect.tapError(lease.lost, () => Effect.sleep(stopMsMax)))
-    yield* Effect.gen(function*() {
-      const ended = yield* Effect.result(whileHeld(held, Effect.exit(work)))
-      if (result === undefined) {
-        const reason = ended._tag === "Failure" ? `: ${ended.failure.message}` : ""
-        yield* Effect.logWarning(`${run} was interrupted${reason}`)
-      } else if (Exit.isFailure(result)) {
-        yield* Effect.logError(...FailureLog.formatFailure(`${run} has failed`, result.cause))
-      }
-      yield* Effect.catch(
-        Effect.raceFirst(recorded, stopped),
-        ({ message }) => {
-          const consequence = restarts > 0 && started.starts <= restarts ? ", so another program may repeat it" : ""
-          return Effect.logWarning(`${run} has ended, but that could not be recorded${consequence}: ${message}`)
-        }
-      )
-    }).pipe(Effect.onInterrupt(() => atStop(this.#store, recorded)))
+    const report = (loss?: { readonly message: string }): Effect.Effect<void> => {
+      if (result === undefined) return Effect.logWarning(`${run()} was interrupted${loss ? `: ${loss.message}` : ""}`)
+      if (Exit.isSuccess(result)) return Effect.void
+      return Effect.logError(...FailureLog.formatFailure(`${run()} has failed`, result.cause))
+    }
+    yield* whileHeld(held, Effect.exit(work)).pipe(
+      Effect.matchEffect({ onFailure: report, onSuccess: () => report() }),
+      Effect.andThen(Effect.raceFirst(recorded, stopped)),
+      Effect.catch(({ message }) => {
+        const consequence = restarts > 0 && started.starts <= restarts ? ", so another program may repeat it" : ""
+        return Effect.logWarning(`${run()} has ended, but that could not be recorded${consequence}: ${message}`)
+      }),
+      Effect.onInterrupt(() => atStop(this.#store, recorded))
+    )
   })
 }
 
