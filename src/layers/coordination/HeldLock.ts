@@ -59,6 +59,9 @@ export interface Held {
 /** Locks that are held for a shorter time need no watch. */
 const watchAfterMs = 500
 
+/** Locks that are held for a shorter time need no fibers that wait for their loss. */
+const briefMs = 1
+
 /**
  * Each watch costs about a millisecond of processor time to start. With more locks on a lease, one
  * request a second looks after all of them.
@@ -91,7 +94,7 @@ const untilSuspicious = Effect.fnUntraced(function*({ key, lease, shared, store 
 /** Ends when somebody has deleted the key. */
 const untilDeleted = Effect.fnUntraced(function*(options: HoldOptions) {
   const { key, store, token } = options
-  yield* Effect.sleep(watchAfterMs)
+  yield* Effect.sleep(watchAfterMs - briefMs)
   for (let from = token + 1;;) {
     yield* untilSuspicious(options, from)
     const { items: [found], revision } = yield* untilAnswered(store.range({ key }))
@@ -100,13 +103,10 @@ const untilDeleted = Effect.fnUntraced(function*(options: HoldOptions) {
   }
 })
 
-/** Returns the lock to its holder, and watches over it until the scope closes. */
-export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn.Return<Held, never, Scope.Scope> {
-  const { graceMs, key, lease, name, store, token } = options
-  const keys = [key, ...options.others ?? []]
-  const isHeld = Txn.every(...keys.map((one) => Txn.createRevision(one).is(token)))
-  const lost = yield* Deferred.make<never, LockLost>()
-  let isDeleted = false
+/** Ends when the work must end. */
+const untilLost = Effect.fnUntraced(function*(options: HoldOptions, keys: ReadonlyArray<string>) {
+  const { graceMs, lease, store } = options
+  if ((yield* lease.remainingMs) - graceMs > briefMs) yield* Effect.sleep(briefMs)
   const ended = Effect.map(
     Effect.flip(lease.lost),
     ({ reason }) => reason === "Ended" ? "Deleted" as const : "NotRenewed" as const
@@ -115,14 +115,25 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
   // interruption, which would otherwise end the whole race, and leave the work unguarded.
   const deleted = keys.map((one) => Effect.catchCause(untilDeleted({ ...options, key: one }), () => Effect.never))
   const onlyGraceLeft = Effect.as(untilLeft(store, lease.remainingMs, graceMs), "NotRenewed" as const)
-  const fail: FencedStore.Fence["fail"] = Effect.fnUntraced(function*(outcome, isMissing = isDeleted) {
-    const reason = isMissing ? "Deleted" : "NotRenewed"
-    const refused = !isMissing && (yield* lease.isRefused) ? { isRefused: true } : {}
-    return yield* new LockLost({ name, token, reason, ...refused, outcome })
-  })
-  yield* Effect.forkScoped(Effect.gen(function*() {
-    isDeleted = (yield* Effect.raceAllFirst([onlyGraceLeft, ended, ...deleted])) === "Deleted"
-    yield* Deferred.into(fail("unknown"), lost)
+  return yield* Effect.raceAllFirst([ended, onlyGraceLeft, ...deleted])
+})
+
+/** Returns the lock to its holder, and watches over it until the scope closes. */
+export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn.Return<Held, never, Scope.Scope> {
+  const { key, lease, name, store, token } = options
+  const keys = [key, ...options.others ?? []]
+  const isHeld = Txn.every(...keys.map((one) => Txn.createRevision(one).is(token)))
+  const lost = yield* Deferred.make<never, LockLost>()
+  let isDeleted = false
+  const fail: FencedStore.Fence["fail"] = (outcome, isMissing) =>
+    Effect.flatMap(lease.isRefused, (isRefused) => {
+      const reason = isMissing ?? isDeleted ? "Deleted" : "NotRenewed"
+      const refused = reason === "NotRenewed" && isRefused ? { isRefused: true } : {}
+      return new LockLost({ name, token, reason, ...refused, outcome })
+    })
+  yield* Effect.forkScoped(Effect.flatMap(untilLost(options, keys), (reason) => {
+    isDeleted = reason === "Deleted"
+    return Deferred.into(fail("unknown"), lost)
   }))
   yield* Effect.addFinalizer(() => Effect.sync(() => isDeleted = true))
   const { holding } = TestHooks.of(store)
@@ -156,28 +167,33 @@ const warnIfLate = Effect.fnUntraced(function*({ name, remainingMs, store }: Hel
  * that the lock is not released before.
  */
 export const whileHeld = <A, E, R>(held: Held, work: Effect.Effect<A, E, R>): Effect.Effect<A, E | LockLost, R> =>
-  Effect.uninterruptibleMask((restore) =>
-    Effect.gen(function*() {
-      const working = yield* Effect.forkChild(restore(LockSpans.under(held, work)), { startImmediately: true })
-      const ended = Effect.asVoid(Fiber.await(working))
-      const loss = yield* restore(Effect.raceFirst(ended, Effect.flip(held.lost))).pipe(
-        Effect.onInterrupt(() => Fiber.interrupt(working))
-      )
-      if (!(loss instanceof LockLost)) {
-        const result = yield* Fiber.join(working)
-        if ((yield* held.remainingMs) > 0) return result
-        // The work has blocked this process, so nothing could interrupt it.
-        return yield* new LockLost({ name: held.name, token: held.token, reason: "NotRenewed", outcome: "unknown" })
-      }
-      const late = yield* Effect.forkChild(warnIfLate(held))
-      yield* Fiber.interrupt(working)
-      yield* Fiber.interrupt(late)
-      const exit = yield* Fiber.await(working)
-      const isLate = (yield* held.remainingMs) === 0
-      // Work that has ended by itself in time keeps its result.
-      return isLate || (Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)) ? yield* loss : yield* exit
-    })
+  Effect.uninterruptibleMask((restore) => supervise(held, work, restore))
+
+type Restore = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+
+const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.Effect<A, E, R>, restore: Restore) {
+  const working = yield* Effect.forkChild(restore(LockSpans.under(held, work)), { startImmediately: true })
+  const ended = Effect.asVoid(Fiber.await(working))
+  const first: Effect.Effect<LockLost | void> = working.pollUnsafe() === undefined
+    ? Effect.raceFirst(ended, Effect.flip(held.lost))
+    : Effect.void
+  const loss = yield* restore(first).pipe(
+    Effect.onInterrupt(() => Fiber.interrupt(working))
   )
+  if (!(loss instanceof LockLost)) {
+    const result = yield* Fiber.join(working)
+    if ((yield* held.remainingMs) > 0) return result
+    // The work has blocked this process, so nothing could interrupt it.
+    return yield* new LockLost({ name: held.name, token: held.token, reason: "NotRenewed", outcome: "unknown" })
+  }
+  const late = yield* Effect.forkChild(warnIfLate(held))
+  yield* Fiber.interrupt(working)
+  yield* Fiber.interrupt(late)
+  const exit = yield* Fiber.await(working)
+  const isLate = (yield* held.remainingMs) === 0
+  // Work that has ended by itself in time keeps its result.
+  return isLate || (Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)) ? yield* loss : yield* exit
+})
 
 /**
  * Acquires something with all options but `finishWithin`, uses it, and releases it. An interruption

@@ -29,4 +29,9 @@ export const pauses = Schedule.jittered(Backoff.growing({ firstMs: 100, longestM
 
 /** Repeats a request until the cluster has answered it. */
 export const untilAnswered = <A, E extends RequestError, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.retry(request, { while: isPassing, schedule: pauses })
+  // Most requests are answered at once, and need no schedule.
+  Effect.catchIf(request, isPassing, (error) => {
+    let attempts = 0
+    const attempt = Effect.suspend((): Effect.Effect<A, E, R> => attempts++ === 0 ? Effect.fail(error) : request)
+    return Effect.retry(attempt, { while: isPassing, schedule: pauses })
+  })

@@ -22,3 +22,13 @@ it.effect("a lock is lost although less than a nanosecond is left, for which no 
     assert(ended?._tag === "Success")
     assert.strictEqual(ended.value.reason, "NotRenewed")
   }))
+
+it.effect("a lock counts as deleted if its lease ends in the first instant", () =>
+  Effect.gen(function*() {
+    const remainingMs = Effect.map(Clock.currentTimeMillis, (nowMs) => nowMs === 0 ? 5000 : 0)
+    const lease = { id: 1, remainingMs, lost: Effect.fail({ reason: "Ended" }), isRefused: Effect.succeed(false) }
+    const options = { lease, name: "a", key: "a", token: 1, graceMs: 1000, store: {} }
+    const held = yield* Hold.hold(options as unknown as Hold.HoldOptions)
+    yield* TestClock.adjust(1)
+    assert.strictEqual((yield* Effect.flip(held.lost)).reason, "Deleted")
+  }))
