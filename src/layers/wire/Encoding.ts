@@ -38,11 +38,16 @@ interface Sliced<T> {
   readonly read: (input: Input, pace: Pace) => Steps<T>
 }
 
-/** Writes a value in slices. */
-export function* writeSteps<T>(format: Format<T>, out: Output, value: T, pace: Pace): Steps<void> {
-  if (format.sliced === undefined) format.write(out, value)
-  else yield* format.sliced.write(out, value, pace)
+const noSteps: Steps<void> = (function*() {})()
+
+const writeWhole = <T>(format: Format<T>, out: Output, value: T): Steps<void> => {
+  format.write(out, value)
+  return noSteps
 }
+
+/** Writes a value in slices. It may begin at once, so the caller must run the steps next. */
+export const writeSteps = <T>(format: Format<T>, out: Output, value: T, pace: Pace): Steps<void> =>
+  format.sliced === undefined ? writeWhole(format, out, value) : format.sliced.write(out, value, pace)
 
 /** Reads a value in slices. */
 export function* readSteps<T>(format: Format<T>, input: Input, pace: Pace): Steps<T> {
@@ -194,10 +199,16 @@ export interface Struct<T> extends Format<T> {
   readonly readIntoSteps: (input: Input, target: Record<string, unknown>, pace: Pace) => Steps<T>
 }
 
-type Fields = ReadonlyArray<readonly [string, Format<unknown>]>
+interface Field {
+  readonly name: string
+  readonly format: Format<unknown>
+  /** Marks an optional field as present. */
+  readonly bit: number
+}
 
-const namedFormats = (formats: FormatsByName): Fields =>
+const namedFormats = (formats: FormatsByName): ReadonlyArray<Field> =>
   Object.entries(formats as Readonly<Record<string, Format<unknown>>>)
+    .map(([name, format], i) => ({ name, format, bit: 1 << i }))
 
 const writeField = (out: Output, name: string, format: Format<unknown>, value: unknown): void => {
   try {
@@ -219,7 +230,7 @@ export const struct = <R extends FormatsByName, O extends FormatsByName = {}>(
   const writePresent = (out: Output, fields: Readonly<Record<string, unknown>>): void => {
     if (sometimes.length === 0) return
     let present = 0
-    for (const [i, [name]] of sometimes.entries()) if (fields[name] !== undefined) present |= 1 << i
+    for (const { bit, name } of sometimes) if (fields[name] !== undefined) present |= bit
     out.number(present)
   }
   const readPresent = (input: Input): number => {
@@ -227,28 +238,28 @@ export const struct = <R extends FormatsByName, O extends FormatsByName = {}>(
     return present < unknownFrom ? present : malformed("a field is unknown")
   }
   const readInto = (input: Input, target: Record<string, unknown>): T => {
-    for (const [name, format] of always) target[name] = format.read(input)
+    for (const { format, name } of always) target[name] = format.read(input)
     const present = readPresent(input)
     if (present === 0) return target as T
-    for (const [i, [name, format]] of sometimes.entries()) {
-      if ((present & 1 << i) !== 0) target[name] = format.read(input)
+    for (const { bit, format, name } of sometimes) {
+      if ((present & bit) !== 0) target[name] = format.read(input)
     }
     return target as T
   }
   function* readIntoSteps(input: Input, target: Record<string, unknown>, pace: Pace): Steps<T> {
-    for (const [name, format] of always) target[name] = yield* readSteps(format, input, pace)
+    for (const { format, name } of always) target[name] = yield* readSteps(format, input, pace)
     const present = readPresent(input)
-    for (const [i, [name, format]] of sometimes.entries()) {
-      if ((present & 1 << i) !== 0) target[name] = yield* readSteps(format, input, pace)
+    for (const { bit, format, name } of sometimes) {
+      if ((present & bit) !== 0) target[name] = yield* readSteps(format, input, pace)
     }
     return target as T
   }
   const sliced: Sliced<T> = {
     *write(out, value, pace) {
       const fields = value as Readonly<Record<string, unknown>>
-      for (const [name, format] of always) yield* writeSteps(format, out, fields[name], pace)
+      for (const { format, name } of always) yield* writeSteps(format, out, fields[name], pace)
       writePresent(out, fields)
-      for (const [name, format] of sometimes) {
+      for (const { format, name } of sometimes) {
         if (fields[name] !== undefined) yield* writeSteps(format, out, fields[name], pace)
       }
     },
@@ -257,16 +268,16 @@ export const struct = <R extends FormatsByName, O extends FormatsByName = {}>(
   return {
     write: (out, value) => {
       const fields = value as Readonly<Record<string, unknown>>
-      for (const [name, format] of always) writeField(out, name, format, fields[name])
+      for (const { format, name } of always) writeField(out, name, format, fields[name])
       writePresent(out, fields)
-      for (const [name, format] of sometimes) {
+      for (const { format, name } of sometimes) {
         if (fields[name] !== undefined) writeField(out, name, format, fields[name])
       }
     },
     read: (input) => readInto(input, {}),
     readInto,
     readIntoSteps,
-    ...([...always, ...sometimes].some(([, format]) => format.sliced !== undefined) ? { sliced } : {})
+    ...([...always, ...sometimes].some(({ format }) => format.sliced !== undefined) ? { sliced } : {})
   }
 }
 

@@ -15,7 +15,7 @@ export const gathered = <A, E>(
   ask: (answer: Resume<A, E>) => ReadonlyArray<RequestId>
 ): Effect.Effect<ReadonlyArray<Exit.Exit<A, E>>> =>
   count === 0 ? Effect.succeed([]) : Effect.callback((resume) => {
-    const answers = Array.from<Exit.Exit<A, E>>({ length: count })
+    const answers = Array<Exit.Exit<A, E>>(count)
     let left = count
     const waiting = ask((exit, at) => {
       answers[at] = exit

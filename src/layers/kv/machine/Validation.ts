@@ -69,10 +69,11 @@ interface Changes {
 
 const nothing: Changes = { puts: new Set(), deletes: [] }
 
-const union = (a: Changes, b: Changes): Changes => ({
-  puts: new Set([...a.puts, ...b.puts]),
-  deletes: [...a.deletes, ...b.deletes]
-})
+const union = (a: Changes, b: Changes): Changes => {
+  if (a === nothing) return b
+  if (b === nothing) return a
+  return { puts: new Set([...a.puts, ...b.puts]), deletes: [...a.deletes, ...b.deletes] }
+}
 
 /** Returns the changes of two operations that both run, or the key that both would change. */
 const both = (a: Changes, b: Changes): Changes | ByteKey => {

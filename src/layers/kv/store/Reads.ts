@@ -53,9 +53,16 @@ export type Found = readonly [key: ByteKey, stored: StoredValue.StoredValue]
 /** The keys of a range in order. `undefined` between them ends a slice of work. */
 export type Items = Iterable<Found | undefined>
 
-export function* itemsOf({ keys, pace }: Readable, { from, to }: Range): Generator<Found | undefined, void> {
-  for (const found of keys.entries(from)) {
-    if (found[0] >= to) return
+/** Returns the keys of a range, and perhaps later ones. A single key needs no walk of the tree. */
+export const entriesFrom = (keys: Readable["keys"], { from, to }: Range): Iterable<Found> => {
+  if (to !== `${from}\0`) return keys.entries(from)
+  const stored = keys.get(from)
+  return stored === undefined ? [] : [[from, stored]]
+}
+
+export function* itemsOf({ keys, pace }: Readable, range: Range): Generator<Found | undefined, void> {
+  for (const found of entriesFrom(keys, range)) {
+    if (found[0] >= range.to) return
     yield found
     if (pace.isDue(0.25)) yield undefined
   }
