@@ -1,4 +1,16 @@
 /** Reads the monotonic clock, which does not jump when somebody sets the time of the machine. */
 import type * as Clock from "effect/Clock"
 
-export const monotonicMs = (clock: Clock.Clock): number => Number(clock.monotonicTimeNanosUnsafe()) / 1e6
+type ReadNanos = (() => bigint) & { readonly inMs?: () => number }
+
+export const monotonicMs = (clock: Clock.Clock): number =>
+  (clock.monotonicTimeNanosUnsafe as ReadNanos).inMs?.() ?? Number(clock.monotonicTimeNanosUnsafe()) / 1e6
+
+/**
+ * Returns the `monotonicTimeNanosUnsafe` of a simulated clock. `monotonicMs` reads it without a
+ * `bigint`, whose conversions are slow.
+ */
+export const simulatedNanos = (nowMs: () => number): ReadNanos =>
+  Object.assign(() => toNanos(nowMs()), { inMs: () => Math.round(nowMs() * 1e6) / 1e6 })
+
+export const toNanos = (ms: number): bigint => BigInt(Math.floor(ms)) * 1_000_000n + BigInt(Math.round(ms % 1 * 1e6))

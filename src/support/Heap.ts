@@ -16,6 +16,11 @@ export class Heap<Entry extends { place: number }> {
     return this.#entries[0]
   }
 
+  /** All entries, in no useful order. */
+  get entries(): ReadonlyArray<Entry> {
+    return this.#entries
+  }
+
   /** Moves an entry that has changed to its place. A new entry has `size` as its place. */
   settle(entry: Entry): void {
     let { place } = entry

@@ -22,6 +22,7 @@ import * as Layer from "effect/Layer"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Random from "../../domain/Random.ts"
+import * as Eager from "../../services/Eager.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import {
@@ -168,11 +169,14 @@ interface Links {
 
 const linkKey = (from: NodeId, to: NodeId): string => `${from} ${to}`
 
+const ofLink = (values: ReadonlyMap<string, number>, from: NodeId, to: NodeId): number =>
+  values.size === 0 ? 0 : values.get(linkKey(from, to)) ?? 0
+
 const isUp = (links: Links, from: NodeId, to: NodeId): boolean =>
-  !links.cuts.has(linkKey(from, to)) && !links.isolated.has(from) && !links.isolated.has(to) &&
+  !(links.cuts.size > 0 && links.cuts.has(linkKey(from, to))) && !links.isolated.has(from) && !links.isolated.has(to) &&
   links.groupOf.get(from) === links.groupOf.get(to)
 
-const countBreaks = (links: Links, from: NodeId, to: NodeId): number => links.breaks.get(linkKey(from, to)) ?? 0
+const countBreaks = (links: Links, from: NodeId, to: NodeId): number => ofLink(links.breaks, from, to)
 
 /**
  * Inserts `item` behind all messages that are due no later. The list is in reverse order: its last
@@ -305,10 +309,12 @@ export const makeNetwork = (options: NetworkOptions): Network => {
     if (first !== undefined) arrive(first)
   }
   const { after } = options
-  const travel = (clock: Clock.Clock, passage: Omit<UnderWay, "dueMs">, delayMs: number): Effect.Effect<void> => {
-    if (after !== undefined) return Effect.sync(() => after(delayMs, () => arrive(passage)))
-    insert(underWay, { ...passage, dueMs: monotonicMs(clock) + delayMs })
-    return Effect.asVoid(Effect.forkDetach(Effect.andThen(Effect.sleep(delayMs), Effect.sync(arriveFirst))))
+  const travel = (passage: Omit<UnderWay, "dueMs">, delayMs: number): Effect.Effect<void> => {
+    if (after !== undefined) return Effect.succeed(after(delayMs, () => arrive(passage)))
+    return Clock.clockWith((clock) => {
+      insert(underWay, { ...passage, dueMs: monotonicMs(clock) + delayMs })
+      return Effect.asVoid(Effect.forkDetach(Effect.andThen(Effect.sleep(delayMs), Effect.sync(arriveFirst))))
+    })
   }
   const breakOff = (from: NodeId, to: NodeId): void => {
     links.breaks.set(linkKey(from, to), countBreaks(links, from, to) + 1)
@@ -333,17 +339,16 @@ export const makeNetwork = (options: NetworkOptions): Network => {
         if (receivers.get(id) === deliver) receivers.delete(id)
       }
     },
-    send: (from, to, message) =>
-      Clock.clockWith((clock) => {
-        const passage = { from, to, message, breaks: countBreaks(links, from, to) }
-        const { delaysMs, isLost } = luck.next()
-        if (!isUp(links, from, to)) return Effect.sync(() => settle(passage, "Cut"))
-        if (isLost) return Effect.sync(() => settle(passage, "Lost"))
-        const slowMs = links.slowMs.get(linkKey(from, to)) ?? 0
-        const [first = 0, second] = delaysMs
-        const once = travel(clock, passage, first + slowMs)
-        return second === undefined ? once : Effect.andThen(once, travel(clock, passage, second + slowMs))
-      })
+    send: Eager.lazy((from: NodeId, to: NodeId, message: PeerMessage) => {
+      const passage = { from, to, message, breaks: countBreaks(links, from, to) }
+      const { delaysMs, isLost } = luck.next()
+      if (!isUp(links, from, to)) return Effect.succeed(settle(passage, "Cut"))
+      if (isLost) return Effect.succeed(settle(passage, "Lost"))
+      const slowMs = ofLink(links.slowMs, from, to)
+      const [first = 0, second] = delaysMs
+      const once = travel(passage, first + slowMs)
+      return second === undefined ? once : Effect.flatMapEager(once, () => travel(passage, second + slowMs))
+    })
   }
 }
 
@@ -403,7 +408,9 @@ export const layer = (options: { readonly network: Network; readonly id: NodeId 
         })
       )
     return {
-      send: (to, message) => to === id || levelOf(to) < inForce ? Effect.void : network.send(id, to, message),
+      send: Eager.lazy((to: NodeId, message: PeerMessage) =>
+        to === id || levelOf(to) < inForce ? Effect.void : Eager.of(network, "send")(id, to, message)
+      ),
       useLevels: (levels) => {
         inForce = levels.inForce
         network.supportedLevels?.set(id, levels.supported)

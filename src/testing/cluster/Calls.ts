@@ -20,3 +20,15 @@ export const aroundCalls = <S extends object>(service: S, wrappers: Wrappers): S
   ...service,
   ...Object.fromEntries(Object.entries(service).map(([name, member]) => [name, wrapped(member, wrappers)]))
 })
+
+/** Calls `count` with 1 when the call begins, and with -1 when it ends in any way. */
+export const counted = <A, E>(call: Effect.Effect<A, E>, count: (more: number) => void): Effect.Effect<A, E> =>
+  Effect.suspend(() => {
+    let hasBegun = false
+    const begun = Effect.suspend(() => {
+      hasBegun = true
+      count(1)
+      return call
+    })
+    return Effect.onExitPrimitive(begun, () => void (hasBegun && count(-1)))
+  })

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type * as RaftClient from "../../services/RaftClient.ts"
 import { EntryTexts } from "../picture/EntryTexts.ts"
 import * as PictureFile from "../picture/PictureFile.ts"
@@ -60,9 +61,8 @@ export class ClusterPicture {
   #calls: Array<Call> = []
 
   constructor(options: Options, clock: Clock.Clock) {
-    const nowMs = () => Number(clock.monotonicTimeNanosUnsafe()) / 1e6
-    const startMs = nowMs()
-    this.recorder = new Recorder(() => nowMs() - startMs, options.picture === undefined ? always : wanted)
+    const startMs = monotonicMs(clock)
+    this.recorder = new Recorder(() => monotonicMs(clock) - startMs, options.picture === undefined ? always : wanted)
     this.#options = options
   }
 

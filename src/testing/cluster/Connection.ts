@@ -34,18 +34,22 @@ const silence = (
 }
 
 /** Connects to the node whose name is `url`. Fails with `Unreachable` while that node is down. */
-export const connect = (nodes: Nodes, hooks = TestHooks.none): RaftClient.Connect => (url) =>
-  Effect.suspend(() => {
+export const connect = (nodes: Nodes, hooks = TestHooks.none): RaftClient.Connect => {
+  const open = new WeakMap<object, RaftClient.Connection>()
+  return (url) => {
     if (!nodes.running().includes(url)) {
       return Effect.fail(new RaftClient.Unreachable({ reason: `${url} is down` }))
     }
     const node = nodes.node(url)
-    return Effect.succeed(RequestSizes.limited<RaftClient.Lost>({
+    const connection = open.get(node) ?? RequestSizes.limited<RaftClient.Lost>({
       ...ofNode(node, (id) => id),
       subscribe: (request) =>
         Stream.interruptWhen(node.subscribe(request), silence(nodes.processes?.get(url), hooks)).pipe(
           // The client gets a message in a turn of its own process, which can be paused.
           Stream.tap(() => Effect.yieldNow)
         )
-    }))
-  })
+    })
+    open.set(node, connection)
+    return Effect.succeed(connection)
+  }
+}

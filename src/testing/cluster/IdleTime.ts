@@ -20,6 +20,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { SuspendLease, TestHooks } from "../../services/TestHooks.ts"
+import { counted } from "./Calls.ts"
 import { Timers } from "./Timers.ts"
 
 /** Clocks count whole nanoseconds, so a sleep can end this much too early, in milliseconds. */
@@ -123,12 +124,10 @@ export class IdleTime {
 
   /** Keeps the cluster awake while `request` runs. */
   during<A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E> {
-    const count = (more: number) =>
-      Effect.sync(() => {
-        this.#requests += more
-        this.onRoutine()
-      })
-    return Effect.acquireUseRelease(count(1), () => request, () => count(-1))
+    return counted(request, (more) => {
+      this.#requests += more
+      this.onRoutine()
+    })
   }
 
   /** The yield lets the caller of `onRoutine` finish what it does. */

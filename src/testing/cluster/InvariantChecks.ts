@@ -12,6 +12,7 @@ import * as Log from "../../domain/Log.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Saved } from "../../domain/Session.ts"
 import { step } from "../../domain/Step.ts"
+import * as Eager from "../../services/Eager.ts"
 import { findFormat } from "../../services/machine/StartupCheck.ts"
 import { purity } from "../../services/machine/StateAudit.ts"
 import * as SessionContent from "../../services/node/SessionContent.ts"
@@ -31,6 +32,7 @@ import { VoteRules } from "../rules/VoteRules.ts"
 /** Checks the result of a step. A property that does not hold is a defect with its name. */
 const checkStepped = ({ after, before, commands, event }: Observed): void => {
   const found = [...checkState(after), ...checkStep(before, after, commands)]
+  if (found.length === 0) return
   const [first, ...more] = new Set(found)
   if (first !== undefined) throw broken(first, [`${before.id} after ${event._tag}`, ...more].join("; "))
 }
@@ -174,12 +176,11 @@ export class InvariantChecks {
   readonly transport = (id: NodeId) => (inner: Transport["Service"]) =>
     Transport.of({
       ...inner,
-      send: (to, message) =>
-        Effect.suspend(() => {
-          this.#recorder?.saw({ _tag: "Sent", node: id, to, message })
-          this.guard(() => this.figure3.sawMessage(id, to, message), id)
-          return inner.send(to, message)
-        })
+      send: Eager.lazy((to, message) => {
+        this.#recorder?.saw({ _tag: "Sent", node: id, to, message })
+        this.guard(() => this.figure3.sawMessage(id, to, message), id)
+        return Eager.of(inner, "send")(to, message)
+      })
     })
 
   /**
@@ -246,23 +247,22 @@ export class InvariantChecks {
   }
 
   #applying(id: NodeId, inner: StateMachine["Service"]): StateMachine["Service"]["apply"] {
-    return (commands) =>
-      Effect.suspend(() => {
-        this.#recorder?.saw({ _tag: "Applies", node: id, commands })
+    return Eager.lazy((commands) => {
+      this.#recorder?.saw({ _tag: "Applies", node: id, commands })
+      this.guard(() => {
+        for (const applied of commands) this.figure3.sawApply(id, applied, applied.command)
+      }, id)
+      return Effect.mapEager(Eager.of(inner, "apply")(commands), (results) => {
+        this.#recorder?.applied(id, commands)
         this.guard(() => {
-          for (const applied of commands) this.figure3.sawApply(id, applied, applied.command)
+          for (const [i, { index }] of commands.entries()) {
+            const result = results[i]
+            if (result !== undefined) this.figure3.sessions.sawResult(id, index, result)
+          }
         }, id)
-        return Effect.map(inner.apply(commands), (results) => {
-          this.#recorder?.applied(id, commands)
-          this.guard(() => {
-            for (const [i, { index }] of commands.entries()) {
-              const result = results[i]
-              if (result !== undefined) this.figure3.sessions.sawResult(id, index, result)
-            }
-          }, id)
-          return results
-        })
+        return results
       })
+    })
   }
 }
 

@@ -21,6 +21,7 @@ import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import type { NodeOptions } from "../../layers/server/Assembly.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import { bound } from "../../services/BoundService.ts"
+import * as Eager from "../../services/Eager.ts"
 import { findFormat } from "../../services/machine/StartupCheck.ts"
 import { adopted } from "../../services/machine/WrappedMachine.ts"
 import { NumberingAt } from "../../services/node/NewNumbering.ts"
@@ -76,10 +77,10 @@ const nodeLayer = (options: Options, configuration: Configuration.Configuration,
 /** Makes a state machine take as long as the test says. */
 const slowed = (process: Process) => (machine: StateMachine["Service"]): StateMachine["Service"] => {
   const format = findFormat(machine)
-  const apply: typeof machine.apply = (commands) => {
+  const apply: typeof machine.apply = Eager.lazy((commands) => {
     const { applyMs } = process
-    return applyMs === 0 ? machine.apply(commands) : Effect.delay(machine.apply(commands), applyMs)
-  }
+    return applyMs === 0 ? Eager.of(machine, "apply")(commands) : Effect.delay(machine.apply(commands), applyMs)
+  })
   return { ...machine, apply, ...(format === undefined ? {} : { format: { ...format, apply } }) }
 }
 

@@ -7,6 +7,7 @@ import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scheduler from "effect/Scheduler"
+import { monotonicMs, simulatedNanos } from "../../services/MonotonicClock.ts"
 import type { IdleTime } from "./IdleTime.ts"
 
 /** The scheduler and the clock of the test. */
@@ -116,7 +117,7 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
   }
 
   #nowOutsideMs(): number {
-    return Number(this.#outer.clock.monotonicTimeNanosUnsafe()) / 1e6 - this.#skippedMs
+    return monotonicMs(this.#outer.clock) - this.#skippedMs
   }
 
   /** The monotonic time of this process, in milliseconds. */
@@ -178,7 +179,7 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
 const makeClock = (process: Process, nowMs: () => number, sleep: Process["sleep"]): Clock.Clock => {
   const millis = () => Math.floor(process.wallMs)
   const wall = () => BigInt(Math.round(process.wallMs * 1e6))
-  const monotonic = () => BigInt(Math.round(nowMs() * 1e6))
+  const monotonic = simulatedNanos(nowMs)
   return {
     currentTimeMillisUnsafe: millis,
     currentTimeMillis: Effect.sync(millis),

@@ -18,7 +18,9 @@ import * as Scheduler from "effect/Scheduler"
 import * as Semaphore from "effect/Semaphore"
 import type { TestClock } from "effect/testing/TestClock"
 import { AsyncLocalStorage } from "node:async_hooks"
+import { simulatedNanos, toNanos } from "../../services/MonotonicClock.ts"
 import * as RealTime from "../../services/RealTime.ts"
+import { counted } from "./Calls.ts"
 import { ownClocks } from "./ManualClock.ts"
 import { PromiseWaits } from "./PromiseWaits.ts"
 import { type AnyFiber, type Owner, RealWork, unseen } from "./RealWork.ts"
@@ -64,8 +66,6 @@ const resolved = Promise.resolve()
 const nextTick: (run: () => void) => void = "clock" in process.nextTick
   ? (run) => void RealTime.turn().then(run)
   : process.nextTick
-
-const toNanos = (ms: number): bigint => BigInt(Math.floor(ms)) * 1_000_000n + BigInt(Math.round(ms % 1 * 1e6))
 
 /** Other rules for the time that passes by itself. */
 export interface Pace {
@@ -270,12 +270,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   /** Lets time pass for as long as `request` runs. */
   during<A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E> {
-    const count = (more: number) =>
-      Effect.sync(() => {
-        this.#requests += more
-        this.#schedule()
-      })
-    return Effect.acquireUseRelease(count(1), () => request, () => count(-1))
+    return counted(request, (more) => {
+      this.#requests += more
+      this.#schedule()
+    })
   }
 
   /** Returns whether real work keeps the clock from moving to `toMs`, and then tries again soon. */
@@ -385,7 +383,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   #makeClock(live: TestClock["withLive"]): TestClock {
     const millis = (): number => this.#wallMsAt(this.#nowMs)
     const nanos = (): bigint => toNanos(this.#nowMs + this.#wallAheadMs)
-    const monotonic = (): bigint => toNanos(this.#nowMs)
+    const monotonic = simulatedNanos(() => this.#nowMs)
     const countLive = (more: number) => Effect.sync(() => void (this.#live += more))
     return {
       currentTimeMillisUnsafe: millis,

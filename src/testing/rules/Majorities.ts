@@ -12,17 +12,23 @@ type Voters = Pick<Configuration, "voters" | "outgoing">
 export const voterGroups = ({ outgoing, voters }: Voters): ReadonlyArray<ReadonlyArray<NodeId>> =>
   outgoing.length === 0 ? [voters] : [voters, outgoing]
 
-const isMajority = (count: number, group: ReadonlyArray<NodeId>): boolean => 2 * count > group.length
+const isMajority = (group: ReadonlyArray<NodeId>, has: (id: NodeId) => boolean): boolean => {
+  let count = 0
+  for (const id of group) if (has(id)) count++
+  return 2 * count > group.length
+}
 
 /** Returns true if the servers for which `has` is true can make a decision. */
-export const decide = (configuration: Voters, has: (id: NodeId) => boolean): boolean =>
-  voterGroups(configuration).every((group) => isMajority(group.filter(has).length, group))
+export const decide = ({ outgoing, voters }: Voters, has: (id: NodeId) => boolean): boolean =>
+  isMajority(voters, has) && (outgoing.length === 0 || isMajority(outgoing, has))
 
 /** Returns the greatest value that enough servers for a decision have reached. */
-export const reached = (configuration: Voters, valueOf: (id: NodeId) => number): number =>
-  configuration.voters.concat(configuration.outgoing).map(valueOf)
-    .filter((value) => decide(configuration, (id) => valueOf(id) >= value))
-    .reduce((a, b) => Math.max(a, b), -Infinity)
+export const reached = (configuration: Voters, valueOf: (id: NodeId) => number): number => {
+  const ids = [...configuration.voters, ...configuration.outgoing]
+  const values = ids.map(valueOf)
+  const isReached = (value: number): boolean => decide(configuration, (id) => (values[ids.indexOf(id)] ?? NaN) >= value)
+  return values.reduce((best, value) => value > best && isReached(value) ? value : best, -Infinity)
+}
 
 /** Lists the voters: `n1, n2`, or `n1, n2 and n3, n4` if both groups must decide. */
 export const votersText = (configuration: Voters): string =>

@@ -187,6 +187,7 @@ export class VoteRules {
   }
 
   #roleChanged({ after, before }: Observed, told: Told): void {
+    if (after.role._tag === before.role._tag && after.role._tag !== "Candidate") return
     const { latest } = before.configuration
     const votes = told.votes.get(before.term) ?? new Set()
     const isElected = decide(latest, (id) => votes.has(id))
