@@ -416,7 +416,7 @@ const passing = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R
       if (ms > patienceMs) {
         return yield* Effect.die(new Error(`the effect has not ended after ${patienceMs} ms of simulated time`))
       }
-      yield* ManualClock.keepPace(10)
+      yield* ManualClock.keepPace(10, fiber)
       yield* TestClock.adjust(10)
     }
     return yield* Fiber.join(fiber)

@@ -23,7 +23,8 @@ import * as RealTime from "../../services/RealTime.ts"
 import { counted } from "./Calls.ts"
 import { ownClocks } from "./ManualClock.ts"
 import { PromiseWaits } from "./PromiseWaits.ts"
-import { type AnyFiber, type Owner, RealWork, unseen } from "./RealWork.ts"
+import type { Claim } from "./RealOperations.ts"
+import { type AnyFiber, RealWork, unseen } from "./RealWork.ts"
 import * as Stalls from "./Stalls.ts"
 import { Timers } from "./Timers.ts"
 
@@ -76,8 +77,10 @@ export interface Pace {
   /** Returns the simulated time that may pass in `realMs` of real work. */
   allowedMs(realMs: number): number
   onBegun(type: string): void
-  /** Returns the callback of the program that is running. */
-  owner(): Owner | undefined
+  /** Claims a real timer that the running code begins. */
+  claim(): Claim | undefined
+  /** Returns whether a callback or a transaction waits for something other than Titan. */
+  waitsElsewhere(): boolean
   onMoved(): void
   /** Says what waits for the clock. */
   explain(): string | undefined
@@ -110,7 +113,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   readonly #promised = new PromiseWaits()
   readonly work: RealWork = new RealWork({
     onBegun: (type) => this.#onBegun(type),
-    owner: () => this.pace?.owner(),
+    claim: () => this.pace?.claim(),
+    isAwaited: () => this.pace?.waitsElsewhere() === true,
+    isAdjusting: () => this.isAdjusting,
     onResolved: () => {
       this.#seesPromises = true
       this.#hasMicrotasks = true
@@ -259,6 +264,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     return this.#nowMs
   }
 
+  get isAdjusting(): boolean {
+    return this.#goal !== undefined
+  }
+
   /** Asks `pace` again. */
   wake(): void {
     this.#schedule()
@@ -364,6 +373,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   /** Passes time, and then lets the cluster finish what has become due in the last instant. */
   #adjust(lengthMs: () => number): Effect.Effect<void> {
     return this.#adjusting.withPermits(1)(Effect.gen({ self: this }, function*() {
+      this.#promised.onAdjust(Fiber.getCurrent())
       yield* this.#pass(lengthMs)
       for (let ms = 0; ms < finishMsMax && (yield* this.isFinishing); ms++) yield* this.#pass(() => 1)
     }))
