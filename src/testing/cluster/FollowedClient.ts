@@ -7,7 +7,7 @@ import { type CallSite, callSite, forCaller } from "../../promise/Errors.ts"
 import type { PromiseLocks } from "../../promise/Locks.ts"
 import type { Promises } from "../../promise/Runner.ts"
 import type { Work } from "../../promise/RunningWork.ts"
-import type { Database } from "../../promise/sql/Database.ts"
+import type { Database, OpenTransaction } from "../../promise/sql/Database.ts"
 import type { Call, ProgramTime } from "./ProgramTime.ts"
 
 /** The members of a client that have promises or callbacks which `Promises` doesn't see. */
@@ -63,6 +63,26 @@ export const followPromises = (promises: Promises, time: ProgramTime): Promises 
   close: (options) => time.follow(promises.close(options), { patienceMs: Infinity })
 })
 
+const followTransaction = (transaction: OpenTransaction, time: ProgramTime): OpenTransaction => {
+  const followed = { ...transaction }
+  let hasEnded = false
+  const onAnswer = (): void => time.onStatement(transaction, hasEnded)
+  for (const name of Reflect.ownKeys(transaction)) {
+    const method: unknown = Reflect.get(transaction, name)
+    if (typeof method !== "function") continue
+    Reflect.set(followed, name, (...given: ReadonlyArray<unknown>): unknown => {
+      hasEnded ||= name === "commit" || name === "rollback"
+      const answer: unknown = method(...given)
+      if (hasEnded) onAnswer()
+      // The promise's own `then` would hide a missing `await` from the transaction.
+      else if (answer instanceof Promise) void Reflect.apply(Promise.prototype.then, answer, [onAnswer, onAnswer])
+      return answer
+    })
+  }
+  onAnswer()
+  return followed
+}
+
 export const followClient = <C extends Client>(client: C, time: ProgramTime): C => {
   /** The client refuses a value that is no function. */
   const followed = <P, A>(callback: (given: P) => Promise<A> | A): typeof callback =>
@@ -76,7 +96,11 @@ export const followClient = <C extends Client>(client: C, time: ProgramTime): C 
     },
     database: (name) => {
       const database = client.database(name)
-      return { ...database, transaction: (body, options) => database.transaction(followed(body), options) }
+      return {
+        ...database,
+        begin: async (...given) => followTransaction(await database.begin(...given), time),
+        transaction: (body, options) => database.transaction(followed(body), options)
+      }
     }
   }
   return { ...client, ...members }

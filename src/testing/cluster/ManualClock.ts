@@ -1,11 +1,13 @@
 /** Watches real work and stalls for a cluster on Effect's own `TestClock`. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import * as RealTime from "../../services/RealTime.ts"
 import { aroundCalls } from "./Calls.ts"
-import { manualClocks, RealWork, unseen } from "./RealWork.ts"
+import { type Claim, claimWhile } from "./RealOperations.ts"
+import { type AnyFiber, manualClocks, RealWork, unseen } from "./RealWork.ts"
 import * as Stalls from "./Stalls.ts"
 
 /** The test clocks that move by themselves, and have their own watch. */
@@ -16,8 +18,11 @@ export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && 
 
 /** All clusters on one clock share this, because each detector slows every promise and fiber. */
 class ClockWatch {
-  /** `adjust` lets immediates run, and a pause for those of the nodes would change the run. */
-  readonly work = new RealWork({ onBegun: (type) => type !== "Immediate" })
+  readonly work: RealWork = new RealWork({ onBegun: (type) => this.#onBegun(type), claim: () => this.#claim() })
+  /** The id of the fiber for which time passes. Older fibers belong to the test. */
+  passingId = Infinity
+  /** The youngest fiber that has begun a promise or a timer, and so may wait for later timers. */
+  #waiter: AnyFiber | undefined
   readonly #clock: Clock.Clock
   #clusters = 0
   #begun = 0
@@ -26,6 +31,22 @@ class ClockWatch {
 
   constructor(clock: Clock.Clock) {
     this.#clock = clock
+  }
+
+  #onBegun(type: string): boolean {
+    const fiber = type === "PROMISE" || type === "Timeout" ? Fiber.getCurrent() : undefined
+    if (fiber?.getRef(Clock.Clock) === this.#clock) {
+      const waiter = this.#waiter
+      if (waiter === undefined || waiter.id < fiber.id || waiter.pollUnsafe() !== undefined) this.#waiter = fiber
+    }
+    // `adjust` lets immediates run, and a pause for those of the nodes would change the run.
+    return type !== "Immediate"
+  }
+
+  #claim(): Claim | undefined {
+    const fiber = Fiber.getCurrent() ?? this.#waiter
+    if (fiber?.getRef(Clock.Clock) !== this.#clock) return undefined
+    return claimWhile(() => fiber.id >= this.passingId && fiber.pollUnsafe() === undefined)
   }
 
   readonly counted = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<A, E> =>
@@ -54,13 +75,14 @@ class ClockWatch {
 
 const watches = new WeakMap<Clock.Clock, ClockWatch>()
 
-/** Pauses for `ms` of real time if real work is under way. */
-export const keepPace = (ms: number): Effect.Effect<void> =>
-  Clock.clockWith((clock) =>
-    watches.get(clock)?.work.holdsClock() === true
-      ? Effect.promise(() => unseen(() => RealTime.sleep(ms)))
-      : Effect.void
-  )
+/** Pauses for `ms` of real time if real work is under way, for which `fiber` may wait. */
+export const keepPace = (ms: number, fiber: AnyFiber): Effect.Effect<void> =>
+  Clock.clockWith((clock) => {
+    const shared = watches.get(clock)
+    if (shared === undefined) return Effect.void
+    shared.passingId = fiber.id
+    return shared.work.holdsClock() ? Effect.promise(() => unseen(() => RealTime.sleep(ms))) : Effect.void
+  })
 
 /** Watches until the scope closes. Returns a client that counts its calls. */
 export const watch = <C extends RaftClient["Service"]>(client: C): Effect.Effect<C, never, Scope.Scope> =>

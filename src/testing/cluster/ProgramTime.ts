@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { isMainThread } from "node:worker_threads"
 import * as RealTime from "../../services/RealTime.ts"
+import { type Claim, claimWhile } from "./RealOperations.ts"
 import { realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
 import { type Pace, patienceMs, type SimulatedTime } from "./SimulatedTime.ts"
 
@@ -25,6 +26,9 @@ const requestsMs = 6000
  * a short real pause, in which they need an election. A transaction keeps its turn for longer.
  */
 const headStartMs = 500
+
+/** The time after a statement for which a transaction keeps its turn, in milliseconds. */
+const turnMs = 1000
 
 /** The real wait for a callback that has begun no operation, but may have asked a worker thread. */
 const threadMsMax = 200
@@ -85,6 +89,8 @@ export class ProgramTime implements Pace {
   readonly #callbacks = new Set<Callback>()
   /** The calls that the test awaits, with the time until which each lets time pass. */
   readonly #awaited = new Map<Call, number>()
+  /** The open transactions of `begin`, with the time at which each may lose its turn. */
+  readonly #turns = new Map<object, number>()
   #requests = 0
   #requestedAtMs = 0
   #actedAtMs = 0
@@ -110,9 +116,29 @@ export class ProgramTime implements Pace {
     callback.hasDoneRealWork = true
   }
 
-  owner(): Callback | undefined {
+  #owner(): Callback | undefined {
     const callback = this.#inside.getStore()
     return callback?.hasEnded === false ? callback : undefined
+  }
+
+  /** Notes the answer to a statement of a transaction that has no callback. */
+  onStatement(transaction: object, isLast: boolean): void {
+    if (isLast) this.#turns.delete(transaction)
+    else this.#turns.set(transaction, this.#time.nowMs + turnMs)
+  }
+
+  /** A test that advances the clock may want the transaction to expire. */
+  readonly #keepsTurn = (): boolean =>
+    !this.#time.isAdjusting && [...this.#turns.values()].some((endMs) => endMs > this.#time.nowMs)
+
+  claim(): Claim | undefined {
+    const callback = this.#owner()
+    if (callback !== undefined) return claimWhile(() => !callback.hasEnded && callback.waits === 0)
+    return this.#keepsTurn() ? claimWhile(this.#keepsTurn) : undefined
+  }
+
+  waitsElsewhere(): boolean {
+    return this.#keepsTurn() || [...this.#callbacks].some(({ waits }) => waits === 0)
   }
 
   /** Names an effect in the warning about a test that hangs. */
@@ -151,11 +177,14 @@ export class ProgramTime implements Pace {
     return onAwaited(promise, () => {
       if (isAwaited) return
       isAwaited = true
-      const callback = this.owner()
+      const { handler } = this.#time.work.servers
+      if (handler !== undefined) handler.waits++
+      const callback = this.#owner()
       if (callback !== undefined) callback.waits++
       else if (call !== undefined) this.#awaited.set(call, this.#time.nowMs + (call.patienceMs ?? patienceMs))
       if (name !== undefined) this.#named.add(name)
       const end = (): void => {
+        if (handler !== undefined) handler.waits--
         if (name !== undefined) this.#named.delete(name)
         if (callback !== undefined) {
           Object.assign(callback, { waits: callback.waits - 1, input: "unknown", sinceMs: undefined })

@@ -7,6 +7,8 @@ interface Wait {
   readonly asyncId: number
   /** The fibers that the promise may have started. While one runs, it waits for the cluster. */
   readonly later: Array<AnyFiber>
+  /** The fibers that the same callback has started, such as the timer of `Effect.timeout`. */
+  readonly siblings: Array<AnyFiber>
   sinceMs?: number
 }
 
@@ -16,7 +18,7 @@ export class PromiseWaits {
   readonly #waits = new Map<AnyFiber, Wait>()
 
   begin(fiber: AnyFiber): void {
-    this.#waits.set(fiber, { asyncId: executionAsyncId(), later: [] })
+    this.#waits.set(fiber, { asyncId: executionAsyncId(), later: [], siblings: [] })
   }
 
   end(fiber: AnyFiber): void {
@@ -25,8 +27,15 @@ export class PromiseWaits {
 
   /** Notes a fiber that the scheduler has not started. */
   onStarted(fiber: AnyFiber): void {
-    // A fiber of the same callback is a sibling, such as the timer of `Effect.timeout`.
-    for (const { asyncId, later } of this.#waits.values()) if (asyncId !== executionAsyncId()) later.push(fiber)
+    for (const { asyncId, later, siblings } of this.#waits.values()) {
+      if (asyncId === executionAsyncId()) siblings.push(fiber)
+      else later.push(fiber)
+    }
+  }
+
+  /** A promise that races with `adjust` is a time limit of the test. */
+  onAdjust(fiber: AnyFiber | undefined): void {
+    for (const { later, siblings } of this.#waits.values()) if (fiber && siblings.includes(fiber)) later.push(fiber)
   }
 
   /** Returns whether the clock must wait, and gives up the waits that are too long. */

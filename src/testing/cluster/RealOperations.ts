@@ -20,46 +20,64 @@ export interface Operation {
   readonly state: () => "working" | "pause" | "idle" | "ended"
 }
 
-/** Timers of this length are taken for time limits, in milliseconds. */
-const limitMsMin = 1000
+/** Tells whether the program waits for a timer of this length now. */
+export type Claim = (ms: number, isInterval: boolean) => boolean
+
+/** Timers of this length are taken for time limits or heartbeats, in milliseconds. */
+export const limitMsMin = 1000
+
+/** Claims short timers for as long as their owner waits. */
+export const claimWhile = (isWaiting: () => boolean): Claim => (ms, isInterval) =>
+  !isInterval && ms < limitMsMin && isWaiting()
 
 /** A longer timer is no reason to keep silent about a test that hangs. */
 const pauseMsMax = 4000
 
 const testRunner = /node:internal\/test_runner|node_modules[\\/]@?(?:vitest|jest|mocha|ava)\b/
 
-/** Returns the place that has called Node, which has called `hook`. */
-const callerOf = (hook: (...given: Array<never>) => void): string => {
-  const site: { stack?: string } = {}
-  const { prepareStackTrace } = Error
-  // The source maps of a test runner take milliseconds.
-  Error.prepareStackTrace = (_, frames) =>
-    frames.filter((frame) => frame.getFileName())
-      .map((frame) => `${frame.getFileName()}:${frame.getLineNumber()}`)
-      .find((place) => !place.startsWith("node:") || testRunner.test(place))
-  Error.captureStackTrace(site, hook)
-  const { stack = "an unknown place" } = site
-  Error.prepareStackTrace = prepareStackTrace
-  return stack
+interface Caller {
+  readonly place: string
+  /** True if a stream of Node has asked the caller to produce or take a chunk. */
+  readonly isStream: boolean
 }
 
-/** `isServing` tells whether a server of this process owes an answer, which any timer may delay. */
-export const ofTimer = (
-  timer: Resource,
-  hook: Parameters<typeof callerOf>[0],
-  isServing: (() => boolean) | undefined
-): Operation | undefined => {
-  const caller = callerOf(hook)
-  if (testRunner.test(caller)) return undefined
+const isStreamFrame = (frame: NodeJS.CallSite): boolean =>
+  /^node:internal\/streams\/(?:from|writable)$/.test(frame.getFileName() ?? "")
+  || frame.getFunctionName() === "Readable.read"
+
+/** Returns the code that has called Node, which has called `hook`. */
+export const callerOf = (hook: (...given: Array<never>) => void): Caller => {
+  const site: { stack?: unknown } = {}
+  const { prepareStackTrace } = Error
+  // The source maps of a test runner take milliseconds.
+  Error.prepareStackTrace = (_, frames) => frames
+  Error.captureStackTrace(site, hook)
+  const frames: ReadonlyArray<NodeJS.CallSite> = Array.isArray(site.stack) ? site.stack : []
+  Error.prepareStackTrace = prepareStackTrace
+  const place = frames.filter((frame) => frame.getFileName())
+    .map((frame) => `${frame.getFileName()}:${frame.getLineNumber()}`)
+    .find((one) => !one.startsWith("node:") || testRunner.test(one))
+  return { place: place ?? "an unknown place", isStream: frames.some(isStreamFrame) }
+}
+
+/** A timer without a claim belongs to the test, which may use it to limit or poll the clock. */
+export const ofTimer = (timer: Resource, place: string, claim: Claim | undefined): Operation | undefined => {
+  if (testRunner.test(place)) return undefined
   const state: Operation["state"] = () => {
     const { _destroyed: isOver, _idleTimeout: ms = 0, _repeat: repeat } = timer
     if (isOver === true || timer.hasRef?.() !== true || ms > pauseMsMax) return "ended"
-    if (isServing?.() === true) return "working"
-    if (typeof repeat === "number") return "ended"
-    return ms < limitMsMin ? "working" : "pause"
+    const isInterval = typeof repeat === "number"
+    if (claim?.(ms, isInterval) === true) return "working"
+    if (!isInterval) return "pause"
+    return claim === undefined ? "ended" : "idle"
   }
-  return { name: `a timer of ${caller}`, state }
+  return { name: `a timer of ${place}`, state }
 }
+
+export const asPause = (operation: Operation): Operation => ({
+  ...operation,
+  state: () => operation.state() === "ended" ? "ended" : "pause"
+})
 
 const request = (name: string, isAtWork = (): boolean => true): Operation => ({
   name,

@@ -1,5 +1,6 @@
 /** Finds the sockets on which the program expects data, also those that are older than the test. */
-import { Socket } from "node:net"
+import type { IncomingMessage } from "node:http"
+import { Server, Socket } from "node:net"
 import * as RealTime from "../../services/RealTime.ts"
 
 /** The real time in which the rest of an answer arrives, in milliseconds. */
@@ -7,6 +8,12 @@ const answerRestMs = 5
 
 /** The longest gap in a stream of an unknown protocol, in milliseconds. */
 const streamGapMs = 100
+
+/** A socket of an unknown protocol that has no answer after this time may only write. */
+const answerMsMax = 250
+
+/** Such a response has no end to wait for. */
+export const isEventStream = (contentType: unknown): boolean => /^text\/event-stream/i.test(String(contentType))
 
 /** A request of `fetch` or undici. */
 export interface HttpRequest {
@@ -17,8 +24,8 @@ export interface HttpRequest {
 /** A socket with the fields that Node's types leave out. */
 interface NodeSocket extends Socket {
   readonly server?: object | null
-  readonly _handle?: { readonly getAsyncId?: () => number; readonly reading?: boolean } | null
-  readonly _httpMessage?: { readonly res?: { readonly complete: boolean } | null } | null
+  readonly _handle?: { readonly reading?: boolean } | null
+  readonly _httpMessage?: { readonly res?: IncomingMessage | null } | null
 }
 
 interface Traffic {
@@ -26,25 +33,38 @@ interface Traffic {
   /** The bytes that had been written when data last arrived. */
   answered: number
   expectedUntilMs: number
+  /** The real time at which unanswered bytes were first seen. */
+  askedAtMs?: number | undefined
 }
 
 /** Pools of connections unreference their idle sockets, so that this leaves them out. */
-const referencedSockets = (): ReadonlyArray<NodeSocket> => {
-  const handles: ReadonlyArray<unknown> = Reflect.get(process, "_getActiveHandles")?.() ?? []
-  return handles.filter((handle): handle is NodeSocket =>
-    handle instanceof Socket && !("fd" in handle) && !handle.destroyed
-  )
-}
+const referencedHandles = (): ReadonlyArray<object> => Reflect.get(process, "_getActiveHandles")?.() ?? []
+
+const isOpenSocket = (handle: object): handle is NodeSocket =>
+  handle instanceof Socket && !("fd" in handle) && !handle.destroyed
+
+const asyncIdOf = (handle: Server | Socket): number | undefined => Reflect.get(handle, "_handle")?.getAsyncId?.()
+
+const hasReader = (socket: Socket): boolean => socket.listenerCount("data") + socket.listenerCount("readable") > 0
 
 const arePeers = (a: Socket, b: Socket): boolean =>
   a.localPort !== undefined && a.localPort === b.remotePort && a.remotePort === b.localPort
 
 export class RealSockets {
   readonly requests = new WeakMap<Socket, HttpRequest>()
-  /** True if a server of this process owed an answer at the last `scan`. */
-  isServing = false
+  readonly eventStreams = new WeakSet<HttpRequest>()
+  /** The sockets on which a server of this process owed an answer at the last `scan`. */
+  readonly owing = new Set<Socket | undefined>()
+  /** The servers of this process and their sockets, by async id, while there are clients. */
+  readonly serving = new Map<number | undefined, Server | Socket>()
   readonly #traffic = new WeakMap<Socket, Traffic>()
   readonly #byAsyncId = new Map<number | undefined, Socket>()
+  readonly #isAwaited: () => boolean
+
+  /** `isAwaited` tells whether the program is known to wait for something other than Titan. */
+  constructor(isAwaited: () => boolean) {
+    this.#isAwaited = isAwaited
+  }
 
   get isEmpty(): boolean {
     return this.#byAsyncId.size === 0
@@ -52,7 +72,7 @@ export class RealSockets {
 
   /** Takes all earlier traffic as finished. */
   reset(): void {
-    for (const socket of referencedSockets()) {
+    for (const socket of referencedHandles().filter(isOpenSocket)) {
       this.#traffic.set(socket, { read: socket.bytesRead, answered: socket.bytesWritten, expectedUntilMs: 0 })
     }
   }
@@ -71,16 +91,20 @@ export class RealSockets {
     traffic.expectedUntilMs = RealTime.nowMs() + (socket.bytesWritten > traffic.answered ? answerRestMs : streamGapMs)
     traffic.read = socket.bytesRead
     traffic.answered = socket.bytesWritten
+    traffic.askedAtMs = undefined
     return traffic
   }
 
-  #expectsData(socket: NodeSocket): boolean {
+  #expectsData(socket: NodeSocket, isOwnServer: boolean): boolean {
     const request = this.requests.get(socket)
-    if (request !== undefined && !request.completed && !request.aborted) return true
+    if (request !== undefined && !request.completed && !request.aborted) return !this.eventStreams.has(request)
     const { _httpMessage: message } = socket
-    if (message) return message.res?.complete !== true
-    const { answered, expectedUntilMs } = this.#update(socket)
-    return socket.bytesWritten > answered || RealTime.nowMs() < expectedUntilMs
+    if (message) return message.res?.complete !== true && !isEventStream(message.res?.headers["content-type"])
+    const traffic = this.#update(socket)
+    if (!hasReader(socket)) return false
+    const nowMs = RealTime.nowMs()
+    if (socket.bytesWritten <= traffic.answered) return nowMs < traffic.expectedUntilMs
+    return nowMs - (traffic.askedAtMs ??= nowMs) < answerMsMax || isOwnServer || this.#isAwaited()
   }
 
   /** Returns whether back-pressure stops the data. The reader may be waiting for the clock. */
@@ -91,20 +115,26 @@ export class RealSockets {
 
   /** Returns the sockets that wait for another process, or whose data is on its way. */
   scan(): ReadonlyArray<Socket> {
-    const sockets = referencedSockets()
-    this.isServing = false
-    if (!this.isEmpty) this.#byAsyncId.clear()
+    const handles = referencedHandles()
+    const sockets = handles.filter(isOpenSocket)
+    if (!this.isEmpty) { for (const known of [this.#byAsyncId, this.owing, this.serving]) known.clear() }
+    if (sockets.every(({ server }) => server)) return []
+    for (const handle of handles) {
+      if (handle instanceof Server || (isOpenSocket(handle) && handle.server)) {
+        this.serving.set(asyncIdOf(handle), handle)
+      }
+    }
     return sockets.filter((socket) => {
-      const { _handle: handle, server } = socket
-      if (server) return false
-      this.#byAsyncId.set(handle?.getAsyncId?.(), socket)
+      if (socket.server) return false
+      this.#byAsyncId.set(asyncIdOf(socket), socket)
       if (this.#isBlocked(socket)) return false
-      const expectsData = this.#expectsData(socket)
       const peer = socket.connecting ? undefined : sockets.find((other) => other.server && arePeers(socket, other))
+      const expectsData = this.#expectsData(socket, peer !== undefined)
       if (peer === undefined) return expectsData
       // A server of this process may need the clock, and its own real work is seen anyway.
-      this.isServing ||= expectsData
-      return socket.bytesWritten > peer.bytesRead || peer.bytesWritten > socket.bytesRead
+      if (expectsData) this.owing.add(peer)
+      if (expectsData && peer.writableEnded && !socket.readableEnded) return true
+      return (socket.bytesWritten > peer.bytesRead && !this.#isBlocked(peer)) || peer.bytesWritten > socket.bytesRead
     })
   }
 }

@@ -6,7 +6,8 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import type { Socket } from "node:net"
 import * as RealTime from "../../services/RealTime.ts"
 import * as RealOperations from "./RealOperations.ts"
-import { type HttpRequest, RealSockets } from "./RealSockets.ts"
+import { RealServers } from "./RealServers.ts"
+import { type HttpRequest, isEventStream, RealSockets } from "./RealSockets.ts"
 
 export type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -49,10 +50,8 @@ const isClusterTask = (type: string): boolean => {
   return clock !== undefined && manualClocks.has(clock)
 }
 
-/** A part of the program whose timers count only until it ends. */
-export interface Owner {
-  readonly hasEnded: boolean
-}
+/** A longer chain of `setImmediate` without other work is a loop that polls. */
+const immediatesMax = 100
 
 /** The sources of work that has lasted too long, with the real time at which each was last seen. */
 export type Background = Map<unknown, number>
@@ -61,7 +60,12 @@ interface Options {
   /** Hears of each new resource and promise. Returns false if the clock must not wait for it. */
   readonly onBegun?: (type: string) => boolean
   readonly onResolved?: () => void
-  readonly owner?: () => Owner | undefined
+  /** Claims a timer that the running code begins, unless that code is the test itself. */
+  readonly claim?: () => RealOperations.Claim | undefined
+  /** Returns whether the program is known to wait for something other than Titan. */
+  readonly isAwaited?: () => boolean
+  /** Returns whether the test moves the clock. */
+  readonly isAdjusting?: () => boolean
   readonly background?: Background
 }
 
@@ -70,11 +74,15 @@ type Work = Pick<RealOperations.Operation, "name" | "source">
 export class RealWork {
   readonly #options: Options
   readonly #operations = new Map<unknown, RealOperations.Operation>()
-  readonly #sockets = new RealSockets()
+  readonly #sockets = new RealSockets(() => this.#options.isAwaited?.() === true)
+  readonly servers: RealServers = new RealServers(this.#sockets)
+  /** A stream may tick for ever, so it must not delay a test that moves the clock. */
+  readonly #streamClaim = RealOperations.claimWhile(() => this.#options.isAdjusting?.() !== true)
   readonly #background: Background
   /** The present wait. It has all sources, because a loop may alternate between several. */
   #wait: { readonly sinceMs: number; readonly sources: Background } | undefined
   #hasBegun = false
+  #immediates = 0
   #isEnabled = false
   #seesCallbacks = false
   readonly #beginnings: ReturnType<typeof createHook>
@@ -82,6 +90,7 @@ export class RealWork {
   readonly #callbacks = createHook({
     before: (id) => {
       this.#sockets.beforeCallback(id)
+      this.servers.beforeCallback(id)
       if (this.#operations.get(id)?.endsWithCallback !== true) return
       this.#operations.delete(id)
       this.#sockets.scan()
@@ -94,12 +103,17 @@ export class RealWork {
       const { request } = message as { readonly request: HttpRequest }
       this.#add(request, { name: "fetch", state: () => request.aborted || request.completed ? "ended" : "working" })
     },
+    "undici:request:headers": (message: unknown): void => {
+      const { request, response } = message as { readonly request: HttpRequest; readonly response: { headers: object } }
+      if (Object.values(response.headers).some(isEventStream)) this.#sockets.eventStreams.add(request)
+    },
     "undici:client:sendHeaders": (message: unknown): void => {
       const { request, socket } = message as { readonly request: HttpRequest; readonly socket: Socket }
       this.#operations.delete(request)
       // A WebSocket never completes its request.
       if (!Reflect.get(request, "upgrade")) this.#sockets.requests.set(socket, request)
-    }
+    },
+    ...this.servers.channels
   })
 
   constructor(options: Options = {}) {
@@ -122,19 +136,31 @@ export class RealWork {
     this.#beginnings.disable()
     for (const [name, listener] of this.#channels) unsubscribe(name, listener)
     this.#operations.clear()
+    this.servers.close()
     this.#watchCallbacks(false)
   }
 
   readonly #onInit = (id: number, type: string, _: number, resource: RealOperations.Resource): void => {
     if (type === "effect/Fiber" || shared.isUnseen || this.#options.onBegun?.(type) === false) return
     if (type === "PROMISE" || isClusterTask(type)) return
-    if (type !== "Timeout") return this.#add(id, RealOperations.of(type, resource))
-    const sockets = this.#sockets
-    sockets.scan()
-    const isServing = sockets.isServing ? () => sockets.isServing : undefined
-    const timer = RealOperations.ofTimer(resource, this.#onInit, isServing)
-    const owner = this.#options.owner?.()
-    this.#add(id, timer && owner ? { ...timer, state: () => owner.hasEnded ? "ended" : timer.state() } : timer)
+    if (type === "Timeout") return this.#add(id, this.#ofTimer(resource))
+    // The server may accept the connection before the next scan.
+    if (type === "TCPCONNECTWRAP") this.#sockets.scan()
+    const operation = RealOperations.of(type, resource)
+    if (operation === undefined) return
+    this.#immediates = type === "Immediate" ? this.#immediates + 1 : 0
+    const isPolling = this.#immediates > immediatesMax
+    this.#add(id, isPolling ? RealOperations.asPause(operation) : operation)
+  }
+
+  #ofTimer(timer: RealOperations.Resource): RealOperations.Operation | undefined {
+    const { isStream, place } = RealOperations.callerOf(this.#onInit)
+    const ofProgram = this.#options.claim?.()
+    const ofSource = this.servers.claim() ?? (isStream ? this.#streamClaim : undefined)
+    const claim: RealOperations.Claim | undefined = ofProgram && ofSource
+      ? (...given) => ofProgram(...given) || ofSource(...given)
+      : ofProgram ?? ofSource
+    return RealOperations.ofTimer(timer, place, claim)
   }
 
   #add(id: unknown, operation: RealOperations.Operation | undefined): void {
@@ -154,12 +180,15 @@ export class RealWork {
   #find(): ReadonlyArray<Work> {
     if (!this.#isEnabled) return []
     const found = this.#sockets.scan().map((source): Work => ({ name: "data on a socket", source }))
+    let awaitsCallback = false
     for (const [id, operation] of this.#operations) {
       const state = operation.state()
       if (state === "ended") this.#operations.delete(id)
+      else awaitsCallback ||= operation.endsWithCallback === true
       if (state === "working") found.push(operation)
     }
-    this.#watchCallbacks(this.#operations.size > 0 || !this.#sockets.isEmpty)
+    if (!awaitsCallback) this.#immediates = 0
+    this.#watchCallbacks(awaitsCallback || found.length > 0 || !this.#sockets.isEmpty)
     return found
   }
 

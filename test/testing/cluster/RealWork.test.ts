@@ -5,6 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { createHash, pbkdf2Sync, randomBytes } from "node:crypto"
 import { readFileSync } from "node:fs"
+import { stat } from "node:fs/promises"
+import { Readable } from "node:stream"
 import { setTimeout as sleep } from "node:timers/promises"
 import { gzipSync } from "node:zlib"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
@@ -40,8 +42,19 @@ describe("simulated time", { concurrent: false }, () => {
     Effect.gen(function*() {
       yield* TestCluster.make({ size: 1, seed: 1 })
       yield* Effect.scoped(TestCluster.make({ size: 1, seed: 2 }))
-      yield* TestCluster.whileTimePasses(Effect.timeout(Effect.promise(() => sleep(100)), 200))
+      yield* TestCluster.whileTimePasses(Effect.timeout(Effect.promise(() => sleep(20).then(() => sleep(80))), 200))
     }))
+
+  it.effect("stands still for the timers of a stream's source", () =>
+    Effect.gen(function*() {
+      const rows = async function*() {
+        for (let i = 0; i < 3; i++) yield await sleep(5).then(() => i)
+      }
+      const slow: Readable = new Readable({ read: () => void setTimeout(() => slow.push(null), 15) })
+      for (const stream of [slow, Readable.from(rows())]) {
+        yield* Effect.timeout(Effect.callback((resume) => void stream.resume().on("end", () => resume(Effect.void))), 1)
+      }
+    }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
 
   it("stands still for real work in a simulation", async () => {
     assert.deepEqual(await new WaitingSimulator({ seed: 1 }).runWaiting(waitForAll), Exit.void)
@@ -60,13 +73,14 @@ describe("simulated time", { concurrent: false }, () => {
     assert.deepEqual([late, warned.mock.calls], [[], []])
   })
 
-  it("leaves a transaction its turn while another write waits", async () => {
+  it.for(["query", "timer"])("leaves a transaction its turn during a %s while another write waits", async (kind) => {
     const migrations = { "1": "create table stock (n integer); insert into stock values (100)" }
     await using titan = await serveInMemory({ size: 1, databases: { shop: { migrations } } })
     const shop = titan.database("shop")
     const tx = await shop.begin()
     await tx.get("select n from stock")
-    const takeOne = promised(world.query).then(() => tx.run("update stock set n = 99")).then(() => tx.commit())
+    const work = kind === "query" ? promised(world.query) : sleep(300)
+    const takeOne = work.then(() => tx.run("update stock set n = 99")).then(() => tx.commit())
     await Promise.all([takeOne, shop.run("update stock set n = n + 10")])
     assert.deepEqual(await shop.all("select n from stock"), [{ n: 109 }])
   })
@@ -131,7 +145,7 @@ describe("simulated time", { concurrent: false }, () => {
     assert.notStrictEqual(copy.RealWork, RealWork)
     const work = new RealWork()
     work.enable()
-    copy.unseen(() => sleep(1))
+    copy.unseen(() => setImmediate(() => {}))
     const isHeld = work.holdsClock()
     work.disable()
     assert.isFalse(isHeld)
@@ -150,16 +164,16 @@ describe("simulated time", { concurrent: false }, () => {
     await using titan = await serveInMemory({ size: 1 })
     const stop = new AbortController()
     const loop = async () => {
-      while (!stop.signal.aborted) await sleep(5)
+      while (!stop.signal.aborted) await stat(import.meta.filename)
     }
     const looping = loop()
     await titan.clock.advance("1 day")
-    const days = sleep(15).then(() => Math.floor(titan.clock.now() / 86_400_000))
+    const days = promised(world.query).then(() => Math.floor(titan.clock.now() / 86_400_000))
     await titan.clock.advance("1 day")
     stop.abort()
     await looping
     assert.strictEqual(await days, 1)
     assert.lengthOf(warned.mock.calls, 1)
-    assert.match(String(warned.mock.calls), /a timer of .*RealWork.test.ts/)
+    assert.match(String(warned.mock.calls), /a file/)
   })
 })

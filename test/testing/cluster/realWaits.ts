@@ -5,7 +5,7 @@ import { once } from "node:events"
 import { createReadStream } from "node:fs"
 import { readFile } from "node:fs/promises"
 import { createServer, get } from "node:http"
-import { type AddressInfo, connect } from "node:net"
+import { type AddressInfo, connect, createServer as createTcpServer } from "node:net"
 import { Worker } from "node:worker_threads"
 import { createGzip } from "node:zlib"
 
@@ -35,11 +35,15 @@ export const open = async () => {
   })
   await once(own.listen(0, "127.0.0.1"), "listening")
   const { port } = own.address() as AddressInfo
+  const tcp = createTcpServer((socket) => {
+    setTimeout(() => socket.write("hello"), 15)
+    socket.on("data", (data) => data.includes("bye") && setTimeout(() => setTimeout(() => socket.end(), 5), 5))
+  })
+  await once(tcp.listen(0, "127.0.0.1"), "listening")
   const database = connect(echoPort, "127.0.0.1")
   await once(database, "connect")
   const query: Wait = (done) => database.once("data", done).write("select")
   const waits: Record<string, Wait> = {
-    "timer": (done) => setTimeout(done, 15),
     "file": (done) => readFile(import.meta.filename).then(done),
     "file stream": (done) => createReadStream(import.meta.filename, { highWaterMark: 500 }).resume().on("end", done),
     "zlib": (done) => createGzip().end(Buffer.alloc(1e6)).resume().on("end", done),
@@ -53,12 +57,17 @@ export const open = async () => {
     "own download": fetching(port, 3e6),
     "http": getting(webPort),
     "http again": getting(webPort),
+    "own socket": (done) => {
+      const socket = connect((tcp.address() as AddressInfo).port, "127.0.0.1")
+      socket.on("data", () => socket.write("bye")).on("end", done).write("hello")
+    },
     "own fetch": fetching(port),
     "own http": getting(port),
     "own http again": getting(port)
   }
   const close = async (): Promise<void> => {
     database.destroy()
+    tcp.close()
     own.close().closeAllConnections()
     await thread.terminate()
   }

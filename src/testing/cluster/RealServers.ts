@@ -1,0 +1,65 @@
+/** Follows the code of the servers in this process, to tell their timers from those of the test. */
+import { AsyncLocalStorage } from "node:async_hooks"
+import type { ServerResponse } from "node:http"
+import { Socket } from "node:net"
+import { type Claim, limitMsMin } from "./RealOperations.ts"
+import type { RealSockets } from "./RealSockets.ts"
+
+/** A server's reaction to a connection, to data or to an HTTP request. */
+export interface Handler {
+  socket: Socket | undefined
+  readonly response?: ServerResponse
+  /** The number of Titan's promises that it awaits. Meanwhile its timers are time limits. */
+  waits: number
+}
+
+/** A longer delay of a response would outlast the clock's wait, in milliseconds. */
+const delayMsMax = 2000
+
+export class RealServers {
+  readonly #inside = new AsyncLocalStorage<Handler>()
+  readonly #sockets: RealSockets
+
+  readonly channels = {
+    "http.server.request.start": (message: unknown): void => {
+      const { response, socket } = message as Required<Handler>
+      this.#inside.enterWith({ socket, response, waits: 0 })
+    },
+    // Node publishes this after the listeners of the connection have run.
+    "net.server.socket": (message: unknown): void => {
+      if (this.handler !== undefined) this.handler.socket ??= (message as Handler).socket
+      this.#sockets.scan()
+    }
+  }
+
+  constructor(sockets: RealSockets) {
+    this.#sockets = sockets
+  }
+
+  /** The handler that is running. */
+  get handler(): Handler | undefined {
+    return this.#inside.getStore()
+  }
+
+  close(): void {
+    this.#inside.disable()
+  }
+
+  beforeCallback(asyncId: number): void {
+    const handle = this.#sockets.serving.get(asyncId)
+    if (handle !== undefined) {
+      this.#inside.enterWith({ socket: handle instanceof Socket ? handle : undefined, waits: 0 })
+    }
+  }
+
+  /** Claims a timer of the running handler, for as long as a client waits for its answer. */
+  claim(): Claim | undefined {
+    const { handler } = this
+    if (handler === undefined) return undefined
+    return (ms) => {
+      const { response, socket, waits } = handler
+      if (waits > 0 || response?.writableEnded === true || !this.#sockets.owing.has(socket)) return false
+      return ms < (response?.headersSent === true ? limitMsMin : delayMsMax)
+    }
+  }
+}

@@ -1,0 +1,108 @@
+/** @module-tag slow */
+import { afterEach, assert, beforeEach, describe, it, vi } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as TestClock from "effect/testing/TestClock"
+import { once } from "node:events"
+import { createServer, get, type RequestListener } from "node:http"
+import { type AddressInfo, connect } from "node:net"
+import { setImmediate as turn, setTimeout as sleep } from "node:timers/promises"
+import { Worker } from "node:worker_threads"
+import { serveInMemory } from "../../../src/promise.ts"
+import * as TestCluster from "../../../src/testing/TestCluster.ts"
+
+/** Never ends, so that a clock which waits for it warns, and a slow machine changes nothing. */
+const timeLimit = (): Disposable => {
+  const timer: NodeJS.Timeout = setTimeout(() => timer.refresh(), 500)
+  return timer
+}
+
+const serve = async (listener: RequestListener) => {
+  const server = createServer(listener)
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  return { url, [Symbol.dispose]: () => server.close().closeAllConnections() }
+}
+
+describe("the simulated clock doesn't wait for", { concurrent: false }, () => {
+  beforeEach(() => void vi.spyOn(process, "emitWarning").mockReturnValue())
+  afterEach(() => {
+    using warned = vi.mocked(process.emitWarning)
+    assert.deepEqual(warned.mock.calls, [])
+  })
+
+  it("a time limit around a call, also after a transaction, or around advance", async () => {
+    const migrations = { "1": "create table stock (n integer)" }
+    await using titan = await serveInMemory({ size: 1, databases: { shop: { migrations } } })
+    await (await titan.database("shop").begin()).commit()
+    using _ = timeLimit()
+    void titan.queue("mails").work(() => 1)
+    await titan.queue("mails").run(1, { delay: "10s" })
+    await titan.database("shop").begin()
+    using _second = timeLimit()
+    await titan.clock.advance("1h")
+  })
+
+  it.effect("a time limit around adjust or a sleep", () =>
+    Effect.gen(function*() {
+      using _ = timeLimit()
+      yield* TestClock.adjust("1 hour")
+      yield* Effect.sleep("10 seconds")
+      yield* Effect.promise(() => turn())
+      yield* Effect.race(Effect.promise(() => new Promise(() => {})), TestClock.adjust("1 hour"))
+    }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
+
+  it.effect("a time limit around whileTimePasses", () =>
+    Effect.gen(function*() {
+      yield* TestCluster.make({ size: 1, seed: 1 })
+      using _ = timeLimit()
+      yield* TestCluster.whileTimePasses(Effect.sleep("3 seconds"))
+    }))
+
+  it.for(["setTimeout", "setImmediate"])("a loop that polls with %s", async (kind) => {
+    await using titan = await serveInMemory({ size: 1 })
+    const advanced = titan.clock.advance("2h")
+    while (titan.clock.now() < 3_600_000) await (kind === "setTimeout" ? sleep(5) : turn())
+    await advanced
+  })
+
+  it.for([["text/event-stream", 20], ["text/plain", 1000]] as const)("heartbeats of %s", async ([type, ms]) => {
+    await using titan = await serveInMemory({ size: 1 })
+    using server = await serve((_, response) => {
+      response.writeHead(200, { "content-type": type }).write(":\n\n")
+      const timer = setInterval(() => response.write(":\n\n"), ms)
+      response.on("close", () => clearInterval(timer))
+    })
+    void (await fetch(server.url)).text().catch(() => {})
+    await once(get(server.url, (response) => response.resume()), "response")
+    using _ = timeLimit()
+    await titan.clock.advance("1h")
+  })
+
+  it("the time limit of a handler that awaits Titan", async () => {
+    await using titan = await serveInMemory({ size: 1 })
+    void titan.queue("mails").work(() => "sent")
+    using server = await serve(async (_request, response) => {
+      using _ = timeLimit()
+      response.end(await titan.queue("mails").run(1, { delay: "10s" }))
+    })
+    assert.strictEqual(await (await fetch(server.url)).text(), "sent")
+  })
+
+  it.for([false, true])("a socket that only writes (with a listener: %s)", async (listens, { onTestFinished }) => {
+    const sink = `const server = require("node:net").createServer((socket) => socket.resume())
+      server.listen(0, "127.0.0.1", () => require("node:worker_threads").parentPort.postMessage(server.address().port))`
+    const thread = new Worker(sink, { eval: true, execArgv: [] })
+    const [port] = await once(thread, "message")
+    thread.unref()
+    const socket = connect(port, "127.0.0.1")
+    onTestFinished(async () => {
+      socket.destroy()
+      await thread.terminate()
+    })
+    if (listens) socket.on("data", () => {})
+    await using titan = await serveInMemory({ size: 1 })
+    void titan.cron.run("report", "0 * * * *", () => void socket.write("done\n"))
+    await titan.clock.advance("3h")
+    assert.strictEqual(socket.bytesWritten, 15)
+  })
+})
