@@ -111,7 +111,15 @@ const connect = <C extends Client>(
   const own = aroundCalls(shared, {
     effect: (request) => Effect.suspend(() => isKilled ? Effect.interrupt : time.during(request))
   })
-  const raft = TestHooks.attach(own, { ...TestHooks.ofClient(shared), host: { pid, name: "test" } })
+  const hooks = TestHooks.ofClient(shared)
+  const renewed = new Set<number>()
+  const setRenewed: typeof hooks.setRenewed = (lease, by) => {
+    if (isKilled) return
+    if (by === undefined) renewed.delete(lease)
+    else renewed.add(lease)
+    hooks.setRenewed(lease, by)
+  }
+  const raft = TestHooks.attach(own, { ...hooks, setRenewed, host: { pid, name: "test" } })
   const context = services.pipe(
     Context.add(RaftClient, raft),
     Context.add(KeyValueClient.KeyValueClient, KeyValueClient.make(raft))
@@ -122,6 +130,8 @@ const connect = <C extends Client>(
   const runtime = { ...managed, dispose: () => run(managed.disposeEffect) }
   const client = followClient(makeClient(runtime, followPromises(Runner.make(runtime, run), time)), time)
   const kill = (): void => {
+    // A renewed lease doesn't age in skipped time, and `close` would give it up only later.
+    for (const lease of renewed) setRenewed(lease, undefined)
     isKilled = true
     void client.close()
   }

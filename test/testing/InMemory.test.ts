@@ -201,6 +201,18 @@ describe("a cluster in memory", { concurrent: false }, () => {
     assert.deepEqual(await state(), [["ada"], true])
   })
 
+  it("frees the lock of a killed program within its ttl", async () => {
+    await using titan = await serveInMemory({ seed: 1 })
+    const program = titan.connect()
+    await program.acquire("report", { ttl: "5s" })
+    await titan.clock.advance("2s")
+    program.kill()
+    const killedMs = titan.clock.now()
+    const waitedMs = await titan.lock("report", () => titan.clock.now() - killedMs)
+    assert.isAbove(waitedMs, 3000)
+    assert.isAtMost(waitedMs, 5000)
+  })
+
   it("lets a closing program finish its job, and closes the others at the end", async () => {
     const titan = await serveInMemory()
     const program = titan.connect()
