@@ -76,40 +76,50 @@ const ofQueue = (request: Uint8Array): Action | undefined => {
   return verb === undefined ? undefined : { subject: `queue ${command?.queue}`, text: `${verb} ${command?.queue}` }
 }
 
-const storeCommandOf = (request: Uint8Array) => {
-  const command = decoded(codecs.command, request)
-  return command?._tag === "InTimeline" ? command.command : command
-}
-
-/** Returns nothing for the routine of a client, such as the renewal of a lease. */
-export const actionOf = (request: Uint8Array, isWrite: boolean): Action | undefined => {
-  if (NamedRequests.isNamed(request)) return ofMachine(NamedRequests.decode(request), isWrite)
-  if (request[0] === extensionKind) return ofQueue(request)
-  if (isNew(request)) {
-    const sent = isWrite ? storeCommandOf(request) : decoded(codecs.query, request)
-    const inner = sent?._tag === "InTimeline" ? sent.query : sent
-    return inner !== undefined && "operation" in inner ? ofOperation(inner.operation) : undefined
-  }
-  const operation = asOperation(request, isWrite)
-  return operation && ofOperation(operation)
-}
-
 export type Outcome =
   | { readonly _tag: "Granted"; readonly lease: number; readonly ttlMs: number }
   | { readonly _tag: "RevokeLease"; readonly lease: number }
   | { readonly _tag: "Refused" }
 
-/** Returns the outcome of a write, if it concerns a lease or was refused. */
-export const outcomeOf = (request: Uint8Array, answer: Uint8Array): Outcome | undefined => {
-  const refused: Outcome = { _tag: "Refused" }
-  if (NamedRequests.isNamed(request)) return decoded(Sql.replies, answer)?._tag === "Failed" ? refused : undefined
-  if (request[0] === extensionKind) return undefined
-  // The first byte of a reply says whether the request was understood.
-  const body = answer.subarray(1)
-  if (!isNew(request)) return isMismatch(body) ? refused : undefined
-  const command = storeCommandOf(request)
-  if (command?._tag === "RevokeLease") return command
-  const result = decoded(codecs.result, body)
+export interface Meaning {
+  /** Missing for the routine of a client, such as the renewal of a lease. */
+  readonly action: Action | undefined
+  /** Returns the outcome of a write, if it concerns a lease or was refused. */
+  readonly outcomeOf?: (answer: Uint8Array) => Outcome | undefined
+}
+
+const refused: Outcome = { _tag: "Refused" }
+
+/** The first byte of the store's answer says whether the request was understood. */
+const bodyOf = (answer: Uint8Array): Uint8Array => answer.subarray(1)
+
+const storeOutcomeOf = (answer: Uint8Array): Outcome | undefined => {
+  const result = decoded(codecs.result, bodyOf(answer))
   if (result?._tag === "Granted") return result
   return result?._tag !== "Done" || result.result._tag === "Ran" && !result.result.succeeded ? refused : undefined
+}
+
+const ofStore = (request: Uint8Array, isWrite: boolean): Meaning => {
+  const sent = isWrite ? decoded(codecs.command, request) : decoded(codecs.query, request)
+  const inner = sent?._tag !== "InTimeline" ? sent : "command" in sent ? sent.command : sent.query
+  return {
+    action: inner !== undefined && "operation" in inner ? ofOperation(inner.operation) : undefined,
+    outcomeOf: inner?._tag === "RevokeLease" ? () => inner : storeOutcomeOf
+  }
+}
+
+export const meaningOf = (request: Uint8Array, isWrite: boolean): Meaning => {
+  if (NamedRequests.isNamed(request)) {
+    return {
+      action: ofMachine(NamedRequests.decode(request), isWrite),
+      outcomeOf: (answer) => decoded(Sql.replies, answer)?._tag === "Failed" ? refused : undefined
+    }
+  }
+  if (request[0] === extensionKind) return { action: ofQueue(request) }
+  if (isNew(request)) return ofStore(request, isWrite)
+  const operation = asOperation(request, isWrite)
+  return {
+    action: operation && ofOperation(operation),
+    outcomeOf: (answer) => isMismatch(bodyOf(answer)) ? refused : undefined
+  }
 }

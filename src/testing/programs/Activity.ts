@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import type { Holding } from "../../services/TestHooks.ts"
-import { type Action, actionOf, type Outcome, outcomeOf } from "./Actions.ts"
+import { type Action, meaningOf, type Outcome } from "./Actions.ts"
 import type { Call, Passage } from "./Link.ts"
 import type { Program } from "./Program.ts"
 import type { Stage } from "./Stage.ts"
@@ -120,7 +120,7 @@ export class Activity {
 
   #passage(program: Program, { kind, requests, server }: Call): Passage {
     const isWrite = kind === "Write"
-    const actions = requests.map((request) => actionOf(request, isWrite))
+    const meanings = requests.map((request) => meaningOf(request, isWrite))
     const changes = (action: Action | undefined) => isWrite && action !== undefined && action.isTentative !== true
     const source = kind === "StaleRead" ? ` (a stale read at ${server})` : ""
     return {
@@ -130,15 +130,14 @@ export class Activity {
           isDelayed = true
           return send
         }
-        if (actions.some(changes)) this.#tell({ at: "BeforeWrite", program, delay })
+        if (meanings.some(({ action }) => changes(action))) this.#tell({ at: "BeforeWrite", program, delay })
         if (!isDelayed) send()
       },
       answered: (answers) =>
-        requests.forEach((request, i) => {
+        meanings.forEach(({ action, outcomeOf }, i) => {
           const answer = answers[i]
-          const action = actions[i]
           if (answer === undefined) return
-          const outcome = isWrite ? outcomeOf(request, answer) : undefined
+          const outcome = isWrite ? outcomeOf?.(answer) : undefined
           const isRefused = outcome?._tag === "Refused"
           if (action !== undefined) {
             this.#story.add(program, action.text + (isRefused ? " (refused)" : source), action.subject)

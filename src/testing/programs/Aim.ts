@@ -128,13 +128,10 @@ export class Aim implements Director {
   #disturb(_tag: "Pause" | "Cut", program: Program, when: string, subject?: string): () => void {
     const [begins, ...ends] = textsOf({ _tag, place: program.place })
     const ended = this.#story.strike(program, [`${begins} ${when}`, ...ends], subject)
-    if (_tag === "Pause") program.process.pause()
-    else program.link.isCut = true
+    const end = program.disturb(_tag)
     return () => {
-      if (program.isDead) return
-      ended()
-      if (_tag === "Pause") program.process.resume()
-      else program.link.isCut = false
+      if (!program.isDead) ended()
+      end()
     }
   }
 

@@ -190,27 +190,10 @@ export class Injector {
           return { end: this.#succeed(place) }
         })
       case "Pause":
-        return Effect.sync(() => {
-          const end = troubles.begin("Paused")
-          process.pause()
-          return {
-            end: Effect.sync(() => {
-              if (!program.isDead) process.resume()
-              end()
-            })
-          }
-        })
-      case "Cut":
-        return Effect.sync(() => {
-          const end = troubles.begin("Unreachable")
-          link.isCut = true
-          return {
-            end: Effect.sync(() => {
-              link.isCut = program.isDead
-              end()
-            })
-          }
-        })
+      case "Cut": {
+        const kind = fault._tag
+        return Effect.sync(() => ({ end: Effect.sync(program.disturb(kind)) }))
+      }
       case "Late":
         return Effect.sync(() => {
           const end = troubles.begin("Unreachable")

@@ -69,6 +69,18 @@ export class Program {
     })
   }
 
+  /** Pauses the program or cuts it off, until the result is called. A dead program stays so. */
+  disturb(kind: "Pause" | "Cut"): () => void {
+    const end = this.troubles.begin(kind === "Pause" ? "Paused" : "Unreachable")
+    if (kind === "Pause") this.process.pause()
+    else this.link.isCut = true
+    return () => {
+      if (kind === "Cut") this.link.isCut = this.isDead
+      else if (!this.isDead) this.process.resume()
+      end()
+    }
+  }
+
   /** Ends the program in an orderly way, as a signal does. */
   stop(): void {
     this.main?.interruptUnsafe()
