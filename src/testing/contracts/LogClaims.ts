@@ -9,6 +9,22 @@ import * as Expect from "./Expect.ts"
 import { everyEntry, jointConfiguration } from "./Samples.ts"
 import { entriesOf, initial, plain, reopen, session, type StorageLayer, writeOf } from "./StorageCalls.ts"
 
+const keepsNotes = (kind: "machine" | "verdict"): Claim<StorageLayer> =>
+  claim(`the last ${kind} notes are there after a restart, and a new storage has none`, function*(create) {
+    const layer = yield* create
+    let before: Uint8Array | undefined
+    for (const bytes of [Uint8Array.of(0, 255, 128), Uint8Array.of(7), Uint8Array.of(8)]) {
+      yield* session(layer, (storage) =>
+        Effect.gen(function*() {
+          const notes = storage[`${kind}Notes`]
+          if (notes === undefined) return
+          Expect.equal(`the ${kind} notes`, yield* notes.read, before)
+          yield* notes.write(bytes)
+        }))
+      before = bytes
+    }
+  })
+
 const diskIdOf = (layer: StorageLayer) => session(layer, (storage) => Effect.succeed(storage.identity.diskId))
 
 const knownAt = (i: number): KnownDisks => ({ isAdmitted: true, disks: new Map([["n2", `disk ${i}`]]) })
@@ -170,17 +186,23 @@ export const log: ReadonlyArray<Claim<StorageLayer>> = [
       }
     }
   ),
-  claim("the last machine notes are there after a restart, and a new storage has none", function*(create) {
+  keepsNotes("machine"),
+  keepsNotes("verdict"),
+  claim("machine notes and verdict notes don't replace each other, even if their writes overlap", function*(create) {
     const layer = yield* create
-    let before: Uint8Array | undefined
-    for (const notes of [Uint8Array.of(0, 255, 128), Uint8Array.of(7), Uint8Array.of(8)]) {
-      yield* session(layer, ({ machineNotes }) =>
-        Effect.gen(function*() {
-          if (machineNotes === undefined) return
-          Expect.equal("the machine notes", yield* machineNotes.read, before)
-          yield* machineNotes.write(notes)
-        }))
-      before = notes
-    }
+    const written = { machine: Uint8Array.of(1), verdict: Uint8Array.of(2, 3) }
+    const kinds = ["machine", "verdict"] as const
+    yield* session(
+      layer,
+      (storage) =>
+        Effect.all(kinds.flatMap((kind) => storage[`${kind}Notes`]?.write(written[kind]) ?? []), { concurrency: 2 })
+    )
+    yield* session(layer, (storage) =>
+      Effect.gen(function*() {
+        for (const kind of kinds) {
+          const notes = storage[`${kind}Notes`]
+          if (notes !== undefined) Expect.equal(`the ${kind} notes beside the others`, yield* notes.read, written[kind])
+        }
+      }))
   })
 ]

@@ -169,6 +169,22 @@ describe("the directory of one of three servers", () => {
       assert.deepStrictEqual(found && SchemaNotes.notes.decode(found), notes)
     }).pipe(quietly))
 
+  it.live("leaves a verdict in the old directory, because the new cluster has no other state to differ from", () =>
+    Effect.gen(function*() {
+      const directory = Path.join(yield* temporaryDirectory, "n1")
+      const verdict = JSON.stringify({ diverged: [{ machine: "orders", index: 3 }] })
+      const notesOf = ({ verdictNotes }: Storage["Service"]) => verdictNotes ?? assert.fail("no notes")
+      const verdictIn = (path: string) => session(layerOf(path), (storage) => notesOf(storage).read)
+      yield* session(
+        layerOf(directory),
+        (storage) => Effect.andThen(storage.persist(writeOf(log)), notesOf(storage).write(Buffer.from(verdict))),
+        three
+      )
+      assert.lengthOf((yield* recovered(directory)).entries, log.length)
+      assert.isUndefined(yield* verdictIn(directory))
+      assert.strictEqual(new TextDecoder().decode(yield* verdictIn(`${directory}.before-recovery`)), verdict)
+    }).pipe(quietly))
+
   // The third directory is left out, because its recovery makes the same changes as the second's.
   for (const [what, { fill, ...expected }] of Object.entries(directories).slice(0, 2)) {
     it.live(

@@ -88,6 +88,16 @@ const mistakes: ReadonlyArray<readonly [title: string, finding: string, mistake:
     "the machine notes: expected",
     () => ({ machineNotes: { read: Effect.undefined, write: () => Effect.void } })
   ],
+  [
+    "forgets the verdict notes",
+    "the verdict notes: expected",
+    () => ({ verdictNotes: { read: Effect.undefined, write: () => Effect.void } })
+  ],
+  [
+    "keeps both kinds of notes in one place",
+    "notes beside the others",
+    ({ machineNotes }) => ({ verdictNotes: machineNotes ?? assert.fail("no notes") })
+  ],
   ["ignores begin", "the recovered configuration.voters[2]", () => ({ begin: () => Effect.void })],
   ["never compacts", "the recovered prev.term: expected 1, but found 0", () => ({ compact: () => Effect.void })],
   ["accepts a damaged snapshot", "finish accepts a wrong snapshot (CRC)", ({ receiveSnapshot }) => ({
