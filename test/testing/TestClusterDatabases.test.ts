@@ -30,6 +30,28 @@ describe("a test cluster with databases", () => {
       assert.isFalse(existsSync(file))
     }))
 
+  it.effect("ends an endless write at statementMsMax, and takes it back", () =>
+    Effect.gen(function*() {
+      const migrations = { orders: "create table orders (item)" }
+      const cluster = yield* TestCluster.make({
+        size: 3,
+        seed: 1,
+        statementMsMax: 300,
+        databases: { shop: { migrations } }
+      })
+      const shop = Database.make(cluster.client, "shop")
+      const endless = "with n(i) as (select 1 union all select i from n) select max(i) from n"
+      // These rows don't fit into SQLite's cache, so they reach a file.
+      const large = { sql: "insert into orders values (zeroblob(7e6))" }
+      const batch = shop.batch([large, large, large, { sql: `insert into orders ${endless}` }])
+      assert.include<object>(yield* TestCluster.whileTimePasses(Effect.flip(batch)), {
+        reason: "TimeLimit",
+        outcome: "not-applied"
+      })
+      yield* TestCluster.whileTimePasses(shop.run("insert into orders values ('tea')"))
+      assert.deepEqual(yield* TestCluster.whileTimePasses(shop.all("select item from orders")), [{ item: "tea" }])
+    }))
+
   it.effect("takes random numbers from its seed", () =>
     Effect.gen(function*() {
       const token = (seed: number) =>

@@ -62,7 +62,7 @@ export interface Options extends SharedOptions, TestedLayers {
   readonly stateMachine?: Layer.Layer<StateMachine>
   /**
    * SQL databases beside the store, as a server takes them. Each node has temporary files, which
-   * survive its crashes. Statements of `client` wait for the migrations, and have no time limit.
+   * survive its crashes. Statements of `client` wait for the migrations.
    */
   readonly databases?: Databases
   /** State machines beside the store, by name. */

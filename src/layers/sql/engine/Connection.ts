@@ -11,6 +11,7 @@ import { type Authorizer, mentionsOwn, ownPrefix, recorderName, Sightings } from
 import { codeOf, Refusal } from "./Failures.ts"
 import { withSchema } from "./MissingFunctions.ts"
 import { type Cost, costOf, type Instruction } from "./StatementCost.ts"
+import * as ThreadTimeLimit from "./ThreadTimeLimit.ts"
 import { type Additions, openWith, toBound } from "./UserFunctions.ts"
 
 /** A compiled statement. */
@@ -165,7 +166,9 @@ export class Connection {
     isPragma = false
   ): A {
     try {
-      return this.authorized(() => call(argumentsOf(statement)), isPragma)
+      const result = this.authorized(() => call(argumentsOf(statement)), isPragma)
+      ThreadTimeLimit.check()
+      return result
     } finally {
       // An iterator clears the values at once, and runs nothing before its first step.
       if (lengthOf(statement.values) > keptLengthMax) compiled.iterate().return?.()
@@ -182,18 +185,19 @@ export class Connection {
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
     this.beforeCompile?.()
     this.authorizer.seen = new Sightings()
-    const compiled = this.authorized(() => this.database.prepare(first), keyword === "pragma")
+    const original = this.authorized(() => this.database.prepare(first), keyword === "pragma")
     // SQLite may compile more while the statement runs.
     const { seen } = this.authorizer
     this.authorizer.seen = new Sightings()
-    if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
+    const source = original.sourceSQL
+    if (reserved.test(source)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
     if (keyword === "select") seen.mayWrite = seen.callsOptimize
     this.authorizer.afterCompile?.(seen, keyword)
+    const compiled = seen.isRecursive ? ThreadTimeLimit.interruptible(this.database, original, keyword) : original
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)
     compiled.setAllowBareNamedParameters(false)
     const columns = compiled.columns().map(({ name }) => name)
-    const source = compiled.sourceSQL
     weigh(compiled, source)
     const prepared = { ...seen, compiled, columns, keyword, mentionsOwn: mentionsOwn(source) }
     return [prepared, fromStatement(text.slice(source.length))]

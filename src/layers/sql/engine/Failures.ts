@@ -11,6 +11,9 @@ export class Refusal extends Error {
   }
 }
 
+/** Ends a whole call, as the end of a process does. See `ThreadTimeLimit.ts`. */
+export class TimeLimitReached extends Error {}
+
 /** SQLite's primary result codes for faults of a statement or its data. */
 const reasonsByCode: Readonly<Record<number, Failure["reason"]>> = {
   1: "Statement",

@@ -1,7 +1,7 @@
 /** The calls with which a server uses a connection, and their frames between two processes. */
 import { Buffer } from "node:buffer"
 import { deserialize, serialize } from "node:v8"
-import { syncCodes } from "./Failures.ts"
+import { syncCodes, TimeLimitReached } from "./Failures.ts"
 
 export interface Call {
   readonly method: string
@@ -32,6 +32,8 @@ export const holdUpMs = 50
 
 export const passedOver: Answer = { trouble: { message: "other calls took long", isFatal: false, isPassedOver: true } }
 
+export const timedOut: Trouble = { message: "the time limit is reached", isFatal: false, isTimeout: true }
+
 /** SQLite's codes for a damaged file. */
 const damaged: ReadonlySet<number> = new Set([11, 26])
 
@@ -41,6 +43,7 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
     const object = target()
     return { value: Reflect.apply(Reflect.get(object, method), object, values) }
   } catch (error) {
+    if (error instanceof TimeLimitReached) return { trouble: timedOut }
     const { errcode = 0, message = String(error), name } = Object(error)
     if (name === "FailedSync" || syncCodes.has(errcode)) {
       return { trouble: { message, isFatal: true, isFailedSync: true } }

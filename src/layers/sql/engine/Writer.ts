@@ -35,6 +35,7 @@ import { toFailure } from "./Failures.ts"
 import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
 import { budget, SpaceLimit } from "./SpaceLimit.ts"
+import * as ThreadTimeLimit from "./ThreadTimeLimit.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
 import type { Additions, WithOptions } from "./UserFunctions.ts"
 import { findDifference } from "./WriterProof.ts"
@@ -297,6 +298,7 @@ export class Writer {
     for (const one of tasks.decode(encoded)) {
       if (all.length > 0) writeSync(this.#progress, Uint32Array.of(all.length), 0, 4, 0)
       room.begin(one.budget)
+      ThreadTimeLimit.restart()
       const last = this.#perform(one)
       all.push(last._tag === "Unchanged" && room.hasRefused ? { ...last, lacksRoom: true } : last)
       size += last._tag === "Committed" ? last.part.length : last.reply.length

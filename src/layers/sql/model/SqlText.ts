@@ -37,6 +37,38 @@ export const firstOf = (sql: string): string => {
   return sql
 }
 
+const wordOrParenthesis = new RegExp(String.raw`${inQuotes}|${comment}|([()]|[\w$:@\u0080-\uffff]+)`, "g")
+const afterWhere = /^(?:\)|group|having|order|limit|union|intersect|except)$/
+
+/** The place of a reader within one pair of parentheses. */
+type Place = "Elsewhere" | "InTable" | "InStep" | "InWhere"
+
+/** Adds a condition to each `select` that follows a `union` in a table of `with`. */
+export const withStepCondition = (sql: string, condition: string): string => {
+  const outer: Array<Place> = []
+  let place: Place = "Elsewhere"
+  let previous = ""
+  return sql.replace(wordOrParenthesis, (found, code?: string) => {
+    if (code === undefined) return found
+    const word = code.toLowerCase()
+    let text = found
+    if (place === "InTable" && word === "select" && /^(?:union|all)$/.test(previous)) place = "InStep"
+    else if (place === "InStep" && word === "where") {
+      text = `${found} ${condition} and (`
+      place = "InWhere"
+    } else if ((place === "InStep" || place === "InWhere") && afterWhere.test(word)) {
+      text = place === "InWhere" ? `) ${found}` : ` where ${condition} ${found}`
+      place = "InTable"
+    }
+    if (word === "(") {
+      outer.push(place)
+      place = /^(?:as|materialized)$/.test(previous) ? "InTable" : "Elsewhere"
+    } else if (word === ")") place = outer.pop() ?? "Elsewhere"
+    previous = word
+    return text
+  })
+}
+
 /** The parameters of a statement. */
 export interface Placeholders {
   /** The number of values for `?` and `?1`. */

@@ -5,7 +5,17 @@ import { Buffer } from "node:buffer"
 import { type ChildProcess, spawn } from "node:child_process"
 import { dirname } from "node:path"
 import type { Duplex, Readable, Writable } from "node:stream"
-import { type Answer, type Call, Frames, passedOver, perform, toFrame, type Trouble } from "../engine/ProcessCalls.ts"
+import {
+  type Answer,
+  type Call,
+  Frames,
+  passedOver,
+  perform,
+  timedOut,
+  toFrame,
+  type Trouble
+} from "../engine/ProcessCalls.ts"
+import * as ThreadTimeLimit from "../engine/ThreadTimeLimit.ts"
 import { type Additions, withCall, type WithOptions } from "../engine/UserFunctions.ts"
 import { processIdleMs } from "../model/Limits.ts"
 import { open, type Opened, type Opening, type Role } from "../process/ConnectionKinds.ts"
@@ -38,12 +48,13 @@ export type MakeHost = <R extends Role>(opening: () => Opening<R>) => Host<R>
 const toEffect = (answer: Answer): Effect.Effect<never, HostError> =>
   "trouble" in answer ? Effect.fail(new HostError(answer.trouble)) : Effect.succeed(answer.value as never)
 
-/** Has no time limits. Nothing here waits, so simulations repeat exactly. */
+/** Nothing here waits, so simulations repeat exactly unless a statement is near its time limit. */
 export const inThread: MakeHost = (opening) => {
   let opened: Opened<Role> | undefined
+  const target = (): object => opened ??= open(opening())
   return {
-    call: (method, values) =>
-      Effect.suspend(() => toEffect(perform(() => opened ??= open(opening()), { method, values }))),
+    call: (method, values, timed) =>
+      Effect.suspend(() => toEffect(ThreadTimeLimit.within(timed?.limitMs, () => perform(target, { method, values })))),
     stop: Effect.sync(() => {
       opened?.close()
       opened = undefined
@@ -144,9 +155,7 @@ class Process {
     // After a pause of the server, the answer may be there already.
     const expire = (): void =>
       void setImmediate(() => {
-        if (this.waiting[0] === first) {
-          this.end({ message: "the time limit is reached", isFatal: false, isTimeout: true })
-        }
+        if (this.waiting[0] === first) this.end(timedOut)
       })
     this.#timer = setTimeout(expire, first.timed.limitMs)
   }

@@ -1,0 +1,69 @@
+/**
+ * The time limit of statements in a test cluster, which has no process to kill. It counts processor
+ * time, so that a busy machine or a debugger fails no test. Outside of `within`, it does nothing.
+ */
+import type { StatementSync } from "node:sqlite"
+import type { DatabaseSync } from "../model/Sqlite.ts"
+import { withStepCondition } from "../model/SqlText.ts"
+import { ownPrefix } from "./Authorizer.ts"
+import { TimeLimitReached } from "./Failures.ts"
+
+/** Calls are synchronous, so a thread runs one at a time. */
+let running: { readonly limitMs: number; beganMs: number } | undefined
+
+const spentMs = (): number => {
+  const { system, user } = process.threadCpuUsage()
+  return (system + user) / 1000
+}
+
+export const within = <A>(limitMs: number | undefined, call: () => A): A => {
+  running = limitMs === undefined ? undefined : { limitMs, beganMs: spentMs() }
+  try {
+    return call()
+  } finally {
+    running = undefined
+  }
+}
+
+/** Gives the next request of a call the whole time. */
+export const restart = (): void => {
+  if (running !== undefined) running.beganMs = spentMs()
+}
+
+export const check = (): void => {
+  if (running !== undefined && spentMs() - running.beganMs > running.limitMs) throw new TimeLimitReached()
+}
+
+const checkName = `${ownPrefix}_has_time`
+
+/** Reading the time takes longer than a simple step of a recursion. */
+const stepsPerCheck = 64
+
+const withCheck = new WeakSet<DatabaseSync>()
+
+const defineCheck = (database: DatabaseSync): void => {
+  let steps = 0
+  database.function(checkName, () => {
+    if (++steps % stepsPerCheck === 0) check()
+    return 1
+  })
+  withCheck.add(database)
+}
+
+const columnsOf = (compiled: StatementSync): string => JSON.stringify(compiled.columns())
+
+/**
+ * Returns a copy of a recursive statement whose steps check the time, because Node can't interrupt
+ * SQLite. Returns the original if a program could tell the two apart.
+ */
+export const interruptible = (database: DatabaseSync, original: StatementSync, keyword: string): StatementSync => {
+  if (running === undefined || !/^(?:with|select|values|insert|replace|update|delete)$/.test(keyword)) return original
+  if (!withCheck.has(database)) defineCheck(database)
+  try {
+    const copy = database.prepare(withStepCondition(original.sourceSQL, `${checkName}()`))
+    // A column without a name is named after its text.
+    return columnsOf(copy) === columnsOf(original) ? copy : original
+  } catch {
+    return original
+  }
+}
