@@ -36,7 +36,7 @@ export const storageContract = (
 
     it.live("it has the optional members that the contract checks", () =>
       Effect.gen(function*() {
-        const { begin, machineNotes, prepareSnapshot } = yield* session(yield* create, Effect.succeed)
-        assert.notInclude([begin, machineNotes, prepareSnapshot], undefined)
+        const { begin, machineNotes, prepareSnapshot, verdictNotes } = yield* session(yield* create, Effect.succeed)
+        assert.notInclude([begin, machineNotes, prepareSnapshot, verdictNotes], undefined)
       }))
   })
