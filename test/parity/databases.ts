@@ -2,6 +2,8 @@
 import { Txn } from "../../src/promise.ts"
 import { around, mib, outcome, type Scenario, take, text, times } from "./scenario.ts"
 
+const endless = "with recursive n(i) as (select 1 union all select i + 1 from n)"
+
 export const databases: ReadonlyArray<Scenario> = [
   {
     claim: "a transaction commits a row and a job, and a watch sees the row",
@@ -90,6 +92,39 @@ export const databases: ReadonlyArray<Scenario> = [
     claim: "a batch has 10,000 statements",
     run: (titan) => around(10_000, (count) => titan.database("shop").batch(times(count, () => ({ sql: "select 1" })))),
     expected: ["ok", "DatabaseError Limit"]
+  },
+  {
+    claim: "an endless read ends at statementMsMax",
+    setup: "a short time for statements",
+    run: (titan) => outcome(titan.database("shop").get(`${endless} select count(*) from n`)),
+    expected: "DatabaseError TimeLimit"
+  },
+  {
+    claim: "an endless write ends at statementMsMax, and leaves no rows",
+    isLong: true,
+    setup: "a short time for statements",
+    run: async (titan) => {
+      const shop = titan.database("shop")
+      return [
+        await outcome(shop.run(`insert into notes (body) ${endless} select i from n`)),
+        await shop.all("select id from notes")
+      ]
+    },
+    expected: ["DatabaseError TimeLimit", []]
+  },
+  {
+    claim: "the writes beside an endless one are applied once",
+    setup: "a short time for statements",
+    isLong: true,
+    run: async (titan) => {
+      const shop = titan.database("shop")
+      const sources = ["values ('a')", `${endless} select max(i) from n`, "values ('b')"]
+      return [
+        await Promise.all(sources.map((rows) => outcome(shop.run(`insert into notes (body) ${rows}`)))),
+        await shop.all("select body from notes order by body")
+      ]
+    },
+    expected: [["ok", "DatabaseError TimeLimit", "ok"], [{ body: "a" }, { body: "b" }]]
   },
   {
     claim: "databaseBytesMax limits a database",

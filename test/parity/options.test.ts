@@ -4,45 +4,11 @@
  * @module-tag slow
  */
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
-import type * as Scope from "effect/Scope"
 import { assert, describe, it } from "vitest"
-import { KeyValueClient, KeyValueStore, RaftClient, Server, StateMachine } from "../../src/index.ts"
-import { Simulation, TestCluster } from "../../src/testing.ts"
-import type { ServerOptions } from "../../src/testing/cluster/ServerOptions.ts"
-import { mib, outcome, tagOf, text, times } from "./scenario.ts"
-import { place, targets } from "./targets.ts"
-
-type Program<A> = Effect.Effect<A, unknown, RaftClient.RaftClient | KeyValueClient.KeyValueClient | Scope.Scope>
-
-const tagged = Effect.match({ onSuccess: () => "ok", onFailure: tagOf })
-
-const simulated = async <A>(options: ServerOptions, program: Program<A>): Promise<A | undefined> => {
-  let result: A | undefined
-  const ends = () => Effect.as(Effect.map(program, (value) => result = value), true)
-  const service = {
-    ...options,
-    world: () => ({}),
-    layer: () => Layer.empty,
-    request: () => Effect.void,
-    rules: { ends }
-  }
-  await Effect.runPromise(
-    Simulation.checkService(service, { seeds: 1, size: 1, keep: [], faultyMs: 1000, settleMs: 3000 })
-  )
-  return result
-}
-
-const tested = <A>(options: TestCluster.LayerOptions, program: Program<A>): Promise<A> =>
-  Effect.runPromise(Effect.provide(Effect.scoped(program), TestCluster.layer({ size: 1, ...options })))
-
-const served = async <A>(options: object, program: Program<A>): Promise<A> => {
-  const { options: own, remove } = await place()
-  const layer = Layer.provide(Server.layer({ ...options, ...own }), Logger.layer([]))
-  return Effect.runPromise(Effect.provide(Effect.scoped(program), layer)).finally(remove)
-}
+import { KeyValueClient, KeyValueStore, RaftClient, StateMachine } from "../../src/index.ts"
+import { mib, outcome, tagged, text } from "./scenario.ts"
+import { served, simulated, targets, tested } from "./targets.ts"
 
 const put = (length: number) => KeyValueClient.KeyValueClient.use((store) => store.put("a", text(length)))
 
@@ -86,38 +52,6 @@ describe.each(Object.entries({ "Server.layer": served, "TestCluster.layer": test
     it("limits values by default, and takes a higher limit", async () => {
       assert.strictEqual(await run({}, tagged(put(2 * mib))), "TooLarge")
       assert.strictEqual(await run({ valueBytesMax: "2MiB" }, tagged(put(2 * mib))), "ok")
-    })
-
-    it("takes the options of Raft and of the client", async () => {
-      const program = Effect.gen(function*() {
-        const client = yield* RaftClient.RaftClient
-        const writes = yield* Effect.all(times(2, () => tagged(put(1))), { concurrency: 2 })
-        return [writes, yield* tagged(client.transferLeadership("n9"))]
-      })
-      assert.deepStrictEqual(await run({ heartbeatMs: 100, client: { waitingMax: 1, deadlineMs: 30_000 } }, program), [
-        ["ok", "Overloaded"],
-        "ChangeRefused"
-      ])
-    })
-
-    it("gives up a read at the client's deadline", async () => {
-      const read = KeyValueClient.KeyValueClient.use((store) =>
-        store.get("a", { consistency: "stale", minIndex: Number.MAX_SAFE_INTEGER })
-      )
-      assert.include(await run({ client: { deadlineMs: 50 } }, Effect.flip(read)), {
-        _tag: "DeadlineExceeded",
-        deadlineMs: 50
-      })
-    })
-
-    it("tells the holder of a revoked lease", async () => {
-      const program = Effect.gen(function*() {
-        const store = yield* KeyValueClient.KeyValueClient
-        const lease = yield* store.lease({ ttl: "3 seconds" })
-        yield* store.leases.revoke(lease)
-        return yield* tagged(lease.lost)
-      })
-      assert.strictEqual(await run({}, program), "LeaseLost")
     })
   }
 )

@@ -1,4 +1,5 @@
 /** The form of a scenario, and the options of its servers. */
+import * as Effect from "effect/Effect"
 import type { CommandContext, InMemoryOptions, TitanClient } from "../../src/promise.ts"
 
 export const mib = 1 << 20
@@ -45,6 +46,8 @@ export const setups = {
     recordChanges: false,
     databases: { shop: { migrations }, broken: { migrations: { "1": "create nothing" } } }
   },
+  "a short time for statements": { client, statementMsMax: 1500, databases: { shop: { migrations } } },
+  "the largest values": { client, valueBytesMax: "8MiB", machines: { notes }, databases: { shop: { migrations } } },
   "a client with a short queue": { client: { ...client, waitingMax: 2 } }
 } satisfies Record<string, InMemoryOptions>
 
@@ -53,6 +56,8 @@ export interface Scenario {
   readonly setup?: keyof typeof setups
   readonly run: (titan: TitanClient) => Promise<unknown>
   readonly expected: unknown
+  /** Only `npm run test:long -- faults` runs it. */
+  readonly isLong?: boolean
   /** Other values, where the own client of a real leader and a remote client differ. */
   readonly except?: { readonly serve?: unknown; readonly connect?: unknown }
 }
@@ -64,6 +69,8 @@ export const tagOf = (error: unknown): string => {
 
 /** Returns "ok", or the tag of the error. */
 export const outcome = (call: Promise<unknown>): Promise<string> => call.then(() => "ok", tagOf)
+
+export const tagged = Effect.match({ onSuccess: () => "ok", onFailure: tagOf })
 
 /** Returns the outcomes at a limit and just beyond it. */
 export const around = async (

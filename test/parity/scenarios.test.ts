@@ -4,15 +4,18 @@
  * @module-tag slow
  */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
+import { DatabaseError } from "../../src/layers/sql/client/DatabaseError.ts"
 import type { TitanClient } from "../../src/promise.ts"
 import { rows, type Tag } from "../../src/services/ErrorTable.ts"
 import { coordination } from "./coordination.ts"
 import { databases } from "./databases.ts"
+import { largest } from "./largest.ts"
 import { machines } from "./machines.ts"
+import { programs, services } from "./programs.ts"
 import { queues } from "./queues.ts"
 import { outcome, type Scenario, setups } from "./scenario.ts"
 import { store } from "./store.ts"
-import { targets } from "./targets.ts"
+import { served, simulated, targets, tested } from "./targets.ts"
 
 const last: Scenario = {
   claim: "a closed client refuses calls",
@@ -20,7 +23,9 @@ const last: Scenario = {
   expected: "Closed"
 }
 
-const scenarios = [...store, ...coordination, ...queues, ...databases, ...machines, last]
+const scenarios = [...store, ...coordination, ...queues, ...databases, ...machines, ...largest, last]
+
+const tagsOf = (isLong = false) => ({ tags: isLong ? ["long/faults"] : [] })
 
 for (const [target, start] of Object.entries(targets)) {
   describe.each(Object.entries(setups))(`${target} with %s`, (name, options) => {
@@ -28,12 +33,30 @@ for (const [target, start] of Object.entries(targets)) {
     beforeAll(async () => void (titan = await start(options)))
     afterAll(() => titan.close())
     for (
-      const { claim, except = {}, expected, run } of scenarios.filter(({ setup = "default limits" }) => setup === name)
+      const { claim, except = {}, expected, isLong, run } of scenarios.filter(({ setup = "default limits" }) =>
+        setup === name
+      )
     ) {
-      it(claim, async () => assert.deepStrictEqual(await run(titan), Reflect.get(except, target) ?? expected))
+      it(
+        claim,
+        tagsOf(isLong),
+        async () => assert.deepStrictEqual(await run(titan), Reflect.get(except, target) ?? expected)
+      )
     }
   })
 }
+
+describe.each([
+  ["Server.layer", served, [...programs, ...services]],
+  ["TestCluster.layer", tested, [...programs, ...services]],
+  ["checkService", simulated, services]
+])("a program in %s", (_, start, list) => {
+  for (const { claim, expected, isLong, run } of list) {
+    it(claim, tagsOf(isLong), async () => assert.deepStrictEqual(await run(start), expected))
+  }
+})
+
+const results = JSON.stringify([...scenarios, ...programs, ...services].map(({ expected }) => expected))
 
 const withoutScenario: Readonly<Record<string, ReadonlyArray<Tag>>> = {
   "test clusters have no HTTP API": [
@@ -47,12 +70,14 @@ const withoutScenario: Readonly<Record<string, ReadonlyArray<Tag>>> = {
     "NotReady"
   ],
   "test clusters have no tokens": ["Unauthenticated", "Forbidden"],
-  "a client tries again instead": ["NotLeader", "NoLeader", "ReadUnconfirmed", "Behind", "Stopped"],
-  "it needs a fault or a race": ["OutcomeUnknown", "SessionExpired", "Contended", "SnapshotFailed"],
-  "options.test.ts compares it, with the client of Effect": ["ChangeRefused", "DeadlineExceeded", "LeaseLost"]
+  "a client tries again instead": ["NotLeader", "NoLeader", "ReadUnconfirmed", "Behind", "Stopped"]
 }
 
 it("each error has a scenario, or a reason why it has none", () => {
-  const words = new Set(JSON.stringify(scenarios.map(({ expected }) => expected)).match(/\w+/g))
+  const words = new Set(results.match(/\w+/g))
   assert.sameMembers(Object.keys(rows).filter((tag) => !words.has(tag)), Object.values(withoutScenario).flat())
+})
+
+it("each reason of a DatabaseError has a scenario", () => {
+  for (const reason of DatabaseError.fields.reason.literals) assert.include(results, `"DatabaseError ${reason}"`)
 })

@@ -3,9 +3,11 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import type * as Scope from "effect/Scope"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { type KeyValueClient, type RaftClient, Server } from "../../src/index.ts"
 import { connect, serve, serveInMemory, type ServeOptions, type TitanClient } from "../../src/promise.ts"
 import * as Cache from "../../src/promise/Cache.ts"
 import * as CircuitBreaker from "../../src/promise/CircuitBreaker.ts"
@@ -18,13 +20,14 @@ import * as Database from "../../src/promise/sql/Database.ts"
 import * as StateMachines from "../../src/promise/StateMachines.ts"
 import * as Store from "../../src/promise/Store.ts"
 import type { ServerOptions } from "../../src/testing/cluster/ServerOptions.ts"
+import * as Simulation from "../../src/testing/Simulation.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
 
 type Options = ServerOptions & Pick<ServeOptions, "machines">
 
 /** Returns the id, address and directory of a single server. */
-export const place = async () => {
+const place = async () => {
   const url = `http://127.0.0.1:${await Effect.runPromise(freePorts(1))}`
   const directory = mkdtempSync(join(tmpdir(), "titan-parity-"))
   return {
@@ -75,3 +78,30 @@ export const targets = { serve: real, connect: remote, "TestCluster.layer": laye
   string,
   (options: Options) => Promise<TitanClient>
 >
+
+export type Program<A> = Effect.Effect<A, unknown, RaftClient.RaftClient | KeyValueClient.KeyValueClient | Scope.Scope>
+
+export const simulated = async <A>(options: ServerOptions, program: Program<A>): Promise<A | undefined> => {
+  let result: A | undefined
+  const ends = () => Effect.as(Effect.map(program, (value) => result = value), true)
+  const service = {
+    ...options,
+    world: () => ({}),
+    layer: () => Layer.empty,
+    request: () => Effect.void,
+    rules: { ends }
+  }
+  await Effect.runPromise(
+    Simulation.checkService(service, { seeds: 1, size: 1, keep: [], faultyMs: 1000, settleMs: 3000 })
+  )
+  return result
+}
+
+export const tested = <A>(options: TestCluster.LayerOptions, program: Program<A>): Promise<A> =>
+  Effect.runPromise(Effect.provide(Effect.scoped(program), TestCluster.layer({ size: 1, ...options })))
+
+export const served = async <A>(options: object, program: Program<A>): Promise<A> => {
+  const { options: own, remove } = await place()
+  const layer = Layer.provide(Server.layer({ ...options, ...own }), Logger.layer([]))
+  return Effect.runPromise(Effect.provide(Effect.scoped(program), layer)).finally(remove)
+}
