@@ -72,4 +72,6 @@ const scenarios: ReadonlyArray<Scenario> = [
   }
 ]
 
-export const largest = scenarios.map((one): Scenario => ({ ...one, setup: "the largest values", isLong: true }))
+const asLong = (one: Scenario): Scenario => ({ ...one, setup: "the largest values", isLong: true })
+
+export const largest = scenarios.map(asLong)
