@@ -46,6 +46,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "offerAgain(context, id, next, running.createRevision)",
     replace: "store.delete(keys.job(id))",
     ...simulated,
+    clients: "programs/queues/Kill",
     property: /^no job is lost|^a job is completed only when it is done/
   },
   {
