@@ -8,6 +8,8 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
 import * as LostQuorum from "../../layers/storage/LostQuorum.ts"
+import * as MachineFile from "../../layers/storage/MachineFile.ts"
+import { readVerdict } from "../../services/node/OwnVerdict.ts"
 import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
@@ -120,6 +122,18 @@ const describeResult = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone
   ].join("\n")
 }
 
+/** A verdict that can't be read must not prevent a recovery. */
+const warnIfDiverged = Effect.fnUntraced(function*({ directory, held: { identity } }: LostQuorum.Found) {
+  for (const { index, machine } of yield* readVerdict(MachineFile.read(directory, identity, "verdict"))) {
+    yield* Console.error(
+      `WRONG STATE: on ${identity.nodeId}, ${
+        machine || "the state machine"
+      } differed from the majority at entry ${index}. `
+        + "The new cluster would keep this state. Recover another server if you can.\n"
+    )
+  }
+}, (warning) => Effect.ignore(warning))
+
 const print = (flags: Flags, json: unknown, text: string) =>
   Console.log(flags.json ? JSON.stringify(json, null, 2) : text)
 
@@ -136,6 +150,7 @@ const recover = Effect.fnUntraced(function*(flags: Flags) {
       `${nodeId}, in ${found.directory}, is already the only server of its cluster ${clusterId}: there is nothing to do`
     return yield* print(flags, toJson(found, true, clusterId), text)
   }
+  yield* warnIfDiverged(found)
   if (!flags.yes) {
     yield* print(flags, toJson(found, false, undefined), describePlan(found))
     return yield* usageError("nothing was changed; to recover the server, add --yes")

@@ -23,6 +23,10 @@ type Differences = ReadonlyArray<Difference>
 
 const format = jsonBytes(Schema.Struct({ diverged: Schema.Array(Difference) }))
 
+/** Reads a stored verdict. */
+export const readVerdict = <E>(read: Effect.Effect<Uint8Array | undefined, E>): Effect.Effect<Differences, unknown> =>
+  Effect.flatMap(read, (bytes) => Effect.try(() => bytes === undefined ? [] : format.decode(bytes).diverged))
+
 type Standing =
   | { readonly _tag: "Uncompared" }
   /** An earlier process had diverged, and this one has not been compared yet. */
@@ -95,8 +99,7 @@ export class OwnVerdict {
   }
 
   #read(): Effect.Effect<Differences | undefined> {
-    return (this.#notes?.read ?? Effect.undefined).pipe(
-      Effect.flatMap((bytes) => Effect.try(() => bytes === undefined ? [] : format.decode(bytes).diverged)),
+    return readVerdict(this.#notes?.read ?? Effect.undefined).pipe(
       Effect.catch(() =>
         Effect.as(Effect.logWarning("cannot read the verdict of the last comparison, so it is dropped"), undefined)
       )

@@ -16,6 +16,7 @@ import * as File from "../../../src/layers/storage/wal/File.ts"
 import * as SchemaLayout from "../../../src/services/machine/SchemaLayout.ts"
 import * as SchemaNotes from "../../../src/services/machine/SchemaNotes.ts"
 import type { Storage, StorageError } from "../../../src/services/Storage.ts"
+import { runHere } from "../../cli/titan.ts"
 import { entryAt, reopen, session, writeOf } from "../../contracts/storage.ts"
 import { isSameTree, powerLossTrees, type Tree, treeOf, writeTree } from "../directoryTree.ts"
 import {
@@ -169,7 +170,7 @@ describe("the directory of one of three servers", () => {
       assert.deepStrictEqual(found && SchemaNotes.notes.decode(found), notes)
     }).pipe(quietly))
 
-  it.live("leaves a verdict in the old directory, because the new cluster has no other state to differ from", () =>
+  it.live("warns of a verdict, and leaves it behind, because the new cluster has no other state to differ from", () =>
     Effect.gen(function*() {
       const directory = Path.join(yield* temporaryDirectory, "n1")
       const verdict = JSON.stringify({ diverged: [{ machine: "orders", index: 3 }] })
@@ -180,6 +181,8 @@ describe("the directory of one of three servers", () => {
         (storage) => Effect.andThen(storage.persist(writeOf(log)), notesOf(storage).write(Buffer.from(verdict))),
         three
       )
+      const { stderr } = yield* runHere(["recover", "--data-dir", directory, "--as-single-node"])
+      assert.include(stderr, "WRONG STATE: on n1, orders differed from the majority at entry 3")
       assert.lengthOf((yield* recovered(directory)).entries, log.length)
       assert.isUndefined(yield* verdictIn(directory))
       assert.strictEqual(new TextDecoder().decode(yield* verdictIn(`${directory}.before-recovery`)), verdict)

@@ -12,7 +12,8 @@ import { TimeLimitReached } from "./Failures.ts"
 let running: { readonly limitMs: number; beganMs: number } | undefined
 
 const spentMs = (): number => {
-  const { system, user } = process.threadCpuUsage()
+  // Other runtimes count only for the whole process.
+  const { system, user } = process.threadCpuUsage?.() ?? process.cpuUsage()
   return (system + user) / 1000
 }
 
