@@ -230,10 +230,9 @@ class Worker<E, R> {
   readonly #attempt = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, decided: Decided) {
     const { giveUp, lease, nextId } = yield* RcRef.get(this.#claimants)
     const nowMs = yield* this.#now(lease)
-    // After a restore, the known state belongs to another timeline. A bound lease then fails.
-    const { timeline } = this.#view
-    const isPresent = (timeline !== undefined && lease.isBoundTo?.(timeline.id) === true)
-      || this.#view.expect(yield* untilAnswered(this.#store.timeline))
+    // After a restore, the known state belongs to another timeline. The read also proves a quorum:
+    // a start that is sent during an outage could commit after this program has gone.
+    const isPresent = this.#view.expect(yield* untilAnswered(this.#store.timeline))
     if (!isPresent) return void (yield* Deferred.succeed(decided, Decision.again))
     const { situation } = this.#view
     const decision = situation === undefined ? Decision.again : this.#decide(situation, nowMs)

@@ -4,6 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { Patience } from "../../../src/layers/coordination/WaitLimit.ts"
@@ -107,3 +108,21 @@ describe("a job of a cluster that is restored from a backup", () => {
       assert.strictEqual(view.jobRevision, 50)
     }))
 })
+
+it.effect("a copy that stops during an outage leaves the run that was due to the next copy", () =>
+  Effect.gen(function*() {
+    const cluster = yield* TestCluster.TestCluster
+    const runs: Array<number> = []
+    const job = CronJob.run("tick", "* * * * *", ({ at }) => Effect.sync(() => runs.push(at.getTime())))
+    const first = yield* Effect.forkChild(job)
+    yield* TestClock.setTime(119_950)
+    const leader = yield* cluster.awaitLeader
+    const followers = cluster.ids.filter((id) => id !== leader)
+    yield* Effect.forEach(followers, (id) => cluster.crash(id))
+    yield* TestClock.adjust("1 second")
+    yield* Fiber.interrupt(first)
+    yield* cluster.restart(followers[0] ?? "")
+    yield* Effect.forkChild(as(KeyValueClient.make(cluster.client))(job))
+    yield* TestClock.setTime(190_000)
+    assert.deepStrictEqual(runs, [60_000, 120_000, 180_000])
+  }).pipe(Effect.provide(TestCluster.layer())))

@@ -148,7 +148,7 @@ describe("skipping idle time", () => {
   const stepsMax: Record<keyof typeof periodic, number> = {
     "put": 18,
     "lock": 60,
-    "cron job": 27,
+    "cron job": 33,
     "scheduled job": 37,
     "delayed job": 46,
     "insert": 18

@@ -98,12 +98,6 @@ export interface Lease {
    * the clock of this machine. It may be ahead by the time of a round trip.
    */
   readonly leaderTimeMs: Effect.Effect<number>
-  /**
-   * Returns whether a write that attaches a key to the lease fails in every other timeline.
-   *
-   * @internal
-   */
-  readonly isBoundTo?: (timeline: string) => boolean
 }
 
 /**
@@ -285,7 +279,6 @@ export const scoped = (store: StoreAccess, hooks: TestHooks.TestHooks = TestHook
     const lease: Lease = {
       id,
       ttlMs: first.ttlMs,
-      isBoundTo: (timeline) => store.timelineOf(id) === timeline,
       lost: Deferred.await(lost),
       whileHeld: (work) => Effect.raceFirst(work, Deferred.await(lost)),
       remainingMs: Effect.sync(() => kept.remainingMs(instant(clock))),

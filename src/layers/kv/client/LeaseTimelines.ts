@@ -23,7 +23,6 @@ export interface LeaseTimelines<E1, E2> {
   readonly write: (command: Write) => Effect.Effect<StoreResult, E1>
   readonly revoke: (command: Revoke) => Effect.Effect<StoreResult, E1>
   readonly keepAlive: (query: KeepAlive) => Effect.Effect<StoreAnswer, E2>
-  readonly timelineOf: (lease: number) => string | undefined
 }
 
 /**
@@ -98,7 +97,6 @@ export const make = <E1 extends { readonly _tag: string }, E2>(
         answer._tag === "Timeline" ? { _tag: "KeptAlive", leases: query.leases.map(ended), driftPercent: 0 } : answer)
 
   return {
-    timelineOf: (lease) => timelines.get(lease),
     grant: Effect.fnUntraced(function*(command) {
       latest ??= yield* present
       while (latest !== undefined) {

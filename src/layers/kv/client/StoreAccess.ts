@@ -212,8 +212,6 @@ export interface StoreAccess extends Writes<ProposeError> {
   readonly within: (timeline: string) => Pick<StoreAccess, "read">
   /** Returns the present timeline, or `undefined` if some members don't know timelines yet. */
   readonly timeline: Effect.Effect<Timeline | undefined, ReadError | Malformed>
-  /** Returns the only timeline in which this client attaches keys to a lease, if there is one. */
-  readonly timelineOf: (lease: number) => string | undefined
 }
 
 /** The servers of a new cluster agree on the feature level within less than a second. */
@@ -264,7 +262,6 @@ export const on = (client: RaftClient["Service"]): StoreAccess => {
   const text = textKeys(client)
   const access: StoreAccess = {
     timeline,
-    timelineOf: leases.timelineOf,
     write: (command, expected) => Effect.flatMap(execute(command), (result) => expecting(result, expected)),
     read: (query, expected, reading = {}) =>
       Effect.flatMap(
