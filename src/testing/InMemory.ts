@@ -77,7 +77,7 @@ const clockOf = ({ clock }: SimulatedTime, time: ProgramTime, run: Run): InMemor
     now: clock.currentTimeMillisUnsafe,
     advance: (duration) => time.follow(run(advance(duration)), { patienceMs: 0 }),
     sleep: (duration, options) =>
-      time.follow(sleep(duration, options), undefined, () => `clock.sleep(${JSON.stringify(duration)})`)
+      time.followSleep(sleep(duration, options), () => `clock.sleep(${JSON.stringify(duration)})`)
   }
 }
 

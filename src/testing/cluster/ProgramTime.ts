@@ -50,6 +50,8 @@ const advice = "Only calls move the clock, each by up to a minute. "
 interface Callback {
   /** The number of Titan's promises that it awaits. */
   waits: number
+  /** The number of those that are sleeps, which may be time limits for real work. */
+  sleeps: number
   /** The sign of real input or output since its last wait. */
   input: "unknown" | "begun" | "none"
   hasWaitedForThread: boolean
@@ -60,6 +62,8 @@ interface Callback {
 }
 
 const isWorking = ({ input, waits }: Callback): boolean => waits === 0 && input !== "none"
+
+const awaitsNoCall = ({ sleeps, waits }: Callback): boolean => waits === sleeps
 
 /** A call that can let time pass. */
 export interface Call {
@@ -133,12 +137,16 @@ export class ProgramTime implements Pace {
 
   claim(): Claim | undefined {
     const callback = this.#owner()
-    if (callback !== undefined) return claimWhile(() => !callback.hasEnded && callback.waits === 0)
+    if (callback !== undefined) return claimWhile(() => !callback.hasEnded && awaitsNoCall(callback))
     return this.#keepsTurn() ? claimWhile(this.#keepsTurn) : undefined
   }
 
   waitsElsewhere(): boolean {
     return this.#keepsTurn() || [...this.#callbacks].some(({ waits }) => waits === 0)
+  }
+
+  isReading(): boolean {
+    return [...this.#callbacks].some((callback) => callback.hasDoneRealWork && awaitsNoCall(callback))
   }
 
   /** Names an effect in the warning about a test that hangs. */
@@ -173,13 +181,27 @@ export class ProgramTime implements Pace {
 
   /** Follows a promise of Titan. With `call`, time passes while the test awaits it. */
   follow<A>(promise: Promise<A>, call?: Call, name?: () => string): Promise<A> {
+    return this.#follow(promise, call, name, false)
+  }
+
+  followSleep(promise: Promise<void>, name: () => string): Promise<void> {
+    return this.#follow(promise, undefined, name, true)
+  }
+
+  #follow<A>(
+    promise: Promise<A>,
+    call: Call | undefined,
+    name: (() => string) | undefined,
+    isSleep: boolean
+  ): Promise<A> {
     let isAwaited = false
     return onAwaited(promise, () => {
       if (isAwaited) return
       isAwaited = true
-      const { handler } = this.#time.work.servers
+      const handler = isSleep ? undefined : this.#time.work.servers.handler
       if (handler !== undefined) handler.waits++
       const callback = this.#owner()
+      if (callback !== undefined && isSleep) callback.sleeps++
       if (callback !== undefined) callback.waits++
       else if (call !== undefined) this.#awaited.set(call, this.#time.nowMs + (call.patienceMs ?? patienceMs))
       if (name !== undefined) this.#named.add(name)
@@ -187,6 +209,7 @@ export class ProgramTime implements Pace {
         if (handler !== undefined) handler.waits--
         if (name !== undefined) this.#named.delete(name)
         if (callback !== undefined) {
+          if (isSleep) callback.sleeps--
           Object.assign(callback, { waits: callback.waits - 1, input: "unknown", sinceMs: undefined })
         }
         if (call !== undefined && this.#awaited.delete(call)) {
@@ -205,6 +228,7 @@ export class ProgramTime implements Pace {
   async run<A>(work: () => Promise<A> | A, call: Call = {}): Promise<A> {
     const callback: Callback = call.callback = {
       waits: 0,
+      sleeps: 0,
       input: "unknown",
       hasWaitedForThread: false,
       hasEnded: false

@@ -7,8 +7,9 @@ interface Wait {
   readonly asyncId: number
   /** The fibers that the promise may have started. While one runs, it waits for the cluster. */
   readonly later: Array<AnyFiber>
-  /** The fibers that the same callback has started, such as the timer of `Effect.timeout`. */
+  /** The fibers that other fibers have forked meanwhile, such as the timer of `Effect.timeout`. */
   readonly siblings: Array<AnyFiber>
+  hasTimeout?: true
   sinceMs?: number
 }
 
@@ -16,6 +17,10 @@ const isRunning = (fiber: AnyFiber): boolean => fiber.pollUnsafe() === undefined
 
 export class PromiseWaits {
   readonly #waits = new Map<AnyFiber, Wait>()
+  /** The callback that has last resumed a fiber. Fibers that start in it are forks. */
+  #resumingId: number | undefined
+  /** The callback that has last started a fiber that is no fork. */
+  #startingId: number | undefined
 
   begin(fiber: AnyFiber): void {
     this.#waits.set(fiber, { asyncId: executionAsyncId(), later: [], siblings: [] })
@@ -25,17 +30,32 @@ export class PromiseWaits {
     if (this.#waits.size > 0) this.#waits.delete(fiber)
   }
 
+  /** Notes that a known fiber runs outside of the scheduler. */
+  onContinued(): void {
+    if (executionAsyncId() !== this.#startingId) this.#resumingId = executionAsyncId()
+  }
+
   /** Notes a fiber that the scheduler has not started. */
   onStarted(fiber: AnyFiber): void {
+    const isFork = executionAsyncId() === this.#resumingId
+    if (!isFork) this.#startingId = executionAsyncId()
     for (const { asyncId, later, siblings } of this.#waits.values()) {
-      if (asyncId === executionAsyncId()) siblings.push(fiber)
+      if (isFork || asyncId === executionAsyncId()) siblings.push(fiber)
       else later.push(fiber)
     }
   }
 
-  /** A promise that races with `adjust` is a time limit of the test. */
+  /** `Effect.timeout` forks its timer right after its work. */
+  onSleep(fiber: AnyFiber | undefined): void {
+    if (this.#waits.size === 0 || fiber === undefined) return
+    for (const wait of this.#waits.values()) if (wait.siblings[0] === fiber) wait.hasTimeout = true
+  }
+
+  /** A promise that races with `adjust` is a time limit of the test, unless it has a timeout. */
   onAdjust(fiber: AnyFiber | undefined): void {
-    for (const { later, siblings } of this.#waits.values()) if (fiber && siblings.includes(fiber)) later.push(fiber)
+    for (const { hasTimeout, later, siblings } of this.#waits.values()) {
+      if (fiber && !hasTimeout && siblings.includes(fiber)) later.push(fiber)
+    }
   }
 
   /** Returns whether the clock must wait, and gives up the waits that are too long. */

@@ -4,6 +4,7 @@
 export interface Resource {
   readonly hasRef?: () => boolean | undefined
   readonly ondone?: unknown
+  readonly args?: ReadonlyArray<unknown>
   readonly buffer?: unknown
   readonly _destroyed?: boolean
   readonly _idleTimeout?: number

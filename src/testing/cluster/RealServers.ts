@@ -1,5 +1,5 @@
 /** Follows the code of the servers in this process, to tell their timers from those of the test. */
-import { AsyncLocalStorage } from "node:async_hooks"
+import { AsyncLocalStorage, executionAsyncResource } from "node:async_hooks"
 import type { ServerResponse } from "node:http"
 import { Socket } from "node:net"
 import { type Claim, limitMsMin } from "./RealOperations.ts"
@@ -9,15 +9,24 @@ import type { RealSockets } from "./RealSockets.ts"
 export interface Handler {
   socket: Socket | undefined
   readonly response?: ServerResponse
-  /** The number of Titan's promises that it awaits. Meanwhile its timers are time limits. */
+  /** The number of Titan's calls that it awaits. Meanwhile its timers are time limits. */
   waits: number
+  /** The number of its timers that have fired while its socket stayed at `written` bytes. */
+  silence?: { readonly written: number | undefined; readonly timers: number }
 }
 
 /** A longer delay of a response would outlast the clock's wait, in milliseconds. */
 const delayMsMax = 2000
 
+/** A handler that sends nothing after this many timers polls, perhaps for the clock. */
+const silentTimersMax = 3
+
+const silentTimers = ({ silence, socket }: Handler): number =>
+  silence !== undefined && silence.written === socket?.bytesWritten ? silence.timers : 0
+
 export class RealServers {
   readonly #inside = new AsyncLocalStorage<Handler>()
+  readonly #byTimer = new WeakMap<object, Handler>()
   readonly #sockets: RealSockets
 
   readonly channels = {
@@ -46,6 +55,8 @@ export class RealServers {
   }
 
   beforeCallback(asyncId: number): void {
+    const woken = this.#byTimer.get(executionAsyncResource())
+    if (woken !== undefined) woken.silence = { written: woken.socket?.bytesWritten, timers: silentTimers(woken) + 1 }
     const handle = this.#sockets.serving.get(asyncId)
     if (handle !== undefined) {
       this.#inside.enterWith({ socket: handle instanceof Socket ? handle : undefined, waits: 0 })
@@ -53,13 +64,14 @@ export class RealServers {
   }
 
   /** Claims a timer of the running handler, for as long as a client waits for its answer. */
-  claim(): Claim | undefined {
+  claim(timer: object): Claim | undefined {
     const { handler } = this
     if (handler === undefined) return undefined
+    this.#byTimer.set(timer, handler)
     return (ms) => {
       const { response, socket, waits } = handler
       if (waits > 0 || response?.writableEnded === true || !this.#sockets.owing.has(socket)) return false
-      return ms < (response?.headersSent === true ? limitMsMin : delayMsMax)
+      return silentTimers(handler) < silentTimersMax && ms < (response?.headersSent === true ? limitMsMin : delayMsMax)
     }
   }
 }

@@ -12,7 +12,7 @@ const streamGapMs = 100
 /** A socket of an unknown protocol that has no answer after this time may only write. */
 const answerMsMax = 250
 
-/** Such a response has no end to wait for. */
+/** Such a response may have no end to wait for. */
 export const isEventStream = (contentType: unknown): boolean => /^text\/event-stream/i.test(String(contentType))
 
 /** A request of `fetch` or undici. */
@@ -60,9 +60,14 @@ export class RealSockets {
   readonly #traffic = new WeakMap<Socket, Traffic>()
   readonly #byAsyncId = new Map<number | undefined, Socket>()
   readonly #isAwaited: () => boolean
+  readonly #isReading: () => boolean
 
-  /** `isAwaited` tells whether the program is known to wait for something other than Titan. */
-  constructor(isAwaited: () => boolean) {
+  /**
+   * `isAwaited` tells whether the program is known to wait for something other than Titan, and
+   * `isReading` whether that may be an event stream.
+   */
+  constructor(isAwaited: () => boolean, isReading: () => boolean) {
+    this.#isReading = isReading
     this.#isAwaited = isAwaited
   }
 
@@ -97,9 +102,14 @@ export class RealSockets {
 
   #expectsData(socket: NodeSocket, isOwnServer: boolean): boolean {
     const request = this.requests.get(socket)
-    if (request !== undefined && !request.completed && !request.aborted) return !this.eventStreams.has(request)
+    if (request !== undefined && !request.completed && !request.aborted) {
+      return !this.eventStreams.has(request) || this.#isReading()
+    }
     const { _httpMessage: message } = socket
-    if (message) return message.res?.complete !== true && !isEventStream(message.res?.headers["content-type"])
+    if (message) {
+      return message.res?.complete !== true &&
+        (!isEventStream(message.res?.headers["content-type"]) || this.#isReading())
+    }
     const traffic = this.#update(socket)
     if (!hasReader(socket)) return false
     const nowMs = RealTime.nowMs()

@@ -6,6 +6,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import type { Socket } from "node:net"
 import * as RealTime from "../../services/RealTime.ts"
 import * as RealOperations from "./RealOperations.ts"
+import { RealReaders } from "./RealReaders.ts"
 import { RealServers } from "./RealServers.ts"
 import { type HttpRequest, isEventStream, RealSockets } from "./RealSockets.ts"
 
@@ -64,6 +65,8 @@ interface Options {
   readonly claim?: () => RealOperations.Claim | undefined
   /** Returns whether the program is known to wait for something other than Titan. */
   readonly isAwaited?: () => boolean
+  /** Returns whether a callback may be waiting for an event stream. */
+  readonly isReading?: () => boolean
   /** Returns whether the test moves the clock. */
   readonly isAdjusting?: () => boolean
   readonly background?: Background
@@ -74,7 +77,11 @@ type Work = Pick<RealOperations.Operation, "name" | "source">
 export class RealWork {
   readonly #options: Options
   readonly #operations = new Map<unknown, RealOperations.Operation>()
-  readonly #sockets = new RealSockets(() => this.#options.isAwaited?.() === true)
+  readonly #readers = new RealReaders()
+  readonly #sockets = new RealSockets(
+    () => this.#options.isAwaited?.() === true,
+    () => this.#options.isReading?.() === true || (this.#options.isAdjusting?.() !== true && this.#readers.isReading())
+  )
   readonly servers: RealServers = new RealServers(this.#sockets)
   /** A stream may tick for ever, so it must not delay a test that moves the clock. */
   readonly #streamClaim = RealOperations.claimWhile(() => this.#options.isAdjusting?.() !== true)
@@ -143,6 +150,7 @@ export class RealWork {
   readonly #onInit = (id: number, type: string, _: number, resource: RealOperations.Resource): void => {
     if (type === "effect/Fiber" || shared.isUnseen || this.#options.onBegun?.(type) === false) return
     if (type === "PROMISE" || isClusterTask(type)) return
+    if (type === "TickObject") return this.#readers.onTick(resource)
     if (type === "Timeout") return this.#add(id, this.#ofTimer(resource))
     // The server may accept the connection before the next scan.
     if (type === "TCPCONNECTWRAP") this.#sockets.scan()
@@ -156,7 +164,7 @@ export class RealWork {
   #ofTimer(timer: RealOperations.Resource): RealOperations.Operation | undefined {
     const { isStream, place } = RealOperations.callerOf(this.#onInit)
     const ofProgram = this.#options.claim?.()
-    const ofSource = this.servers.claim() ?? (isStream ? this.#streamClaim : undefined)
+    const ofSource = this.servers.claim(timer) ?? (isStream ? this.#streamClaim : undefined)
     const claim: RealOperations.Claim | undefined = ofProgram && ofSource
       ? (...given) => ofProgram(...given) || ofSource(...given)
       : ofProgram ?? ofSource

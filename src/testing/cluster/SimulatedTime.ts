@@ -81,6 +81,8 @@ export interface Pace {
   claim(): Claim | undefined
   /** Returns whether a callback or a transaction waits for something other than Titan. */
   waitsElsewhere(): boolean
+  /** Returns whether a callback that has done real work may be waiting for more. */
+  isReading(): boolean
   onMoved(): void
   /** Says what waits for the clock. */
   explain(): string | undefined
@@ -115,6 +117,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     onBegun: (type) => this.#onBegun(type),
     claim: () => this.pace?.claim(),
     isAwaited: () => this.pace?.waitsElsewhere() === true,
+    isReading: () => this.pace?.isReading() === true,
     isAdjusting: () => this.isAdjusting,
     onResolved: () => {
       this.#seesPromises = true
@@ -192,7 +195,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
       isOfTest = !this.#isInTurn || fiber.id < this.#firstId
       this.#isOfTest.set(fiber, isOfTest)
       if (isOfTest) this.#promised.onStarted(fiber)
-    }
+    } else if (!this.#isInTurn) this.#promised.onContinued()
     if (isOfTest) this.renewPatience()
     if (fiber.id < this.#firstId && this.#goal === undefined) this.work.renew()
     this.#schedule()
@@ -383,6 +386,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     if (ms <= 0) return Effect.void
     if (ms === Infinity) return Effect.never
     return Effect.callback((resume) => {
+      this.#promised.onSleep(this.#latest)
       const isLong = ms > patienceMs && this.#latest !== undefined && this.#latest.id < this.#firstId
       if (isLong) this.#longSleep = { ms, endMs: this.#nowMs + ms }
       this.#schedule()

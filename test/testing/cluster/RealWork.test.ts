@@ -1,11 +1,16 @@
 /** @module-tag slow */
+import * as NodeStream from "@effect/platform-node/NodeStream"
 import { afterAll, assert, beforeAll, describe, it, vi } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
 import { createHash, pbkdf2Sync, randomBytes } from "node:crypto"
+import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import { stat } from "node:fs/promises"
+import { get } from "node:http"
 import { Readable } from "node:stream"
 import { setTimeout as sleep } from "node:timers/promises"
 import { gzipSync } from "node:zlib"
@@ -14,9 +19,17 @@ import { serveInMemory } from "../../../src/promise.ts"
 import { RealWork } from "../../../src/testing/cluster/RealWork.ts"
 import { WaitingSimulator } from "../../../src/testing/programs/WaitingSimulator.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { serve } from "./httpServer.ts"
 import { open, type Wait } from "./realWaits.ts"
 
 const promised = (wait: Wait) => new Promise<void>((resolve) => wait(() => resolve()))
+
+const serveEvents = () =>
+  serve(async (_, response) => {
+    response.setHeader("content-type", "text/event-stream")
+    for (const event of "abcde") await sleep(20, response.write(event))
+    response.end()
+  })
 
 describe("simulated time", { concurrent: false }, () => {
   let world: Awaited<ReturnType<typeof open>>
@@ -55,6 +68,45 @@ describe("simulated time", { concurrent: false }, () => {
         yield* Effect.timeout(Effect.callback((resume) => void stream.resume().on("end", () => resume(Effect.void))), 1)
       }
     }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
+
+  it.effect("stands still for a fiber's timer while other fibers fork or adjust", () =>
+    Effect.gen(function*() {
+      const work = (ms: number) => Effect.timeout(Effect.promise(() => sleep(ms)), 100)
+      const forking = Effect.andThen(work(1), Effect.timeout(Effect.sleep(200), 300))
+      yield* Effect.all([forking, work(150)], { concurrency: 2 })
+      yield* Effect.promise(() => sleep(1))
+      yield* Effect.all([work(150), TestClock.adjust(200)], { concurrency: 2 })
+    }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
+
+  it.effect("stands still for server-sent events that a fiber reads", () =>
+    Effect.gen(function*() {
+      using server = yield* Effect.promise(serveEvents)
+      const [response] = yield* Effect.promise(() => once(get(server.url), "response"))
+      const events = yield* Effect.timeout(Stream.runCollect(NodeStream.fromReadable({ evaluate: () => response })), 1)
+      assert.strictEqual(events.join(""), "abcde")
+    }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
+
+  it("waits for server-sent events that a job reads between its calls", async () => {
+    await using titan = await serveInMemory({ size: 1 })
+    using server = await serveEvents()
+    let events = ""
+    await titan.queue("answers").add(1)
+    void titan.queue("answers").work(async () => {
+      for await (const chunk of (await fetch(server.url)).body ?? []) {
+        events += Buffer.from(chunk).toString()
+        await titan.put("answer", events)
+      }
+    })
+    await titan.clock.advance("5s")
+    assert.strictEqual(events, "abcde")
+  })
+
+  it("waits for a callback's timer that races with clock.sleep", async () => {
+    await using titan = await serveInMemory({ size: 1 })
+    const result = titan.lock("a", () => Promise.race([sleep(150, "done"), titan.clock.sleep("5s")]))
+    await titan.clock.advance("10s")
+    assert.strictEqual(await result, "done")
+  })
 
   it("stands still for real work in a simulation", async () => {
     assert.deepEqual(await new WaitingSimulator({ seed: 1 }).runWaiting(waitForAll), Exit.void)

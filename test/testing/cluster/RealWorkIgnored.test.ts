@@ -1,26 +1,22 @@
 /** @module-tag slow */
+import * as NodeStream from "@effect/platform-node/NodeStream"
 import { afterEach, assert, beforeEach, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { once } from "node:events"
-import { createServer, get, type RequestListener } from "node:http"
-import { type AddressInfo, connect } from "node:net"
-import { setImmediate as turn, setTimeout as sleep } from "node:timers/promises"
+import { get } from "node:http"
+import { connect } from "node:net"
+import { setImmediate as turn, setInterval as every, setTimeout as sleep } from "node:timers/promises"
 import { Worker } from "node:worker_threads"
 import { serveInMemory } from "../../../src/promise.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { serve } from "./httpServer.ts"
 
 /** Never ends, so that a clock which waits for it warns, and a slow machine changes nothing. */
 const timeLimit = (): Disposable => {
   const timer: NodeJS.Timeout = setTimeout(() => timer.refresh(), 500)
   return timer
-}
-
-const serve = async (listener: RequestListener) => {
-  const server = createServer(listener)
-  await once(server.listen(0, "127.0.0.1"), "listening")
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  return { url, [Symbol.dispose]: () => server.close().closeAllConnections() }
 }
 
 describe("the simulated clock doesn't wait for", { concurrent: false }, () => {
@@ -76,6 +72,38 @@ describe("the simulated clock doesn't wait for", { concurrent: false }, () => {
     await once(get(server.url, (response) => response.resume()), "response")
     using _ = timeLimit()
     await titan.clock.advance("1h")
+  })
+
+  it.effect("endless events that a fiber reads during adjust", () =>
+    Effect.gen(function*() {
+      using server = yield* Effect.promise(() =>
+        serve((_, response) => {
+          response.setHeader("content-type", "text/event-stream")
+          const timer = setInterval(() => response.write(":\n\n"), 20)
+          response.on("close", () => clearInterval(timer))
+        })
+      )
+      const [response] = yield* Effect.promise(() => once(get(server.url), "response"))
+      yield* Effect.race(
+        Stream.runDrain(NodeStream.fromReadable({ evaluate: () => response })),
+        TestClock.adjust("1 hour")
+      )
+    }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
+
+  it.for(["setTimeout", "setInterval"])("a handler that polls with %s", async (kind) => {
+    await using titan = await serveInMemory({ size: 1 })
+    const isDue = () => titan.clock.now() > 600_000
+    using server = await serve(async (_, response) => {
+      if (kind === "setTimeout") {
+        while (!isDue()) await sleep(5)
+      } else {
+        for await (const check of every(5, isDue)) if (check()) break
+      }
+      response.end("due")
+    })
+    const answer = fetch(server.url).then((response) => response.text())
+    await titan.clock.advance("11m")
+    assert.strictEqual(await answer, "due")
   })
 
   it("the time limit of a handler that awaits Titan", async () => {

@@ -1,0 +1,25 @@
+/** Finds the Node streams from which fibers pull, because such a wait makes no promise. */
+import * as Fiber from "effect/Fiber"
+import { Readable } from "node:stream"
+import type { Resource } from "./RealOperations.ts"
+
+export class RealReaders {
+  readonly #streams = new Set<Readable>()
+
+  /** A stream that gets a reader schedules a tick, with itself as the argument. */
+  onTick({ args }: Resource): void {
+    const stream = args?.[0]
+    if (!(stream instanceof Readable) || Fiber.getCurrent() === undefined) return
+    this.#dropEnded()
+    this.#streams.add(stream)
+  }
+
+  isReading(): boolean {
+    this.#dropEnded()
+    return [...this.#streams].some((stream) => stream.listenerCount("readable") > 0)
+  }
+
+  #dropEnded(): void {
+    for (const stream of this.#streams) if (!stream.readable) this.#streams.delete(stream)
+  }
+}
