@@ -48,7 +48,7 @@ export type MakeHost = <R extends Role>(opening: () => Opening<R>) => Host<R>
 const toEffect = (answer: Answer): Effect.Effect<never, HostError> =>
   "trouble" in answer ? Effect.fail(new HostError(answer.trouble)) : Effect.succeed(answer.value as never)
 
-/** Nothing here waits, so simulations repeat exactly unless a statement is near its time limit. */
+/** Runs calls synchronously, so simulations repeat unless a statement nears its time limit. */
 export const inThread: MakeHost = (opening) => {
   let opened: Opened<Role> | undefined
   const target = (): object => opened ??= open(opening())
