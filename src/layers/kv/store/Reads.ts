@@ -54,13 +54,16 @@ export type Found = readonly [key: ByteKey, stored: StoredValue.StoredValue]
 export type Items = Iterable<Found | undefined>
 
 /** Returns the keys of a range, and perhaps later ones. A single key needs no walk of the tree. */
-export const entriesFrom = (keys: Readable["keys"], { from, to }: Range): Iterable<Found> => {
+const entriesFrom = (keys: Readable["keys"], { from, to }: Range): Iterable<Found> => {
   if (to !== `${from}\0`) return keys.entries(from)
   const stored = keys.get(from)
   return stored === undefined ? [] : [[from, stored]]
 }
 
-export function* itemsOf({ keys, pace }: Readable, range: Range): Generator<Found | undefined, void> {
+export function* itemsOf(
+  { keys, pace }: Pick<Readable, "keys" | "pace">,
+  range: Range
+): Generator<Found | undefined, void> {
   for (const found of entriesFrom(keys, range)) {
     if (found[0] >= range.to) return
     yield found
