@@ -10,6 +10,7 @@ import * as Configuration from "../../domain/Configuration.ts"
 import * as LostQuorum from "../../layers/storage/LostQuorum.ts"
 import * as MachineFile from "../../layers/storage/MachineFile.ts"
 import { readVerdict } from "../../services/node/OwnVerdict.ts"
+import type { Difference } from "../../services/status/StateComparison.ts"
 import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
@@ -37,7 +38,10 @@ const describeRole = ({ configuration, identity: { nodeId } }: LostQuorum.Held):
     ? "learner"
     : "no longer a member"
 
-const toJson = (found: LostQuorum.Found, isDone: boolean, clusterId: string | undefined) => {
+/** The machines whose state differed from the majority, or `null` if that can't be read. */
+type Verdict = ReadonlyArray<Difference> | null
+
+const toJson = (found: LostQuorum.Found, verdict: Verdict, isDone: boolean, clusterId: string | undefined) => {
   const { directory, held } = found
   return {
     done: isDone,
@@ -52,7 +56,8 @@ const toJson = (found: LostQuorum.Found, isDone: boolean, clusterId: string | un
     term: held.hardState.term,
     last: entryId(LostQuorum.lastHeld(held)),
     snapshot: held.snapshot === undefined ? null : entryId(held.snapshot.last),
-    committedAtLeast: lastCommitted(held)
+    committedAtLeast: lastCommitted(held),
+    diverged: verdict
   }
 }
 
@@ -123,16 +128,26 @@ const describeResult = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone
 }
 
 /** A verdict that can't be read must not prevent a recovery. */
-const warnIfDiverged = Effect.fnUntraced(function*({ directory, held: { identity } }: LostQuorum.Found) {
-  for (const { index, machine } of yield* readVerdict(MachineFile.read(directory, identity, "verdict"))) {
-    yield* Console.error(
-      `WRONG STATE: on ${identity.nodeId}, ${
-        machine || "the state machine"
-      } differed from the majority at entry ${index}. `
-        + "The new cluster would keep this state. Recover another server if you can.\n"
-    )
+const verdictOf = Effect.fnUntraced(function*(found: LostQuorum.Found) {
+  // Only the old directory has the verdict, and an interrupted recovery has moved that.
+  const isMoved = found._tag === "Interrupted"
+  const directory = isMoved ? found.backup : found.directory
+  const { identity } = isMoved ? yield* LostQuorum.read(directory) : found.held
+  return yield* readVerdict(MachineFile.read(directory, identity, "verdict"))
+}, Effect.orElseSucceed((): Verdict => null))
+
+const warningsOf = ({ identity: { nodeId } }: LostQuorum.Held, verdict: Verdict): ReadonlyArray<string> => {
+  if (verdict === null) {
+    return [
+      `UNKNOWN STATE: the verdict of the last comparison on ${nodeId} cannot be read, so its state may differ from the majority. `
+      + "Recover another server if its log is as recent."
+    ]
   }
-}, (warning) => Effect.ignore(warning))
+  return verdict.map(({ index, machine }) =>
+    `WRONG STATE: on ${nodeId}, ${machine || "the state machine"} differed from the majority at entry ${index}. `
+    + "The new cluster would keep this state. Recover another server if you can."
+  )
+}
 
 const print = (flags: Flags, json: unknown, text: string) =>
   Console.log(flags.json ? JSON.stringify(json, null, 2) : text)
@@ -144,20 +159,21 @@ const recover = Effect.fnUntraced(function*(flags: Flags) {
     )
   }
   const found = yield* LostQuorum.examine(flags.directory)
+  const verdict = yield* verdictOf(found)
   if (found._tag === "Alone") {
     const { clusterId, nodeId } = found.held.identity
     const text =
       `${nodeId}, in ${found.directory}, is already the only server of its cluster ${clusterId}: there is nothing to do`
-    return yield* print(flags, toJson(found, true, clusterId), text)
+    return yield* print(flags, toJson(found, verdict, true, clusterId), text)
   }
-  yield* warnIfDiverged(found)
+  if (!flags.json) yield* Effect.forEach(warningsOf(found.held, verdict), (warning) => Console.error(`${warning}\n`))
   if (!flags.yes) {
-    yield* print(flags, toJson(found, false, undefined), describePlan(found))
+    yield* print(flags, toJson(found, verdict, false, undefined), describePlan(found))
     return yield* usageError("nothing was changed; to recover the server, add --yes")
   }
   if (!flags.json) yield* Console.error(`${describePlan(found)}\n`)
   const now = yield* LostQuorum.recover(found)
-  yield* print(flags, toJson(found, true, now.identity.clusterId), describeResult(found, now))
+  yield* print(flags, toJson(found, verdict, true, now.identity.clusterId), describeResult(found, now))
 }, Effect.scoped)
 
 export const command = Command.make(

@@ -181,11 +181,30 @@ describe("the directory of one of three servers", () => {
         (storage) => Effect.andThen(storage.persist(writeOf(log)), notesOf(storage).write(Buffer.from(verdict))),
         three
       )
-      const { stderr } = yield* runHere(["recover", "--data-dir", directory, "--as-single-node"])
-      assert.include(stderr, "WRONG STATE: on n1, orders differed from the majority at entry 3")
+      const command = ["recover", "--data-dir", directory, "--as-single-node"]
+      const warning = "WRONG STATE: on n1, orders differed from the majority at entry 3"
+      assert.include((yield* runHere(command)).stderr, warning)
+      const { stderr, stdout } = yield* runHere([...command, "--json"])
+      assert.deepInclude(JSON.parse(stdout), JSON.parse(verdict))
+      assert.include(JSON.parse(stderr), { _tag: "Usage" })
       assert.lengthOf((yield* recovered(directory)).entries, log.length)
       assert.isUndefined(yield* verdictIn(directory))
       assert.strictEqual(new TextDecoder().decode(yield* verdictIn(`${directory}.before-recovery`)), verdict)
+      // This is the state of a recovery that was interrupted before its last step.
+      Fs.renameSync(directory, `${directory}.recovered`)
+      assert.include((yield* runHere(command)).stderr, warning)
+    }).pipe(quietly))
+
+  it.live("warns of a verdict that it can't read, and is recovered anyway", () =>
+    Effect.gen(function*() {
+      const directory = Path.join(yield* temporaryDirectory, "n1")
+      yield* session(layerOf(directory), (storage) => storage.persist(writeOf(log)), three)
+      const command = ["recover", "--data-dir", directory, "--as-single-node"]
+      assert.deepInclude(JSON.parse((yield* runHere([...command, "--json"])).stdout), { diverged: [] })
+      Fs.writeFileSync(Path.join(directory, "verdict"), "damaged")
+      assert.include((yield* runHere(command)).stderr, "UNKNOWN STATE: the verdict of the last comparison on n1")
+      const { stdout } = yield* runHere([...command, "--json", "--yes"])
+      assert.include(JSON.parse(stdout), { done: true, diverged: null })
     }).pipe(quietly))
 
   // The third directory is left out, because its recovery makes the same changes as the second's.
