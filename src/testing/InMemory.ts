@@ -70,7 +70,7 @@ const clockOf = ({ clock }: SimulatedTime, time: ProgramTime, run: Run): InMemor
     yield* time.tickFailure ?? Effect.void
   })
   const sleep = (duration: Durations.Input, options?: Runner.Abortable): Promise<void> =>
-    run(Effect.suspend(() => Effect.sleep(msOf(duration))), options).catch((error: unknown) => {
+    run(Effect.suspend(() => time.sleep(msOf(duration))), options).catch((error: unknown) => {
       throw options?.signal?.aborted === true ? options.signal.reason : error
     })
   return {

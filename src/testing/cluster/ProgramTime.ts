@@ -10,6 +10,7 @@
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { isMainThread } from "node:worker_threads"
+import { beginHoldMs } from "../../layers/sql/model/Limits.ts"
 import * as RealTime from "../../services/RealTime.ts"
 import { type Claim, claimWhile } from "./RealOperations.ts"
 import { realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
@@ -26,9 +27,6 @@ const requestsMs = 6000
  * a short real pause, in which they need an election. A transaction keeps its turn for longer.
  */
 const headStartMs = 500
-
-/** The time after a statement for which a transaction keeps its turn, in milliseconds. */
-const turnMs = 1000
 
 /** The real wait for a callback that has begun no operation, but may have asked a worker thread. */
 const threadMsMax = 200
@@ -93,8 +91,9 @@ export class ProgramTime implements Pace {
   readonly #callbacks = new Set<Callback>()
   /** The calls that the test awaits, with the time until which each lets time pass. */
   readonly #awaited = new Map<Call, number>()
-  /** The open transactions of `begin`, with the time at which each may lose its turn. */
+  /** The transactions of `begin` that have their turn, with the time at which each may lose it. */
   readonly #turns = new Map<object, number>()
+  readonly #sleeps = new Set<{ readonly endMs: number }>()
   #requests = 0
   #requestedAtMs = 0
   #actedAtMs = 0
@@ -128,17 +127,29 @@ export class ProgramTime implements Pace {
   /** Notes the answer to a statement of a transaction that has no callback. */
   onStatement(transaction: object, isLast: boolean): void {
     if (isLast) this.#turns.delete(transaction)
-    else this.#turns.set(transaction, this.#time.nowMs + turnMs)
+    else this.#turns.set(transaction, this.#time.nowMs + beginHoldMs)
   }
 
   /** A test that advances the clock may want the transaction to expire. */
-  readonly #keepsTurn = (): boolean =>
-    !this.#time.isAdjusting && [...this.#turns.values()].some((endMs) => endMs > this.#time.nowMs)
+  readonly #keepsTurn = (): boolean => !this.#time.isAdjusting && this.#turns.size > 0
 
   claim(): Claim | undefined {
     const callback = this.#owner()
     if (callback !== undefined) return claimWhile(() => !callback.hasEnded && awaitsNoCall(callback))
     return this.#keepsTurn() ? claimWhile(this.#keepsTurn) : undefined
+  }
+
+  /** Runs a `clock.sleep` of the program. */
+  sleep(ms: number): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const sleep = { endMs: this.#time.nowMs + ms }
+      this.#sleeps.add(sleep)
+      return Effect.ensuring(Effect.sleep(ms), Effect.sync(() => this.#sleeps.delete(sleep)))
+    })
+  }
+
+  wakesBefore(atMs: number): boolean {
+    return [...this.#sleeps].some(({ endMs }) => endMs < atMs)
   }
 
   waitsElsewhere(): boolean {
@@ -298,6 +309,7 @@ export class ProgramTime implements Pace {
   }
 
   onMoved(): void {
+    for (const [transaction, endMs] of this.#turns) if (endMs <= this.#time.nowMs) this.#turns.delete(transaction)
     const ms = this.#time.clock.currentTimeMillisUnsafe() - this.#tickedMs
     this.#tickedMs += ms
     try {

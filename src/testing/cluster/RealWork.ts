@@ -63,6 +63,8 @@ interface Options {
   readonly onResolved?: () => void
   /** Claims a timer that the running code begins, unless that code is the test itself. */
   readonly claim?: () => RealOperations.Claim | undefined
+  /** Suspends the claim of a new timer while a simulated sleep is due before it. */
+  readonly inOrder?: (claim: RealOperations.Claim) => RealOperations.Claim
   /** Returns whether the program is known to wait for something other than Titan. */
   readonly isAwaited?: () => boolean
   /** Returns whether a callback may be waiting for an event stream. */
@@ -168,7 +170,7 @@ export class RealWork {
     const claim: RealOperations.Claim | undefined = ofProgram && ofSource
       ? (...given) => ofProgram(...given) || ofSource(...given)
       : ofProgram ?? ofSource
-    return RealOperations.ofTimer(timer, place, claim)
+    return RealOperations.ofTimer(timer, place, claim && (this.#options.inOrder?.(claim) ?? claim))
   }
 
   #add(id: unknown, operation: RealOperations.Operation | undefined): void {

@@ -79,6 +79,8 @@ export interface Pace {
   onBegun(type: string): void
   /** Claims a real timer that the running code begins. */
   claim(): Claim | undefined
+  /** Returns whether a sleep of the program ends before this monotonic time. */
+  wakesBefore(atMs: number): boolean
   /** Returns whether a callback or a transaction waits for something other than Titan. */
   waitsElsewhere(): boolean
   /** Returns whether a callback that has done real work may be waiting for more. */
@@ -116,6 +118,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   readonly work: RealWork = new RealWork({
     onBegun: (type) => this.#onBegun(type),
     claim: () => this.pace?.claim(),
+    inOrder: (claim) => {
+      const beganMs = this.#nowMs
+      return (ms, isInterval) => claim(ms, isInterval) && this.pace?.wakesBefore(beganMs + ms) !== true
+    },
     isAwaited: () => this.pace?.waitsElsewhere() === true,
     isReading: () => this.pace?.isReading() === true,
     isAdjusting: () => this.isAdjusting,

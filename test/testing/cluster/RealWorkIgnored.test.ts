@@ -106,6 +106,29 @@ describe("the simulated clock doesn't wait for", { concurrent: false }, () => {
     assert.strictEqual(await answer, "due")
   })
 
+  it.for(["callback", "handler"])("the time limit of a %s around a shorter clock.sleep", async (place) => {
+    await using titan = await serveInMemory({ size: 1 })
+    const work = async (): Promise<string> => {
+      using _ = timeLimit()
+      await titan.clock.sleep(400)
+      return "done"
+    }
+    using server = await serve(async (_, response) => void response.end(await work()))
+    const job = () => titan.clock.sleep("10s").then(work)
+    const result = place === "callback" ? titan.lock("a", job) : fetch(server.url).then((response) => response.text())
+    await titan.clock.advance("20s")
+    assert.strictEqual(await result, "done")
+  })
+
+  it("a time limit after an abandoned transaction has lost its turn", async () => {
+    await using titan = await serveInMemory({ size: 1, databases: { shop: {} } })
+    await titan.database("shop").begin()
+    await titan.clock.advance("2s")
+    using _ = timeLimit()
+    void titan.queue("mails").work(() => 1)
+    await titan.queue("mails").run(1, { delay: "10s" })
+  })
+
   it("the time limit of a handler that awaits Titan", async () => {
     await using titan = await serveInMemory({ size: 1 })
     void titan.queue("mails").work(() => "sent")

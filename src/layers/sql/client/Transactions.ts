@@ -8,7 +8,7 @@ import * as Struct from "effect/Struct"
 import { OutcomeUnknown } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import { transactionAttemptsMax } from "../model/Limits.ts"
+import { beginHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
 import { isCatchable, type Statement, type StatementResult } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
@@ -163,8 +163,6 @@ const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
   rollback: attempt.rollback
 })
 
-/** Others wait so long for the next statement of `begin`. */
-const beginHoldMs = 1000
 /** Others wait so long for the next statement of a function's second attempt. */
 const secondHoldMs = 500
 

@@ -61,6 +61,9 @@ export const keptBytesMax = 64 << 20
 /** The turn of a transaction that has become long, in milliseconds between two statements. */
 export const longHoldMs = 1000
 
+/** Others wait so many milliseconds for the next statement of `begin`. */
+export const beginHoldMs = 1000
+
 /** The most small writes in one command. More would leave the writer idle during their commit. */
 export const groupWritesMax = 32
 
