@@ -15,7 +15,7 @@ import { serve } from "./httpServer.ts"
 
 /** Never ends, so that a clock which waits for it warns, and a slow machine changes nothing. */
 const timeLimit = (): Disposable => {
-  const timer: NodeJS.Timeout = setTimeout(() => timer.refresh(), 500)
+  const timer: NodeJS.Timeout = setTimeout(() => timer.refresh(), 900)
   return timer
 }
 
