@@ -1,0 +1,178 @@
+/**
+ * Judges a trial. A crash delays and repeats steps, so no rule predicts the order of outcomes. The
+ * history is the order in which the work first saw them, and the plain run gets that order.
+ */
+import { type PlainRun, plainRun } from "./plainRun.ts"
+import { type Event, timeIsUp, type Trial } from "./Trial.ts"
+import type { Call, Scenario } from "./Workflow.ts"
+
+interface Evidence {
+  readonly trial: Trial
+  readonly history: ReadonlyArray<Event>
+  readonly plain: PlainRun
+}
+
+/** A worker that lives so long after an event has stored it. Closer events may have any order. */
+const slackMs = 5000
+
+/** Clients only estimate the clock of the servers. */
+const clockErrorMs = 100
+
+const eventsOf = ({ events }: Trial, type: Event["type"], id?: string): ReadonlyArray<Event> =>
+  events.filter((event) => event.type === type && (id === undefined || event.id === id))
+
+const isStored = ({ stops }: Trial, { atMs }: Event): boolean => stops.every((ms) => Math.abs(ms - atMs) > slackMs)
+
+const timerOf = (call: Call): number =>
+  call.kind === "sleep" ? call.ms : call.kind === "wait" ? call.timeout ?? Infinity : Infinity
+
+const acceptedBy = ({ sent }: Trial, call: Call) =>
+  sent.filter(({ isAccepted, name }) => isAccepted && name === call.name)
+
+/** Returns the earliest time of an outcome, or `Infinity` if nothing has caused it. */
+const earliestMs = (trial: Trial, { call, id, text }: Event): number => {
+  const beganMs = trial.firstCalls.get(id) ?? Infinity
+  if (call.kind === "step") return eventsOf(trial, "ends", id).find((end) => end.text === text)?.atMs ?? Infinity
+  if (call.kind === "children") return text === String(call.sleeps) ? beganMs + Math.max(...call.sleeps) : Infinity
+  return text === timeIsUp
+    ? beganMs + timerOf(call)
+    : acceptedBy(trial, call).find((sent) => sent.text === text)?.atMs ?? Infinity
+}
+
+/** Returns the time by which a sleep or a wait for a message has surely ended. */
+const latestMs = ({ history, trial }: Evidence, id: string): number => {
+  const opened = eventsOf(trial, "calls", id).find((event) => isStored(trial, event))
+  if (opened === undefined) return Infinity
+  const { atMs, call } = opened
+  const timeouts = history.filter((other) =>
+    other.call.name === call.name && other.text === timeIsUp && other.occurrence < opened.occurrence
+  )
+  const sentMs = acceptedBy(trial, call)[opened.occurrence - 1 - timeouts.length]?.atMs ?? Infinity
+  return Math.min(atMs + timerOf(call), Math.max(atMs, sentMs)) + slackMs
+}
+
+/** Each rule yields its violations. */
+const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
+  *"every outcome has a cause"({ trial }) {
+    for (const seen of eventsOf(trial, "sees")) {
+      if (earliestMs(trial, seen) > seen.atMs + clockErrorMs) yield `${seen.id} gave "${seen.text}"`
+    }
+  },
+
+  *"the job takes only the branches of the plain run"({ plain, trial }) {
+    for (const { id, isNested, run, type } of trial.events) {
+      if (!isNested && !plain.calls.has(id)) yield `run ${run} ${type} ${id}`
+    }
+  },
+
+  *"a call keeps its outcome"({ trial }) {
+    for (const { id, run, text } of eventsOf(trial, "sees")) {
+      const first = eventsOf(trial, "sees", id)[0]
+      if (first !== undefined && first.text !== text) {
+        yield `${id} gave "${first.text}" in run ${first.run}, and "${text}" in run ${run}`
+      }
+    }
+  },
+
+  *"no stored step runs again"({ trial }) {
+    const stored = new Set<string>()
+    for (const event of trial.events) {
+      const { error, id, run, type } = event
+      if (type === "starts" && stored.has(id)) yield `run ${run} starts ${id}`
+      if (type === "sees" || (type === "ends" && error === undefined && isStored(trial, event))) stored.add(id)
+    }
+  },
+
+  *"the earlier event comes first"(evidence) {
+    for (const [index, seen] of evidence.history.entries()) {
+      for (const [id, { from, until }] of evidence.plain.calls) {
+        const isOverdue = from <= index && index < until && latestMs(evidence, id) < earliestMs(evidence.trial, seen)
+        if (isOverdue) yield `${seen.id} gave "${seen.text}", although ${id} had ended before`
+      }
+    }
+  },
+
+  *"the job returns the result of the plain run"({ plain, trial }) {
+    if (trial.result !== plain.result) yield `the job has ${trial.result}, and the plain run ${plain.result ?? "waits"}`
+  },
+
+  *"all runs see one order"({ history, trial }) {
+    const counts = new Map<number, number>()
+    for (const { id, run } of eventsOf(trial, "sees").filter(({ isNested }) => !isNested)) {
+      const index = counts.get(run) ?? 0
+      counts.set(run, index + 1)
+      if (history[index]?.id !== id) yield `run ${run} sees ${id} in the place of ${history[index]?.id}`
+    }
+  },
+
+  *"a step that the work has interrupted does not start in a later run"({ history, plain, trial }) {
+    for (const { id, run } of eventsOf(trial, "starts")) {
+      const replayed = history.filter((seen) => seen.run < run).length
+      if ((plain.calls.get(id)?.until ?? Infinity) <= replayed) yield `run ${run} starts ${id}`
+    }
+  },
+
+  *"a step keeps its key"({ trial }) {
+    for (const { id, text } of eventsOf(trial, "starts")) {
+      if (eventsOf(trial, "starts", id)[0]?.text !== text) yield `${id} got the new key ${text}`
+    }
+  },
+
+  *"a step obeys its attempts and backoff"({ history, trial }) {
+    for (const { call, error, id } of history) {
+      if (call.kind !== "step" || call.options === undefined) continue
+      const { attempts, backoff } = call.options
+      const ends = eventsOf(trial, "ends", id)
+      const stored = ends.filter((end) => isStored(trial, end))
+      const hasGivenUpEarly = error !== undefined && ends.length < attempts
+      if (hasGivenUpEarly || stored.length > attempts) yield `${id} had ${ends.length} tries`
+      for (const end of stored) {
+        const pauseMs = (ends[ends.indexOf(end) + 1]?.atMs ?? Infinity) - end.atMs
+        if (pauseMs < backoff - clockErrorMs) yield `${id} paused for only ${pauseMs} ms`
+      }
+    }
+  },
+
+  *"messages arrive once and in order"({ history, trial }) {
+    const received = history.filter(({ call, text }) => call.kind === "wait" && text !== timeIsUp)
+    for (const seen of received) {
+      for (const later of received) {
+        if (later.call.name !== seen.call.name || later.occurrence <= seen.occurrence) continue
+        const isWrong = later.text === seen.text || earliestMs(trial, later) < earliestMs(trial, seen) - clockErrorMs
+        if (isWrong) yield `${seen.id} got ${seen.text}, and ${later.id} got ${later.text}`
+      }
+    }
+  },
+
+  *"send drops only a repeated key"({ history, trial }) {
+    for (const message of trial.sent) {
+      if (message.key === undefined || message.atMs + slackMs > (history.at(-1)?.atMs ?? 0)) continue
+      const isFirst = trial.sent.find(({ key }) => key === message.key) === message
+      if (message.isAccepted !== isFirst) yield `the answer to ${message.text} was ${message.isAccepted}`
+    }
+  },
+
+  *"a free worker wakes the job in time"(evidence) {
+    if (evidence.trial.stops.length > 0) return
+    for (const { atMs, id } of evidence.history) {
+      if (atMs > latestMs(evidence, id)) yield `${id} ended only at ${atMs} ms`
+    }
+  }
+}
+
+export interface Violation {
+  readonly rule: string
+  readonly detail: string
+}
+
+/** Returns the first violation. */
+export const judge = async (scenario: Scenario, trial: Trial): Promise<Violation | undefined> => {
+  const seen = eventsOf(trial, "sees").filter(({ isNested }) => !isNested)
+  const history = seen.filter((event) => seen.find(({ id }) => id === event.id) === event)
+  const plain = await plainRun(scenario, history)
+  for (const [rule, check] of Object.entries(rules)) {
+    const [detail] = check({ trial, history, plain })
+    if (detail !== undefined) return { rule, detail }
+  }
+  return undefined
+}
