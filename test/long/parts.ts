@@ -44,6 +44,8 @@ export const parts: ReadonlyArray<Part> = [
       simulate("--first", "151", "--seeds", "350"),
       simulate("--programs", "--seeds", "300"),
       simulate("--queues", "--seeds", "300"),
+      ["test/workflows/main.ts", "--api", "promise"],
+      ["test/workflows/main.ts", "--api", "effect"],
       simulate("--databases", "--seeds", "20")
     ]
   },
