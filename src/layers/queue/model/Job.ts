@@ -51,11 +51,15 @@ export interface Relatives {
 export interface JobStep {
   readonly name: string
   readonly kind: "step" | "transaction" | "sleep" | "message" | "children"
-  readonly state: "finished" | "waiting" | "unread" | "timed-out"
-  /** When it has finished or arrived, or until when it waits. */
+  readonly state: "finished" | "waiting" | "unread" | "timed-out" | "failed"
+  /** When it has finished, failed or arrived, or until when it waits. */
   readonly at: Date | undefined
   /** Its result, or the message, as plain JSON. */
   readonly result: unknown
+  /** The error of a step that has failed. */
+  readonly error?: { readonly name: string; readonly message: string }
+  /** True for a failure after which the step runs again. */
+  readonly isRetried?: boolean
 }
 
 /**
