@@ -32,9 +32,16 @@ export const attemptError: Schema.Codec<AttemptError> = Schema.Struct({
   ...errorFields
 })
 
+/** Returns the step in which the last of these attempts has failed. */
+export const failedStep = (attempts: number, errors: ReadonlyArray<AttemptError> | undefined): string | undefined => {
+  const last = errors?.at(-1)
+  return last?.attempt === attempts ? last.step : undefined
+}
+
 /**
  * The job has failed in all its attempts. `error` is the last error, with its stack, which the
- * message leaves out. `errors` has the errors of its attempts as data, the oldest first.
+ * message leaves out. `errors` has the errors of its attempts as data, the oldest first. `step`
+ * names the step whose error has ended the last attempt, if any.
  *
  * @category errors
  * @since 0.2.0
@@ -44,12 +51,13 @@ export class JobFailed extends Schema.TaggedError<JobFailed>()("JobFailed", {
   id: Schema.String,
   attempts: Schema.Int,
   error: Schema.String,
-  errors: Schema.optionalKey(Schema.Array(attemptError))
+  errors: Schema.optionalKey(Schema.Array(attemptError)),
+  step: Schema.optionalKey(Schema.String)
 }) {
   override get message(): string {
     const after = this.attempts === 0 ? "" : ` after ${counted(this.attempts, "attempt")}`
-    const { attempt, step } = this.errors?.at(-1) ?? {}
-    const where = step !== undefined && attempt === this.attempts ? ` in step ${JSON.stringify(step)}` : ""
+    const step = this.step ?? failedStep(this.attempts, this.errors)
+    const where = step === undefined ? "" : ` in step ${JSON.stringify(step)}`
     return `${named(this)} has failed${where}${after}: ${this.error.split("\n", 1)[0]}`
   }
 }

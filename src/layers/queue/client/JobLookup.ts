@@ -16,7 +16,7 @@ import type { JobRef, Range } from "../model/JobCommands.ts"
 import { timeMax } from "../model/Limits.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import * as Records from "../model/QueueRecords.ts"
-import { attemptError, JobFailed, JobNotFound } from "./JobErrors.ts"
+import { attemptError, failedStep, JobFailed, JobNotFound } from "./JobErrors.ts"
 import { count, countKey, findKey, readAll, revisionNow, run } from "./QueueClient.ts"
 import type { EndAfter, SharedEndWatch } from "./SharedEndWatch.ts"
 
@@ -247,7 +247,9 @@ const failureOf = Effect.fnUntraced(
     const queue = keys.name
     const below = reason === "ChildFailed" ? yield* failureBelow(store, { queue, id }) : undefined
     const error = below === undefined ? own : `${own}: ${below.error}`
-    return new JobFailed({ queue, id, attempts, error, ...yield* errorsOf(store, keys, id) })
+    const stored = yield* errorsOf(store, keys, id)
+    const step = failedStep(attempts, stored.errors)
+    return new JobFailed({ queue, id, attempts, error, ...stored, ...step !== undefined && { step } })
   }
 )
 
