@@ -193,6 +193,34 @@ describeInBrowser("the page Queues", () => {
       assert.deepStrictEqual(problems, [])
     }).pipe(Effect.scoped), 180_000)
 
+  it.live("shows a long history in pages, and the schedules of the queue", () =>
+    Effect.gen(function*() {
+      const { url } = yield* serve([])
+      const titan = connect({ endpoints: [url], deadlineMs: 60_000 })
+      yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
+      const { page, problems } = yield* Browser.pageOf(browser())
+      yield* Effect.promise(async () => {
+        const orders = titan.queue("orders")
+        await orders.add(1)
+        await orders.schedule(name, "0 3 1 1 *", payload)
+        void orders.work(async (_, job) => {
+          for (let i = 1; i < 250; i++) await job.step(`part ${i}`, () => i)
+          await job.waitFor("shipped")
+        })
+        await Browser.visit(page, `${url}/ui#/queues/delayed/orders`)
+        await page.getByText("waits in a step").click()
+        await page.getByText("151 to 250 of 250").waitFor()
+        for (const [button, first] of Object.entries({ Earlier: 51, First: 1, Later: 101, Latest: 151 })) {
+          await page.getByRole("button", { name: button }).click()
+          await page.getByLabel("Steps").locator("li").first().getByText(`part ${first}`, { exact: true }).waitFor()
+          await page.getByText(`message "shipped"`).waitFor()
+        }
+        const schedules = await page.getByRole("table", { name: "Schedules" }).innerText()
+        for (const text of [name, payload, "0 3 1 1 *"]) assert.include(schedules, text)
+      })
+      assert.deepStrictEqual(problems, [])
+    }).pipe(Effect.scoped), 180_000)
+
   it.live("lets only those change jobs whose token allows it", () =>
     Effect.gen(function*() {
       const tokens = join(yield* Titan.directory, "tokens")

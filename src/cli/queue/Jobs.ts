@@ -23,6 +23,7 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Add from "./Add.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
+import { stepRows } from "./StepRows.ts"
 
 type Job = JobQueue.Job<string, string>
 
@@ -133,16 +134,6 @@ export const list = Command.make("list", {
 
 const id = Argument.String("ID").pipe(Argument.withDescription("Id of the job, as titan queue add prints it"))
 
-const stepRow = ({ at, kind, name, result, state }: JobQueue.JobStep): ReadonlyArray<string> => [
-  Shown.text(name),
-  kind,
-  at === undefined ? state : `${state} ${state === "waiting" ? "until" : "at"} ${at.toISOString()}`,
-  shown(JSON.stringify(result) ?? "")
-]
-
-const stepRows = ({ steps }: Job): ReadonlyArray<ReadonlyArray<string>> =>
-  steps ? Table.format(steps.map(stepRow)).split("\n").map((line, i) => [i === 0 ? "steps" : "", line]) : []
-
 const attemptRows = (error: JobQueue.AttemptError): ReadonlyArray<ReadonlyArray<string>> =>
   errorLines(error).map(Shown.text).map((line, i) =>
     i === 0 ? ["attempt", `${error.attempt} at ${error.at.toISOString()}: ${line}`] : ["", line]
@@ -161,7 +152,7 @@ const describe = (job: Job, logs: ReadonlyArray<string>): string =>
     ["payload", job.payload ?? ""],
     ...(job.parent === undefined ? [] : [["parent", `${Shown.text(job.parent.queue)} ${Shown.text(job.parent.id)}`]]),
     ...(job.children ?? []).map(({ id, queue, state }) => ["child", `${Shown.text(queue)} ${Shown.text(id)} ${state}`]),
-    ...stepRows(job),
+    ...stepRows(job.steps),
     ...(job.progress === undefined ? [] : [["progress", JSON.stringify(job.progress)]]),
     ...(job.result === undefined ? [] : [["result", job.result]]),
     ...(job.error === undefined ? [] : [["error", job.error]]),

@@ -174,6 +174,7 @@ export const routes = (): Readonly<Record<string, Route>> => {
     "GET /ui/queues": ["any"],
     "GET /ui/queues/jobs": ["read", `?queue=${team}&state=waiting`],
     "GET /ui/queues/job": ["read", `?queue=${team}&id=j`],
+    "GET /ui/queues/schedules": ["read", `?queue=${team}`],
     "GET /ui/queues/activity": ["read", `?queue=${team}&id=j`],
     "POST /ui/queues/add": ["write", "", { ...queue, payload: "1" }],
     // The team has nothing that these would change, so they only read.

@@ -10,7 +10,9 @@ import { LeaderClock } from "../../queue/client/LeaderClock.ts"
 import { makeKeys, QueueClient } from "../../queue/client/QueueClient.ts"
 import { stepsOf } from "../../queue/client/StepLookup.ts"
 import type { JobStep } from "../../queue/model/Job.ts"
-import { answer, live, query } from "./JobAnswers.ts"
+import { waitsInWords } from "../../queue/model/JobStepWords.ts"
+import { answer, live, preview, query } from "./JobAnswers.ts"
+import type { StepView } from "./Messages.ts"
 
 /** The number of children in one answer. */
 const childrenMax = 100
@@ -18,19 +20,36 @@ const childrenMax = 100
 /** Children that need attention come first, because an answer may not have all. */
 const order = ["failed", "removed", "running", "delayed", "waiting", "completed"]
 
-/** The number of characters of a step's result in an answer. */
-const resultMax = 200
+/** The number of steps in one answer. */
+const stepsMax = 100
 
-const toStep = ({ at, result, ...step }: JobStep) => {
-  const json = result === undefined ? null : JSON.stringify(result)
-  const shown = json !== null && json.length > resultMax ? `${json.slice(0, resultMax).replace(/\p{Cs}$/u, "")}…` : json
-  return { ...step, atMs: at?.getTime() ?? null, result: shown }
+const toStep = ({ at, error, result, ...step }: JobStep): StepView => ({
+  ...step,
+  ...error && { error: { name: preview(error.name), message: preview(error.message) } },
+  atMs: at?.getTime() ?? null,
+  result: result === undefined ? null : preview(JSON.stringify(result))
+})
+
+/** Returns the page of a history that begins at `from`, or else the last one. */
+export const pageOf = (steps: ReadonlyArray<JobStep>, from: number = Infinity) => {
+  const stepsFrom = Math.max(0, Math.min(from, steps.length - stepsMax))
+  return {
+    steps: steps.slice(stepsFrom, stepsFrom + stepsMax).map(toStep),
+    stepsFrom,
+    stepCount: steps.length,
+    waitsFor: waitsInWords(steps) ?? null
+  }
 }
 
-const OneJob = Schema.Struct({ queue: Schema.String, id: Schema.String, since: Schema.optionalKey(Schema.String) })
+const OneJob = Schema.Struct({
+  queue: Schema.String,
+  id: Schema.String,
+  since: Schema.optionalKey(Schema.String),
+  from: Schema.optionalKey(Schema.FiniteFromString.check(Schema.isInt()))
+})
 
 /** `GET /ui/queues/activity?queue=emails&id=welcome-ada`. A job that is gone has nothing. */
-export const get = Effect.flatMap(query(OneJob), ({ id, queue: name, since }) => {
+export const get = Effect.flatMap(query(OneJob), ({ from, id, queue: name, since }) => {
   const read = Effect.gen(function*() {
     const store = yield* KeyValueClient
     const queue = new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), yield* makeKeys(name))
@@ -41,7 +60,7 @@ export const get = Effect.flatMap(query(OneJob), ({ id, queue: name, since }) =>
       : yield* Flows.relatives(queue, job, steps.length > 0)
     const { errors = [] } = job === undefined ? {} : yield* Lookup.errorsOf(queue.store, queue.keys, id)
     return {
-      steps: steps.map(toStep),
+      ...pageOf(steps, from),
       parent: parent ?? null,
       children: children.toSorted((a, b) => order.indexOf(a.state) - order.indexOf(b.state)).slice(0, childrenMax),
       childCount: children.length,

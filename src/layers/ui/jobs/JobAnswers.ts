@@ -39,6 +39,12 @@ export const body = <S extends Schema.Codec<unknown, unknown>>(schema: S, bytesM
       : yield* decode(schema, found.value)
   })
 
+const previewMax = 200
+
+/** Returns the start of a long text. */
+export const preview = (text: string): string =>
+  text.length > previewMax ? `${text.slice(0, previewMax).replace(/\p{Cs}$/u, "")}…` : text
+
 const headers = { "cache-control": "no-store" }
 
 /** Returns true if the caller's token has no right for a part of the data that a request needs. */

@@ -89,12 +89,37 @@ export interface QueuedJobs extends Live {
   readonly next: string | null
 }
 
+export interface QueueScheduleView {
+  readonly name: string
+  readonly schedule: string
+  readonly timeZone: string
+  /** JSON, or the start of it. */
+  readonly payload: string
+  /** Null if the schedule has no further time. */
+  readonly nextMs: number | null
+}
+
+export interface QueueSchedules extends Live {
+  readonly schedules: ReadonlyArray<QueueScheduleView>
+  /** The parameter `after` of the next page, or null at the end. */
+  readonly next: string | null
+}
+
+export interface StepView extends Omit<JobStep, "at" | "result"> {
+  readonly atMs: number | null
+  /** JSON, or the start of it. */
+  readonly result: string | null
+}
+
 /** The steps, the flow, the errors and the log of a job. */
 export interface JobActivity extends Live {
-  /** The oldest first. A `result` is JSON, or the start of it. */
-  readonly steps: ReadonlyArray<
-    Omit<JobStep, "at" | "result"> & { readonly atMs: number | null; readonly result: string | null }
-  >
+  /** One page of the history, the oldest first. */
+  readonly steps: ReadonlyArray<StepView>
+  /** The position of the first of these steps, from 0. */
+  readonly stepsFrom: number
+  readonly stepCount: number
+  /** Names the open waits of all pages. */
+  readonly waitsFor: string | null
   readonly parent: NonNullable<Relatives["parent"]> | null
   /** Some of the children, those that have not completed first. */
   readonly children: NonNullable<Relatives["children"]>

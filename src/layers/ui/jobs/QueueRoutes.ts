@@ -10,10 +10,12 @@ import * as Lookup from "../../queue/client/JobLookup.ts"
 import * as Pages from "../../queue/client/JobPages.ts"
 import { makeKeys } from "../../queue/client/QueueClient.ts"
 import * as RetryAndRemove from "../../queue/client/RetryAndRemove.ts"
+import * as Schedules from "../../queue/client/Schedules.ts"
 import * as JobQueue from "../../queue/JobQueue.ts"
 import { states } from "../../queue/model/Job.ts"
-import { answer, body, live, query } from "./JobAnswers.ts"
-import type { QueuedJobView, QueueView, WithNulls } from "./Messages.ts"
+import { timeMax } from "../../queue/model/Limits.ts"
+import { answer, body, live, preview, query } from "./JobAnswers.ts"
+import type { QueuedJobView, QueueScheduleView, QueueView, WithNulls } from "./Messages.ts"
 
 /** Requests that run at the same time. */
 const concurrency = 16
@@ -21,7 +23,7 @@ const concurrency = 16
 /** The number of queues in one answer. */
 const queuesMax = 100
 
-/** The number of jobs in one answer. */
+/** The number of jobs or schedules in one answer. */
 const jobsMax = 50
 
 /** Longer payloads and results are left out of lists, in characters or bytes. */
@@ -74,6 +76,27 @@ export const jobs = Effect.flatMap(query(JobsOfQueue), ({ after, queue, since, s
       jobs: page.jobs.map((job) => toJob(job, shownMax)),
       next: page.next ?? null
     }
+  })
+  return live(since, read)
+}).pipe(answer)
+
+const toSchedule = ({ next, payload = "", ...schedule }: JobQueue.JobSchedule<string>): QueueScheduleView => ({
+  ...schedule,
+  payload: preview(payload),
+  nextMs: next.getTime() < timeMax ? next.getTime() : null
+})
+
+const OneQueue = Schema.Struct({ ...Live, queue: Schema.String })
+
+/** `GET /ui/queues/schedules?queue=emails` */
+export const schedules = Effect.flatMap(query(OneQueue), ({ after, queue, since }) => {
+  const read = Effect.gen(function*() {
+    const store = yield* KeyValueClient
+    const keys = yield* makeKeys(queue)
+    const position = after === undefined ? {} : { after: keys.schedules + after }
+    const { items, more } = yield* store.range({ prefix: keys.schedules }, { ...position, limit: jobsMax })
+    const found = items.map((entry) => toSchedule(Schedules.read(keys, entry)))
+    return { schedules: found, next: more ? found.at(-1)?.name ?? null : null }
   })
   return live(since, read)
 }).pipe(answer)

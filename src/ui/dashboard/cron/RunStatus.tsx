@@ -10,7 +10,9 @@ export const Status = ({ run }: { readonly run: RunView }): VNode => (
   <span class={`badge ${colors[run.status]}`}>{run.status}</span>
 )
 
-export const Schedule = ({ job: { schedule, timeZone } }: { readonly job: ScheduledJobView }): VNode => {
+export const Schedule = (
+  { job: { schedule, timeZone } }: { readonly job: Pick<ScheduledJobView, "schedule" | "timeZone"> }
+): VNode => {
   const words = inWords(schedule)
   return (
     <>

@@ -118,7 +118,7 @@ export const Job = (props: JobProps): VNode => {
           job={whole === undefined ? job : { ...job, payload: whole.payload, result: whole.result }}
           nowMs={nowMs}
         />
-        {isOpen && <JobActivity queue={queue} id={job.id} nowMs={nowMs} />}
+        {isOpen && <JobActivity key={job.id} queue={queue} id={job.id} nowMs={nowMs} />}
       </details>
       <Buttons {...props} />
     </li>

@@ -1,5 +1,6 @@
 /** The steps, flow, errors and log of a job, which the page asks for only while it is open. */
 import type { VNode } from "preact"
+import { useRef, useState } from "preact/hooks"
 import { errorLines } from "../../../layers/queue/model/AttemptErrors.ts"
 import type { JobActivity as Activity } from "../../../layers/ui/jobs/Messages.ts"
 import { count } from "../overview/Numbers.ts"
@@ -8,6 +9,7 @@ import { ListProblem } from "../parts/ListProblem.tsx"
 import { Time } from "../parts/Times.tsx"
 import { usePolled } from "../state/Polling.ts"
 import { Text } from "./JobFacts.tsx"
+import { JobHistory } from "./JobHistory.tsx"
 import { linkToJob, states } from "./States.ts"
 
 const Link = ({ from, job }: { readonly from: string; readonly job: NonNullable<Activity["parent"]> }): VNode => (
@@ -37,24 +39,6 @@ const Children = ({ activity, queue }: { readonly activity: Activity; readonly q
   </div>
 )
 
-const Steps = ({ nowMs, steps }: Pick<Activity, "steps"> & { readonly nowMs: number }): VNode => (
-  <div class="jobs-wide">
-    <dt>Steps</dt>
-    <dd>
-      <ol class="jobs-steps" tabIndex={0} aria-label="Steps">
-        {steps.map(({ atMs, kind, name, result, state }, i) => (
-          <li key={i}>
-            <span class="mono">{name}</span>
-            <span class={state === "finished" ? "muted" : "warn"}>{kind}, {state}</span>
-            <span>{atMs !== null && <Time atMs={atMs} nowMs={nowMs} />}</span>
-            {result !== null && <code>{result}</code>}
-          </li>
-        ))}
-      </ol>
-    </dd>
-  </div>
-)
-
 const Attempt = ({ error, nowMs }: { readonly error: Activity["errors"][number]; readonly nowMs: number }): VNode => (
   <div class="jobs-wide">
     <dt>
@@ -69,7 +53,14 @@ const Attempt = ({ error, nowMs }: { readonly error: Activity["errors"][number];
 export const JobActivity = (
   { id, nowMs, queue }: { readonly queue: string; readonly id: string; readonly nowMs: number }
 ): VNode => {
-  const { data, problem } = usePolled<Activity>(`queues/activity?${new URLSearchParams({ queue, id })}`)
+  const [from, setFrom] = useState<number>()
+  const parameters = new URLSearchParams({ queue, id })
+  if (from !== undefined) parameters.set("from", String(from))
+  const { data: answer, problem } = usePolled<Activity>(`queues/activity?${parameters}`)
+  // The last page stays while the next one loads, so that its buttons keep the focus.
+  const latest = useRef(answer)
+  latest.current = answer ?? latest.current
+  const data = latest.current
   return (
     <>
       <ListProblem problem={problem} hasData={data !== undefined} />
@@ -80,7 +71,7 @@ export const JobActivity = (
               <Link from={queue} job={data.parent} />
             </Fact>
           )}
-          {data.steps.length > 0 && <Steps steps={data.steps} nowMs={nowMs} />}
+          {data.steps.length > 0 && <JobHistory activity={data} nowMs={nowMs} onPage={setFrom} />}
           {data.childCount > 0 && <Children activity={data} queue={queue} />}
           {data.failure !== null && <Text name="Held up by" text={data.failure} />}
           {data.errors.toReversed().map((error, i) => <Attempt key={i} error={error} nowMs={nowMs} />)}

@@ -16,6 +16,7 @@ import { FindJob } from "./FindJob.tsx"
 import { Job, type PageProps } from "./Job.tsx"
 import { copyOf, type Form } from "./JobForm.ts"
 import { Pager } from "./Pager.tsx"
+import { QueueSchedules } from "./QueueSchedules.tsx"
 import { RemovalButtons } from "./RemovalButtons.tsx"
 import { linkToQueue, type QueueRoute, states } from "./States.ts"
 
@@ -117,6 +118,7 @@ export const QueueDetails = ({ route: { id, name, state } }: { readonly route: Q
       {data?.jobs.length === 0 && <p class="empty">{last === undefined ? empty[state] : "No more jobs."}</p>}
       <ul class="jobs-list">{data?.jobs.map((job) => <Job key={job.id} job={job} {...page} />)}</ul>
       <Pager after={after} next={data?.next ?? null} onChange={setAfter} />
+      <QueueSchedules queue={name} nowMs={nowMs} />
     </section>
   )
 }

@@ -14,6 +14,7 @@ import type {
   QueuedJobs,
   QueuedJobView,
   Queues,
+  QueueSchedules,
   Unchanged
 } from "../../../../src/layers/ui/jobs/Messages.ts"
 import { inBackground } from "../../queue/QueueProcesses.ts"
@@ -246,6 +247,23 @@ describe("GET /ui/queues/activity", () => {
       assert.deepInclude(steps, { name: "go", kind: "message", state: "waiting", atMs: null, result: null })
       assert.deepInclude(steps, { name: "parts", kind: "children", state: "waiting", atMs: null, result: null })
       assert.strictEqual(childCount, 1)
+    }))
+})
+
+describe("GET /ui/queues/schedules", () => {
+  it.effect("lists the schedules of a queue in pages, with the start of long payloads", () =>
+    Effect.gen(function*() {
+      const { get, queue, run } = yield* startQueue
+      const add = (i: number) => queue.schedule(`s${i}`, "0 12 * * *", "x".repeat(300), { timeZone: "Asia/Tokyo" })
+      yield* run(Effect.all(Array.from({ length: 51 }, (_, i) => add(10 + i)), { concurrency: "unbounded" }))
+      const { json: first } = yield* get<QueueSchedules>("/ui/queues/schedules", { queue: name })
+      assert.deepStrictEqual([first.schedules.length, first.next], [50, "s59"])
+      const { json: last } = yield* get<QueueSchedules>("/ui/queues/schedules", { queue: name, after: "s59" })
+      const payload = `"${"x".repeat(199)}…`
+      assert.deepInclude(last, {
+        schedules: [{ name: "s60", schedule: "0 12 * * *", timeZone: "Asia/Tokyo", payload, nextMs: 3 * 3_600_000 }],
+        next: null
+      })
     }))
 })
 
