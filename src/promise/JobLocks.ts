@@ -2,11 +2,13 @@
  * Knows the locks and leases of a job's work. A step never returns once its job has left the
  * worker, so the work around it would keep them for ever. Steps refuse to begin under one. Work can
  * also await a step that has begun elsewhere, so a job stays in its worker while it holds one.
+ * `StrandedLocks.ts` releases those that a run still leaves behind.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { AsyncLocalStorage } from "node:async_hooks"
 import type { JobSteps } from "../layers/queue/client/JobSteps.ts"
+import { type Activity, type Call, type Hold, newActivity, Stranded, StrandedLocks } from "./StrandedLocks.ts"
 
 /** Opens at the end of a lock or lease. */
 type Release = Latch.Latch
@@ -19,7 +21,12 @@ export interface Part {
   readonly within?: JobSteps | undefined
   /** True in work that outlasts the job, such as an election. */
   readonly isLasting?: boolean
-  readonly held: Set<Release>
+  readonly held: Set<Hold>
+  /** The locks from `acquire` among those. */
+  readonly acquired?: Set<Hold>
+  /** The part that has requested the lock whose work this is. */
+  readonly outer?: Part | undefined
+  readonly step?: Activity
 }
 
 const current = new AsyncLocalStorage<Part>()
@@ -41,15 +48,65 @@ export class JobLocks {
   #keeping: ReadonlyArray<Release> | undefined
   #warning: Effect.Effect<void>
   #isOver = false
+  readonly #untilJobEnded: () => Effect.Effect<void>
+  #strandedLocks: StrandedLocks | undefined
+  #work: Promise<unknown> | undefined
 
-  constructor(fork: (effect: Effect.Effect<void>) => unknown, warning: Effect.Effect<void>) {
+  constructor(
+    fork: (effect: Effect.Effect<void>) => unknown,
+    warning: Effect.Effect<void>,
+    untilJobEnded: () => Effect.Effect<void>
+  ) {
     this.#fork = fork
     this.#warning = warning
+    this.#untilJobEnded = untilJobEnded
   }
 
-  /** Runs the work of the job or of a step, which holds no lock yet. */
-  enter<A>(work: () => A, within?: JobSteps): A {
-    return current.run({ run: this, within, held: new Set() }, work)
+  get #stranded(): StrandedLocks {
+    return this.#strandedLocks ??= new StrandedLocks(this.#fork, this.#untilJobEnded)
+  }
+
+  /** Runs the work of the job. */
+  enter<A>(work: () => Promise<A>): Promise<A> {
+    const result = current.run({ run: this, held: new Set() }, work)
+    this.#work = result
+    return result
+  }
+
+  /** Runs the work of a step, which holds no lock yet. */
+  async enterStep<A>(within: JobSteps, work: () => Promise<A> | A): Promise<A> {
+    const step = newActivity()
+    const part: Part = { run: this, within, step, held: new Set(), acquired: new Set() }
+    this.#stranded.steps.add(step)
+    try {
+      return await current.run(part, work)
+    } finally {
+      this.keepLocksOf(part)
+      this.#stranded.steps.delete(step)
+      step.ended.openUnsafe()
+    }
+  }
+
+  /** Takes over the locks that a part still holds at its end. */
+  keepLocksOf({ acquired }: Part): void {
+    for (const hold of acquired ?? []) {
+      hold.isKept = true
+      this.#stranded.watch(hold)
+      // The next attempt skips the step, so it never gets this lock's `release`.
+      this.#work?.catch(() => this.#stranded.isLeft.openUnsafe())
+    }
+  }
+
+  /** Notes that the calling code awaits a step or wait of this run. */
+  noteAwait(call: Call): void {
+    if (call.isSettled) return
+    for (let part = current.getStore(); part?.run === this; part = part.outer) {
+      part.step?.awaited.add(call)
+      for (const hold of part.held) {
+        hold.awaited.add(call)
+        this.#stranded.watch(hold)
+      }
+    }
   }
 
   add(release: Release, keepsJob: boolean): void {
@@ -63,7 +120,7 @@ export class JobLocks {
 
   /** The lock of a step's caller may be this job's, but taken in the context of another one. */
   beginStep(caller: Part | undefined): void {
-    for (const release of caller?.held ?? []) this.add(release, true)
+    for (const { ended } of caller?.held ?? []) this.add(ended, true)
     this.#keeping = undefined
   }
 
@@ -80,6 +137,7 @@ export class JobLocks {
   abandonStep(): void {
     if (!this.#isOver) this.#watchAll()
     this.#isOver = true
+    this.#stranded.isLeft.openUnsafe()
   }
 
   #watchAll(): void {
@@ -102,11 +160,10 @@ interface Counted {
 }
 
 /** Counts a lock or lease for a part's job. In a step, only one that `mayOutlastStep` counts. */
-const count = ({ held, isLasting, run, within }: Part, mayOutlastStep: boolean): Counted => {
+const count = ({ isLasting, run, within }: Part, mayOutlastStep: boolean): Counted => {
   const release = Latch.makeUnsafe()
   if (isLasting !== true && (within === undefined || mayOutlastStep)) run?.add(release, within === undefined)
   const end = (): void => {
-    held.delete(release)
     run?.delete(release)
     release.openUnsafe()
   }
@@ -122,20 +179,37 @@ export const requesting = <A>(begin: () => Promise<A>): Promise<A> => {
 }
 
 /** Begins work without an end of its own, which keeps no job in its worker. */
-export const lasting = <A>(begin: () => A): A =>
-  current.run({ ...current.getStore(), isLasting: true, held: new Set() }, begin)
+export const lasting = <A>(begin: () => A): A => {
+  const { run, within } = current.getStore() ?? {}
+  return current.run({ ...run && { run }, within, isLasting: true, held: new Set() }, begin)
+}
 
 /** Runs the work of a lock as a part of its own, because steps beside it are safe. */
-export const holding = async <A>(work: () => Promise<A> | A): Promise<A> => {
-  const release = Latch.makeUnsafe()
-  const held = new Set([release])
+export const holding = async <A>(work: () => Promise<A> | A, controller: AbortController): Promise<A> => {
+  const outer = current.getStore()
+  const activity = newActivity()
+  const part: Part = { ...outer, outer, held: new Set(), acquired: new Set() }
+  let hold: Hold | undefined
   try {
-    return await current.run({ ...current.getStore(), held }, work)
+    return await new Promise<A>((resolve, reject) => {
+      const outcome = (): Promise<never> => working.then(() => Promise.reject(controller.signal.reason))
+      hold = { ...activity, abort: (reason) => controller.abort(reason), release: () => reject(new Stranded(outcome)) }
+      part.held.add(hold)
+      const working = current.run(part, async () => await work())
+      working.then(resolve, reject)
+    })
   } finally {
-    held.delete(release)
-    release.openUnsafe()
+    if (hold !== undefined) part.held.delete(hold)
+    if (part.isLasting !== true) part.run?.keepLocksOf(part)
+    activity.ended.openUnsafe()
   }
 }
+
+/** Hides the end of a stranded lock from its caller, whose `catch` and `finally` must not run. */
+export const unlessStranded = <A>(ended: Promise<A>): Promise<A> =>
+  current.getStore()?.run === undefined
+    ? ended
+    : ended.catch((error: unknown) => error instanceof Stranded ? error.outcome() : Promise.reject(error))
 
 /**
  * Counts a lock or lease for the caller's part, until it is released or lost. A step may leave a
@@ -148,12 +222,26 @@ export const counted = async <H extends { readonly signal: AbortSignal; readonly
   const part = current.getStore()
   const taken = await taking
   if (part === undefined) return taken
-  const { end, release: latch } = count(part, kind === "lock")
-  part.held.add(latch)
-  taken.signal.addEventListener("abort", end)
+  const counting = count(part, kind === "lock")
+  const controller = new AbortController()
+  const end = (): void => {
+    part.held.delete(hold)
+    part.acquired?.delete(hold)
+    counting.end()
+  }
   const release = (): Promise<void> => {
     end()
     return taken.release()
   }
-  return { ...taken, release, [Symbol.asyncDispose]: release }
+  const hold: Hold = {
+    ended: counting.release,
+    awaited: new Set(),
+    abort: (reason) => controller.abort(reason),
+    release
+  }
+  part.held.add(hold)
+  if (kind === "lock") part.acquired?.add(hold)
+  taken.signal.addEventListener("abort", end)
+  const signal = AbortSignal.any([taken.signal, controller.signal])
+  return { ...taken, signal, release, [Symbol.asyncDispose]: release }
 }

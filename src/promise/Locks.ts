@@ -188,7 +188,7 @@ export const running = <A>(
         ? { reason: signal.reason, isPatient: true }
         : { reason: timeLimitReached(), isPatient: false }
     })
-    return promises.untilSettled(() => JobLocks.holding(() => work(lock)), controller, ending)
+    return promises.untilSettled(() => JobLocks.holding(() => work(lock), controller), controller, ending)
   })
 
 /**

@@ -286,6 +286,8 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
     work,
     workUntilClosed,
     untilSettled: untilSettled(workload.abandoned),
+    /** Ends background work with the client, so that it does not keep the process alive. */
+    untilDisposed: (effect: Effect.Effect<void>): Effect.Effect<void> => Effect.raceFirst(workload.abandoned, effect),
     ...iterating(runtime, closed.signal),
     hold,
     close: closeWith(runtime, workload, closed, leases, runOutside),

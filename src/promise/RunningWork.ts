@@ -73,10 +73,10 @@ export class RunningWork {
       ? JobLocks.requesting(enter)
       : enter()
     this.#running.set(ended, work)
-    return ended.finally(() => {
+    return JobLocks.unlessStranded(ended.finally(() => {
       this.#running.delete(ended)
       given?.removeEventListener("abort", onAbort)
-    })
+    }))
   }
 
   acceptNoMore(): void {

@@ -139,17 +139,6 @@ describe("a job that holds a lock", () => {
     assert.deepStrictEqual([(await jobs.get("a"))?.state, warnings], ["delayed", []])
   })
 
-  it("warns if it awaits the loser of a race under the lock", async () => {
-    const { advance, jobs, titan, warnings } = await startWithWarnings()
-    void jobs.work((_, job) => {
-      const reply = job.waitFor("reply")
-      return Promise.race([titan.lock("account", () => reply), job.step("quick", () => titan.clock.sleep(500))])
-    })
-    await jobs.add(1)
-    await advance("1 minute")
-    assert.include(warnings[0], "has begun a wait, but its work still holds a lock or lease")
-  })
-
   it("leaves at the release, although a step's lease and an election go on", async () => {
     const { advance, jobs, titan, warnings } = await startWithWarnings()
     void jobs.work(async (_, job) => {

@@ -22,3 +22,21 @@ it.effect("a wait releases the lock around it, and the next run takes it again",
     yield* TestClock.adjust("1 minute")
     assert.strictEqual(yield* run(jobs.result("a")), "1")
   }))
+
+it.effect("a job leaves no lock behind that a step has acquired, or that has lost a race", () =>
+  Effect.gen(function*() {
+    const { queue, store } = yield* startQueuesWith({ size: 1 })
+    const jobs = yield* queue()
+    const onStore = Effect.provideService(KeyValueClient, store)
+    yield* inBackground(jobs.work((_, job) =>
+      Effect.gen(function*() {
+        yield* job.step("take", Effect.asVoid(Lock.acquire("kept")))
+        yield* Effect.raceFirst(Lock.withLock("loser", () => job.waitFor("reply")), job.sleep("deadline", "10 seconds"))
+        return "done"
+      }).pipe(Effect.scoped, onStore)
+    ))
+    yield* run(jobs.add("", { id: "a" }))
+    yield* TestClock.adjust("20 seconds")
+    assert.strictEqual(yield* run(jobs.result("a")), "done")
+    for (const name of ["kept", "loser"]) assert.isEmpty((yield* run(onStore(Lock.list(name)))).holders)
+  }))

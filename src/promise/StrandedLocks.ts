@@ -1,0 +1,82 @@
+/**
+ * Releases the locks that a run of a job can't release any more, once the job has ended. An earlier
+ * release would break the exclusion on which its later runs rely.
+ *
+ * A lock is stranded if its holder awaits a step that never returns, or if a step has kept it. The
+ * asynchronous context alone proves nothing: the lock's work may just be slow, or belong to another
+ * job that a shared limiter runs in this context.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+
+/** A call of a step or wait. */
+export interface Call {
+  /** True once its promise is resolved or rejected. */
+  readonly isSettled: boolean
+}
+
+/** A lock, a lease or the work of a step, from its beginning to its end. */
+export interface Activity {
+  readonly ended: Latch.Latch
+  /** The calls that its code has awaited. */
+  readonly awaited: Set<Call>
+}
+
+export interface Hold extends Activity {
+  readonly abort: (reason: Error) => void
+  readonly release: () => void
+  /** True if it has outlasted the step or the outer lock that acquired it. */
+  isKept?: boolean
+}
+
+export const newActivity = (): Activity => ({ ended: Latch.makeUnsafe(), awaited: new Set() })
+
+const isBlocked = ({ awaited }: Activity): boolean => [...awaited].some(({ isSettled }) => !isSettled)
+
+/** The time from the abort to the release, in which the steps of a cancelled job can stop. */
+const graceMs = 5000
+
+export class StrandedLocks {
+  readonly #fork: (effect: Effect.Effect<void>) => unknown
+  readonly #untilJobEnded: () => Effect.Effect<void>
+  readonly #watched = new Set<Hold>()
+  /** The steps of this run whose work has not ended. They may rely on the locks. */
+  readonly steps = new Set<Activity>()
+  /** Opens when the run may have left a lock behind. Until then, nothing asks the servers. */
+  readonly isLeft: Latch.Latch = Latch.makeUnsafe()
+
+  constructor(fork: (effect: Effect.Effect<void>) => unknown, untilJobEnded: () => Effect.Effect<void>) {
+    this.#fork = fork
+    this.#untilJobEnded = untilJobEnded
+  }
+
+  /** Releases a lock after the end of the job, if it is stranded then. */
+  watch(hold: Hold): void {
+    if (this.#watched.has(hold)) return
+    this.#watched.add(hold)
+    const watching = Effect.raceFirst(hold.ended.await, this.#releaseAtEnd(hold))
+    this.#fork(Effect.ensuring(watching, Effect.sync(() => this.#watched.delete(hold))))
+  }
+
+  #releaseAtEnd(hold: Hold): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function*() {
+      yield* this.isLeft.await
+      yield* this.#untilJobEnded()
+      for (const step of this.steps) if (!isBlocked(step)) yield* step.ended.await
+      if (hold.isKept !== true && !isBlocked(hold)) return
+      hold.abort(new DOMException("the job that holds this lock or lease has ended; stop the work", "AbortError"))
+      yield* Effect.sleep(graceMs)
+      hold.release()
+    })
+  }
+}
+
+/** Ends the effect of a stranded lock, although its work has not ended. */
+export class Stranded {
+  /** The outcome for the caller of the lock, which comes only if the work ever ends. */
+  readonly outcome: () => Promise<never>
+
+  constructor(outcome: () => Promise<never>) {
+    this.outcome = outcome
+  }
+}
