@@ -13,6 +13,7 @@ import type * as Durations from "../services/Durations.ts"
 import { forCaller, fromProgram } from "./Errors.ts"
 import { currentPart, type JobLocks } from "./JobLocks.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
+import { StepPromise } from "./StepPromise.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
 type Json = any
@@ -42,7 +43,10 @@ export interface Steps {
    * settles, and a later run of the work goes on behind it.
    */
   readonly sleep: (name: string, duration: Durations.Input) => Promise<void>
-  /** Waits in the same way for the message with this name. `undefined` after `timeout`. */
+  /**
+   * Waits in the same way for the message with this name. `undefined` after `timeout`. A `Date` in
+   * it arrives as text, so write `waitFor<AsJson<Message>>(…)`.
+   */
   readonly waitFor: <A = Json>(name: string, options?: { readonly timeout?: Durations.Input }) => Promise<A | undefined>
   /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
   readonly waitForChildren: (
@@ -61,7 +65,10 @@ interface Attempt {
 }
 
 /** Returns the asynchronous context of this call for the work of a step, which runs later. */
-const contextOfStep = ({ locks, steps }: Attempt) => locks.enter(AsyncLocalStorage.snapshot, steps())
+const contextOfStep = ({ locks, steps }: Attempt) => {
+  const here = AsyncLocalStorage.snapshot()
+  return <G, A>(work: (given: G) => Promise<A> | A, given: G) => here(() => locks.enterStep(steps(), () => work(given)))
+}
 
 const lockAdvice = "holds a lock or lease; take and release it inside a step"
 
@@ -72,10 +79,16 @@ export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
 const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
   const caller = currentPart()
   const fork = Effect.runForkWith(context)
-  const result = new Promise<A>((resolve, fail) => {
+  const call = { isSettled: false }
+  const result = new StepPromise<A>((succeed, fail) => {
+    const resolve = (value: A): void => {
+      call.isSettled = true
+      succeed(value)
+    }
     const reject = (error: unknown, isOver: boolean = signal.aborted || error instanceof JobLost): void => {
       // The end of a run must not end a program that awaits this step later, or never.
       if (isOver) queueMicrotask(() => void result.catch(() => {}))
+      call.isSettled = true
       fail(error)
     }
     if (signal.aborted) return reject(signal.reason)
@@ -94,7 +107,7 @@ const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<
       else locks.abandonStep()
     })
   })
-  return result
+  return result.onAwait(() => locks.noteAwait(call))
 }
 
 const functionProblem = (given: unknown, example: string): string | undefined =>

@@ -83,7 +83,8 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
 export interface JobWithSteps extends RunningJob, Steps {}
 
 /**
- * A job queue, with promises.
+ * A job queue, with promises. Payloads, messages and results are stored as JSON, so a `Date` comes
+ * back as text. `AsJson<T>` is the type of such a value.
  *
  * @category models
  * @since 0.2.0
@@ -193,12 +194,15 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
 
 /** Returns the work of a job as an effect. `stopping` aborts when its worker stops. */
 const attempting = <A, B>(
-  untilSettled: Promises["untilSettled"],
+  { untilDisposed, untilSettled }: Pick<Promises, "untilDisposed" | "untilSettled">,
   queue: string,
   perform: (payload: A, job: JobWithSteps) => Promise<B> | B,
   stopping: AbortSignal
 ) =>
-(payload: A, { finish = () => {}, isLost, steps, ...job }: JobQueue.JobWithSteps): Effect.Effect<B, unknown> =>
+(
+  payload: A,
+  { finish = () => {}, isLost, steps, untilEnded, ...job }: JobQueue.JobWithSteps
+): Effect.Effect<B, unknown> =>
   Effect.contextWith((context: Context.Context<never>) => {
     const controller = new AbortController()
     const running: RunningJob = {
@@ -217,7 +221,8 @@ const attempting = <A, B>(
       if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
       return { afterwards: isPostponed ? Effect.void : wentOn }
     })
-    const locks = new JobLocks(Effect.runForkWith(context), lockWarning(steps))
+    const fork = (effect: Effect.Effect<void>) => Effect.runForkWith(context)(untilDisposed(effect))
+    const locks = new JobLocks(fork, lockWarning(steps), untilEnded)
     const begin = (given: RunningJob, mayBeCut: () => boolean) =>
       perform(payload, Object.assign(given, stepsOf({ context, locks, mayBeCut, signal: controller.signal, steps })))
     const work = () => locks.enter(() => noticingEnd(running, begin, finish))
@@ -226,7 +231,7 @@ const attempting = <A, B>(
 
 /** Returns a function that makes queues. */
 export const make =
-  ({ follow, iterate, run, untilSettled, workUntilClosed }: Promises) =>
+  ({ follow, iterate, run, untilDisposed, untilSettled, workUntilClosed }: Promises) =>
   <A = Json, B = Json>(name: string, given: QueueOptions<A> = {}): Queue<A, B> => {
     EffectServices.check(name, Arguments.optionsNotNull(given))
     const { schema, ...options } = given
@@ -261,7 +266,7 @@ export const make =
       work: (perform, options) =>
         workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
           const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
-          const attempt = attempting(untilSettled, name, perform, signal)
+          const attempt = attempting({ untilDisposed, untilSettled }, name, perform, signal)
           return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue.work(attempt, others)))
         }, options),
       send: (id, name, message, options) => byId((queue) => (id) => queue.send(id, name, message))(id, options),

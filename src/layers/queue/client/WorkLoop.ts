@@ -31,6 +31,7 @@ import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
 import * as Children from "./Children.ts"
 import { type Ending, type HeldJob, released } from "./HeldJobs.ts"
+import { untilEnded } from "./JobEnd.ts"
 import { Declined, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as Logs from "./JobLogs.ts"
 import * as Spans from "./JobSpans.ts"
@@ -91,6 +92,12 @@ export interface JobWithSteps extends RunningJob, Steps {
    * @internal
    */
   readonly steps: () => JobSteps
+  /**
+   * Waits for the end of the job, in any worker.
+   *
+   * @internal
+   */
+  readonly untilEnded: () => Effect.Effect<void>
 }
 
 const workNames: KnownOptions.Names<WorkOptions> = {
@@ -141,7 +148,8 @@ const viewOf = (worker: QueueWorker, job: HeldJob) => {
       yield* unlessFull(worker, run(store, Txn.if(isHeld).then(Txn.put(key, encodeHeader(header, timeMs, value)))))
     })
   const isLost = (): boolean => job.isLost === true
-  return { id, attempt: header.attempts, attempts: header.maxAttempts, isHeld, progress, isLost }
+  const ended = () => untilEnded(worker.queue, id, revision)
+  return { id, attempt: header.attempts, attempts: header.maxAttempts, isHeld, progress, isLost, untilEnded: ended }
 }
 
 /** After a failure, running steps have this time, because the next attempt would repeat them. */
