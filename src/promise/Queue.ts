@@ -126,7 +126,7 @@ export interface Queue<A = Json, B = Json> {
    * one already, or if that wait has timed out.
    */
   readonly send: (id: string, name: string, message?: unknown, options?: Abortable) => Promise<boolean>
-  /** Removes a job, and aborts its `signal` if it runs. Returns false if it has ended already. */
+  /** Removes a job and its descendants, and aborts their `signal`. False if it has ended. */
   readonly cancel: (id: string, options?: Abortable) => Promise<boolean>
   /** Stores or replaces a schedule. The cluster then adds a job with this payload at its times. */
   readonly schedule: (

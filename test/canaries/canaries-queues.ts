@@ -1,11 +1,15 @@
 /**
- * Faults of the rules and workers of job queues that simulated programs find.
+ * Faults of the rules and workers of job queues that simulated programs or tests find.
  */
 import type { Canary } from "./canaries.ts"
 
 const simulated = { rule: "programs", caughtBy: "simulation", clients: "programs/queues" } as const
 
 const inBacklogs = { ...simulated, clients: "programs/backlogs" } as const
+
+const wakes = { rule: "programs", caughtBy: "tests", tests: ["test/promise/QueueWakes.test.ts"] } as const
+
+const debounces = { ...wakes, tests: ["test/promise/QueueDebounce.test.ts"] } as const
 
 const flows = "src/layers/queue/model/FlowRules.ts"
 
@@ -129,5 +133,77 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "isOfQueues",
     ...inBacklogs,
     property: /^Liveness/
+  },
+  {
+    id: "JQ14",
+    bug: "a woken job goes to the end of the queue",
+    file: "src/layers/queue/model/WakeRules.ts",
+    find: "Math.max(0, added - 2)",
+    replace: "store.revision",
+    ...wakes,
+    property: /before newer ones/
+  },
+  {
+    id: "JQ15",
+    bug: "a woken job takes no turn from a newer one",
+    file: "src/layers/queue/model/GroupRules.ts",
+    find: "? place < holder.place",
+    replace: "? false",
+    ...wakes,
+    property: /before newer ones, in group g/
+  },
+  {
+    id: "JQ16",
+    bug: "a woken job waits for the rate of its group",
+    file: "src/layers/queue/model/GroupRules.ts",
+    find: "woken + Math.max",
+    replace: "Math.max",
+    ...wakes,
+    property: /rate of its group/
+  },
+  {
+    id: "JQ17",
+    bug: "cancel leaves running grandchildren alone",
+    file: "src/layers/queue/model/FlowRules.ts",
+    find: " || this.#isBelowCancelled(parent, levels - 1)",
+    replace: "",
+    ...wakes,
+    property: /stop at cancel/
+  },
+  {
+    id: "JQ18",
+    bug: "two jobs of a debounce key run at once",
+    file: "src/layers/queue/model/DebounceOrder.ts",
+    find: "isRunning(context, series) ? keys.held",
+    replace: "false ? keys.held",
+    ...debounces,
+    property: /while another of its key runs/
+  },
+  {
+    id: "JQ19",
+    bug: "a retried debounced job runs after a newer one",
+    file: "src/layers/queue/model/DebounceOrder.ts",
+    find: "series + last < id",
+    replace: "false",
+    ...debounces,
+    property: /does not run after a newer one/
+  },
+  {
+    id: "JQ20",
+    bug: "the caller of a replaced job gets no result",
+    file: "src/layers/queue/model/DebounceOrder.ts",
+    find: "return hasCallers ?",
+    replace: "return false ?",
+    ...debounces,
+    property: /answers its caller/
+  },
+  {
+    id: "JQ21",
+    bug: "each call restarts maxDelay",
+    file: "src/layers/queue/model/DebounceRules.ts",
+    find: "Math.min(earlierMs, ownMs)",
+    replace: "ownMs",
+    ...debounces,
+    property: /bounds the postponement/
   }
 ]

@@ -15,6 +15,7 @@ import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { inBackground, queueOver, startQueuesWith } from "../layers/queue/QueueProcesses.ts"
 import { loadOne, withOtherQueues } from "../simulation/programs/features/queues/releasedVersions.ts"
 import { describeWith } from "../tools/describeWith.ts"
+import { latest } from "./releases.ts"
 
 const run = TestCluster.whileTimePasses
 
@@ -95,4 +96,36 @@ describeWith(["the git history"], "a job of this version", () => {
         assert.deepStrictEqual([error?.split("\n")[0], errors], ["Error: failure 2", undefined])
       }))
   }
+})
+
+describeWith(["the git history"], "the rules of feature level 5", () => {
+  it.effect("order the debounced jobs of a released program, and answer its callers", () =>
+    Effect.gen(function*() {
+      const { JobQueue: Old = JobQueue, KeyValueClient } = yield* Effect.promise(() => loadOne(latest))
+      const { cluster } = yield* startQueuesWith({ size: 1 })
+      const old = yield* Old.make<string, string>({ name: "jobs" }).pipe(
+        Effect.provideService(KeyValueClient.KeyValueClient, KeyValueClient.make(cluster.client))
+      )
+      const perform = (text: string) => text === "old" ? Effect.delay(Effect.fail("no"), 5000) : Effect.succeed(text)
+      yield* inBackground(old.work(perform, { concurrency: 2 }))
+      const caller = yield* inBackground(old.run("old", { debounce: "d" }))
+      yield* TestClock.adjust("1 second")
+      const { id } = yield* run(old.add("new", { debounce: "d" }))
+      yield* TestClock.adjust("1 second")
+      assert.strictEqual(Option.getOrThrow(yield* run(old.get(id))).state, "waiting")
+      assert.strictEqual(yield* run(Fiber.join(caller)), "new")
+    }))
+
+  it.effect("are missing on a released server, which refuses maxDelay and still cancels", () =>
+    Effect.gen(function*() {
+      const { KeyValueStore } = yield* Effect.promise(() => loadOne(latest))
+      const cluster = yield* TestCluster.make({ size: 1, stateMachine: KeyValueStore.layer, seed: 1 })
+      yield* TestClock.adjust("2 seconds")
+      const queue = yield* queueOver(cluster.client)
+      const error = yield* run(Effect.flip(queue.add("", { debounce: "a", maxDelay: 1000 })))
+      assert.deepInclude(error, { _tag: "Malformed", reason: "TooNew" })
+      const { id } = yield* run(queue.add("", { debounce: "a" }))
+      assert.isTrue(yield* run(queue.cancel(id)))
+      assert.isTrue(Option.isNone(yield* run(queue.get(id))))
+    }))
 })

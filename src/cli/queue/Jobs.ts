@@ -267,5 +267,7 @@ export const cancel = Command.make(
     yield* Client.print(flags, { cancelled: flags.id }, `${Shown.text(flags.id)} cancelled`)
   })
 ).pipe(
-  Command.withDescription("Remove a job, and stop it if it runs. Exit code 3: there is no such job, or it has ended")
+  Command.withDescription(
+    "Remove a job and its descendants, and stop those that run. Exit code 3: there is no such job, or it has ended"
+  )
 )

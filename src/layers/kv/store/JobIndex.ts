@@ -78,8 +78,11 @@ export class JobIndex {
     const at = key.indexOf("/", allQueues.length) + 1
     if (at === 0) return
     if (key.startsWith("logs/", at) || (change === -1 && this.#logs.size > 0)) this.#noteForLogs(key, at, change)
+    // The other jobs of a debounce key may wait for this one.
+    if (key.startsWith("jobs/debounce/", at)) this.news.changed.push(key)
     if (key.startsWith("jobs/", at) || key.startsWith("steps/", at)) return
     if (key.startsWith("running/", at)) {
+      if (change === -1 && key.includes("/debounce/", at)) this.news.changed.push(key)
       if (change !== -1 || this.isWorking) return
       this.news.lost.push(key)
       // The job may have kept others waiting, by `totalConcurrency`.

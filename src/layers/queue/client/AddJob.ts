@@ -100,9 +100,12 @@ export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, 
 /** Adds a job, or replaces the one with the same key that has not begun. */
 export const debounce = Effect.fnUntraced(
   function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
-    const { debounce: key = "", ...others } = options
+    const { debounce: key = "", maxDelay, ...others } = options
     yield* refuseIf(addProblem(options))
-    const job = yield* toNewJob(queue, { ...yield* toCheckedJob(input, payload, others), id: debouncedId(key, 0) })
+    const checked = yield* toCheckedJob(input, payload, others)
+    if (maxDelay !== undefined) yield* queue.requireLevel5("jobs with maxDelay")
+    const stored = maxDelay === undefined ? checked.options : { ...checked.options, maxDelayMs: toMs(maxDelay) }
+    const job = yield* toNewJob(queue, { ...checked, options: stored, id: debouncedId(key, 0) })
     const { id = job.id, isNew } = yield* queue.sendAbout({ _tag: "Debounce", job: { ...job, id: key } })
     return { id, isNew }
   }

@@ -100,8 +100,8 @@ export const nameProblem = (what: string, given: unknown): string | undefined =>
 const addNames = { ...namesOf("job"), children: true } as const
 
 /** Keys such as hashes can look like a duration too, so a `delay` confirms that it is a key. */
-const debounceProblem = ({ debounce, delay, id }: AddOptions): string | undefined => {
-  if (debounce === undefined) return undefined
+const debounceProblem = ({ debounce, delay, id, maxDelay }: AddOptions): string | undefined => {
+  if (debounce === undefined) return maxDelay === undefined ? undefined : "maxDelay needs debounce; otherwise use delay"
   if (id !== undefined) return "a job has an id or debounce, but not both"
   return delay === undefined && /^[\d.]{1,5}[ a-z]/.test(debounce) && Durations.toMs(debounce) >= 0
     ? `debounce is a key, such as the id of a user, but ${

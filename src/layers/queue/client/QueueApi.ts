@@ -139,7 +139,7 @@ export interface JobQueue<A, B> {
     message: M,
     options?: StepOptions<M>
   ) => Effect.Effect<boolean, JobNotFound | RequestError>
-  /** Removes a job, and interrupts its work if it runs. Returns false if it has ended already. */
+  /** Removes a job and its descendants, and interrupts their work. False if it has ended. */
   readonly cancel: (id: string) => Effect.Effect<boolean, JobNotFound | RequestError>
   /** Stores or replaces a schedule. The cluster then adds a job with this payload at its times. */
   readonly schedule: (
@@ -320,7 +320,7 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
         () => Work.work(queue, { formats, input, perform }, overriding<WorkOptions>(ofWorkers, options))
       ),
     send: (id, name, message, options = {}) => send(queue, id, name, message, options),
-    cancel: (id) => cancel(store, keys, id),
+    cancel: (id) => cancel(queue, id),
     ...scheduling(queue, input, formats.payload),
     get: (id) => get(queue, formats, id),
     jobs: (state) => {

@@ -19,6 +19,7 @@ import {
   type Action,
   type Bulk,
   type BulkResult,
+  type Cancellation,
   type Delivery,
   isExplanation,
   levelOf,
@@ -117,6 +118,8 @@ export const upgradeMs = 5000
 /** The clients whose servers are known to have feature level 4. */
 const withLevel4 = new WeakSet<KeyValueClient.Service>()
 
+const withLevel5 = new WeakSet<KeyValueClient.Service>()
+
 const fallbackUntilMs = new WeakMap<KeyValueClient.Service, number>()
 
 export class QueueClient {
@@ -211,7 +214,16 @@ export class QueueClient {
 
   /** Returns `undefined` below feature level 4. */
   sendBulk(bulk: Bulk): Effect.Effect<BulkResult | undefined, RequestError> {
-    const command = this.#toCommand({ _tag: "Bulk", ...bulk }, 0)
+    return this.#sendIfKnown({ _tag: "Bulk", ...bulk }, 0)
+  }
+
+  /** Returns `undefined` below feature level 5. */
+  sendCancel(cancellation: Cancellation): Effect.Effect<BulkResult | undefined, RequestError> {
+    return Effect.flatMap(this.clock.nowMs, (nowMs) => this.#sendIfKnown({ _tag: "Cancel", ...cancellation }, nowMs))
+  }
+
+  #sendIfKnown(action: Action, nowMs: number): Effect.Effect<BulkResult | undefined, RequestError> {
+    const command = this.#toCommand(action, nowMs)
     return Effect.catchIf(
       this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined,
       lacksLevel,
@@ -222,13 +234,27 @@ export class QueueClient {
   /** Fails below feature level 4, where servers would ignore `what` or leave its keys behind. */
   requireLevel4(what: string): Effect.Effect<void, RequestError> {
     if (withLevel4.has(this.store)) return Effect.void
-    const message = `not applied: ${what} need feature level 4; upgrade all servers of the cluster, and try again`
-    // These commands change nothing. The second one fails if it is the token that lacks a right.
-    const tooNew = Effect.flatMap(this.add([]), () => new Malformed({ message, reason: "TooNew" }))
+    // This command changes nothing.
     return Effect.flatMap(
       this.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
-      (result) => result ? Effect.sync(() => void withLevel4.add(this.store)) : tooNew
+      (result) => result ? Effect.sync(() => void withLevel4.add(this.store)) : this.#tooNew(what, 4)
     )
+  }
+
+  /** Does the same for feature level 5. */
+  requireLevel5(what: string): Effect.Effect<void, RequestError> {
+    if (withLevel5.has(this.store)) return Effect.void
+    return Effect.flatMap(
+      this.sendCancel({ place: "", revision: 0 }),
+      (result) => result ? Effect.sync(() => void withLevel5.add(this.store)) : this.#tooNew(what, 5)
+    )
+  }
+
+  #tooNew(what: string, level: number): Effect.Effect<never, RequestError> {
+    const advice = "upgrade all servers of the cluster, and try again"
+    const message = `not applied: ${what} need feature level ${level}; ${advice}`
+    // This command changes nothing, but fails if it is the token that lacks a right.
+    return Effect.flatMap(this.add([]), () => new Malformed({ message, reason: "TooNew" }))
   }
 
   /** Returns the id of the job that the action is about, if that exists, and counts a new thing. */

@@ -12,10 +12,11 @@ import { allQueues, prefixOf } from "../../kv/ReservedPrefixes.ts"
 import { decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
 import { forRetry, type JobState, keepMsOf } from "../model/Job.ts"
 import { fits, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
+import { followed } from "./Flows.ts"
 import { JobNotFound, JobRunning } from "./JobErrors.ts"
 import * as Lookup from "./JobLookup.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
-import { operationsOf, type RequestError, run } from "./QueueClient.ts"
+import { operationsOf, type QueueClient, type RequestError, run } from "./QueueClient.ts"
 
 export type Change = "retry" | "remove"
 
@@ -65,13 +66,20 @@ export const changeOne = Effect.fnUntraced(function*(
   }
 })
 
-/** Removes a job, also one that runs. Its worker learns of that at once. False if it has ended. */
-export const cancel = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
+/**
+ * Removes a job, also one that runs. Its worker learns of that at once. False if it has ended.
+ * Below feature level 5, its running descendants go on.
+ */
+export const cancel = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
+  const { keys, store } = queue
   for (;;) {
     const place = yield* Lookup.find(store, keys, id)
     if (place === undefined) return yield* new JobNotFound({ queue: keys.name, id })
     if (place.state === "completed" || place.state === "failed") return false
-    if ((yield* store.txn(changing(store, keys, place, "remove"))).succeeded) return true
+    const result = yield* queue.sendCancel({ place: place.entry.key, revision: place.entry.createRevision })
+    if (result?.last !== undefined) yield* followed(store, { queue: keys.name, id })
+    if (result?.count === 1) return true
+    if (result === undefined && (yield* store.txn(changing(store, keys, place, "remove"))).succeeded) return true
   }
 })
 

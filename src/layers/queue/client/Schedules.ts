@@ -24,7 +24,7 @@ import type { QueueClient } from "./QueueClient.ts"
  * @category options
  * @since 0.2.0
  */
-export interface ScheduleOptions extends Omit<AddOptions, "id" | "delay" | "debounce" | "children"> {
+export interface ScheduleOptions extends Omit<AddOptions, "id" | "delay" | "debounce" | "maxDelay" | "children"> {
   /** Such as "Europe/Berlin". Default: UTC. */
   readonly timeZone?: string | undefined
 }
@@ -45,7 +45,7 @@ export interface JobSchedule<A> {
   readonly next: Date
 }
 
-const { debounce: _debounce, delay: _delay, id: _id, ...ofJobs } = namesOf("job")
+const { debounce: _debounce, delay: _delay, id: _id, maxDelay: _maxDelay, ...ofJobs } = namesOf("job")
 
 /** Replaces a schedule, unless another program or the leader has changed it since it was read. */
 const replace = Effect.fnUntraced(function*(

@@ -90,7 +90,8 @@ const offerAgain = ({ moves, store }: RuleContext, id: string, header: JobHeader
   if (group !== undefined && hasRule(store, "revocableTurns")) moves.groups.add(group)
 }
 
-const complete = (
+/** Completes a job whose key of its state is deleted already. */
+export const complete = (
   { keys, moves, store, timeMs }: RuleContext,
   id: string,
   header: JobHeader,

@@ -1,6 +1,7 @@
 /** Chooses the next jobs of a worker, and begins their attempts. */
 import { Buffer } from "node:buffer"
 import * as Suspects from "./CrashRules.ts"
+import * as DebounceOrder from "./DebounceOrder.ts"
 import * as GroupRates from "./GroupRateRules.ts"
 import * as Groups from "./GroupRules.ts"
 import type { JobHeader } from "./Job.ts"
@@ -13,6 +14,7 @@ import * as RateLimits from "./RateLimitRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
 import { hasRule } from "./RuleLevels.ts"
 import * as Steps from "./StepRules.ts"
+import { continuesAttempt } from "./WakeRules.ts"
 
 /** A waiting job that a worker may get. */
 interface Candidate {
@@ -80,6 +82,8 @@ const dispatch = (
     // A worker that dies uses up the attempt, so it gets the last one only to begin it at once.
     if (job.header.attempts + 1 >= job.maxAttempts && (isPrefetched || !hasAsked)) break
     if (isPrefetched && (job.isSuspect || rate !== undefined || job.header.payloadBytes > prefetchBytesMax)) break
+    if (isPrefetched && !DebounceOrder.mayPrefetch(store, job)) break
+    if (DebounceOrder.holdBack(context, job)) continue
     if (!admitInGroup(context, job, ofWorkers, rate)) continue
     const begun = begin(context, worker, job)
     if (begun !== undefined) jobs.push(begun)
@@ -113,6 +117,7 @@ const admitInGroup = (
   if (limit !== undefined && !Groups.keepsTurn(context, stored, group, limit)) return false
   // `keepsTurn` may have withdrawn the job, also while it checked an earlier one.
   if (hasRule(store, "revocableTurns") && store.get(stored.key) === undefined) return false
+  if (continuesAttempt(store, header)) return true
   if (rate === undefined || GroupRates.start(store, keys, group, rate, moves.next++)) return true
   Groups.withdraw(context, Groups.toHolder(store, keys, stored))
   return false
@@ -133,7 +138,8 @@ const begin = (context: RuleContext, worker: string, candidate: Candidate): Disp
     moves.fail(id, { ...header, maxAttempts }, error, timeMs)
     return undefined
   }
-  const begun = { ...Steps.resumed(store, header), attempts: header.attempts + 1, maxAttempts }
+  const ordered = DebounceOrder.begin(context, candidate)
+  const begun = { ...Steps.resumed(store, ordered), attempts: header.attempts + 1, maxAttempts }
   const running = Buffer.from(Records.encodeHeader(begun, timeMs))
   store.put(keys.runningAt(worker, id), running)
   if (isSuspect) Suspects.mark(store, keys, { worker, id, beganMs: timeMs }, header)

@@ -32,6 +32,8 @@ export interface Member {
   readonly since?: number | undefined
   /** The children of the step with which its parent has added the job. */
   readonly siblings?: Range | undefined
+  /** True if the job was cancelled, from feature level 5 on. */
+  readonly isCancelled?: boolean | undefined
   /** The root has this until the last part of the flow has arrived. No job begins before. */
   readonly open?: { readonly token: string; readonly atMs: number } | undefined
 }

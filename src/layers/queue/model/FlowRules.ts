@@ -16,11 +16,20 @@ import {
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { type JobResult, noResult, type PartResult } from "./JobResults.ts"
-import { childKeepMs, flowChangeBytes, flowChangesMax, flowOpenMs, flowPartMax, flowTokenMax } from "./Limits.ts"
+import {
+  childKeepMs,
+  flowChangeBytes,
+  flowChangesMax,
+  flowLevelsMax,
+  flowOpenMs,
+  flowPartMax,
+  flowTokenMax
+} from "./Limits.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeOutcome, encodeChildError, textOf, withoutPayload } from "./QueueRecords.ts"
 import { hasRule } from "./RuleLevels.ts"
 import * as Steps from "./StepRules.ts"
+import { continuesAttempt, wokenPlace } from "./WakeRules.ts"
 
 /** A job of a flow, with the keys that say how far it is. */
 interface Found extends JobRef {
@@ -112,7 +121,8 @@ export class FlowRules {
       return { queue, id, member, keys, blocked, ended: undefined, state: blocked ? "present" : "removed" }
     }
     const job = store.get(keys.job(id))
-    if (hasRule(store, "steps") && job !== undefined && job.createRevision !== (member.since ?? job.createRevision)) {
+    const isLater = job !== undefined && job.createRevision !== (member.since ?? job.createRevision)
+    if ((hasRule(store, "steps") && isLater) || (hasRule(store, "cancelDescendants") && member.isCancelled === true)) {
       return { queue, id, member, keys, blocked: undefined, ended: undefined, state: "removed" }
     }
     const ended = store.get(keys.endOf(id))
@@ -199,14 +209,25 @@ export class FlowRules {
     else moves.wait(id, decodeHeader(header), place)
   }
 
+  /** Returns the parent, if it still waits for this job. */
+  #waiterOf({ id, member: { parent }, queue }: Found): Found | undefined {
+    const link = parent && this.#store.get(childKey(flowKeysOf(parent).pending, parent.index))
+    // After a removal, a later flow can have a parent with the same id.
+    return parent && link && textOf(link.value) === encodeChild({ id, queue }) ? this.find(parent) : undefined
+  }
+
+  /** Looks at all ancestors, because one between may complete before the leader removes it. */
+  #isBelowCancelled(job: Found, levels: number = flowLevelsMax): boolean {
+    const parent = levels > 0 && hasRule(this.#store, "cancelDescendants") ? this.#waiterOf(job) : undefined
+    return parent !== undefined && (parent.member.isCancelled === true || this.#isBelowCancelled(parent, levels - 1))
+  }
+
   follow({ place, ...ref }: Followed): void {
     const job = this.find(ref)
     if (job === undefined) return
     const store = this.#store
     const { open, parent } = job.member
-    const link = parent && store.get(childKey(flowKeysOf(parent).pending, parent.index))
-    // After a removal, a later flow can have a parent with the same id.
-    const waiter = parent && link && textOf(link.value) === encodeChild(ref) ? this.find(parent) : undefined
+    const waiter = this.#waiterOf(job)
     if (job.state !== "present") return this.#hasPending(job) ? undefined : this.#end(job, waiter)
     // A job can complete without the children that it has added.
     const isOrphan = waiter?.state === "removed" || (waiter?.state === "completed" && hasRule(store, "steps"))
@@ -292,23 +313,28 @@ export class FlowRules {
     if (this.#member(member.root)?.open !== undefined) return
     store.delete(held.key)
     if (blocked !== undefined) store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
+    const header = decodeHeader(held.value)
     if (failed !== undefined) {
       const error = encodeChildError(failed)
-      return this.#queue(job.queue).moves.fail(id, decodeHeader(held.value), error, this.#timeMs)
+      // A retry begins a new attempt.
+      const ended = continuesAttempt(store, header) ? Steps.resumed(store, header) : header
+      return this.#queue(job.queue).moves.fail(id, ended, error, this.#timeMs)
     }
-    if (blocked === undefined) return this.#release(job, undefined, held.value)
+    if (blocked === undefined) return this.#release(job, undefined, held.value, wokenPlace(store, keys, id, header))
     // Behind the children of later flows, a parent would keep its results for the whole backlog.
     const place = hasRule(store, "parentKeepsPlace") ? splitKey(keys.blocked, blocked.key).part : undefined
     this.#release(job, member.dueMs, blocked.value, place)
   }
 
-  /** Removes a job by the key that the leader names. A job that runs leaves its flow instead. */
+  /** Removes a job by the key that the leader names. Only `cancel` removes a job that runs. */
   #remove(job: Found, place: string | undefined): void {
     const store = this.#store
     const { blocked, ended, id, keys } = job
     const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
     const isAbandoned = hasRule(store, "removeAbandoned") && store.count(keys.workers) === 0
-    if (key === undefined || (key.startsWith(keys.running) && !isAbandoned)) return this.#unlink(job)
+    const mayRun = key === undefined || (key.startsWith(keys.running) && !isAbandoned)
+    if (mayRun && !this.#isBelowCancelled(job)) return this.#unlink(job)
+    if (key === undefined) return
     const stored = key.startsWith(keys.root) && key.endsWith(`/${id}`) ? store.get(key) : undefined
     if (stored === undefined) return
     // Listeners take a job for completed if its running key goes first.

@@ -1,7 +1,7 @@
 /**
  * Gives the jobs of groups their turns. With `revocableTurns`, a job that has not begun can lose
- * its turn: to a more urgent job of its group, or because a lower limit applies now.
- * Turns of earlier levels are empty.
+ * its turn: to a more urgent or an older, woken job of its group, or because a lower limit applies
+ * now. Turns of earlier levels are empty.
  */
 import * as GroupRates from "./GroupRateRules.ts"
 import { type JobHeader, priorityOf } from "./Job.ts"
@@ -11,6 +11,7 @@ import { placeAfter, type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
 import { decodeHeader, decodeTurn, encodeTurn } from "./QueueRecords.ts"
 import { hasCoordinator, type RuleContext } from "./RuleContext.ts"
 import { hasRule } from "./RuleLevels.ts"
+import { continuesAttempt } from "./WakeRules.ts"
 
 /** A job that has the turn of its group, and waits for a worker. */
 export interface Holder {
@@ -65,19 +66,24 @@ const holders = (store: Keys, keys: QueueKeys, group: string, count: number = tu
 }
 
 /** Returns false if no job that waits for a worker can have a lower priority than this one. */
-const hasLessUrgent = (store: Keys, keys: QueueKeys, { value }: Stored): boolean => {
-  const behind = `${placeAfter(0, 0, priorityOf(decodeHeader(value))).slice(0, -23)}:`
+const hasLessUrgent = (store: Keys, keys: QueueKeys, header: JobHeader): boolean => {
+  const behind = `${placeAfter(0, 0, priorityOf(header)).slice(0, -23)}:`
   return store.first(keys.waiting, 1, `${keys.waiting}${behind}`).length + store.first(keys.suspects, 1).length > 0
 }
 
-/** Pairs the most urgent jobs that wait for a turn with the holders that have a lower priority. */
+const overtakes = (store: Keys, place: string, header: JobHeader, holder: Holder): boolean =>
+  continuesAttempt(store, header) ? place < holder.place : priorityOf(header) > priorityOf(holder.header)
+
+/** Pairs the first jobs that wait for a turn with the holders whose turn they take. */
 const overtaking = (store: Keys, keys: QueueKeys, group: string): ReadonlyArray<readonly [Stored, Holder]> => {
   const [next] = hasRule(store, "revocableTurns") ? store.first(keys.waitingIn(group), 1) : []
-  if (next === undefined || !hasLessUrgent(store, keys, next)) return []
+  const header = next && decodeHeader(next.value)
+  if (header === undefined || !(continuesAttempt(store, header) || hasLessUrgent(store, keys, header))) return []
   const last = holders(store, keys, group, holdersMax)
   return store.first(keys.waitingIn(group), last.length).flatMap((job, i) => {
     const holder = last[i]
-    return holder && priorityOf(decodeHeader(job.value)) > priorityOf(holder.header) ? [[job, holder] as const] : []
+    const { part: place } = splitKey(keys.waitingIn(group), job.key)
+    return holder && overtakes(store, place, decodeHeader(job.value), holder) ? [[job, holder] as const] : []
   })
 }
 
@@ -108,7 +114,15 @@ const giveTurn = (context: RuleContext, group: string, { key, value }: Stored, i
   context.take(key, value)
   // The end of a job with a damaged header would not end its turn.
   if (header.options?.group?.name === group) store.put(`${keys.turnsOf(group)}${id}`, turn)
-  moves.offer(id, header)
+  if (continuesAttempt(store, header)) moves.offerAt(id, header, place)
+  else moves.offer(id, header)
+}
+
+/** Counts the woken jobs at the head of a group, up to `max`. Its rate does not hold them up. */
+const countWoken = (store: Keys, waiting: string, max: number): number => {
+  const jobs = store.first(waiting, max)
+  const other = jobs.findIndex(({ value }) => !continuesAttempt(store, decodeHeader(value)))
+  return other === -1 ? jobs.length : other
 }
 
 /** Gives out the free turns of the groups that the command has changed. */
@@ -122,8 +136,10 @@ export const giveTurns = (context: RuleContext): void => {
     const turns = keys.turnsOf(group)
     const [next] = store.first(waiting, 1)
     if (next === undefined) continue
-    const free = (ofWorkers ?? decodeHeader(next.value).options?.group?.limit ?? 1) - store.count(turns)
-    const count = Math.min(free, GroupRates.left(store, keys, group, rate), context.budget)
+    const header = decodeHeader(next.value)
+    const free = (ofWorkers ?? header.options?.group?.limit ?? 1) - store.count(turns)
+    const woken = continuesAttempt(store, header) ? countWoken(store, waiting, Math.min(free, context.budget)) : 0
+    const count = Math.min(free, woken + Math.max(0, GroupRates.left(store, keys, group, rate)), context.budget)
     for (const job of store.first(waiting, count)) {
       if (context.budget <= 0) return
       giveTurn(context, group, job, ofWorkers !== undefined)

@@ -13,6 +13,7 @@
  * | running | failed | the last attempt fails or loses its worker, or the error is unrecoverable |
  * | waiting | failed | it has had all attempts that its next worker allows |
  * | waiting, delayed | failed | it was added with a child that has failed, and has `onChildFailure: "fail"` |
+ * | waiting, delayed | completed, failed | a newer job with its debounce key has replaced it, and ends so |
  * | completed, failed | waiting | an operator retries it |
  */
 import type { AttemptError } from "./AttemptErrors.ts"
@@ -128,6 +129,9 @@ export interface StoredOptions {
   readonly attempts?: number | undefined
   readonly backoff?: Backoff | undefined
   readonly jitterMs?: number | undefined
+  readonly maxDelayMs?: number | undefined
+  /** The time beyond which a debounced job is not postponed, until it begins. */
+  readonly latestMs?: number | undefined
   readonly timeLimitMs?: number | undefined
   readonly onChildFailure?: OnChildFailure | undefined
   /** Set from the moment at which the job leaves its worker to wait, until it runs again. */
@@ -172,7 +176,7 @@ export const keepMsOf = ({ isCustomId, options }: JobHeader): number => options?
 
 export const priorityOf = ({ options }: JobHeader): number => options?.priority ?? 0
 
-const isAmount = (value: unknown): boolean => typeof value === "number" && value >= 0 && value < Infinity
+export const isAmount = (value: unknown): value is number => typeof value === "number" && value >= 0 && value < Infinity
 
 /** Returns false for options that no client writes. They could block a group, or stop a worker. */
 export const areValid = (options: StoredOptions): boolean => {

@@ -129,6 +129,10 @@ const bulk = struct({
 }, { after: text })
 export type Bulk = TypeOf<typeof bulk>
 
+/** `place` is the key of a job's state, and `revision` has created that key. */
+const cancellation = struct({ place: text, revision: count })
+export type Cancellation = TypeOf<typeof cancellation>
+
 /** `last` is absent if no job is left. */
 export interface BulkResult {
   readonly count: number
@@ -166,7 +170,9 @@ const action = union({
   /** Adds the next job of each schedule. */
   Fire: struct({ schedules: shortList(() => firing) }),
   /** Stores each step that is new, if its attempt still counts. The flag chooses the reserve. */
-  Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag })
+  Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
+  /** Removes a job that has not ended, and lets the leader remove all its descendants. */
+  Cancel: cancellation
 })
 export type Action = TypeOf<typeof action>
 
@@ -175,6 +181,8 @@ export const isExplanation = ({ outcome }: AttemptEnd): boolean => outcome._tag 
 /** Returns the feature level from which servers know an action. */
 export const levelOf = (action: Action): number => {
   switch (action._tag) {
+    case "Cancel":
+      return 5
     case "Add":
     case "Keep":
     case "Log":
@@ -207,6 +215,7 @@ export type Delivery = TypeOf<typeof delivery>
 
 /** Returns true if a command needs room in the store. */
 export const grows = ({ action }: JobCommand): boolean => {
+  if (action._tag === "Cancel") return false
   if (action._tag === "Work") {
     return action.ends.some((one) => isExplanation(one) || textSize(one.outcome) > shortTextMax)
   }

@@ -68,10 +68,10 @@ export class Moves {
 
   /** Lets a job wait for a worker. If it belongs to a group, it must have its turn. */
   offer(id: string, header: JobHeader, revision: number = this.#revision): void {
-    this.#offerAt(id, header, placeAfter(revision, this.next++, header.options?.priority))
+    this.offerAt(id, header, placeAfter(revision, this.next++, header.options?.priority))
   }
 
-  #offerAt(id: string, header: JobHeader, place: string): void {
+  offerAt(id: string, header: JobHeader, place: string): void {
     const isSuspect = header.options?.crashes !== undefined && hasRule(this.#writer, "suspects")
     this.#writer.put(this.#keys.waitingAt(isSuspect ? asSuspect(place) : place, id), encodeHeader(header))
     this.waiting++
@@ -81,7 +81,7 @@ export class Moves {
   wait(id: string, header: JobHeader, given?: string): void {
     const group = this.#groupOf(id, header)
     const place = given ?? placeAfter(this.#revision, this.next++, header.options?.priority)
-    if (group === undefined) return this.#offerAt(id, header, place)
+    if (group === undefined) return this.offerAt(id, header, place)
     this.#writer.put(`${this.#keys.waitingIn(group)}${place}/${id}`, encodeHeader(header))
     this.groups.add(group)
   }

@@ -68,9 +68,12 @@ export interface AddOptions extends JobOptions {
   readonly delay?: Durations.Input | undefined
   /**
    * If a job with this key has not begun, it gets the new payload and options, and its delay begins
-   * anew. The result has the id of that job.
+   * anew. The result has the id of that job. Jobs with one key never run at the same time, and a
+   * newer one replaces an older one that waits for its next attempt.
    */
   readonly debounce?: string | undefined
+  /** With `debounce`: later calls postpone the job by at most this time. Default: no limit. */
+  readonly maxDelay?: Durations.Input | undefined
   /**
    * Jobs of a group, such as those of one customer, take turns with the others: only `groupLimit`
    * of them run or are next at the same time.
@@ -261,6 +264,15 @@ export const table: ReadonlyArray<Row> = [{
   takers: ["job"],
   advice: "; it is a key, such as the id of a user, and the time goes into delay",
   text: "A key, not a time. If a job with it has not begun, it gets the new payload, and its delay begins anew",
+  hint: "none"
+}, {
+  name: "maxDelay",
+  type: "duration",
+  takers: ["job"],
+  min: 1,
+  example: "1 minute",
+  field: "maxDelayMs",
+  text: "With --debounce: the job is due after this time at the latest, however often it is added; default: no limit",
   hint: "none"
 }, {
   name: "onChildFailure",

@@ -91,6 +91,10 @@ export const turnsMax = 1024
 export const marksMax = 16
 /** A suspect keeps others away for at most this time, because it may be waiting for one of them. */
 export const markMs = 300_000
+/** The rules look at so many of the newest jobs of a debounce key at once. */
+export const seriesReadMax = 16
+/** A debounced job has a record for at least this time if older ones need its result. */
+export const answerKeepMs = 60_000
 /** The number of jobs that one command adds to a flow, or follows. It is at most `jobsMax`. */
 export const flowPartMax = 32
 export const flowLevelsMax = 32

@@ -2,6 +2,7 @@
 import { unescape } from "../../kv/ReservedPrefixes.ts"
 import * as Attempts from "./AttemptRules.ts"
 import * as Suspects from "./CrashRules.ts"
+import * as DebounceOrder from "./DebounceOrder.ts"
 import * as GroupRates from "./GroupRateRules.ts"
 import type { Stored } from "./JobMoves.ts"
 import { clockStepMs } from "./Limits.ts"
@@ -10,12 +11,15 @@ import { splitKey, timeIn } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 import * as RateLimits from "./RateLimitRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
+import { wokenPlace } from "./WakeRules.ts"
 
 export const maintain = (context: RuleContext, toCheck: ReadonlyArray<string>, seen: number | undefined): void => {
   const { keys, moves, store, timeMs } = context
   RateLimits.maintain(store, keys, timeMs, seen)
   for (const { key, value } of takeDue(context, keys.delayed)) {
-    moves.wait(splitKey(keys.delayed, key).id, Records.decodeHeader(value))
+    const { id } = splitKey(keys.delayed, key)
+    const header = Records.decodeHeader(value)
+    moves.wait(id, header, wokenPlace(store, keys, id, header))
   }
   for (const due of takeDue(context, keys.expiring)) expire(context, due)
   for (const key of toCheck) if (context.budget > 0) correct(context, key)
@@ -50,6 +54,7 @@ const correct = (context: RuleContext, key: string): void => {
   const { keys, store, timeMs } = context
   const found = store.get(key)
   if (key.startsWith(keys.groups)) return correctGroup(context, key, found)
+  if (key.startsWith(keys.orders)) return DebounceOrder.settle(context, key)
   if (found === undefined) return
   if (key === keys.receiver) context.take(key)
   else if (key.startsWith(keys.starts)) GroupRates.stamp(store, keys, found, timeMs)

@@ -9,6 +9,9 @@
  * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its header |
  * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | its place in the group |
  * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its header |
+ * | `blocked/~held/ID` | another job of its debounce key runs (`DebounceOrder.ts`) | its header |
+ * | `blocked/~replaced/ID` | the job waits for the result of a newer one with that key | its header |
+ * | `debounce/KEY` | the key has had several jobs at once, and still has one or a record | their order |
  * | `delayed/TIME/ID` | the job must wait until this time | its header and its delay |
  * | `running/WORKER/ID` | a worker has the job | its header, its start and its progress |
  * | `failed/TIME/ID` | the job is a dead letter | its failure |
@@ -77,6 +80,9 @@ export const keysOf = (name: string) => {
     waitingInGroups: `${root}groups/waiting/`,
     turns: `${root}groups/turns/`,
     blocked: `${root}blocked/`,
+    held: `${root}blocked/~held/`,
+    replaced: `${root}blocked/~replaced/`,
+    orders: `${root}debounce/`,
     delayed: `${root}delayed/`,
     running: `${root}running/`,
     failed: `${root}failed/`,
@@ -110,6 +116,7 @@ export const keysOf = (name: string) => {
     olderLog: (id: string): string => `${root}older-logs/${id}`,
     errorsOf: (id: string): string => `${root}errors/${id}`,
     stepsOf: (id: string): string => `${root}steps/${escape(id)}/`,
+    orderOf: (series: string): string => root + series.slice(0, -1),
     dueAt: (atMs: number, name: string): string => `${root}due/${time(atMs)}/${name}`,
     startsOf: (group: string): string => `${root}starts/${escape(group)}/`,
     runningLimitOf: (worker: string, jobs: number): string => `${root}limit-running/${padded(jobs)}/${worker}`,
@@ -127,6 +134,13 @@ export const debounced = (key: string): string => `debounce/${escape(key)}/`
 
 /** Returns the id of a debounced job. The ids of one key sort from the newest to the oldest. */
 export const debouncedId = (key: string, revision: number): string => debounced(key) + padded(timeMax - revision)
+
+/** Returns the start that the id of a debounced job shares with the others of its key. */
+export const seriesOf = (id: string): string | undefined =>
+  id.startsWith("debounce/") ? /^debounce\/[^/]*\/(?=\d{16}$)/.exec(id)?.[0] : undefined
+
+/** Returns the same for a key that ends with the id. */
+export const seriesIn = (key: string): string | undefined => /\/(debounce\/[^/]*\/)\d{16}$/.exec(key)?.[1]
 
 /** Returns the id of the job that a schedule adds for a time. */
 export const scheduledId = (name: string, dueMs: number): string => `schedule/${name}/${dueMs}`

@@ -197,6 +197,27 @@ export const withoutPayload = (value: Uint8Array): Uint8Array => {
   return start === 0 ? value : Buffer.concat([value.subarray(0, endOfJson(value, start)), Buffer.from(",null,{}]")])
 }
 
+/** Returns the JSON of the result in a record, if it has one. */
+export const resultOf = (value: Uint8Array): Uint8Array | undefined => {
+  const start = startOfKept(value)
+  return start === 0 ? undefined : value.subarray(start, endOfJson(value, start))
+}
+
+/** Two jobs of a debounce key, by the digits at the end of their ids. Either can be empty. */
+export interface SeriesOrder {
+  /** The job that has run last. */
+  readonly last: string
+  /** The job that was released last, after it was held back. */
+  readonly next: string
+}
+
+export const encodeOrder = ({ last, next }: SeriesOrder): string => `${last} ${next}`
+
+export const decodeOrder = (value: Uint8Array | undefined): SeriesOrder => {
+  const [, last = "", next = ""] = /^(\d{16})? (\d{16})?$/.exec(textOf(value?.subarray(0, 64))) ?? []
+  return { last, next }
+}
+
 /** The only worker of a queue, which gets jobs without asking. */
 export type Receiver = Pick<Work, "worker" | "capacity" | "attempts">
 

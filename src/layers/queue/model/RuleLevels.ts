@@ -11,6 +11,13 @@ const levels = {
   steps: 4,
   schedules: 4,
 
+  /** A woken job waits at its original place, and does not count for the rate of its group. */
+  wokenKeepsPlace: 5,
+  /** The descendants of a cancelled job are removed even if they run. */
+  cancelDescendants: 5,
+  /** The jobs of a debounce key run in order (`DebounceOrder.ts`), and can have a `maxDelay`. */
+  debounceOrder: 5,
+
   /** A turn records its job's place, so that it can be taken back. */
   revocableTurns: 4,
   /** A worker's limit for groups replaces those of the jobs. */

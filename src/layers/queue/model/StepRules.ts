@@ -13,6 +13,7 @@ import { fits, type QueueKeys } from "./QueueKeys.ts"
 import { decodeHeader } from "./QueueRecords.ts"
 import { hasRule } from "./RuleLevels.ts"
 import { encodeStep, type Kind, overrun, stepKey, unreadKey } from "./StepRecords.ts"
+import { originalPlace, wokenPlace } from "./WakeRules.ts"
 
 /** Returns false if the job has this step already, or if the attempt counts no more. */
 export const add = (store: Keys, keys: QueueKeys, { id, name, revision, value, worker }: NewStep): boolean => {
@@ -36,9 +37,11 @@ export const suspend = (
   // The worker may have looked for a message or a result just before it came.
   const unread = store.get(unreadKey(keys, id))
   if (unread !== undefined) store.delete(unread.key)
-  if (unread !== undefined) return moves.offer(id, header)
+  if (unread !== undefined && !hasRule(store, "wokenKeepsPlace")) return moves.offer(id, header)
   const suspended = isForChildren ? "for children" : "in a step"
-  moves.delay(id, { ...header, options: { ...header.options, suspended } }, dueMs, dueMs)
+  const waiting: JobHeader = { ...header, options: { ...header.options, suspended } }
+  if (unread !== undefined) return moves.offerAt(id, waiting, originalPlace(store, keys, id, header))
+  moves.delay(id, waiting, dueMs, dueMs)
   if (!isForChildren) return
   // Programs that wait for the job's result watch these keys.
   for (const { key, value } of store.first(flowKeysOf({ queue: keys.name, id }).failed, 1)) store.put(key, value)
@@ -68,7 +71,8 @@ export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): vo
   const suspended = suspendedPlace(store, keys, id)
   if (suspended !== undefined) {
     store.delete(suspended.key)
-    moves.wait(id, decodeHeader(suspended.value))
+    const header = decodeHeader(suspended.value)
+    moves.wait(id, header, wokenPlace(store, keys, id, header))
   } else if (store.placeOf?.(keys, id) === undefined) store.put(unreadKey(keys, id), "")
 }
 

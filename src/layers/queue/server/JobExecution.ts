@@ -12,6 +12,7 @@ import { write } from "../../kv/store/Transactions.ts"
 import type { StoreResult } from "../../kv/v2/Messages.ts"
 import { shortTextMax, writeAscii } from "../../wire/MessageBytes.ts"
 import * as Bulk from "../model/BulkRules.ts"
+import { cancel } from "../model/CancelRules.ts"
 import * as Debounce from "../model/DebounceRules.ts"
 import { FlowRules } from "../model/FlowRules.ts"
 import type { Action, BulkResult, JobCommand, JobRef } from "../model/JobCommands.ts"
@@ -128,7 +129,8 @@ const follow = (flows: FlowRules, job: JobRef): void => {
 
 /** Runs the part of an action whose result names a key or a job. */
 const change = (store: Keys, keys: QueueKeys, moves: Moves, { action, timeMs }: JobCommand): BulkResult | undefined => {
-  if (action._tag === "Debounce") return Debounce.add(store, keys, moves, action.job)
+  if (action._tag === "Debounce") return Debounce.add(store, keys, moves, action.job, timeMs)
+  if (action._tag === "Cancel") return cancel(store, keys, moves, action)
   if (action._tag === "Send") return Steps.send(store, keys, moves, action, timeMs)
   return action._tag === "Bulk" ? Bulk.execute(store, keys, moves, action) : undefined
 }

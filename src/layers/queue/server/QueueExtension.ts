@@ -20,6 +20,7 @@ const checkCommand = (check: KeyCheck, { action, queue }: JobCommand): void => {
     case "Work":
     case "Keep":
     case "Log":
+    case "Cancel":
     case "Bulk":
     case "Send":
     case "Steps":

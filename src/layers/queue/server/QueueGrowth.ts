@@ -127,6 +127,7 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
       }).concat(details)
     }
     case "Keep":
+    case "Cancel":
     case "Bulk":
       return []
   }

@@ -21,7 +21,7 @@ import { type JobCommand, type JobRef, toCommands, weightOf } from "../model/Job
 import type { Keys, Stored } from "../model/JobMoves.ts"
 import { Rules } from "../model/JobRules.ts"
 import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
-import { keysOf, type QueueKeys, rootOf, splitKey, timeIn } from "../model/QueueKeys.ts"
+import { keysOf, type QueueKeys, rootOf, seriesIn, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
 import { hasRule } from "../model/RuleLevels.ts"
@@ -96,7 +96,9 @@ const toCheckAfter = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
   if (key.startsWith(keys.hosts)) return [keys.running]
   if (key.startsWith(keys.logs) || key.startsWith(keys.starts)) return [key]
   if (key === keys.coordinator || key.startsWith(keys.groupRates)) return [keys.groups]
-  return key === keys.receiver || key.startsWith(keys.groups) || key.startsWith(keys.delayed) ? [key] : []
+  if (key === keys.receiver || key.startsWith(keys.groups) || key.startsWith(keys.delayed)) return [key]
+  const series = seriesIn(key)
+  return series === undefined ? [] : [keys.orderOf(series)]
 }
 
 function* expand({ workers, store }: Maintainer, keys: QueueKeys, toCheck: Iterable<string>): Generator<string> {
@@ -234,6 +236,7 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
     // The changes under earlier leaders are not known.
     for (const root of allRoots(store)) {
       check(root, (keys) => [keys.receiver, keys.running, keys.groups, keys.delayed, keys.logs, keys.starts, keys.due])
+      check(root, (keys) => [keys.orders])
       yield* Effect.yieldNow
     }
     return yield* Effect.andThen(FiberSet.join(fibers), Effect.never)

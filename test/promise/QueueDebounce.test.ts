@@ -1,0 +1,146 @@
+/** The order of the jobs of one debounce key, and `maxDelay`, in simulated time. */
+import { assert, describe, it } from "vitest"
+import { Unrecoverable } from "../../src/promise.ts"
+import { failure, start } from "./jobCluster.ts"
+
+const debounce = "user/7"
+
+/** Starts a worker whose jobs take 10 seconds, and then do what their payload says. */
+const startWorking = async () => {
+  const all = await start()
+  void all.jobs.work(async (text, job) => {
+    if (text === "sleeps") await job.sleep("a", "5 seconds")
+    all.seen.push(text)
+    await all.titan.clock.sleep("10 seconds")
+    if (text === "fails") throw new Error("no connection")
+    if (text === "dies") throw new Unrecoverable("no such user")
+    return `${text}!`
+  }, { concurrency: 4, backoff: "10 minutes" })
+  return all
+}
+
+describe("a debounced job", () => {
+  it.each([undefined, "g"])("waits while another of its key runs, in group %s", async (group) => {
+    const { advance, jobs, leftKeys, seen } = await startWorking()
+    await jobs.add("a", { debounce })
+    for (const text of ["b", "c"]) {
+      await advance("1 second")
+      assert.strictEqual((await jobs.add(text, { debounce, group })).isNew, text === "b")
+    }
+    await jobs.add("other", { debounce: "other", group })
+    await advance("1 second")
+    assert.deepInclude(await jobs.counts(), { running: 2, waiting: 1 })
+    await advance("30 seconds")
+    assert.deepStrictEqual(seen, ["a", "other", "c"])
+    assert.deepStrictEqual(await leftKeys(), [])
+  })
+
+  it("begins when the running one is cancelled", async () => {
+    const { advance, jobs, seen } = await startWorking()
+    const { id } = await jobs.add("a", { debounce })
+    await advance("1 second")
+    await jobs.add("b", { debounce })
+    await jobs.cancel(id)
+    await advance("2 seconds")
+    assert.deepStrictEqual(seen, ["a", "b"])
+  })
+
+  it.each([
+    [5, "new", /^new!$/],
+    [15, "new", /^new!$/],
+    [15, "dies", /^JobFailed.*no such user/s]
+  ])("replaces one that fails, and answers its caller: after %i seconds, %s", async (seconds, text, expected) => {
+    const { advance, jobs, leftKeys, seen } = await startWorking()
+    let answer: unknown
+    void jobs.run("fails", { debounce }).catch(String).then((result) => answer = result)
+    await advance(seconds * 1000)
+    await jobs.add(text, { debounce })
+    await advance("20 seconds")
+    assert.match(String(answer), expected)
+    await advance("1 hour")
+    await jobs.removeFailed()
+    assert.deepStrictEqual(seen, ["fails", text])
+    assert.deepStrictEqual(await leftKeys(), [])
+  })
+
+  it("runs again for its caller if the newer one is removed before it begins", async () => {
+    const { advance, jobs, seen } = await startWorking()
+    await jobs.add("fails", { debounce, keep: "1 hour" })
+    await advance("15 seconds")
+    const { id } = await jobs.add("new", { debounce, delay: "1 hour" })
+    await advance("1 second")
+    await jobs.remove(id)
+    await advance("1 second")
+    assert.deepStrictEqual(seen, ["fails", "fails"])
+  })
+
+  it.each(["retry", "retryFailed"])("does not run after a newer one, despite %s", async (how) => {
+    const { advance, jobs, leftKeys, seen } = await startWorking()
+    const { id } = await jobs.add("dies", { debounce })
+    await advance("15 seconds")
+    await jobs.add("new", { debounce })
+    await advance("15 seconds")
+    await (how === "retry" ? jobs.retry(id) : jobs.retryFailed())
+    await advance("15 seconds")
+    assert.deepStrictEqual(seen, ["dies", "new"])
+    assert.deepStrictEqual(await leftKeys(), [])
+  })
+
+  it("is not lost in an old one that an operator has retried", async () => {
+    const { advance, jobs, seen } = await startWorking()
+    for (const text of ["dies", "new"]) {
+      await jobs.add(text, { debounce })
+      await advance("15 seconds")
+    }
+    await jobs.pause()
+    await Promise.all([jobs.retryFailed(), jobs.add("newest", { debounce })])
+    await jobs.resume()
+    await advance("15 seconds")
+    assert.deepStrictEqual(seen, ["dies", "new", "newest"])
+  })
+
+  it("blocks nothing while it waits in a step, and goes on when no other runs", async () => {
+    const { advance, jobs, leftKeys, seen } = await startWorking()
+    for (const text of ["sleeps", "sleeps", "new"]) {
+      await jobs.add(text, { debounce })
+      await advance("1 second")
+    }
+    for (const expected of ["new", "new,sleeps", "new,sleeps,sleeps"]) {
+      await advance("8 seconds")
+      assert.strictEqual(seen.join(), expected)
+    }
+    await advance("10 seconds")
+    assert.deepStrictEqual(await leftKeys(), [])
+  })
+})
+
+describe("maxDelay", () => {
+  const options = { debounce, delay: "5 seconds", maxDelay: "10 seconds" } as const
+
+  it("bounds the postponement of each job", async () => {
+    const { advance, jobs, seen } = await start()
+    void jobs.work((version) => seen.push(version))
+    for (let version = 1; version <= 9; version++) {
+      await jobs.add(version, options)
+      await advance("3 seconds")
+    }
+    assert.deepStrictEqual(seen, [4, 8])
+  })
+
+  it("lets an overdue job keep its place in a backlog", async () => {
+    const { advance, jobs, seen } = await start()
+    await jobs.add("old", options)
+    await advance("11 seconds")
+    await jobs.add("plain")
+    await jobs.add("new", options)
+    void jobs.work((text) => seen.push(text))
+    await advance("1 second")
+    assert.deepStrictEqual(seen, ["new", "plain"])
+  })
+
+  it("is refused without debounce, and if it is no duration", async () => {
+    const { jobs } = await start()
+    assert.match(await failure(jobs.add(1, { maxDelay: "1 second" })), /^Malformed.*needs debounce/)
+    assert.match(await failure(jobs.add(1, { debounce, maxDelay: -1 })), /^Malformed.*longer than 0/)
+  })
+})
