@@ -1,6 +1,7 @@
 /** The order of the jobs of one debounce key, and `maxDelay`, in simulated time. */
 import { assert, describe, it } from "vitest"
 import { Unrecoverable } from "../../src/promise.ts"
+import { Draws } from "../../src/testing/Draws.ts"
 import { failure, start } from "./jobCluster.ts"
 
 const debounce = "user/7"
@@ -110,6 +111,48 @@ describe("a debounced job", () => {
       assert.strictEqual(seen.join(), expected)
     }
     await advance("10 seconds")
+    assert.deepStrictEqual(await leftKeys(), [])
+  })
+})
+
+describe("with failures, retries, dead workers and new leaders", { tags: "slow" }, () => {
+  it.each([1, 2])("versions are written in order, and every caller gets an answer (seed %i)", async (seed) => {
+    const { advance, jobs, leftKeys, titan } = await start({ seed, size: 3 })
+    const draws = new Draws(seed)
+    const written: Array<number> = []
+    const answers: Array<Promise<string>> = []
+    const startWorker = () => {
+      const program = titan.connect()
+      let isAlive = true
+      void program.queue("jobs").work(async (version) => {
+        written.push(Number(version))
+        await titan.clock.sleep(draws.below(2000))
+        if (isAlive) written.push(Number(version))
+        if (draws.happens(0.5)) throw new Error("no connection")
+      }, { concurrency: 2, ttl: "5 seconds" }).catch(() => {})
+      return () => {
+        isAlive = false
+        program.kill()
+      }
+    }
+    const kills = [startWorker(), startWorker()]
+    for (let version = 1; version <= 40; version++) {
+      const options = { debounce, attempts: draws.between(1, 3), group: draws.happens(0.5) ? "g" : undefined }
+      if (draws.happens(0.1)) {
+        kills.shift()?.()
+        kills.push(startWorker())
+      }
+      const { id } = await jobs.add(version, { ...options, delay: draws.pick([0, 500]), keep: "20 seconds" })
+      answers.push(failure(jobs.result(id)))
+      if (version === 20) await titan.servers.crash(await titan.servers.leader())
+      await advance(draws.below(2000))
+      if (draws.happens(0.2)) await jobs.retryFailed()
+    }
+    await advance("90 seconds")
+    assert.deepStrictEqual(written, written.toSorted((a, b) => a - b))
+    assert.strictEqual(written.at(-1), 40)
+    for (const answer of await Promise.all(answers)) assert.match(answer, /^no error|^JobFailed/)
+    await jobs.removeFailed()
     assert.deepStrictEqual(await leftKeys(), [])
   })
 })

@@ -169,7 +169,11 @@ describe("titan queue work", () => {
         const first = yield* add("first", "--debounce", "key", "--delay", "1h")
         assert.strictEqual((yield* add("second", "--debounce", "key", "--delay", "1h")).stdout, first.stdout)
         yield* work("tee -a log", "--total-concurrency", "2", "--group-rate", "10/1s", "--jitter", "1s")
-        assert.strictEqual((yield* add("third", "--debounce", "key", "--group", "ada", "--wait")).stdout, "third")
+        const bounded = ["--delay", "1h", "--max-delay", "10ms"]
+        assert.strictEqual(
+          (yield* add("third", "--debounce", "key", ...bounded, "--group", "ada", "--wait")).stdout,
+          "third"
+        )
         assert.deepStrictEqual(lines(), ["third"])
       }).pipe(Effect.scoped),
     60_000

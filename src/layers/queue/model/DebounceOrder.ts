@@ -125,7 +125,7 @@ const answer = (context: RuleContext, job: Placed, ended: Stored): void => {
   if (type === "completed") return complete(context, job.id, job.header, Records.resultOf(ended.value))
   const failure = store.get(keys.failedAt(at, ended.key.slice(keys.ended.length)))?.value
   const error = failure && Records.decodeIfSound("failed", failure) && Records.decodeFailure(failure).error
-  moves.fail(job.id, job.header, `the newer job with this debounce key has failed: ${error}`, timeMs)
+  moves.fail(job.id, job.header, `a newer job has replaced this one, and has failed: ${error}`, timeMs)
 }
 
 /** A replaced job stays only for its callers, until the newer one has ended. */
