@@ -50,6 +50,8 @@ export {
   PartlyAdded,
   QueueBusy,
   RetryLater,
+  type SendOptions,
+  type StepRetries,
   Unrecoverable
 } from "./layers/queue/JobQueue.ts"
 export { DatabaseError } from "./layers/sql/client/DatabaseError.ts"

@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { AsyncLocalStorage } from "node:async_hooks"
-import type { JobSteps } from "../layers/queue/client/JobSteps.ts"
+import type { StepWork } from "../layers/queue/client/steps/CallScope.ts"
 import { type Activity, type Call, type Hold, newActivity, Stranded, StrandedLocks } from "./StrandedLocks.ts"
 
 /** Opens at the end of a lock or lease. */
@@ -17,8 +17,8 @@ type Release = Latch.Latch
 export interface Part {
   /** A library can call one job's code in the context of another job, or of none. */
   readonly run?: JobLocks
-  /** The steps of the job, if this part runs in one of them. */
-  readonly within?: JobSteps | undefined
+  /** The step or clean-up in which this part runs. */
+  readonly within?: StepWork | undefined
   /** True in work that outlasts the job, such as an election. */
   readonly isLasting?: boolean
   readonly held: Set<Hold>
@@ -74,7 +74,7 @@ export class JobLocks {
   }
 
   /** Runs the work of a step, which holds no lock yet. */
-  async enterStep<A>(within: JobSteps, work: () => Promise<A> | A): Promise<A> {
+  async enterStep<A>(within: StepWork | undefined, work: () => Promise<A> | A): Promise<A> {
     const step = newActivity()
     const part: Part = { run: this, within, step, held: new Set(), acquired: new Set() }
     this.#stranded.steps.add(step)

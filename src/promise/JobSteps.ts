@@ -1,26 +1,25 @@
 /** The steps of a job, for programs without Effect. */
-import * as Cause from "effect/Cause"
-import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
-import { JobLost, Unrecoverable } from "../layers/queue/client/JobErrors.ts"
-import { type JobSteps, plainJson, Within } from "../layers/queue/client/JobSteps.ts"
-import { type AsJson, checked } from "../layers/queue/client/StepApi.ts"
+import { Unrecoverable } from "../layers/queue/client/JobErrors.ts"
+import { type StepWork, Within } from "../layers/queue/client/steps/CallScope.ts"
+import { waitForChildren } from "../layers/queue/client/steps/ChildCalls.ts"
+import { type AsJson, checked } from "../layers/queue/client/steps/StepApi.ts"
+import { retryNames, step, transaction } from "../layers/queue/client/steps/StepCalls.ts"
+import { plainJson } from "../layers/queue/client/steps/StepFormats.ts"
+import { sleep, type Until, waitFor } from "../layers/queue/client/steps/WaitCalls.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
-import type * as Durations from "../services/Durations.ts"
-import { forCaller, fromProgram } from "./Errors.ts"
-import { currentPart, type JobLocks } from "./JobLocks.ts"
+import { fromProgram } from "./Errors.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
-import { StepPromise } from "./StepPromise.ts"
+import { type Attempt, StepHost } from "./StepHost.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
 type Json = any
 
 /**
- * The steps of a running job. Steps are found by their name, which is unique within the job. After
- * a failure or a wait, the work runs from its start again, and finished steps return their results.
+ * The steps of a running job. After a failure or a wait, the work runs from its start again. Its
+ * calls then get their stored results and errors, by name and in their original order.
  * Results are stored as JSON, so a date becomes text. Take locks and leases inside a step.
  *
  * @category models
@@ -31,23 +30,28 @@ export interface Steps {
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
    */
-  readonly step: <A>(name: string, work: (step: { readonly key: string }) => Promise<A> | A) => Promise<AsJson<A>>
+  readonly step: <A>(
+    name: string,
+    work: (step: { readonly key: string }) => Promise<A> | A,
+    options?: JobQueue.StepRetries
+  ) => Promise<AsJson<A>>
   /** Runs a transaction of a database, which takes effect exactly once. */
   readonly transaction: <A>(
     name: string,
     database: Database,
-    body: (tx: Transaction) => Promise<A> | A
+    body: (tx: Transaction) => Promise<A> | A,
+    options?: JobQueue.StepRetries
   ) => Promise<AsJson<A>>
   /**
-   * Lets the job leave its worker for some time, without using an attempt. This promise then never
+   * Lets the job leave its worker for a time, or until a date. This promise then never
    * settles, and a later run of the work goes on behind it.
    */
-  readonly sleep: (name: string, duration: Durations.Input) => Promise<void>
+  readonly sleep: (name: string, until: Until) => Promise<void>
   /**
-   * Waits in the same way for the message with this name. `undefined` after `timeout`. A `Date` in
-   * it arrives as text, so write `waitFor<AsJson<Message>>(…)`.
+   * Waits in the same way for the next message with this name. `undefined` after `timeout`. A
+   * `Date` in it arrives as text, so write `waitFor<AsJson<Message>>(…)`.
    */
-  readonly waitFor: <A = Json>(name: string, options?: { readonly timeout?: Durations.Input }) => Promise<A | undefined>
+  readonly waitFor: <A = Json>(name: string, options?: { readonly timeout?: Until }) => Promise<A | undefined>
   /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
   readonly waitForChildren: (
     name: string,
@@ -55,110 +59,64 @@ export interface Steps {
   ) => Promise<ReadonlyArray<Json>>
 }
 
-interface Attempt {
-  readonly steps: () => JobSteps
-  readonly context: Context.Context<never>
-  readonly locks: JobLocks
-  readonly signal: AbortSignal
-  /** Returns true if the work may have returned early because of `signal`. */
-  readonly mayBeCut: () => boolean
-}
-
-/** Returns the asynchronous context of this call for the work of a step, which runs later. */
-const contextOfStep = ({ locks, steps }: Attempt) => {
+/** Returns a function that runs later work in the asynchronous context of this call. */
+const contextOfStep = ({ locks }: Attempt) => {
   const here = AsyncLocalStorage.snapshot()
-  return <G, A>(work: (given: G) => Promise<A> | A, given: G) => here(() => locks.enterStep(steps(), () => work(given)))
+  return <A>(within: StepWork | undefined, work: () => Promise<A> | A) => here(() => locks.enterStep(within, work))
 }
 
-const lockAdvice = "holds a lock or lease; take and release it inside a step"
-
-export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
-  Effect.suspend(() => Effect.logWarning(`${steps().title} has begun a wait, but its work still ${lockAdvice}`))
-
-/** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
-const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
-  const caller = currentPart()
-  const fork = Effect.runForkWith(context)
-  const call = { isSettled: false }
-  const result = new StepPromise<A>((succeed, fail) => {
-    const resolve = (value: A): void => {
-      call.isSettled = true
-      succeed(value)
-    }
-    const reject = (error: unknown, isOver: boolean = signal.aborted || error instanceof JobLost): void => {
-      // The end of a run must not end a program that awaits this step later, or never.
-      if (isOver) queueMicrotask(() => void result.catch(() => {}))
-      call.isSettled = true
-      fail(error)
-    }
-    if (signal.aborted) return reject(signal.reason)
-    if (caller?.run === locks && caller.held.size > 0) {
-      return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`), true)
-    }
-    locks.beginStep(caller)
-    steps().mustStay = locks.mustStay
-    if (steps().suspension !== undefined) fork(steps().wentOn)
-    fork(Effect.provideService(step, Within, caller?.within)).addObserver((exit) => {
-      if (steps().suspension !== undefined) locks.abandonStep()
-      else if (Exit.isSuccess(exit)) resolve(exit.value)
-      else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
-      else if (signal.aborted) reject(signal.reason)
-      // The work has ended without this step, such as the loser of a race.
-      else locks.abandonStep()
-    })
-  })
-  return result.onAwait(() => locks.noteAwait(call))
-}
+/** An error after an abort is no outcome of the step, so the history must not keep it. */
+const unlessAborted = <A>({ controller: { signal } }: Attempt, work: () => Promise<A>): Effect.Effect<A, unknown> =>
+  signal.aborted ? Effect.interrupt : Effect.catchIf(fromProgram(work), () => signal.aborted, () => Effect.interrupt)
 
 const functionProblem = (given: unknown, example: string): string | undefined =>
   typeof given === "function" ? undefined : `wrong arguments; write ${example}`
 
+export const deferOf = (attempt: Attempt, defer: JobQueue.JobWithSteps["defer"]) => (cleanUp: () => unknown): void => {
+  const problem = functionProblem(cleanUp, "job.defer(() => connection.close())")
+  if (problem !== undefined) throw new Unrecoverable(problem)
+  const here = contextOfStep(attempt)
+  const cleaning = Effect.withFiber((fiber) => fromProgram(() => here(fiber.getRef(Within), cleanUp)))
+  Effect.runForkWith(attempt.context)(defer(cleaning))
+}
+
 export const stepsOf = (attempt: Attempt): Steps => {
-  const { context, mayBeCut, signal, steps } = attempt
+  const { context, mayBeCut, readReason, steps } = attempt
+  let host: StepHost | undefined
+  const call = <A>(effect: Effect.Effect<A, unknown>): Promise<A> => (host ??= new StepHost(attempt)).call(effect)
   return {
-    step: (name, work, options: object = {}) => {
+    step: (name, work, options = {}) => {
       const here = contextOfStep(attempt)
-      const whole = async (key: string) => {
-        signal.throwIfAborted()
-        const result = await here(work, { key })
-        if (mayBeCut()) throw signal.reason
-        return result
-      }
-      const step = () => steps().step(name, plainJson, (key) => fromProgram(() => whole(key)))
-      return run(
-        attempt,
-        checked(options, [], step, functionProblem(work, `job.step("charge", () => charge(id))`))
-      ) as never
+      const whole = (key: string, within: StepWork) =>
+        unlessAborted(attempt, async () => {
+          const result = await here(within, () => work({ key }))
+          if (mayBeCut()) throw readReason()
+          return result
+        })
+      const problem = functionProblem(work, `job.step("charge", () => charge(id))`)
+      return call(checked(options, retryNames, () => step(steps(), name, plainJson, options, whole), problem)) as never
     },
-    transaction: (name, database, body, options: object = {}) => {
+    transaction: (name, database, body, options = {}) => {
       const here = contextOfStep(attempt)
-      const step = () =>
-        steps().transaction(
-          name,
-          plainJson,
-          (seal) =>
-            fromProgram(() =>
-              here(database.transaction, async (tx: Transaction) => {
-                const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(tx)))
-                await tx.require(condition)
-                await tx.store(operation)
-              })
-            )
-        )
+      const begin = () =>
+        transaction(steps(), name, plainJson, options, (seal, within) => {
+          const sealed = async (tx: Transaction): Promise<void> => {
+            const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(tx)))
+            await tx.require(condition)
+            await tx.store(operation)
+          }
+          return unlessAborted(attempt, () => here(within, () => database.transaction(sealed)))
+        })
       const given = typeof database?.transaction === "function" ? body : undefined
       const problem = functionProblem(given, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
-      return run(attempt, checked(options, [], step, problem)) as never
+      return call(checked(options, retryNames, begin, problem)) as never
     },
-    sleep: (name, duration) => run(attempt, steps().sleep(name, duration)),
+    sleep: (name, until) => call(sleep(steps(), name, until)),
     waitFor: (name, options = {}) => {
-      const step = () => Effect.map(steps().waitFor(name, plainJson, options.timeout), Option.getOrUndefined)
-      return run(attempt, checked(options, ["timeout"], step)) as never
+      const begin = () => Effect.map(waitFor(steps(), name, plainJson, options.timeout), Option.getOrUndefined)
+      return call(checked(options, ["timeout"], begin)) as never
     },
-    waitForChildren: (name, children, options: object = {}) => {
-      const results = run(attempt, checked(options, [], () => steps().waitForChildren(name, children)))
-      // A child can fail while the work awaits another step.
-      results.catch(() => {})
-      return results
-    }
+    waitForChildren: (name, children, options: object = {}) =>
+      call(checked(options, [], () => waitForChildren(steps(), name, children)))
   }
 }

@@ -13,14 +13,16 @@ import * as JobEvents from "../layers/queue/client/JobEvents.ts"
 import * as OptionChecks from "../layers/queue/client/OptionChecks.ts"
 import * as Jobs from "../layers/queue/client/QueueApi.ts"
 import { makeKeys } from "../layers/queue/client/QueueClient.ts"
+import { Within } from "../layers/queue/client/steps/CallScope.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
-import { JobLocks } from "./JobLocks.ts"
-import { lockWarning, type Steps, stepsOf } from "./JobSteps.ts"
+import { currentPart, JobLocks } from "./JobLocks.ts"
+import { deferOf, type Steps, stepsOf } from "./JobSteps.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
 import { noticingEnd } from "./RunningWork.ts"
+import { lockWarning } from "./StepHost.ts"
 import { formatOf, type Given } from "./TypedValues.ts"
 
 /**
@@ -80,7 +82,13 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
  * @category models
  * @since 0.2.0
  */
-export interface JobWithSteps extends RunningJob, Steps {}
+export interface JobWithSteps extends RunningJob, Steps {
+  /**
+   * Calls `cleanUp` when this run ends for any reason, also for a wait: after its running steps,
+   * and the last one first. It can't begin steps, and its errors are logged.
+   */
+  readonly defer: (cleanUp: () => unknown) => void
+}
 
 /**
  * A job queue, with promises. Payloads, messages and results are stored as JSON, so a `Date` comes
@@ -122,10 +130,15 @@ export interface Queue<A = Json, B = Json> {
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
   /**
-   * Gives a job the message for its `waitFor` with this name, now or later. Returns false if it has
-   * one already, or if that wait has timed out.
+   * Gives a job a message for its `waitFor` with this name. Returns false if it is repeated
+   * or late, or if the job has completed. Without a `key`, only the first one can precede its wait.
    */
-  readonly send: (id: string, name: string, message?: unknown, options?: Abortable) => Promise<boolean>
+  readonly send: (
+    id: string,
+    name: string,
+    message?: unknown,
+    options?: JobQueue.SendOptions & Abortable
+  ) => Promise<boolean>
   /** Removes a job and its descendants, and aborts their `signal`. False if it has ended. */
   readonly cancel: (id: string, options?: Abortable) => Promise<boolean>
   /** Stores or replaces a schedule. The cluster then adds a job with this payload at its times. */
@@ -185,9 +198,19 @@ const idProblem = (id: unknown): string | undefined =>
     ? undefined
     : `the id of a job must be a string, as in const { id } = await add(…), but is ${Arguments.shown(id)}`
 
+const sending =
+  (id: string, name: string, message: unknown, options: JobQueue.SendOptions = {}) =>
+  <A, B>(queue: JobQueue.JobQueue<A, B>) => {
+    const problem = idProblem(id) ?? Arguments.options(options) ??
+      KnownOptions.problem(options, { key: true }, "a message")
+    return Effect.flatMap(refuseIf(problem), () => queue.send(String(id), name, message, options))
+  }
+
 /** Work often doesn't await its reports, and an unhandled rejection would end the process. */
 const report = (context: Context.Context<never>, effect: Effect.Effect<void, unknown>): Promise<void> => {
-  const stored = withCaller(Effect.runPromiseWith(context)(effect))
+  const stored = withCaller(
+    Effect.runPromiseWith(context)(Effect.provideService(effect, Within, currentPart()?.within))
+  )
   stored.catch(() => {})
   return stored
 }
@@ -201,7 +224,7 @@ const attempting = <A, B>(
 ) =>
 (
   payload: A,
-  { finish = () => {}, isLost, steps, untilEnded, ...job }: JobQueue.JobWithSteps
+  { defer, finish = () => {}, isLost, steps, untilEnded, ...job }: JobQueue.JobWithSteps
 ): Effect.Effect<B, unknown> =>
   Effect.contextWith((context: Context.Context<never>) => {
     const controller = new AbortController()
@@ -223,8 +246,10 @@ const attempting = <A, B>(
     })
     const fork = (effect: Effect.Effect<void>) => Effect.runForkWith(context)(untilDisposed(effect))
     const locks = new JobLocks(fork, lockWarning(steps), untilEnded)
-    const begin = (given: RunningJob, mayBeCut: () => boolean) =>
-      perform(payload, Object.assign(given, stepsOf({ context, locks, mayBeCut, signal: controller.signal, steps })))
+    const begin = (given: RunningJob, mayBeCut: () => boolean) => {
+      const attempt = { context, controller, locks, mayBeCut, readReason: (): unknown => given.signal.reason, steps }
+      return perform(payload, Object.assign(given, stepsOf(attempt), { defer: deferOf(attempt, defer) }))
+    }
     const work = () => locks.enter(() => noticingEnd(running, begin, finish))
     return untilSettled(work, controller, ending)
   })
@@ -269,7 +294,8 @@ export const make =
           const attempt = attempting({ untilDisposed, untilSettled }, name, perform, signal)
           return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue.work(attempt, others)))
         }, options),
-      send: (id, name, message, options) => byId((queue) => (id) => queue.send(id, name, message))(id, options),
+      send: (id, name, message, options) =>
+        run((store, others) => Effect.flatMap(on(store), sending(id, name, message, others)), options),
       cancel: byId((queue) => queue.cancel),
       schedule: (name, schedule, payload, options) =>
         run(

@@ -1,10 +1,24 @@
-/** The promise of a step, which tells when code awaits it, or a promise derived from it. */
-export class StepPromise<A> extends Promise<A> {
-  /** Runs in the asynchronous context of the code that awaits. */
-  #onAwait: (() => void) | undefined
+/**
+ * The promise of a step, or one that is derived from it. It tells when code awaits it. Its
+ * rejection never ends the process, because the work may await it later.
+ */
 
-  onAwait(listener: () => void): this {
-    this.#onAwait = listener
+export interface Watcher {
+  /** Runs in the asynchronous context of the code that awaits. */
+  readonly onAwait: () => void
+  /** The errors of the rejected promises that no code has awaited. */
+  readonly ignored: Map<object, unknown>
+}
+
+export class StepPromise<A> extends Promise<A> {
+  #watcher: Watcher | undefined
+  #isAwaited = false
+
+  watch(watcher: Watcher): this {
+    this.#watcher = watcher
+    void super.then(undefined, (error: unknown) => {
+      if (!this.#isAwaited) watcher.ignored.set(this, error)
+    })
     return this
   }
 
@@ -13,9 +27,11 @@ export class StepPromise<A> extends Promise<A> {
     onResult?: ((value: A) => B | PromiseLike<B>) | null,
     onError?: ((error: unknown) => C | PromiseLike<C>) | null
   ): Promise<B | C> {
-    this.#onAwait?.()
     const derived = super.then(onResult, onError) as StepPromise<B | C>
-    derived.#onAwait = this.#onAwait
-    return derived
+    if (this.#watcher === undefined) return derived
+    this.#isAwaited = true
+    this.#watcher.ignored.delete(this)
+    this.#watcher.onAwait()
+    return derived.watch(this.#watcher)
   }
 }

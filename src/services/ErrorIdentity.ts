@@ -7,9 +7,18 @@ type ErrorClass = abstract new(...args: never) => Error
 
 const inherits = Function.prototype[Symbol.hasInstance]
 
+const shared = new Map<string, ErrorClass>()
+
+/** Returns the name under which a class is shared, by its prototype. */
+export const nameOf = (prototype: object): string | undefined =>
+  Object.getOwnPropertySymbols(prototype).map(Symbol.keyFor).find((name) => shared.has(name ?? ""))
+
+export const classOf = (name: string): ErrorClass | undefined => shared.get(name)
+
 /** Gives each class one identity in all copies, by its name. */
 export const share = (classes: Readonly<Record<string, ErrorClass>>): void => {
   for (const [name, errorClass] of Object.entries(classes)) {
+    shared.set(`titan-raft/${name}`, errorClass)
     const mark = Symbol.for(`titan-raft/${name}`)
     Object.defineProperty(errorClass.prototype, mark, { value: true })
     Object.defineProperty(errorClass, Symbol.hasInstance, {

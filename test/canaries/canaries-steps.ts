@@ -3,7 +3,7 @@ import type { Canary } from "./canaries.ts"
 
 const simulated = { rule: "programs", caughtBy: "simulation", clients: "programs/steps" } as const
 
-const journal = "src/layers/queue/client/StepJournal.ts"
+const journal = "src/layers/queue/client/steps/StepJournal.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -38,18 +38,18 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS4",
     bug: "stored steps are not read",
-    file: "src/layers/queue/client/StepLookup.ts",
-    find: "steps.count === 0 ? []",
-    replace: "steps.count >= 0 ? []",
+    file: "src/layers/queue/client/steps/StepLookup.ts",
+    find: "steps.count === 0",
+    replace: "steps.count >= 0",
     ...simulated,
     property: /^a finished step never runs again/
   },
   {
     id: "JS5",
     bug: "finished steps return in any order, so a race gets another winner",
-    file: "src/layers/queue/client/JobSteps.ts",
-    find: "() => this.#turnOf(key))",
-    replace: "() => Effect.yieldNow)",
+    file: "src/layers/queue/client/steps/Sequencer.ts",
+    find: "const next = replay.next()",
+    replace: "const next = { _tag: \"Live\" } as ReturnType<Replay[\"next\"]>",
     ...simulated,
     property: /^a step has one result/
   }

@@ -1,7 +1,7 @@
 /** The steps of jobs, with promises and in simulated time. */
 import { assert, describe, expectTypeOf, it } from "vitest"
 import { errorLines } from "../../src/layers/queue/model/AttemptErrors.ts"
-import { failure, start, startWithWarnings } from "./jobCluster.ts"
+import { failure, start } from "./jobCluster.ts"
 
 describe("a step", () => {
   it("does not run again after it has finished, and keeps its key until then", async () => {
@@ -60,21 +60,6 @@ describe("a step", () => {
       await failure(jobs.run(1, { id: "a", attempts: 1 })),
       "JobFailed: job \"a\" of queue \"jobs\" has failed in step \"mail\" after 1 attempt: Error: {\"code\":552}"
     )
-  })
-
-  it("causes a warning if it has failed and the work goes on to wait", async () => {
-    const { advance, jobs, warnings } = await startWithWarnings()
-    void jobs.work(async (_, job) => {
-      const decline = () => Promise.reject(new Error("declined"))
-      await job.step("repeated", decline).catch(() => job.step("repeated", () => 1))
-      await job.step("outer", () => job.step("inner", decline).catch(() => {}))
-      await job.step("skipped", decline).catch(() => {})
-      await job.waitFor("shipped")
-    })
-    await jobs.add(1, { id: "a" })
-    await advance("1 minute")
-    assert.lengthOf(warnings, 1)
-    assert.match(warnings.join(), /skipped.* has failed, and runs again after the wait/)
   })
 
   it("returns the JSON of its result in the first run too, and has that type", async () => {

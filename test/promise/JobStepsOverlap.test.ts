@@ -115,7 +115,7 @@ describe("slow work beside a wait", () => {
 })
 
 describe("a step beside others", () => {
-  it("is stored although another one fails the attempt, but holds it for at most 30 seconds", async () => {
+  it("is stored although another one fails the attempt, and never runs beside itself", async () => {
     const { advance, jobs, seen, titan } = await start()
     void jobs.work((ms, job) =>
       Promise.all([
@@ -126,8 +126,11 @@ describe("a step beside others", () => {
         job.step("flaky", () => job.attempt === 1 ? Promise.reject(new Error("no connection")) : 1)
       ]), { concurrency: 2 })
     await jobs.addMany([{ payload: 5000 }, { payload: 100_000 }])
-    await advance("40 seconds")
-    assert.deepStrictEqual(seen, [5000, 100_000, 100_000])
+    await advance("90 seconds")
+    assert.deepInclude(await jobs.counts(), { running: 1 })
+    await advance("20 seconds")
+    assert.deepInclude(await jobs.counts(), { running: 0, delayed: 0, failed: 0 })
+    assert.deepStrictEqual(seen, [5000, 100_000])
   })
 
   it("causes no unhandled rejection if its attempt ends before the work awaits it", async () => {

@@ -86,8 +86,6 @@ const withPromises = async (scenario: Scenario): Promise<Trial> => {
           const run = beginRun()
           const result = await asPromise(scenario.workflow, promiseCalls(job, run, clock))
           run.returns()
-          // Work that has caught the error of a closing client must throw.
-          job.signal.throwIfAborted()
           return result
         }, workOptions)
         return (how) => void client[how]()

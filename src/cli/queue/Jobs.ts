@@ -235,14 +235,20 @@ export const refused = (tag: string, reason: string): CommandFailed =>
 
 const messageName = Argument.String("NAME").pipe(Argument.withDescription("Name of the message, as in job.waitFor"))
 
+const messageKey = Flag.String("key").pipe(
+  Flag.withDescription("Queue the message up behind others of its name, unless the job has had this key"),
+  Flag.optional
+)
+
 export const send = Command.make(
   "send",
-  { name: Options.name, id, message: messageName, ...Add.payloadFlags, ...Client.flags },
+  { name: Options.name, id, message: messageName, key: messageKey, ...Add.payloadFlags, ...Client.flags },
   Effect.fnUntraced(function*(flags) {
     const { file, message, name, payload } = flags
     const isEmpty = Option.isNone(payload) && Option.isNone(file)
     const value = isEmpty ? null : Payload.parse(yield* Add.readPayload({ ...flags, lines: false }))
-    if (!(yield* Options.write(flags, name, (queue) => queue.send(flags.id, message, value)))) {
+    const key = Option.getOrUndefined(flags.key)
+    if (!(yield* Options.write(flags, name, (queue) => queue.send(flags.id, message, value, { key })))) {
       const reason = `the job has a message ${JSON.stringify(message)} already, or waits for it no more`
       return yield* refused("MessageExists", reason)
     }

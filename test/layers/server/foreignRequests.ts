@@ -87,6 +87,7 @@ export const messages = (lease: number) => {
       Log: ["write", { worker: "w", id: "j", revision: 1, lines: bytes("x") }],
       Flow: ["write", { step: { _tag: "Abort", id: "j", token: "t" } }],
       Send: ["write", { id: "j", name: "m", message: bytes("1") }],
+      SendWithKey: ["write", { id: "j", name: "m", message: bytes("1"), key: "k" }],
       Debounce: ["write", { job: { id: "k", element: bytes("1"), ticket: bytes("") } }],
       Steps: ["write", {
         isShortOfRoom: false,

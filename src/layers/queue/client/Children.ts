@@ -5,10 +5,11 @@ import * as Stream from "effect/Stream"
 import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { decodeMember, flowKeysOf, rangeIn } from "../model/FlowRecords.ts"
+import { childKey, decodeChild, decodeMember, flowKeysOf, rangeIn } from "../model/FlowRecords.ts"
 import { type FlowJob, type JobRef, type Range, toCommands } from "../model/JobCommands.ts"
 import type { ChildJob } from "../model/JobOptions.ts"
-import { decodeEnd } from "../model/QueueRecords.ts"
+import { keysOf } from "../model/QueueKeys.ts"
+import { decodeEnd, decodeOutcome } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
 import * as Flows from "./Flows.ts"
 import type { HeldJob } from "./HeldJobs.ts"
@@ -79,6 +80,19 @@ export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, j
     }))
   // The keys below `done` go first, so the results were complete if these still are.
   return (yield* progress(store, job, range)) === "done" ? all : "missing"
+})
+
+/** Returns when the last of the children has ended, once all have. A removal has no time. */
+export const lastEnd = Effect.fnUntraced(function*(store: KeyValueClient.Service, job: JobRef, range: Range) {
+  if ((yield* progress(store, job, range)) !== "done") return undefined
+  const { done, results } = flowKeysOf(job)
+  const newest = store.range(rangeIn(done, range), { sortBy: "revision", descending: true, limit: 1 })
+  const [last] = range.count === 0 ? [] : (yield* newest).items
+  if (last === undefined) return { atMs: undefined, revision: undefined }
+  const { id, queue, state } = decodeChild(last.value)
+  const key = state === "failed" ? keysOf(queue).endOf(id) : childKey(results, Flows.indexOf(last))
+  const end = yield* Effect.catchTag(store.get(key), "Unauthorized", () => Effect.succeedNone)
+  return { atMs: Option.isSome(end) ? decodeOutcome(end.value.value).at : undefined, revision: last.revision }
 })
 
 /** Reads the children with which a job was added. Errors cost no attempt. */

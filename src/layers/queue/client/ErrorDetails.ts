@@ -27,7 +27,7 @@ interface Walk {
   readonly path: ReadonlyArray<object>
 }
 
-const orElse = <A>(read: () => A, otherwise: A): A => {
+export const orElse = <A>(read: () => A, otherwise: A): A => {
   try {
     return read()
   } catch {

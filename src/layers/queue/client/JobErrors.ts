@@ -228,3 +228,5 @@ ErrorIdentity.share({
 
 /** The schema of a worker refuses a job. A worker with another version of it may know the job. */
 export class Declined extends Unrecoverable {}
+
+ErrorIdentity.share({ Declined })

@@ -91,11 +91,14 @@ export const limitProblem = (given: Limit | undefined, name: string = "limit"): 
     ?? wholeProblem(`${name}.jobs`, given.jobs) ?? positiveProblem(`${name}.per`, given.per, "1 second")
 }
 
-/** Returns the problem with the name of a step, a message or a schedule. */
-export const nameProblem = (what: string, given: unknown): string | undefined =>
+export const shortTextProblem = (what: string, given: unknown): string | undefined =>
   typeof given === "string" && given !== "" && given.length <= nameMax && given.isWellFormed()
     ? undefined
-    : `the name of ${what} must be text of 1 to ${nameMax} characters, but is ${Arguments.shown(given)}`
+    : `${what} must be text of 1 to ${nameMax} characters, but is ${Arguments.shown(given)}`
+
+/** Returns the problem with the name of a step, a message or a schedule. */
+export const nameProblem = (what: string, given: unknown): string | undefined =>
+  shortTextProblem(`the name of ${what}`, given)
 
 const addNames = { ...namesOf("job"), children: true } as const
 

@@ -28,13 +28,13 @@ import * as Logs from "./JobLogs.ts"
 import * as Lookup from "./JobLookup.ts"
 import { producing } from "./JobSpans.ts"
 import { LeaderClock } from "./LeaderClock.ts"
-import { nameProblem, namesOf, overriding, problem } from "./OptionChecks.ts"
+import { nameProblem, namesOf, overriding, problem, shortTextProblem } from "./OptionChecks.ts"
 import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { cancel, changeOne } from "./RetryAndRemove.ts"
 import * as Schedules from "./Schedules.ts"
 import { SharedEndWatch } from "./SharedEndWatch.ts"
-import type { StepOptions } from "./StepApi.ts"
-import { stepsOf } from "./StepLookup.ts"
+import type { SendOptions, StepOptions } from "./steps/StepApi.ts"
+import { stepsOf } from "./steps/StepList.ts"
 import * as Work from "./WorkLoop.ts"
 
 /** Options of a queue that are the same with and without Effect. */
@@ -130,14 +130,14 @@ export interface JobQueue<A, B> {
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /**
-   * Gives a job the message for its `waitFor` with this name, now or later. Returns false if it has
-   * one already, if that wait has timed out, or if the job has completed.
+   * Gives a job a message for its `waitFor` with this name. Returns false if it is repeated
+   * or late, or if the job has completed. Without a `key`, only the first one can precede its wait.
    */
   readonly send: <M>(
     id: string,
     name: string,
     message: M,
-    options?: StepOptions<M>
+    options?: StepOptions<M> & SendOptions
   ) => Effect.Effect<boolean, JobNotFound | RequestError>
   /** Removes a job and its descendants, and interrupts their work. False if it has ended. */
   readonly cancel: (id: string) => Effect.Effect<boolean, JobNotFound | RequestError>
@@ -213,17 +213,22 @@ const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, sto
 })
 
 const send = Effect.fnUntraced(
-  function*<M>(queue: QueueClient, id: string, name: string, given: M, options: StepOptions<M>) {
+  function*<M>(queue: QueueClient, id: string, name: string, given: M, options: StepOptions<M> & SendOptions) {
     yield* refuseIf(
       nameProblem("a message", name) ?? Arguments.optionsNotNull(options)
-        ?? KnownOptions.problem(options, { schema: true }, "a message")
+        ?? KnownOptions.problem(options, { schema: true, key: true }, "a message")
+        ?? (options.key === undefined ? undefined : shortTextProblem("the key of a message", options.key))
     )
     const { encode } = options.schema === undefined ? Adder.anyJson(Json.toText) : formatOf(options.schema)
     const json = yield* Effect.mapError(
       encode(given),
       ({ message }) => malformed(`the message is not valid: ${message}`)
     )
-    const sent = yield* queue.sendAbout({ _tag: "Send", id, name, message: Buffer.from(json) })
+    const { key } = options
+    const fields = { id, name, message: Buffer.from(json) }
+    const sent = yield* queue.sendAbout(
+      key === undefined ? { _tag: "Send", ...fields } : { _tag: "SendWithKey", ...fields, key }
+    )
     return sent.id === undefined ? yield* new JobNotFound({ queue: queue.keys.name, id }) : sent.isNew
   }
 )

@@ -258,12 +258,15 @@ export class QueueClient {
   }
 
   /** Returns the id of the job that the action is about, if that exists, and counts a new thing. */
-  readonly sendAbout = Effect.fnUntraced(function*(this: QueueClient, action: Action & { _tag: "Send" | "Debounce" }) {
-    yield* this.requireLevel4(action._tag === "Send" ? "messages" : "debounced jobs")
-    const command = this.#toCommand(action, yield* this.clock.nowMs)
-    const result: BulkResult | undefined = yield* this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined
-    return { id: result?.last, isNew: result?.count === 1 }
-  })
+  readonly sendAbout = Effect.fnUntraced(
+    function*(this: QueueClient, action: Action & { _tag: "Send" | "SendWithKey" | "Debounce" }) {
+      if (action._tag === "SendWithKey") yield* this.requireLevel5("messages with a key")
+      else yield* this.requireLevel4(action._tag === "Send" ? "messages" : "debounced jobs")
+      const command = this.#toCommand(action, yield* this.clock.nowMs)
+      const result: BulkResult | undefined = yield* this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined
+      return { id: result?.last, isNew: result?.count === 1 }
+    }
+  )
 
   /** Returns the messages for a worker. Servers below feature level 3 refuse it. */
   deliveries(worker: string): Stream.Stream<Delivery, SubscriptionFailed> {

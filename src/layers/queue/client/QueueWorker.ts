@@ -12,7 +12,7 @@ import { closingMs } from "../model/Limits.ts"
 import { HeldJobs } from "./HeldJobs.ts"
 import { roomWarnings, type WarnOfRoom } from "./ParkedEnds.ts"
 import type { QueueClient } from "./QueueClient.ts"
-import { StepSender } from "./StepSender.ts"
+import { WorkerSteps } from "./steps/WorkerSteps.ts"
 import { type Holder, WorkerLease } from "./WorkerLease.ts"
 import { WorkReporter } from "./WorkReporter.ts"
 
@@ -22,7 +22,8 @@ type Phase = "Running" | "Stopping" | "Closing"
 export class QueueWorker {
   readonly queue: QueueClient
   readonly jobs: HeldJobs
-  readonly steps: StepSender
+  readonly steps: WorkerSteps
+  readonly later: (effect: Effect.Effect<void>) => void
   readonly warnOfRoom: WarnOfRoom
   readonly #lease: WorkerLease
   readonly #reporter: WorkReporter
@@ -30,7 +31,8 @@ export class QueueWorker {
 
   private constructor(queue: QueueClient, options: WorkOptions, later: (effect: Effect.Effect<void>) => void) {
     this.queue = queue
-    this.steps = new StepSender(queue)
+    this.steps = new WorkerSteps(queue, options.errors)
+    this.later = later
     this.warnOfRoom = roomWarnings(queue)
     this.jobs = new HeldJobs(queue.clock, {
       isStopping: () => this.isStopping,

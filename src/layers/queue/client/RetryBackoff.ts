@@ -24,7 +24,7 @@ export const jittered = ({ store }: QueueClient, ms: number, { jitterMs }: Store
     ? Effect.map(TestHooks.of(store).random, (share) => ms + Math.round(share * jitterMs))
     : Effect.succeed(ms)
 
-const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: never) => E): E | undefined =>
+export const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: never) => E): E | undefined =>
   cause.reasons
     .map((reason) => Cause.isFailReason(reason) ? reason.error : Cause.isDieReason(reason) && reason.defect)
     .find((error): error is E => error instanceof kind)

@@ -10,37 +10,29 @@ import type { Malformed } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
 import { finishWithin, finishWithinProblem } from "../../coordination/GracefulStop.ts"
 import * as Arguments from "../../kv/Arguments.ts"
-import * as Json from "../../kv/client/Json.ts"
 import { ttlProblem } from "../../kv/client/Lease.ts"
-import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
+import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type { Format } from "../../kv/client/TypedValues.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { WorkOptions } from "../model/JobOptions.ts"
-import {
-  attemptsDefault,
-  concurrencyDefault,
-  concurrencyMax,
-  overlapMs,
-  timeMax,
-  ttlMsDefault
-} from "../model/Limits.ts"
-import { encodeHeader, textOf } from "../model/QueueRecords.ts"
+import { attemptsDefault, concurrencyDefault, concurrencyMax, timeMax, ttlMsDefault } from "../model/Limits.ts"
+import { textOf } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
 import * as Children from "./Children.ts"
 import { type Ending, type HeldJob, released } from "./HeldJobs.ts"
 import { untilEnded } from "./JobEnd.ts"
 import { Declined, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
-import * as Logs from "./JobLogs.ts"
+import { JobRun } from "./JobRun.ts"
 import * as Spans from "./JobSpans.ts"
-import { JobSteps } from "./JobSteps.ts"
 import * as OptionChecks from "./OptionChecks.ts"
-import { isFull, type QueueClient, type RequestError, run } from "./QueueClient.ts"
+import type { QueueClient, RequestError } from "./QueueClient.ts"
 import { QueueWorker } from "./QueueWorker.ts"
-import { afterFailure } from "./RetryBackoff.ts"
-import { effectOf, type Steps, stepsOf } from "./StepApi.ts"
+import type { JobSteps } from "./steps/JobSteps.ts"
+import type { Restore } from "./steps/RunEnd.ts"
+import { effectOf, type Steps, stepsOf } from "./steps/StepApi.ts"
 
 /**
  * A job that is running.
@@ -87,6 +79,11 @@ export interface RunningJob {
  */
 export interface JobWithSteps extends RunningJob, Steps {
   /**
+   * Runs `cleanUp` when this run ends for any reason, also for a wait: after its running steps, and
+   * the last one first. It can't begin steps, and its errors are logged.
+   */
+  readonly defer: <R>(cleanUp: Effect.Effect<unknown, unknown, R>) => Effect.Effect<void, never, R>
+  /**
    * Returns the steps for programs without Effect.
    *
    * @internal
@@ -106,8 +103,14 @@ const workNames: KnownOptions.Names<WorkOptions> = {
   limit: true,
   finishWithin: true,
   ttl: true,
-  label: true
+  label: true,
+  errors: true
 }
+
+const errorsProblem = (given: unknown = []): string | undefined =>
+  Array.isArray(given) && given.every((one) => typeof one === "function" && one.prototype !== undefined)
+    ? undefined
+    : `errors must be a list of classes, such as [CardError], but is ${Arguments.shown(given)}`
 
 const workProblem = (options: WorkOptions): string | undefined => {
   const { concurrency = concurrencyDefault, finishWithin, label, limit, ttl } = options
@@ -116,7 +119,7 @@ const workProblem = (options: WorkOptions): string | undefined => {
     ?? OptionChecks.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
     ?? OptionChecks.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
     (ttl === undefined ? undefined : ttlProblem(ttl))
-    ?? (label === undefined ? undefined : Arguments.value(label, "label"))
+    ?? (label === undefined ? undefined : Arguments.value(label, "label")) ?? errorsProblem(options.errors)
 }
 
 /** The formats in which a queue stores payloads and results. */
@@ -133,27 +136,24 @@ interface Performer<A, B, E, R> {
   readonly input: Input
 }
 
-/** A report for which there is no room must not fail the job, whose end may make room. */
-const unlessFull = <E extends RequestError>(worker: QueueWorker, report: Effect.Effect<unknown, E>) =>
-  Effect.asVoid(Effect.catchIf(report, isFull, (error) => worker.warnOfRoom("progress and logs are dropped", error)))
-
-const viewOf = (worker: QueueWorker, job: HeldJob) => {
-  const { keys, store } = worker.queue
-  const { id, revision, header, timeMs } = job
-  const key = keys.runningAt(job.worker, id)
-  const isHeld = Txn.createRevision(key).is(revision)
-  const progress = (value: unknown) =>
-    Effect.gen(function*() {
-      yield* Effect.mapError(Effect.fromResult(Json.toText(value)), malformed)
-      yield* unlessFull(worker, run(store, Txn.if(isHeld).then(Txn.put(key, encodeHeader(header, timeMs, value)))))
-    })
+const viewOf = (worker: QueueWorker, job: HeldJob, { reports }: JobRun) => {
+  const { id, revision, header } = job
+  const isHeld = Txn.createRevision(worker.queue.keys.runningAt(job.worker, id)).is(revision)
+  const progress = (value: unknown) => reports.progress(isHeld, value)
+  const log = (text: string) => reports.log(text)
   const isLost = (): boolean => job.isLost === true
   const ended = () => untilEnded(worker.queue, id, revision)
-  return { id, attempt: header.attempts, attempts: header.maxAttempts, isHeld, progress, isLost, untilEnded: ended }
+  return {
+    id,
+    attempt: header.attempts,
+    attempts: header.maxAttempts,
+    isHeld,
+    progress,
+    log,
+    isLost,
+    untilEnded: ended
+  }
 }
-
-/** After a failure, running steps have this time, because the next attempt would repeat them. */
-const unfinishedMs = 30_000
 
 const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
 
@@ -166,24 +166,22 @@ const attempt = <A, B, E, R>(
   job: HeldJob,
   { formats, input, perform }: Performer<A, B, E, R>,
   ofWorker: StoredOptions | undefined,
-  restore: <C, S>(work: Effect.Effect<C, never, S>) => Effect.Effect<C, never, S>
+  restore: Restore
 ): Effect.Effect<Ending, never, R> => {
   const { queue } = worker
   const options = { ...ofWorker, ...job.header.options }
   const { children = 0, timeLimitMs } = options
   let finished: Exit.Exit<B> | undefined
   const finish = (result: unknown) => void (finished = Exit.succeed(result as B))
-  let logs: Logs.Writer | undefined
-  const log = (text: string) =>
-    unlessFull(worker, Effect.uninterruptibleMask((wait) => (logs ??= new Logs.Writer(queue, job)).add(text, wait)))
-  let begun: JobSteps | undefined
-  let isOver = false
-  const steps = (): JobSteps => begun ??= new JobSteps(worker, job, input, isOver, timeLimitMs)
+  const run = new JobRun(worker, job, input, options)
+  const { defer, steps } = run
   const begin = (results: ReadonlyArray<unknown>) =>
     formats.payload.decode(textOf(job.payload)).pipe(
       Effect.mapError(({ message }) => withoutStack(new Declined(message))),
       Effect.flatMap((payload) =>
-        effectOf(perform(payload, { ...viewOf(worker, job), ...stepsOf(steps), children: results, finish, log, steps }))
+        effectOf(
+          perform(payload, { ...viewOf(worker, job, run), ...stepsOf(steps), children: results, defer, finish, steps })
+        )
       )
     )
   const working = children === 0
@@ -208,24 +206,19 @@ const attempt = <A, B, E, R>(
       onFailure: ({ message }) => withoutStack(new Unrecoverable(message))
     })
   }
-  const fail = (cause: Cause.Cause<unknown>) =>
-    worker.isStopping && Cause.hasInterruptsOnly(cause)
-      ? Effect.succeed(released)
-      : afterFailure(queue, job.header, options, cause, begun?.nameOf(cause))
-  const conclude = (outer: Exit.Exit<Exit.Exit<B, unknown>>) => {
-    if (begun?.suspension !== undefined) return Effect.as(logs?.stored ?? Effect.void, begun.suspension)
-    const exit = outer._tag === "Success" ? outer.value : finished
+  const fail = (cause: Cause.Cause<unknown>): Effect.Effect<Ending> =>
+    worker.isStopping && Cause.hasInterruptsOnly(cause) ? Effect.succeed(released) : run.fail(cause, restore)
+  const conclude = (exit: Exit.Exit<B, unknown> | undefined) => {
+    const { stored } = run.reports
+    if (run.suspension !== undefined) return Effect.as(stored ?? Effect.void, run.suspension)
     const end = exit === undefined ? Effect.succeed(released) : Effect.catchCause(Effect.flatMap(exit, complete), fail)
-    return logs === undefined ? end : Effect.andThen(Effect.exit(restore(logs.stored)), end)
+    return stored === undefined ? end : Effect.andThen(Effect.exit(restore(stored)), end)
   }
   // The outer exit fails only if the worker is interrupted.
   return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
-    isOver = true
-    if (begun === undefined) return conclude(outer)
-    const isFailed = Exit.isSuccess(outer) && Exit.isFailure(outer.value)
-    const leftMs = (timeLimitMs ?? Infinity) - (queue.clock.elapsedMs - job.sinceMs)
-    const ended = restore(begun.end(Math.min(isFailed ? unfinishedMs : overlapMs, Math.max(0, leftMs))))
-    return Effect.andThen(Effect.exit(ended), () => conclude(outer))
+    const exit = Exit.isSuccess(outer) ? outer.value : finished
+    const ending = run.end(exit, restore)
+    return ending === undefined ? conclude(exit) : Effect.flatMap(ending, () => conclude(exit))
   })
 }
 

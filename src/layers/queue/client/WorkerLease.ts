@@ -21,6 +21,7 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { DispatchedJob } from "../model/JobCommands.ts"
 import type { Limit, WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
+import { readsHistories } from "../model/QueueKeys.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
 import { inOrder, keysToCheck } from "./OldServerFallback.ts"
 import { toMs } from "./OptionChecks.ts"
@@ -96,7 +97,8 @@ export class WorkerLease {
     this.#hasJoined = false
     this.#aliveUntilMs = sentMs - this.#hooks.suspendedMs(lease.id) + certainPart * lease.ttlMs
     // Another cluster can grant the same id again.
-    const id = this.id ?? `${lease.id}-${(0x1000 + Math.floor(0xf000 * (yield* this.#hooks.random))).toString(16)}`
+    const id = this.id ??
+      `${lease.id}-${(0x1000 + Math.floor(0xf000 * (yield* this.#hooks.random))).toString(16)}${readsHistories}`
     // A restore or a recovery ends the lease long before its next renewal.
     const isOver = Latch.makeUnsafe()
     const connect = Effect.catchTag(this.#connect(id), "LeaseNotFound", () => isOver.open)

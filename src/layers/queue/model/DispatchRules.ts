@@ -84,6 +84,7 @@ const dispatch = (
     if (isPrefetched && (job.isSuspect || rate !== undefined || job.header.payloadBytes > prefetchBytesMax)) break
     if (isPrefetched && !DebounceOrder.mayPrefetch(store, job)) break
     if (DebounceOrder.holdBack(context, job)) continue
+    if (Steps.leaveToNewer(context, worker, job)) continue
     if (!admitInGroup(context, job, ofWorkers, rate)) continue
     const begun = begin(context, worker, job)
     if (begun !== undefined) jobs.push(begun)

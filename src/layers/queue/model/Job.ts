@@ -136,6 +136,8 @@ export interface StoredOptions {
   readonly onChildFailure?: OnChildFailure | undefined
   /** Set from the moment at which the job leaves its worker to wait, until it runs again. */
   readonly suspended?: "for children" | "in a step" | undefined
+  /** True once the job has come back from a wait, from feature level 5 on. */
+  readonly hasWaited?: boolean | undefined
   /** The time for which the record of the completed job is kept. */
   readonly keepMs?: number | undefined
   /**

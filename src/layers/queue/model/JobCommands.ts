@@ -172,9 +172,13 @@ const action = union({
   /** Stores each step that is new, if its attempt still counts. The flag chooses the reserve. */
   Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
   /** Removes a job that has not ended, and lets the leader remove all its descendants. */
-  Cancel: cancellation
+  Cancel: cancellation,
+  /** Queues a message up, unless the job has had one with this name and key. */
+  SendWithKey: struct({ id: text, name: text, message: bytes, key: text })
 })
 export type Action = TypeOf<typeof action>
+
+export type Message = Omit<Extract<Action, { readonly _tag: "Send" }>, "_tag"> & { readonly key?: string }
 
 export const isExplanation = ({ outcome }: AttemptEnd): boolean => outcome._tag === "Explained"
 
@@ -182,6 +186,7 @@ export const isExplanation = ({ outcome }: AttemptEnd): boolean => outcome._tag 
 export const levelOf = (action: Action): number => {
   switch (action._tag) {
     case "Cancel":
+    case "SendWithKey":
       return 5
     case "Add":
     case "Keep":

@@ -116,6 +116,8 @@ export interface Limit {
  * @since 0.2.0
  */
 export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "jitter" | "timeLimit"> {
+  /** The classes with which the stored errors of steps are restored, so that `instanceof` works. */
+  readonly errors?: ReadonlyArray<ErrorClass> | undefined
   /** The number of jobs that this program runs at the same time. Default: 1. */
   readonly concurrency?: number
   /** The number of jobs that all workers together run at the same time, while this one lives. */
@@ -308,3 +310,5 @@ export const addRows: ReadonlyArray<Row> = table.filter(({ takers }) => takers.s
 
 /** The options that `titan queue get` and the dashboard show, if the job has them. */
 export const shownOptions = ["priority", "group"] as const
+
+export type ErrorClass = abstract new(...args: never) => object

@@ -42,7 +42,18 @@ export const warningMs = 60_000
 /** A worker that closes tries for this time to store the results of completed jobs. */
 export const closingMs = 5000
 /** The most steps of one job. A worker reads all of them into its memory. */
-export const stepsMax = 1000
+export const stepsMax = 10_000
+export const stepAttemptsMax = 1000
+/** A worker keeps the histories of waiting jobs up to this size. */
+export const cachedStepBytesMax = 32 << 20
+/** A replay waits so long for a call that an earlier run had begun. */
+export const missingCallMs = 1000
+/** A note lists so many calls, and as many jumps. */
+export const noteCallsMax = 100
+/** A job remembers so many lines of its log, so that later runs don't repeat them. */
+export const loggedLinesMax = 30_000
+/** A failed attempt asks its steps to stop after this time. A clean-up has as long. */
+export const unfinishedMs = 30_000
 /** The longest name of a step or a schedule, in characters. */
 export const nameMax = 200
 /** A job stays in its worker for a shorter wait. */
@@ -107,7 +118,13 @@ export const flowChangeBytes = 2048
 export const flowOpenMs = 15_000
 /** A child has a record for at least this time, which ends when its parent has the result. */
 export const childKeepMs = 60_000
-/** A job takes no further message once it has so many keys of steps. A wait has up to four. */
+/** At feature level 4, a job takes no further message once it has so many keys of steps. */
 export const stepKeysMax = 4000
+/** From feature level 5 on, a job takes so many messages. */
+export const messagesMax = 10_000
+/** `send` looks among so many refused messages for one to replace. */
+export const refusalsMax = 16
+/** A job whose history a worker of an earlier version would misread is delayed for so long. */
+export const newerWorkerMs = 1000
 /** A command deletes so many steps of a job that has gone. The leader deletes the rest. */
 export const sweptStepsMax = 16

@@ -171,6 +171,9 @@ export const timeIn = (prefix: string, key: string): number =>
 /** The name of a worker is at most as long as a place, so that a running job fits into a key. */
 export const workerPattern = /^[\w-]{1,23}$/
 
+/** The name of a worker ends with this if it reads format 2 of `StepRecords.ts`. */
+export const readsHistories = "_2"
+
 /** Returns the longest key that a job can get. */
 export const longestKey = (keys: QueueKeys, id: string, group?: string): string =>
   `${group === undefined ? keys.waiting : keys.waitingIn(group)}${longestPlace}/${id}`

@@ -10,6 +10,10 @@ const levels = {
   /** A job can store steps, be suspended, and add children while it runs. */
   steps: 4,
   schedules: 4,
+  /** A job gets several messages of one name, and late ones are refused (`MessageRules.ts`). */
+  messageQueues: 5,
+  /** A woken job says so, and earlier workers get no job whose history they would misread. */
+  histories: 5,
 
   /** A woken job waits at its original place, and does not count for the rate of its group. */
   wokenKeepsPlace: 5,

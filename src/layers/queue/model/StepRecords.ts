@@ -1,7 +1,9 @@
 /**
- * The keys below `steps/ID/`. A value is a time and a text, and only a message can be replaced. A
- * value that is older than the job belongs to an earlier one with the same id. `LogRules.ts`
- * deletes them.
+ * The keys below `steps/ID/`. A value is a time and a text. In the order of their revisions, they
+ * are the history of the job (`History.ts`). A value that is older than the job belongs to an
+ * earlier one with the same id. `LogRules.ts` deletes them.
+ *
+ * Format 1, which all workers read:
  *
  * | key | text |
  * | --- | --- |
@@ -9,16 +11,33 @@
  * | `sleep/NAME`, `wait/NAME` | the time at which the sleep ends, or the wait for a message |
  * | `message/NAME` | the message as JSON, or `timedOut` |
  * | `message/` | the milliseconds for which a run stays in its worker, see `overrun` |
- * | `refused/NAME` | nothing; the schema of a worker has refused the message |
+ * | `refused/NAME` | nothing; the schema of a worker has refused the message, so `send` can replace it |
  * | `children/NAME` | the position of the first child among those of the job, and their number |
- * | `end/NAME` | the kind of a wait or transaction that has ended beside other steps, so that a race keeps its winner; each wait for a message has one |
+ * | `end/NAME` | the kind of a wait or transaction whose outcome the work has got |
  * | `unread` | nothing; a message or a result has come while the job ran, and the key goes when it would wait |
+ *
+ * Format 2 adds these keys, which workers of format 1 ignore:
+ *
+ * | key | text |
+ * | --- | --- |
+ * | `+KIND/N/NAME` | the same as `KIND/NAME`, for the Nth call or message with that name |
+ * | `ended/CALL` | nothing; replaces `end/NAME` if that key is taken |
+ * | `failed/RUN-N` | a `Failure` as JSON |
+ * | `retried/NAME` | the latest `Failure` of this name that was reopened |
+ * | `retried/` | nothing; an attempt has failed outside of steps, see `ownFailure` |
+ * | `attempt/CALL/N` | a `Failure` after which a step with its own attempts pauses |
+ * | `note/RUN-N` | a `Note` as JSON |
+ * | `logged/RUN-N` | the hashes of lines that the work has logged outside of steps |
+ * | `inbox/NAME` | the number from which `send` looks for a free place |
+ * | `sent/NAME/KEY` | nothing; the job has a message with this key |
  */
 import { Buffer } from "node:buffer"
 import type { QueueKeys } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 
-export type Kind = "step" | "transaction" | "sleep" | "wait" | "message" | "refused" | "children" | "end"
+export type CallKind = "step" | "transaction" | "sleep" | "wait" | "children"
+
+export type Kind = CallKind | "message" | "refused" | "end" | "retried" | "inbox" | "sent"
 
 export interface StepRecord {
   readonly atMs: number
@@ -31,10 +50,38 @@ export const timedOut = "timeout"
 /** The name of the message that a worker sends if work has gone on after its job left to wait. */
 export const overrun = ""
 
-export const stepKey = (keys: QueueKeys, id: string, kind: Kind, name: string): string =>
-  `${keys.stepsOf(id)}${kind}/${name}`
+export const unread = "unread"
 
-export const unreadKey = (keys: QueueKeys, id: string): string => `${keys.stepsOf(id)}unread`
+/** Steps that have lost against a timer of the work before this record get another chance. */
+export const ownFailure = "retried/"
+
+/** Returns a key below the steps of a job. With the kind of a call, it also identifies the call. */
+export const pathOf = (kind: Kind, name: string, occurrence: number = 1): string =>
+  occurrence === 1 ? `${kind}/${name}` : `+${kind}/${occurrence}/${name}`
+
+export interface Path {
+  readonly kind: string
+  readonly name: string
+  readonly occurrence: number
+}
+
+export const parsePath = (path: string): Path => {
+  const first = path.indexOf("/")
+  if (!path.startsWith("+")) return { kind: path.slice(0, first), name: path.slice(first + 1), occurrence: 1 }
+  const second = path.indexOf("/", first + 1)
+  return { kind: path.slice(1, first), name: path.slice(second + 1), occurrence: Number(path.slice(first + 1, second)) }
+}
+
+export const endedPath = (call: string): string => `ended/${call}`
+
+/** Returns true if the work has got the Nth message of a name, or its timeout. */
+export const isRead = (has: (path: string) => boolean, name: string, occurrence: number): boolean =>
+  has(endedPath(pathOf("wait", name, occurrence))) || (occurrence === 1 && has(pathOf("end", name)))
+
+export const stepKey = (keys: QueueKeys, id: string, kind: Kind, name: string): string =>
+  keys.stepsOf(id) + pathOf(kind, name)
+
+export const unreadKey = (keys: QueueKeys, id: string): string => keys.stepsOf(id) + unread
 
 export const encodeStep = (atMs: number, text: string | Uint8Array): Uint8Array =>
   Buffer.concat([Buffer.from(`${Math.max(0, Math.floor(atMs))} `), typeof text === "string" ? Buffer.from(text) : text])

@@ -7,10 +7,11 @@ import { flowKeysOf } from "./FlowRecords.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
 import type { Action, BulkResult, NewStep, Outcome } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
-import { stepKeysMax } from "./Limits.ts"
+import { newerWorkerMs, stepKeysMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
-import { fits, type QueueKeys } from "./QueueKeys.ts"
+import { fits, type QueueKeys, readsHistories } from "./QueueKeys.ts"
 import { decodeHeader } from "./QueueRecords.ts"
+import type { RuleContext } from "./RuleContext.ts"
 import { hasRule } from "./RuleLevels.ts"
 import { encodeStep, type Kind, overrun, stepKey, unreadKey } from "./StepRecords.ts"
 import { originalPlace, wokenPlace } from "./WakeRules.ts"
@@ -49,10 +50,32 @@ export const suspend = (
 }
 
 /** Returns the header with which a job runs. */
-export const resumed = (store: Keys, header: JobHeader): JobHeader =>
-  !hasRule(store, "steps") || header.options?.suspended === undefined
-    ? header
-    : { ...header, options: { ...header.options, suspended: undefined } }
+export const resumed = (store: Keys, header: JobHeader): JobHeader => {
+  if (!hasRule(store, "steps") || header.options?.suspended === undefined) return header
+  const options = { ...header.options, suspended: undefined }
+  return { ...header, options: hasRule(store, "histories") ? { ...options, hasWaited: true } : options }
+}
+
+/** Workers of format 1 would run a failed step again, or take a repeated name for a mistake. */
+const newerPaths: ReadonlyArray<string> = ["failed/", "attempt/", "+sleep/", "+wait/", "ended/"]
+
+/** Delays a waiting job, and returns true, if this worker would misread its history. */
+export const leaveToNewer = (
+  { keys, moves, store, timeMs }: RuleContext,
+  worker: string,
+  { header, id, stored }: { readonly header: JobHeader; readonly id: string; readonly stored: Stored }
+): boolean => {
+  if (worker.endsWith(readsHistories) || !hasRule(store, "histories") || !store.get(keys.log(id))) return false
+  const since = store.get(keys.job(id))?.createRevision ?? Infinity
+  const has = (path: string): boolean => store.first(keys.stepsOf(id) + path, 1).some((one) => one.revision > since)
+  if (!newerPaths.some(has)) return false
+  // The check of an earlier job can have withdrawn this one.
+  if (store.get(stored.key) === undefined) return true
+  store.delete(stored.key)
+  const reason = "a worker of an earlier version can't read the history of this job; start a worker of this version"
+  moves.delay(id, header, timeMs + newerWorkerMs, newerWorkerMs, reason)
+  return true
+}
 
 /** Returns the delayed key of a job that is suspended, for any reason or `only` for one. */
 export const suspendedPlace = (
@@ -77,8 +100,8 @@ export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): vo
 }
 
 /**
- * Keeps the first message of each name, unless workers have only refused it. The result has the id
- * if the job exists, and counts the message.
+ * At feature level 4, keeps the first message of each name, unless workers have only refused it.
+ * The result has the id if the job exists, and counts the message.
  */
 export const send = (
   store: Keys,

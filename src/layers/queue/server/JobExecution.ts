@@ -20,6 +20,7 @@ import type { Keys, Moves, Stored } from "../model/JobMoves.ts"
 import { encodeResult } from "../model/JobResults.ts"
 import { Rules } from "../model/JobRules.ts"
 import { jobsMax } from "../model/Limits.ts"
+import * as Messages from "../model/MessageRules.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
 import { isAsleep } from "../model/QueueRecords.ts"
 import { hasRule } from "../model/RuleLevels.ts"
@@ -131,6 +132,9 @@ const follow = (flows: FlowRules, job: JobRef): void => {
 const change = (store: Keys, keys: QueueKeys, moves: Moves, { action, timeMs }: JobCommand): BulkResult | undefined => {
   if (action._tag === "Debounce") return Debounce.add(store, keys, moves, action.job, timeMs)
   if (action._tag === "Cancel") return cancel(store, keys, moves, action)
+  if (action._tag === "SendWithKey" || (action._tag === "Send" && hasRule(store, "messageQueues"))) {
+    return Messages.send(store, keys, moves, action, timeMs)
+  }
   if (action._tag === "Send") return Steps.send(store, keys, moves, action, timeMs)
   return action._tag === "Bulk" ? Bulk.execute(store, keys, moves, action) : undefined
 }

@@ -23,6 +23,7 @@ const checkCommand = (check: KeyCheck, { action, queue }: JobCommand): void => {
     case "Cancel":
     case "Bulk":
     case "Send":
+    case "SendWithKey":
     case "Steps":
     case "Debounce":
       return

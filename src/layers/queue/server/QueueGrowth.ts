@@ -107,6 +107,10 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
     case "Send":
       // Messages have the reserve of logs, so that they leave room for steps and results.
       return [added(keysOf(queue).log(action.id) + action.name, action.message.length + recordBytes)]
+    case "SendWithKey": {
+      const key = keysOf(queue).log(action.id) + action.name
+      return [added(key, action.message.length + recordBytes), added(key + action.key, 0)]
+    }
     case "Steps": {
       // The smaller reserve of logs warns a worker while the jobs that have begun still find room.
       const prefixOf = keysOf(queue)[action.isShortOfRoom ? "stepsOf" : "log"]

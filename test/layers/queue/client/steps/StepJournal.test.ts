@@ -8,12 +8,12 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { once } from "node:events"
-import { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
-import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
-import * as Queue from "../../../../src/promise/Queue.ts"
-import * as Runner from "../../../../src/promise/Runner.ts"
-import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
-import { inBackground, startQueuesWith } from "../QueueProcesses.ts"
+import { KeyValueClient } from "../../../../../src/layers/kv/KeyValueClient.ts"
+import { keysOf } from "../../../../../src/layers/queue/model/QueueKeys.ts"
+import * as Queue from "../../../../../src/promise/Queue.ts"
+import * as Runner from "../../../../../src/promise/Runner.ts"
+import { whileTimePasses as run } from "../../../../../src/testing/TestCluster.ts"
+import { inBackground, startQueuesWith } from "../../QueueProcesses.ts"
 
 describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
   const start = Effect.fnUntraced(function*(length: number, options: { readonly group?: string } = {}) {

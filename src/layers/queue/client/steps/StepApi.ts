@@ -4,15 +4,18 @@ import * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
 import { isFunction } from "effect/Predicate"
 import type * as Schema from "effect/Schema"
-import type * as Durations from "../../../services/Durations.ts"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
-import * as Arguments from "../../kv/Arguments.ts"
-import type * as Txn from "../../kv/client/Txn.ts"
-import { type Format, formatOf } from "../../kv/client/TypedValues.ts"
-import type { ChildJob } from "../model/JobOptions.ts"
-import { Unrecoverable } from "./JobErrors.ts"
-import { type JobSteps, plainJson } from "./JobSteps.ts"
+import * as KnownOptions from "../../../../services/KnownOptions.ts"
+import * as Arguments from "../../../kv/Arguments.ts"
+import type * as Txn from "../../../kv/client/Txn.ts"
+import { type Format, formatOf } from "../../../kv/client/TypedValues.ts"
+import type { ChildJob } from "../../model/JobOptions.ts"
+import { Unrecoverable } from "../JobErrors.ts"
+import { waitForChildren } from "./ChildCalls.ts"
+import type { JobSteps } from "./JobSteps.ts"
+import { retriesProblem, retryNames, step, type StepRetries, transaction } from "./StepCalls.ts"
+import { plainJson } from "./StepFormats.ts"
 import type { StepError } from "./StepJournal.ts"
+import { sleep, type Until, waitFor } from "./WaitCalls.ts"
 
 /**
  * Options of a step.
@@ -23,6 +26,17 @@ import type { StepError } from "./StepJournal.ts"
 export interface StepOptions<A> {
   /** The type of the stored value. Default: any value of JSON, in which a date becomes text. */
   readonly schema?: Schema.Codec<A, unknown> | undefined
+}
+
+/**
+ * Options of a message.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface SendOptions {
+  /** Lets the message queue up behind others of its name. One with a repeated key is dropped. */
+  readonly key?: string | undefined
 }
 
 /**
@@ -44,7 +58,9 @@ interface NoSchema {
 }
 
 /** The result of a step that has the options `O`. */
-type ResultOf<A, O> = O extends { readonly schema: object } ? A : O extends NoSchema ? AsJson<A> : A | AsJson<A>
+type ResultOf<A, O> = O extends { readonly schema: object } ? A
+  : "schema" extends keyof O ? (O extends NoSchema ? AsJson<A> : A | AsJson<A>)
+  : AsJson<A>
 
 /** The part of a database's transaction that a step needs. Databases are built on queues. */
 export interface Sealable {
@@ -55,8 +71,8 @@ export interface Sealable {
 type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
 
 /**
- * The steps of a running job. Steps are found by their name, which is unique within the job. After
- * a failure or a wait, the work runs from its start again, and finished steps return their results.
+ * The steps of a running job. After a failure or a wait, the work runs from its start again. Its
+ * calls then get their stored results and errors, by name and in their original order.
  *
  * @category models
  * @since 0.2.0
@@ -66,24 +82,24 @@ export interface Steps {
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
    */
-  readonly step: <A, E, R, O extends StepOptions<A> = NoSchema>(
+  readonly step: <A, E, R, O extends StepOptions<A> & StepRetries = NoSchema>(
     name: string,
     work: Effect.Effect<A, E, R> | ((step: { readonly key: string }) => Effect.Effect<A, E, R>),
-    options?: O & StepOptions<A>
+    options?: O & StepOptions<A> & StepRetries
   ) => Effect.Effect<ResultOf<A, O>, E | StepError, R>
   /** Runs a transaction of a database, which takes effect exactly once. */
-  readonly transaction: <T extends Sealable, A, E, R, O extends StepOptions<A> = NoSchema>(
+  readonly transaction: <T extends Sealable, A, E, R, O extends StepOptions<A> & StepRetries = NoSchema>(
     name: string,
     database: { readonly transaction: (body: (tx: T) => Effect.Effect<void>) => Effect.Effect<void, unknown> },
     body: (tx: T) => Effect.Effect<A, E, R>,
-    options?: O & StepOptions<A>
+    options?: O & StepOptions<A> & StepRetries
   ) => Effect.Effect<ResultOf<A, O>, E | FailureOf<T> | StepError, R>
-  /** Lets the job leave its worker for some time. That interrupts the work, and uses no attempt. */
-  readonly sleep: (name: string, duration: Durations.Input) => Effect.Effect<void, StepError>
-  /** Waits in the same way for the message with this name. Has none after `timeout`. */
+  /** Lets the job leave its worker for a time, or until a date. That interrupts the work. */
+  readonly sleep: (name: string, until: Until) => Effect.Effect<void, StepError>
+  /** Waits in the same way for the next message with this name. Has none after `timeout`. */
   readonly waitFor: <A = unknown>(
     name: string,
-    options?: StepOptions<A> & { readonly timeout?: Durations.Input | undefined }
+    options?: StepOptions<A> & { readonly timeout?: Until | undefined }
   ) => Effect.Effect<Option.Option<A>, StepError>
   /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
   readonly waitForChildren: (
@@ -103,7 +119,8 @@ export const checked = <A, E, R>(
 ): Effect.Effect<A, E | Unrecoverable, R> =>
   Effect.suspend((): Effect.Effect<A, E | Unrecoverable, R> => {
     const known = Object.fromEntries(names.map((name) => [name, true as const]))
-    const found = problem ?? Arguments.options(options) ?? KnownOptions.problem(options, known, "this step")
+    const found = problem ?? Arguments.options(options) ?? KnownOptions.problem(options, known, "this step") ??
+      retriesProblem(options)
     return found === undefined ? run() : Effect.fail(new Unrecoverable(found))
   })
 
@@ -132,17 +149,17 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
   step: (name, work, options: object = {}) =>
     checked(
       options,
-      ["schema"],
+      ["schema", ...retryNames],
       () =>
-        steps().step(name, formatIn(options), (key) =>
+        step(steps(), name, formatIn(options), options, (key) =>
           Effect.isEffect(work) ? work : effectOf(isFunction(work) ? work({ key }) : work))
     ) as never,
   transaction: (name, database, body, options: object = {}) =>
     checked(
       options,
-      ["schema"],
+      ["schema", ...retryNames],
       () =>
-        steps().transaction(name, formatIn(options), (seal) =>
+        transaction(steps(), name, formatIn(options), options, (seal) =>
           database.transaction(Effect.fnUntraced(function*(tx: Parameters<typeof body>[0]) {
             const { condition, operation } = yield* seal(yield* body(tx))
             yield* tx.require(condition)
@@ -150,13 +167,13 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
             // A database passes on the errors and the needs of its body.
           }) as never) as Effect.Effect<void>)
     ) as never,
-  sleep: (name, duration) => Effect.suspend(() => waiting(steps(), fiber, steps().sleep(name, duration))),
+  sleep: (name, until) => Effect.suspend(() => waiting(steps(), fiber, sleep(steps(), name, until))),
   waitFor: (name, options = {}) =>
     checked(
       options,
       ["schema", "timeout"],
-      () => waiting(steps(), fiber, steps().waitFor(name, formatIn(options), options.timeout))
+      () => waiting(steps(), fiber, waitFor(steps(), name, formatIn(options), options.timeout))
     ),
   waitForChildren: (name, children, options: object = {}) =>
-    checked(options, [], () => waiting(steps(), fiber, steps().waitForChildren(name, children)))
+    checked(options, [], () => waiting(steps(), fiber, waitForChildren(steps(), name, children)))
 })

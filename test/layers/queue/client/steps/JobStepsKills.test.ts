@@ -5,11 +5,11 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
-import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
-import * as Database from "../../../../src/layers/sql/Database.ts"
-import { type RaftClient, subscribe } from "../../../../src/services/RaftClient.ts"
-import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
+import * as JobQueue from "../../../../../src/layers/queue/JobQueue.ts"
+import * as Database from "../../../../../src/layers/sql/Database.ts"
+import { type RaftClient, subscribe } from "../../../../../src/services/RaftClient.ts"
+import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
 
 type Client = RaftClient["Service"]
 

@@ -2,10 +2,10 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as Lock from "../../../../src/layers/coordination/Lock.ts"
-import { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
-import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
-import { inBackground, startQueuesWith } from "../QueueProcesses.ts"
+import * as Lock from "../../../../../src/layers/coordination/Lock.ts"
+import { KeyValueClient } from "../../../../../src/layers/kv/KeyValueClient.ts"
+import { whileTimePasses as run } from "../../../../../src/testing/TestCluster.ts"
+import { inBackground, startQueuesWith } from "../../QueueProcesses.ts"
 
 it.effect("a wait releases the lock around it, and the next run takes it again", () =>
   Effect.gen(function*() {

@@ -1,0 +1,45 @@
+/**
+ * The names that the calls of a run have taken. The name of a step makes its idempotency key, so
+ * it is unique, unless the step has failed. Sleeps and waits for messages can repeat theirs.
+ */
+import { stepsMax } from "../../model/Limits.ts"
+import { fits } from "../../model/QueueKeys.ts"
+import { type CallKind, endedPath, pathOf } from "../../model/StepRecords.ts"
+import { nameProblem } from "../OptionChecks.ts"
+import { attemptsPath } from "./History.ts"
+
+const isRepeatable = (kind: CallKind): boolean => kind === "sleep" || kind === "wait"
+
+export class CallNames {
+  readonly #prefix: string
+  readonly #taken = new Map<string, CallKind>()
+  #count = 0
+
+  /** `prefix` begins the keys of the job's steps. */
+  constructor(prefix: string) {
+    this.#prefix = prefix
+  }
+
+  /** Takes a name, or returns its problem. */
+  take(kind: CallKind, name: string, mayPause: boolean): string | undefined {
+    const problem = nameProblem("a step", name)
+    if (problem !== undefined) return problem
+    const earlier = this.#taken.get(name)
+    if (earlier !== undefined && !(earlier === kind && isRepeatable(kind))) {
+      return `the job has two steps with the name ${JSON.stringify(name)}; in a loop, number the names`
+    }
+    if (this.#count >= stepsMax) return `a job has at most ${stepsMax} steps; add jobs or children for the rest`
+    const call = pathOf("transaction", name, stepsMax)
+    if (!fits(this.#prefix + (mayPause ? attemptsPath(call) + stepsMax : endedPath(call)))) {
+      return "the id of the job and the name of its step must fit into a key"
+    }
+    this.#count++
+    this.#taken.set(name, kind)
+    return undefined
+  }
+
+  /** Lets the work try a step again. */
+  free(name: string): void {
+    this.#taken.delete(name)
+  }
+}

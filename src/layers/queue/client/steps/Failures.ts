@@ -1,0 +1,142 @@
+/**
+ * The failures of one timeline that a run has given to the work. A failure stays in the history,
+ * unless the work fails with it or right after it. It is then reopened, and its step runs again.
+ */
+import * as Array from "effect/Array"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import { parsePath, pathOf } from "../../model/StepRecords.ts"
+import { RetryLater } from "../JobErrors.ts"
+import { attemptsPath, type Entry, type Failure, failureIn } from "./History.ts"
+import type { Call, Sequencer } from "./Sequencer.ts"
+import type { StepError, StepJournal } from "./StepJournal.ts"
+import * as StoredErrors from "./StoredErrors.ts"
+import type { WorkerSteps } from "./WorkerSteps.ts"
+
+interface Given {
+  readonly path: string
+  readonly failure: Failure
+  readonly error: unknown
+  /** The number of calls that had begun when the work got it. */
+  readonly callCount: number
+  /** Its position in the timeline, if an earlier run has stored it. */
+  readonly position?: number
+  /** True if the work may tell it from the original error, and the step may run again. */
+  readonly isInexact?: boolean
+}
+
+/** One transaction reopens so many failures. */
+const batchSize = 16
+
+export class Failures {
+  readonly #journal: StepJournal
+  readonly #sequencer: Sequencer
+  readonly #worker: WorkerSteps
+  readonly #scope: string | undefined
+  readonly #given: Array<Given> = []
+  /** The inexact failures after which the work has not yet made a call that earlier runs made. */
+  readonly #unconfirmed = new Set<Given>()
+
+  constructor(journal: StepJournal, sequencer: Sequencer, worker: WorkerSteps, scope: string) {
+    this.#journal = journal
+    this.#sequencer = sequencer
+    this.#worker = worker
+    this.#scope = scope === "" ? undefined : scope
+  }
+
+  /** Stores a failure, and then fails with its original cause. */
+  store<E>(call: Call, cause: Cause.Cause<E>, more: Partial<Failure> = {}): Effect.Effect<never, E | StepError> {
+    const reopened = this.#journal.known(pathOf("retried", parsePath(call.id).name))
+    // Each run of this work needs the original error, so the step has to run in each.
+    if (more.isLast !== true && reopened !== undefined && failureIn(reopened).isMisread) return Effect.failCause(cause)
+    const failure: Failure = { call: call.id, scope: this.#scope, error: StoredErrors.store(cause), ...more }
+    const path = this.#journal.newPath("failed")
+    const given = { path, failure, error: Cause.squash(cause), callCount: this.#sequencer.callCount }
+    // An interrupted write may succeed, so the end of the attempt must know of it.
+    this.#given.push(given)
+    return Effect.flatMap(this.#sequencer.commit(call, { path, text: JSON.stringify(failure) }), () => {
+      given.callCount = this.#sequencer.callCount
+      return Effect.failCause(cause)
+    })
+  }
+
+  /** Fails with a stored error, which has the type of the original one. */
+  replay({ path, position }: Entry, failure: Failure): Effect.Effect<never> {
+    const { cause, isExact, unknown } = StoredErrors.restore(failure.error, this.#worker.errors)
+    const { callCount } = this.#sequencer
+    const isInexact = !isExact && failure.isLast !== true
+    const given: Given = { path, failure, error: Cause.squash(cause), callCount, position, isInexact }
+    this.#given.push(given)
+    if (isInexact && this.#isFollowed(given)) this.#unconfirmed.add(given)
+    return Effect.andThen(this.#worker.warnOfClasses(unknown), Effect.failCause(cause as Cause.Cause<never>))
+  }
+
+  noteCall(id: string): void {
+    for (const given of this.#unconfirmed) {
+      const begunAt = this.#sequencer.timeline?.begunAt.get(id) ?? (this.#journal.known(id) ? Infinity : 0)
+      if (begunAt > (given.position ?? 0)) this.#unconfirmed.delete(given)
+    }
+  }
+
+  #isFollowed({ callCount, position = Infinity }: Given): boolean {
+    return this.#sequencer.callCount > callCount || (this.#sequencer.timeline?.lastBegunAt ?? 0) > position
+  }
+
+  /** Several steps can fail with one value, such as a text. The latest of them has thrown it. */
+  #thrownBy(cause: Cause.Cause<unknown>): ReadonlyArray<Given> {
+    if (this.#given.length === 0) return []
+    const latest = new Map(this.#given.map((given) => [given.error, given]))
+    return [...StoredErrors.thrownBy(cause)].flatMap((error) => latest.get(error) ?? [])
+  }
+
+  get mayBeMisread(): boolean {
+    return this.#given.some(({ isInexact }) => isInexact)
+  }
+
+  isFromStep(cause: Cause.Cause<unknown>): boolean {
+    return this.#thrownBy(cause).length > 0
+  }
+
+  /** Returns true if the work throws the error of a step that has used up its own attempts. */
+  isExhausted(cause: Cause.Cause<unknown>): boolean {
+    return this.#thrownBy(cause).some(({ failure }) => failure.isLast)
+  }
+
+  /**
+   * Reopens the failures whose stored errors have led the work off its history, for example past an
+   * `instanceof`. Returns the names of their steps.
+   */
+  reopenMisread(cause: Cause.Cause<unknown> = Cause.empty): Effect.Effect<ReadonlyArray<string>, StepError> {
+    const thrown = this.#sequencer.writer.hasAppended ? [] : this.#thrownBy(cause).filter(({ isInexact }) => isInexact)
+    const misread = [...new Set([...this.#unconfirmed, ...thrown])]
+    return Effect.as(this.#reopen(misread, true), misread.map(({ failure }) => parsePath(failure.call).name))
+  }
+
+  /**
+   * Reopens failures after the work has thrown. With `isForGood`, only an operator lets the job run
+   * again. The work has never awaited the errors in `ignored`.
+   */
+  reopen(cause: Cause.Cause<unknown>, isForGood: boolean, ignored: ReadonlySet<unknown>) {
+    const thrown = new Set(this.#thrownBy(cause))
+    const hasNewAttempts = isForGood || Cause.squash(cause) instanceof RetryLater
+    const isReopened = (given: Given): boolean => {
+      const isUnused = !this.#isFollowed(given) || (given.position === undefined && ignored.has(given.error))
+      return given.failure.isLast === true ? hasNewAttempts && isUnused : isUnused || thrown.has(given)
+    }
+    return this.#reopen(this.#given.filter(isReopened), undefined)
+  }
+
+  /** Deletes the records, so that a job can fail any number of times without growing. */
+  #reopen(all: ReadonlyArray<Given>, isMisread: true | undefined): Effect.Effect<void, StepError> {
+    const reopenSome = (some: ReadonlyArray<Given>): Effect.Effect<void, StepError> => {
+      const put = new Map<string, string>()
+      for (const { failure } of some) {
+        put.set(pathOf("retried", parsePath(failure.call).name), JSON.stringify({ ...failure, isMisread }))
+        if (failure.refused !== undefined) put.set(failure.refused, "")
+      }
+      const attempts = some.flatMap(({ failure }) => failure.isLast === true ? [attemptsPath(failure.call)] : [])
+      return this.#journal.replace([...some.map(({ path }) => path), ...attempts], put)
+    }
+    return Effect.forEach(Array.chunksOf(all, batchSize), reopenSome, { discard: true })
+  }
+}

@@ -1,0 +1,158 @@
+/** The calls that run work: steps and transactions, each with the attempts that it has. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { isNotUndefined } from "effect/Predicate"
+import { briefly } from "../../../kv/client/ShutdownDeadline.ts"
+import type { Format } from "../../../kv/client/TypedValues.ts"
+import type { JobOptions } from "../../model/JobOptions.ts"
+import { attemptsDefault, backoffDefault, stepAttemptsMax, timeMax } from "../../model/Limits.ts"
+import { pathOf, type StepRecord } from "../../model/StepRecords.ts"
+import { RetryLater, Unrecoverable } from "../JobErrors.ts"
+import { problem, toStoredOptions, wholeProblem } from "../OptionChecks.ts"
+import { find, pauseMs } from "../RetryBackoff.ts"
+import type { CallScope, StepWork } from "./CallScope.ts"
+import { attemptsPath, type Failure, failureIn, type Gate } from "./History.ts"
+import type { JobSteps } from "./JobSteps.ts"
+import type { Call } from "./Sequencer.ts"
+import { decode, encode } from "./StepFormats.ts"
+import type { Seal, StepError } from "./StepJournal.ts"
+import * as StoredErrors from "./StoredErrors.ts"
+
+/**
+ * Lets a step retry by itself, without using attempts of its job. The work gets only its last
+ * error. If the work throws that error, the job fails for good.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface StepRetries {
+  /** The number of times that the step may fail, from 1 to 1,000. Default with `backoff`: 10. */
+  readonly attempts?: number | undefined
+  /** The pause before each further attempt, which is like a sleep. Default: as for jobs. */
+  readonly backoff?: JobOptions["backoff"] | undefined
+}
+
+export const retryNames: ReadonlyArray<keyof StepRetries> = ["attempts", "backoff"]
+
+export const retriesProblem = ({ attempts, backoff }: StepRetries): string | undefined =>
+  (attempts === undefined ? undefined : wholeProblem("attempts", attempts, 1, stepAttemptsMax))
+    ?? (backoff === undefined ? undefined : problem({ backoff }))
+
+const hasRetries = ({ attempts, backoff }: StepRetries): boolean => attempts !== undefined || backoff !== undefined
+
+/** Repeats `attempt` until it returns the text of a result, or stores the failure that ends it. */
+const withAttempts = Effect.fnUntraced(function*<E, R>(
+  { failures, run, sequencer }: CallScope,
+  call: Call,
+  retries: StepRetries,
+  attempt: () => Effect.Effect<Exit.Exit<string, E>, StepError, R>
+): Effect.fn.Return<string, E | StepError, R> {
+  const { clock, journal } = run
+  const isOwn = hasRetries(retries)
+  const pathAfter = (count: number): string => attemptsPath(call.id) + count
+  for (let count = 1, pause: StepRecord | undefined;; count++) {
+    const earlier = isOwn ? journal.known(pathAfter(count)) : undefined
+    if (earlier !== undefined) {
+      pause = earlier
+      continue
+    }
+    if (pause !== undefined) {
+      yield* sequencer.wait(call, { dueMs: failureIn(pause).dueMs ?? 0, isForChildren: false, isBackoff: true })
+    }
+    const exit = yield* attempt()
+    if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
+    // Work that has ended can't react to a failure, which would be reopened at once.
+    if (!isOwn || find(exit.cause, RetryLater)) {
+      return yield* sequencer.isClosed ? exit : failures.store(call, exit.cause)
+    }
+    const { attempts = attemptsDefault, backoff = backoffDefault } = toStoredOptions(retries as JobOptions) ?? {}
+    if (count >= attempts || find(exit.cause, Unrecoverable)) {
+      return yield* failures.store(call, exit.cause, { isLast: true })
+    }
+    const dueMs = Math.min(Math.ceil(yield* clock.after(pauseMs(backoff, count))), timeMax)
+    const error = StoredErrors.summaryOf(StoredErrors.store(exit.cause))
+    const failure: Failure = { call: call.id, error: { ...error, classes: [error.name] }, dueMs }
+    pause = yield* journal.write({ path: pathAfter(count), text: JSON.stringify(failure) })
+  }
+})
+
+export const step = <A, E, R>(
+  run: JobSteps,
+  name: string,
+  format: Format<A, A>,
+  retries: StepRetries,
+  work: (key: string, within: StepWork) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E | StepError, R> =>
+  run.call({ kind: "step", name, mayPause: hasRetries(retries) }, (scope, call) => {
+    const { journal } = run
+    const { sequencer } = scope
+    const path = pathOf("step", name)
+    const known = journal.known(path)
+    if (known !== undefined) return decode(name, format, known.text)
+    let done: string | undefined
+    const working = run.inStep(
+      scope,
+      path,
+      (within) =>
+        Effect.uninterruptibleMask((restore) =>
+          restore(work(journal.idempotencyKey(name), within)).pipe(
+            Effect.flatMap((result) => encode(name, format, result)),
+            Effect.map((text) => done = text)
+          )
+        )
+    )
+    const store = (exit: Exit.Exit<string, E | StepError>): Effect.Effect<typeof exit, StepError> =>
+      Exit.isFailure(exit) ? Effect.succeed(exit) : Effect.catchTag(
+        Effect.as(sequencer.commit(call, { path, text: exit.value }), exit),
+        "Unrecoverable",
+        (tooLarge) => Effect.succeed(Exit.fail(tooLarge))
+      )
+    const attempt = () => Effect.flatMap(sequencer.work(call, working), store)
+    // The work is done, so a worker that stops still tries to store it.
+    const hurry = () =>
+      done === undefined || run.job.isLost === true || run.isPostponed
+        ? Effect.void
+        : briefly(run.queue.store, Effect.interruptible(Effect.ignore(sequencer.commit(call, { path, text: done }))))
+    const stored = Effect.onInterrupt(withAttempts<E | StepError, R>(scope, call, retries, attempt), hurry)
+    return Effect.flatMap(stored, (text) => decode(name, format, journal.known(path)?.text ?? text))
+  })
+
+/** `commit` runs a transaction, and adds the `Seal` of its result to it. */
+export const transaction = <A, E, R>(
+  run: JobSteps,
+  name: string,
+  format: Format<A, A>,
+  retries: StepRetries,
+  commit: (seal: (result: A) => Effect.Effect<Seal, Unrecoverable>, within: StepWork) => Effect.Effect<unknown, E, R>
+): Effect.Effect<A, E | StepError, R> => {
+  const { journal } = run
+  const path = pathOf("transaction", name)
+  const endedBefore = ({ revision }: Gate) => Effect.succeed((journal.known(path)?.revision ?? Infinity) <= revision)
+  const commitOnce = (within: StepWork) => {
+    let text = ""
+    const seal = (result: A) => Effect.flatMap(encode(name, format, result), (json) => journal.seal(path, text = json))
+    const committed = Effect.suspend(() => commit(seal, within)).pipe(
+      Effect.map((): StepRecord => ({ atMs: 0, text })),
+      // A commit without an answer may have succeeded.
+      Effect.catch((error) => Effect.filterOrFail(journal.reread(path), isNotUndefined, () => error))
+    )
+    return Effect.map(journal.patiently(committed), (record) => {
+      journal.sealed(path, record)
+      return record.text
+    })
+  }
+  return run.call(
+    { kind: "transaction", name, mayPause: hasRetries(retries), endedBefore },
+    Effect.fnUntraced(function*(scope, call, isReplayed) {
+      const { sequencer } = scope
+      const known = journal.known(path)
+      if (known !== undefined && isReplayed) return yield* decode(name, format, known.text)
+      const working = known === undefined ? run.inStep(scope, path, commitOnce) : Effect.succeed(known.text)
+      const attempt = () => sequencer.work(call, working)
+      const text = yield* withAttempts<E | StepError, R>(scope, call, known === undefined ? retries : {}, attempt)
+      yield* scope.commitEnd(call, path)
+      return yield* decode(name, format, text)
+    })
+  )
+}

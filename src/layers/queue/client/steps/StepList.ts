@@ -1,0 +1,103 @@
+/** Lists the history of a job for `get`, `titan queue` and the dashboard. */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { JobStep } from "../../model/Job.ts"
+import type { Range } from "../../model/JobCommands.ts"
+import { timeMax } from "../../model/Limits.ts"
+import { fits } from "../../model/QueueKeys.ts"
+import { overrun, parsePath, pathOf, type StepRecord, timedOut } from "../../model/StepRecords.ts"
+import * as Children from "../Children.ts"
+import type { QueueClient } from "../QueueClient.ts"
+import { callOf, failureIn, type Records } from "./History.ts"
+import { read } from "./StepLookup.ts"
+import { summaryOf } from "./StoredErrors.ts"
+
+const dateOf = (ms: number): Date | undefined => ms < timeMax ? new Date(ms) : undefined
+
+/** Any client of the store can have changed a record. */
+const ifSound = <A>(get: () => A): A | undefined => Result.getOrUndefined(Result.try(get))
+
+const stepOf = (call: string, state: JobStep["state"], atMs: number, json?: string): JobStep => {
+  const { kind, name } = parsePath(call)
+  const result: unknown = json === undefined ? undefined : ifSound(() => JSON.parse(json))
+  return { name, kind: kind === "wait" ? "message" : kind as JobStep["kind"], state, at: dateOf(atMs), result }
+}
+
+/** One row for each call, at the position of its latest record. */
+class Rows {
+  readonly all = new Map<string, JobStep>()
+  readonly #nowMs: number
+
+  constructor(records: Records, nowMs: number) {
+    this.#nowMs = nowMs
+    for (const [path, record] of records) ifSound(() => this.#add(path, record))
+  }
+
+  #set(key: string, row: JobStep): void {
+    this.all.delete(key)
+    this.all.set(key, row)
+  }
+
+  #add(path: string, record: StepRecord): void {
+    const { kind, name, occurrence } = parsePath(path)
+    const { atMs, text } = record
+    if (name === overrun) return
+    switch (kind) {
+      case "step":
+      case "transaction":
+        return this.#set(path, stepOf(path, "finished", atMs, text))
+      case "sleep":
+        return this.#set(path, stepOf(path, Number(text) > this.#nowMs ? "waiting" : "finished", Number(text)))
+      case "wait":
+        return this.all.has(path) ? undefined : this.#set(path, stepOf(path, "waiting", Number(text)))
+      case "children":
+        return this.#set(path, stepOf(path, "waiting", timeMax))
+      case "message": {
+        const call = pathOf("wait", name, occurrence)
+        return this.#set(call, text === timedOut ? stepOf(call, "timed-out", atMs) : stepOf(call, "unread", atMs, text))
+      }
+      case "end":
+      case "ended":
+        return this.#end(callOf(path, text), atMs)
+      case "failed":
+      case "retried":
+      case "attempt":
+        return this.#fail(path, record, kind)
+      default:
+        return
+    }
+  }
+
+  #end(call: string, atMs: number): void {
+    const row = this.all.get(call)
+    if (row === undefined) return
+    this.#set(call, { ...row, state: row.state === "timed-out" ? row.state : "finished", at: row.at ?? dateOf(atMs) })
+  }
+
+  #fail(path: string, record: StepRecord, kind: string): void {
+    const { call, dueMs, error } = failureIn(record)
+    const first = pathOf(parsePath(call).kind as "step", parsePath(call).name)
+    // A reopened wait keeps its own row, because it is open again.
+    if (kind === "retried" && parsePath(call).kind === "wait") return
+    if (this.all.get(first)?.state === "waiting" && kind !== "retried") this.all.delete(first)
+    this.#set(path, { ...stepOf(call, "failed", record.atMs), error: summaryOf(error), isRetried: kind !== "failed" })
+    if (dueMs !== undefined) this.#set(first, stepOf(call, "waiting", dueMs))
+  }
+}
+
+/** Returns the outcomes in their order, and then the open waits of a job that has not completed. */
+export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
+  const { records, since } = (fits(queue.keys.stepsOf(id) + "unread") ? yield* read(queue, id) : undefined) ?? {}
+  if (records === undefined || records.size === 0) return {}
+  const { all } = new Rows(records, yield* queue.clock.nowMs)
+  for (const [path, { kind, state }] of all) {
+    const record = kind === "children" && state === "waiting" ? records.get(path) : undefined
+    const range = record && ifSound((): Range => JSON.parse(record.text))
+    if (record === undefined || !range) continue
+    const progress = yield* Children.progress(queue.store, { queue: queue.keys.name, id }, range)
+    if (progress !== "pending") all.set(path, stepOf(path, "finished", record.atMs))
+  }
+  const rows = [...all.values()]
+  const waiting = since === 0 ? [] : rows.filter(({ state }) => state === "waiting")
+  return { steps: [...rows.filter(({ state }) => state !== "waiting"), ...waiting] }
+})

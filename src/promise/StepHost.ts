@@ -1,0 +1,96 @@
+/** Turns the calls of one run into promises. */
+import * as Cause from "effect/Cause"
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { Unrecoverable } from "../layers/queue/client/JobErrors.ts"
+import { Within } from "../layers/queue/client/steps/CallScope.ts"
+import type { Host, JobSteps } from "../layers/queue/client/steps/JobSteps.ts"
+import { forCaller } from "./Errors.ts"
+import { currentPart, type JobLocks } from "./JobLocks.ts"
+import { StepPromise } from "./StepPromise.ts"
+
+export interface Attempt {
+  readonly steps: () => JobSteps
+  readonly context: Context.Context<never>
+  readonly locks: JobLocks
+  readonly controller: AbortController
+  /** Returns true if the work may have returned early because of its signal. */
+  readonly mayBeCut: () => boolean
+  /** Returns the reason of the aborted signal, and notes that the work has seen it. */
+  readonly readReason: () => unknown
+}
+
+const lockAdvice = "holds a lock or lease; take and release it inside a step"
+
+export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
+  Effect.suspend(() => Effect.logWarning(`${steps().title} has begun a wait, but its work still ${lockAdvice}`))
+
+/** Fake timers of a test must not stop steps. A fake has its clock as a field. */
+const nextTick = "clock" in process.nextTick ? undefined : process.nextTick
+
+/** A tick that a microtask schedules runs after all microtasks, however long their chain is. */
+const afterMicrotasks = Effect.callback<void>((resume) => {
+  const go = (): void => resume(Effect.yieldNow)
+  void Promise.resolve().then(() => nextTick === undefined ? go() : nextTick(go))
+})
+
+export class StepHost implements Host {
+  readonly #attempt: Attempt
+  readonly #ignored = new Map<object, unknown>()
+  /** Reject the calls without which the work has ended. A running step may await one. */
+  readonly #abandoned: Array<(error: unknown) => void> = []
+  readonly settle: Effect.Effect<void> = afterMicrotasks
+  readonly mustStay: () => boolean
+
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt
+    this.mustStay = attempt.locks.mustStay
+    attempt.steps().host = this
+  }
+
+  abort(): void {
+    const { controller } = this.#attempt
+    controller.abort(new DOMException("the attempt has failed, and waits for this step; stop the work", "AbortError"))
+    for (const reject of this.#abandoned.splice(0)) reject(controller.signal.reason)
+  }
+
+  ignored(): ReadonlySet<unknown> {
+    const { signal } = this.#attempt.controller
+    return new Set([...this.#ignored.values()].filter((error) => !signal.aborted || error !== signal.reason))
+  }
+
+  /** Makes a call. None begins after an abort, and none returns after the job has left to wait. */
+  call<A>(effect: Effect.Effect<A, unknown>): Promise<A> {
+    const { context, controller: { signal }, locks, readReason } = this.#attempt
+    const steps = this.#attempt.steps()
+    const caller = currentPart()
+    const fork = Effect.runForkWith(context)
+    const call = { isSettled: false }
+    const result = new StepPromise<A>((succeed, fail) => {
+      const reject = (error: unknown): void => {
+        call.isSettled = true
+        fail(error)
+      }
+      if (signal.aborted) return reject(readReason())
+      if (caller?.run === locks && caller.held.size > 0) {
+        return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`))
+      }
+      locks.beginStep(caller)
+      const isInCleanUp = caller?.within?.path === ""
+      if (steps.suspension !== undefined && !isInCleanUp) fork(steps.wentOn)
+      fork(Effect.provideService(effect, Within, caller?.within)).addObserver((exit) => {
+        const hasLeft = steps.suspension !== undefined && !isInCleanUp
+        const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
+        if (hasLeft || (isInterrupted && !signal.aborted)) {
+          this.#abandoned.push(reject)
+          return locks.abandonStep()
+        }
+        if (Exit.isFailure(exit)) return reject(isInterrupted ? readReason() : forCaller(Cause.squash(exit.cause)))
+        call.isSettled = true
+        succeed(exit.value)
+      })
+    })
+    return result.watch({ onAwait: () => locks.noteAwait(call), ignored: this.#ignored })
+  }
+}
