@@ -119,9 +119,9 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ12",
     bug: "a report without room fails its job",
-    file: "src/layers/queue/client/WorkLoop.ts",
-    find: "Effect.catchIf(report, isFull,",
-    replace: "Effect.catchIf(report, () => false,",
+    file: "src/layers/queue/client/JobReports.ts",
+    find: "Effect.catchIf(tracked, isFull,",
+    replace: "Effect.catchIf(tracked, () => false,",
     ...inBacklogs,
     property: /^a job reports in a full queue/
   },

@@ -1,13 +1,15 @@
-/** Decides if a job is retried after a failed attempt, and after which pause. */
+/** Decides if a job or step is retried after a failed attempt, and after which pause. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import * as TestHooks from "../../../services/TestHooks.ts"
 import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
-import { backoffDefault, declines, timeMax } from "../model/Limits.ts"
+import type { JobOptions } from "../model/JobOptions.ts"
+import { attemptsDefault, backoffDefault, declines, stepAttemptsMax, timeMax } from "../model/Limits.ts"
 import { detailsOf, errorText } from "./ErrorDetails.ts"
 import type { Ending } from "./HeldJobs.ts"
 import { Declined, RetryLater, Unrecoverable } from "./JobErrors.ts"
+import { problem, toStoredOptions, wholeProblem } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
 
 /** Returns the pause after so many attempts. */
@@ -73,4 +75,33 @@ export const afterFailure = (
       ),
       (end) => ({ ...end, ...explained })
     )
+}
+
+/**
+ * Lets a step retry by itself, without using attempts of its job. The work gets only its last
+ * error. If the work throws that error, the job fails for good.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface StepRetries {
+  /** The number of times that the step may fail, from 1 to 1,000. Default with `backoff`: 10. */
+  readonly attempts?: number | undefined
+  /** The pause before each further attempt, which is like a sleep. Default: as for jobs. */
+  readonly backoff?: JobOptions["backoff"] | undefined
+}
+
+export const retryNames: ReadonlyArray<keyof StepRetries> = ["attempts", "backoff"]
+
+export const retriesProblem = ({ attempts, backoff }: StepRetries): string | undefined =>
+  (attempts === undefined ? undefined : wholeProblem("attempts", attempts, 1, stepAttemptsMax))
+    ?? (backoff === undefined ? undefined : problem({ backoff }))
+
+export const hasRetries = ({ attempts, backoff }: StepRetries): boolean =>
+  attempts !== undefined || backoff !== undefined
+
+/** Returns the pause of a step after so many failures, or nothing if it has no attempt left. */
+export const stepPauseMs = (retries: StepRetries, count: number): number | undefined => {
+  const { attempts = attemptsDefault, backoff = backoffDefault } = toStoredOptions(retries as JobOptions) ?? {}
+  return count < attempts ? pauseMs(backoff, count) : undefined
 }

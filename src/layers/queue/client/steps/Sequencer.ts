@@ -80,6 +80,8 @@ export class Sequencer {
   #reportsLeft = reportsMax
   /** A wait may be the loser of a race, so the work gets until this time for its next call. */
   #stayUntilMs = 0
+  /** The end of the last call without an entry. The times of later entries prove that end. */
+  #aloneAtMs = 0
   #blockedSinceMs: number | undefined
   /** Halves with each jump, so that a changed loop does not wait in each round. */
   #patienceMs = missingCallMs
@@ -112,8 +114,10 @@ export class Sequencer {
    */
   endsAlone(call: Call): boolean {
     const replay = this.#replay
-    return call.endedBefore !== undefined && this.#open.size === 1 && replay?.isOnCourse === true
+    const isAlone = call.endedBefore !== undefined && this.#open.size === 1 && replay?.isOnCourse === true
       && this.writer.skip(replay, call.id)
+    if (isAlone) this.#aloneAtMs = Math.max(this.#aloneAtMs, call.endedAtMs ?? 0)
+    return isAlone
   }
 
   /** Opens a call, and waits for its first turn. Call `exit` when it has ended in any way. */
@@ -151,7 +155,7 @@ export class Sequencer {
   commit({ endedAtMs, id }: Call, outcome: NewRecord): Effect.Effect<void, StepError> {
     return this.#replay === undefined
       ? Effect.die("a call has an outcome before its first turn")
-      : this.writer.append(this.#replay, id, { ...outcome, atMs: endedAtMs })
+      : this.writer.append(this.#replay, id, { ...outcome, atMs: endedAtMs && Math.max(endedAtMs, this.#aloneAtMs) })
   }
 
   exit(call: Call, isInterrupted: boolean): void {
@@ -242,7 +246,12 @@ export class Sequencer {
       return reports
     }
     if (mayStart) return this.writer.noteSlowCalls(replay) ?? this.#startAll()
-    if (next._tag === "Entry") return this.#give(replay, next.entry)
+    if (next._tag === "Entry") {
+      const { entry } = next
+      if (this.#asking.size === 1) return this.#give(replay, entry)
+      const implied = this.#giveImplied(replay, entry.gate, entry.gate.begun)
+      return Effect.flatMap(implied, (isGiven) => isGiven ? Effect.void : this.#give(replay, entry))
+    }
     if (next._tag === "Blocked") return this.#whileBlocked(replay, next.gate, next.position)
     if (this.#waits.all.size > 0) return this.#endFirst()
     const [finished] = this.#finished.keys()
@@ -269,14 +278,25 @@ export class Sequencer {
     return Effect.void
   }
 
+  /** Gives the turn to one of these calls, and returns true, if it had ended alone before a gate. */
+  readonly #giveImplied = Effect.fnUntraced(
+    function*(this: Sequencer, { timeline }: Replay, gate: Gate, ids: Iterable<string>) {
+      for (const id of ids) {
+        const call = this.#asking.get(id)
+        if (call?.endedBefore === undefined || timeline.entryOf.has(id) || timeline.noted.has(id)) continue
+        if (!(yield* call.endedBefore(gate, id))) continue
+        this.#resume(call, Exit.succeed("Implied"))
+        return true
+      }
+      return false
+    }
+  )
+
   /** Waits for the calls that earlier runs had begun by now, and then goes on without them. */
   readonly #whileBlocked = Effect.fnUntraced(function*(this: Sequencer, replay: Replay, gate: Gate, position: number) {
-    const { begunAt, entryOf, noted } = replay.timeline
+    if (yield* this.#giveImplied(replay, gate, this.#asking.keys())) return
+    const { begunAt } = replay.timeline
     const asking = [...this.#asking.values()]
-    for (const call of asking) {
-      if (call.endedBefore === undefined || entryOf.has(call.id) || noted.has(call.id)) continue
-      if (yield* call.endedBefore(gate, call.id)) return this.#resume(call, Exit.succeed("Implied"))
-    }
     if (this.#isClosed) {
       for (const call of asking) this.#resume(call, Effect.interrupt)
       return void replay.jump()

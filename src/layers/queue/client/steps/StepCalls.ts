@@ -5,12 +5,10 @@ import * as Exit from "effect/Exit"
 import { isNotUndefined } from "effect/Predicate"
 import { briefly } from "../../../kv/client/ShutdownDeadline.ts"
 import type { Format } from "../../../kv/client/TypedValues.ts"
-import type { JobOptions } from "../../model/JobOptions.ts"
-import { attemptsDefault, backoffDefault, stepAttemptsMax, timeMax } from "../../model/Limits.ts"
+import { timeMax } from "../../model/Limits.ts"
 import { pathOf, type StepRecord } from "../../model/StepRecords.ts"
 import { RetryLater, Unrecoverable } from "../JobErrors.ts"
-import { problem, toStoredOptions, wholeProblem } from "../OptionChecks.ts"
-import { find, pauseMs } from "../RetryBackoff.ts"
+import { find, hasRetries, stepPauseMs, type StepRetries } from "../RetryBackoff.ts"
 import type { CallScope, StepWork } from "./CallScope.ts"
 import { attemptsPath, type Failure, failureIn, type Gate } from "./History.ts"
 import type { JobSteps } from "./JobSteps.ts"
@@ -18,28 +16,6 @@ import type { Call } from "./Sequencer.ts"
 import { decode, encode } from "./StepFormats.ts"
 import type { Seal, StepError } from "./StepJournal.ts"
 import * as StoredErrors from "./StoredErrors.ts"
-
-/**
- * Lets a step retry by itself, without using attempts of its job. The work gets only its last
- * error. If the work throws that error, the job fails for good.
- *
- * @category options
- * @since 0.2.0
- */
-export interface StepRetries {
-  /** The number of times that the step may fail, from 1 to 1,000. Default with `backoff`: 10. */
-  readonly attempts?: number | undefined
-  /** The pause before each further attempt, which is like a sleep. Default: as for jobs. */
-  readonly backoff?: JobOptions["backoff"] | undefined
-}
-
-export const retryNames: ReadonlyArray<keyof StepRetries> = ["attempts", "backoff"]
-
-export const retriesProblem = ({ attempts, backoff }: StepRetries): string | undefined =>
-  (attempts === undefined ? undefined : wholeProblem("attempts", attempts, 1, stepAttemptsMax))
-    ?? (backoff === undefined ? undefined : problem({ backoff }))
-
-const hasRetries = ({ attempts, backoff }: StepRetries): boolean => attempts !== undefined || backoff !== undefined
 
 /** Repeats `attempt` until it returns the text of a result, or stores the failure that ends it. */
 const withAttempts = Effect.fnUntraced(function*<E, R>(
@@ -66,11 +42,11 @@ const withAttempts = Effect.fnUntraced(function*<E, R>(
     if (!isOwn || find(exit.cause, RetryLater)) {
       return yield* sequencer.isClosed ? exit : failures.store(call, exit.cause)
     }
-    const { attempts = attemptsDefault, backoff = backoffDefault } = toStoredOptions(retries as JobOptions) ?? {}
-    if (count >= attempts || find(exit.cause, Unrecoverable)) {
+    const pauseMs = stepPauseMs(retries, count)
+    if (pauseMs === undefined || find(exit.cause, Unrecoverable)) {
       return yield* failures.store(call, exit.cause, { isLast: true })
     }
-    const dueMs = Math.min(Math.ceil(yield* clock.after(pauseMs(backoff, count))), timeMax)
+    const dueMs = Math.min(Math.ceil(yield* clock.after(pauseMs)), timeMax)
     const error = StoredErrors.summaryOf(StoredErrors.store(exit.cause))
     const failure: Failure = { call: call.id, error: { ...error, classes: [error.name] }, dueMs }
     pause = yield* journal.write({ path: pathAfter(count), text: JSON.stringify(failure) })

@@ -94,7 +94,8 @@ const toStored = (thrown: unknown, budget: { left: number }): StoredError => {
     ? thrown.errors.flatMap((one) => budget.left > 0 ? [toStored(one, budget)] : [])
     : undefined
   const fields = Object.fromEntries(Object.entries(all).filter(([name]) => names.includes(name) && !(name in nested)))
-  const dates = Object.keys(fields).filter((name) => thrown[name] instanceof Date)
+  const dates = names.filter((name) => thrown[name] instanceof Date).slice(0, errorsMax)
+  for (const name of dates) fields[name] = thrown[name]
   const isKept = (name: string): boolean =>
     name in nested || dates.includes(name) || isDeepStrictEqual(fields[name], thrown[name])
   const isWhole = message === (thrown.message ?? "") && [...names, ...inner].every(isKept)
