@@ -206,8 +206,11 @@ export class RetryLater extends Error {
   override readonly name = "RetryLater"
   readonly when: { readonly delayMs: number } | { readonly atMs: number }
 
-  constructor(when: { readonly delay: Durations.Input } | { readonly at: Date | number }) {
-    super("the job asks to run again later")
+  constructor(
+    when: { readonly delay: Durations.Input } | { readonly at: Date | number },
+    options?: { readonly cause?: unknown }
+  ) {
+    super("the job asks to run again later", options)
     const problem = laterProblem(when)
     if (problem !== undefined) throw new TypeError(`RetryLater: ${problem}`)
     this.when = "at" in when ? { atMs: Math.ceil(Number(when.at)) } : { delayMs: Durations.toMs(when.delay) }

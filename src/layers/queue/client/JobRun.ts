@@ -5,10 +5,11 @@ import type * as Exit from "effect/Exit"
 import type { StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { Input } from "./AddJob.ts"
-import type { Ending, HeldJob } from "./HeldJobs.ts"
+import { type Ending, type HeldJob, released } from "./HeldJobs.ts"
+import { RetryLater, Unrecoverable } from "./JobErrors.ts"
 import { Reports } from "./JobReports.ts"
 import type { QueueWorker } from "./QueueWorker.ts"
-import { afterFailure } from "./RetryBackoff.ts"
+import { afterFailure, find } from "./RetryBackoff.ts"
 import { CleanUps } from "./steps/CleanUps.ts"
 import { JobSteps } from "./steps/JobSteps.ts"
 import { endSteps, reopen, type Restore } from "./steps/RunEnd.ts"
@@ -67,7 +68,12 @@ export class JobRun {
     const { header } = this.#job
     const limited = steps?.root.failures.isExhausted(cause) === true ? { ...header, maxAttempts: 0 } : header
     const step = steps?.failed.get(Cause.squash(cause))
-    const ending = afterFailure(this.#worker.queue, limited, this.#options, cause, step)
+    // Parallel branches throw their errors one at a time, which must not cost an attempt each.
+    const isFree = steps?.root.failures.isStale(cause) === true && !find(cause, Unrecoverable) &&
+      !find(cause, RetryLater)
+    const ending: Effect.Effect<Ending> = isFree
+      ? Effect.succeed(released)
+      : afterFailure(this.#worker.queue, limited, this.#options, cause, step)
     return steps === undefined
       ? ending
       : Effect.tap(ending, ({ _tag }) => reopen(steps, cause, _tag === "Failed", restore))

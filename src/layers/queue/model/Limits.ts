@@ -48,6 +48,10 @@ export const stepAttemptsMax = 1000
 export const cachedStepBytesMax = 32 << 20
 /** A replay waits so long for a call that an earlier run had begun. */
 export const missingCallMs = 1000
+/** It waits only so long if the work asks for nothing but steps that have yet to run. */
+export const changedWorkMs = 50
+/** It allows for a timer of up to this time that has won against a step, and has begun no call. */
+export const rivalMsMax = 60_000
 /** A note lists so many calls, and as many jumps. */
 export const noteCallsMax = 100
 /** A job remembers so many lines of its log, so that later runs don't repeat them. */

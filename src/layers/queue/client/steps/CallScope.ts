@@ -61,6 +61,7 @@ export interface StepWork {
   readonly path: string
   scope?: CallScope
   isOver: boolean
+  hasFailed?: boolean
 }
 
 /** The step in whose work this code runs. */

@@ -49,7 +49,13 @@ export class Failures {
     const reopened = this.#journal.known(pathOf("retried", parsePath(call.id).name))
     // Each run of this work needs the original error, so the step has to run in each.
     if (more.isLast !== true && reopened !== undefined && failureIn(reopened).isMisread) return Effect.failCause(cause)
-    const failure: Failure = { call: call.id, scope: this.#scope, error: StoredErrors.store(cause), ...more }
+    const failure: Failure = {
+      call: call.id,
+      scope: this.#scope,
+      attempt: this.#journal.attempt,
+      error: StoredErrors.store(cause),
+      ...more
+    }
     const path = this.#journal.newPath("failed")
     const given = { path, failure, error: Cause.squash(cause), callCount: this.#sequencer.callCount }
     // An interrupted write may succeed, so the end of the attempt must know of it.
@@ -73,13 +79,15 @@ export class Failures {
 
   noteCall(id: string): void {
     for (const given of this.#unconfirmed) {
-      const begunAt = this.#sequencer.timeline?.begunAt.get(id) ?? (this.#journal.known(id) ? Infinity : 0)
+      const { timeline } = this.#sequencer
+      const begunAt = timeline?.begunAt.get(id) ?? timeline?.reopenedAt.get(id) ??
+        (this.#journal.known(id) ? Infinity : 0)
       if (begunAt > (given.position ?? 0)) this.#unconfirmed.delete(given)
     }
   }
 
   #isFollowed({ callCount, position = Infinity }: Given): boolean {
-    return this.#sequencer.callCount > callCount || (this.#sequencer.timeline?.lastBegunAt ?? 0) > position
+    return this.#sequencer.settledCount > callCount || (this.#sequencer.timeline?.lastBegunAt ?? 0) > position
   }
 
   /** Several steps can fail with one value, such as a text. The latest of them has thrown it. */
@@ -97,6 +105,18 @@ export class Failures {
     return this.#thrownBy(cause).length > 0
   }
 
+  /** Returns true if the work throws only errors of earlier attempts, which this one has not tried. */
+  isStale(cause: Cause.Cause<unknown>): boolean {
+    const thrown = this.#thrownBy(cause)
+    return thrown.length > 0 &&
+      thrown.every(({ failure }) => !failure.isLast && failure.attempt !== this.#journal.attempt)
+  }
+
+  /** The names of the steps whose errors this run has got from the history. */
+  get replayed(): ReadonlyArray<string> {
+    return this.#given.flatMap(({ failure, position }) => position === undefined ? [] : parsePath(failure.call).name)
+  }
+
   /** Returns true if the work throws the error of a step that has used up its own attempts. */
   isExhausted(cause: Cause.Cause<unknown>): boolean {
     return this.#thrownBy(cause).some(({ failure }) => failure.isLast)
@@ -104,11 +124,14 @@ export class Failures {
 
   /**
    * Reopens the failures whose stored errors have led the work off its history, for example past an
-   * `instanceof`. Returns the names of their steps.
+   * `instanceof`. Returns the names of their steps. Without `cause`, the work has made a new call.
    */
-  reopenMisread(cause: Cause.Cause<unknown> = Cause.empty): Effect.Effect<ReadonlyArray<string>, StepError> {
-    const thrown = this.#sequencer.writer.hasAppended ? [] : this.#thrownBy(cause).filter(({ isInexact }) => isInexact)
-    const misread = [...new Set([...this.#unconfirmed, ...thrown])]
+  reopenMisread(cause?: Cause.Cause<unknown>): Effect.Effect<ReadonlyArray<string>, StepError> {
+    const isRepetition = cause !== undefined && !this.#sequencer.writer.hasAppended
+    const thrown = isRepetition ? this.#thrownBy(cause).filter(({ isInexact }) => isInexact) : []
+    // Work tells a tagged error by its tag, so its new call comes from a deployment.
+    const isSuspect = ({ failure: { error } }: Given): boolean => cause !== undefined || !error.tag || !!error.isCut
+    const misread = [...new Set([...this.#unconfirmed, ...thrown])].filter(isSuspect)
     return Effect.as(this.#reopen(misread, true), misread.map(({ failure }) => parsePath(failure.call).name))
   }
 
@@ -123,7 +146,15 @@ export class Failures {
       const isUnused = !this.#isFollowed(given) || (given.position === undefined && ignored.has(given.error))
       return given.failure.isLast === true ? hasNewAttempts && isUnused : isUnused || thrown.has(given)
     }
-    return this.#reopen(this.#given.filter(isReopened), undefined)
+    // A loop that retries one name gets all its rounds again. The first round is reopened last.
+    const reopened = new Set(this.#given.filter(isReopened))
+    const names = new Set([...reopened].map(({ failure }) => parsePath(failure.call).name))
+    const isEarlierRound = ({ failure: { call, isLast, refused } }: Given): boolean =>
+      isLast !== true && refused === undefined && names.has(parsePath(call).name)
+    return this.#reopen(
+      this.#given.filter((given) => reopened.has(given) || isEarlierRound(given)).toReversed(),
+      undefined
+    )
   }
 
   /** Deletes the records, so that a job can fail any number of times without growing. */

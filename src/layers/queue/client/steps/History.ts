@@ -25,7 +25,7 @@ export interface Note {
   readonly begun?: ReadonlyArray<string> | undefined
   /** The calls have begun after the outcome of this call was stored, but before the work got it. */
   readonly before?: string | undefined
-  /** The time that the work had run when code outside of steps began a call, such as a timer. */
+  /** Code outside of steps, such as a timer, may have needed this time to begin the calls. */
   readonly slowMs?: number | undefined
   readonly jumps?: ReadonlyArray<Jump> | undefined
 }
@@ -34,6 +34,8 @@ export interface Failure {
   readonly call: string
   readonly scope?: string | undefined
   readonly error: StoredError
+  /** The attempt of the job in which it has happened. */
+  readonly attempt?: number
   /** True if it is the last failure of a step with its own attempts. */
   readonly isLast?: boolean | undefined
   /** The end of the pause before the step's next attempt. */
@@ -48,6 +50,8 @@ export interface Failure {
 export interface Gate {
   readonly begun: Array<string>
   slowMs: number
+  /** True if the steps that were too slow for a timer at this point get another chance. */
+  isLifted?: boolean
   atMs: number
   revision: number
 }
@@ -74,6 +78,8 @@ export class Timeline {
   readonly begunAt = new Map<string, number>()
   /** The calls that notes list. Their outcomes count only if they are entries. */
   readonly noted = new Set<string>()
+  /** The number of entries that there were when the failure of a call was reopened. */
+  readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
   /** The gate behind the last entry. */
   tail: Gate = newGate()
@@ -102,9 +108,10 @@ export class Timeline {
     this.tail.revision = revision
   }
 
-  addNote({ before = "", begun = [], jumps = [], slowMs = 0 }: Note): void {
+  addNote({ before = "", begun = [], jumps = [], slowMs = 0 }: Note, isLifted: boolean): void {
     const entry = this.entryOf.get(before)
     const gate = entry?.gate ?? this.tail
+    if (slowMs > 0) gate.isLifted = isLifted
     gate.slowMs = Math.max(gate.slowMs, slowMs)
     this.hasSlowCalls ||= slowMs > 0
     for (const call of begun) {
@@ -112,6 +119,11 @@ export class Timeline {
       this.noted.add(call)
     }
     for (const [from, to] of jumps) this.jumps.set(from, to)
+  }
+
+  addReopened(call: string): void {
+    this.reopenedAt.set(call, this.entries.length)
+    if (!this.begunAt.has(call)) this.lastBegunAt = this.entries.length
   }
 
   addEntry(call: string, path: string, record: StoredRecord, failure?: Failure): void {
@@ -141,7 +153,7 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
         const stored: Note = JSON.parse(record.text)
         latest = { note: stored, revision: record.revision }
         of(stored.scope).reach(record)
-        of(stored.scope).addNote(record.revision > failedAt ? stored : { ...stored, slowMs: 0 })
+        of(stored.scope).addNote(stored, record.revision < failedAt)
         break
       }
       case "sleep":
@@ -162,6 +174,9 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
         of(failure.scope).addEntry(failure.call, path, record, failure)
         break
       }
+      case "retried":
+        if (path !== ownFailure) of(failureIn(record).scope).addReopened(failureIn(record).call)
+        break
       case "step":
       case "end":
       case "ended":

@@ -13,7 +13,7 @@ const unlessEmpty = <A>(all: ReadonlyArray<A>): ReadonlyArray<A> | undefined => 
 export class HistoryWriter {
   readonly #journal: StepJournal
   readonly #scope: string | undefined
-  /** The calls of this run that the history may not show yet, each with its `slowMs`. */
+  /** The calls of this run that no note lists yet, each with its `slowMs`. */
   readonly #unlisted = new Map<string, number>()
   /** The call whose outcome is stored, although the work has not got it. */
   #unseen: string | undefined
@@ -37,15 +37,17 @@ export class HistoryWriter {
   }
 
   #newCalls({ timeline }: Replay): ReadonlyArray<string> {
-    for (const call of this.#unlisted.keys()) if (timeline.begunAt.has(call)) this.#unlisted.delete(call)
+    for (const call of this.#unlisted.keys()) {
+      if (timeline.noted.has(call) || timeline.entryOf.has(call)) this.#unlisted.delete(call)
+      else if (timeline.begunAt.has(call)) this.#unlisted.set(call, 0)
+    }
     return [...this.#unlisted.keys()]
   }
 
   /** Leaves out the entry of a call, and returns true, if no note lists it or is due. */
   skip(replay: Replay, call: string): boolean {
-    const { begunAt, noted } = replay.timeline
-    const isNoted = begunAt.has(call) ? noted.has(call) : !this.#unlisted.has(call)
-    if (this.#scope !== undefined || isNoted || this.#newCalls(replay).some((other) => other !== call)) return false
+    const calls = this.#newCalls(replay)
+    if (this.#scope !== undefined || calls.length !== 1 || calls[0] !== call) return false
     this.hasAppended = true
     return true
   }
@@ -68,7 +70,7 @@ export class HistoryWriter {
   )
 
   /**
-   * Stores the calls that no outcome has caused, before they start. After a crash, the replay must
+   * Stores the calls that a timer may have caused, before they start. After a crash, the replay must
    * know that a timer of the work has won against a step.
    */
   noteSlowCalls(replay: Replay): Effect.Effect<void, StepError> | undefined {

@@ -138,6 +138,7 @@ export class JobSteps implements RunOfScopes {
     if (within?.path === "") {
       return `a clean-up can't begin ${JSON.stringify(name)}; call it in the work`
     }
+    if (within?.hasFailed === true) return `the step around ${JSON.stringify(name)} has failed, so it does not begin`
     if (within !== undefined && (mayPause || (kind !== "step" && kind !== "transaction"))) {
       const reason = mayPause ? ", not even between attempts" : ""
       return `a job can't wait inside a step${reason}; move ${JSON.stringify(name)} out of it`
@@ -200,15 +201,22 @@ export class JobSteps implements RunOfScopes {
   inStep<A, E, R>(outer: CallScope, path: string, work: (within: StepWork) => Effect.Effect<A, E, R>) {
     return Effect.suspend((): Effect.Effect<A, E | StepError, R> => {
       const within: StepWork = { run: this, path, isOver: false }
+      const checkMisread = (cause: Cause.Cause<unknown>): Effect.Effect<void, StepError> =>
+        within.scope?.failures.mayBeMisread !== true ? Effect.void : Effect.flatMap(
+          this.restartIfMisread(within.scope.failures, cause),
+          (isMisread) => isMisread ? this.#interrupt() : Effect.void
+        )
       const afterFailure = (cause: Cause.Cause<E>): Effect.Effect<void, StepError> => {
         const { scope } = within
         if (scope === undefined || Cause.hasInterruptsOnly(cause)) return Effect.void
+        within.hasFailed = true
         scope.sequencer.close()
         const reopen = () => scope.failures.reopen(cause, false, this.host.ignored())
-        return Effect.flatMap(scope.sequencer.isDrained.await, reopen)
+        return scope.sequencer.isDrained.await.pipe(Effect.flatMap(() => checkMisread(cause)), Effect.flatMap(reopen))
       }
       const working = Effect.provideService(Effect.suspend(() => work(within)), Within, within)
-      return Effect.onExit(Effect.tapCause(working, afterFailure), (exit) => {
+      const checked = Effect.tap(Effect.tapCause(working, afterFailure), () => checkMisread(Cause.empty))
+      return Effect.onExit(checked, (exit) => {
         within.isOver = true
         for (const name of within.scope?.names ?? []) {
           if (Exit.isFailure(exit)) this.#names.free(name)

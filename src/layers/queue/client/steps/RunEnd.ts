@@ -1,5 +1,5 @@
 /** Ends a run that has steps: waits for those that still run, and reopens failures. */
-import type * as Cause from "effect/Cause"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { briefly } from "../../../kv/client/ShutdownDeadline.ts"
@@ -7,6 +7,7 @@ import { overlapMs, unfinishedMs } from "../../model/Limits.ts"
 import { ownFailure } from "../../model/StepRecords.ts"
 import { released } from "../HeldJobs.ts"
 import type { JobSteps } from "./JobSteps.ts"
+import { thrownBy } from "./StoredErrors.ts"
 
 /** Makes an effect interruptible by the worker. */
 export type Restore = <A, S>(work: Effect.Effect<A, never, S>) => Effect.Effect<A, never, S>
@@ -33,6 +34,15 @@ const warnOfIgnored = (run: JobSteps): Effect.Effect<void> =>
     return Effect.logWarning(`${step} of ${run.title} has failed, but the work has never awaited it`, error)
   }, { discard: true })
 
+const warnOfKept = ({ root, title }: JobSteps): Effect.Effect<void> => {
+  const name = root.failures.replayed.at(-1)
+  return name === undefined ? Effect.void : Effect.logWarning(
+    `${title} has failed without running a step, and the caught error of step ${
+      JSON.stringify(name)
+    } stays; to run that step again, throw its error, or pass it as the cause of yours`
+  )
+}
+
 /** Ends the steps after the work has ended with `exit`, or was interrupted without one. */
 export const endSteps = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore) {
@@ -41,7 +51,9 @@ export const endSteps = Effect.fnUntraced(
     const isOwnEnd = exit !== undefined && run.suspension === undefined
     if (isOwnEnd && run.root.failures.mayBeMisread) {
       // A result that may rest on a misread error must not complete the job.
-      const checked = yield* Effect.exit(restore(Effect.orDie(run.restartIfMisread(run.root.failures, cause))))
+      const checked = yield* Effect.exit(
+        restore(Effect.orDie(run.restartIfMisread(run.root.failures, cause ?? Cause.empty)))
+      )
       if (Exit.isFailure(checked)) run.suspension = released
     }
     const runsAgain = cause !== undefined || run.suspension === released
@@ -60,10 +72,16 @@ export const endSteps = Effect.fnUntraced(
 export const reopen = (run: JobSteps, cause: Cause.Cause<unknown>, isForGood: boolean, restore: Restore) => {
   const { failures, sequencer } = run.root
   const hasSlowCalls = sequencer.writer.hasSlowCalls || sequencer.timeline?.hasSlowCalls === true
-  const write = Effect.ignore(Effect.andThen(
+  const isOwn = !failures.isFromStep(cause)
+  const isStuck = isOwn && !sequencer.writer.hasAppended
+  const isTimeout = [...thrownBy(cause)].some((error) => Object(error).name === "TimeoutError")
+  // The work may have failed because a timer has won against a step, as it would in each replay.
+  const liftsTimers = hasSlowCalls && isOwn && (isStuck || isForGood || isTimeout)
+  const write = Effect.ignore(Effect.all([
     failures.reopen(cause, isForGood, run.host.ignored()),
-    hasSlowCalls && !failures.isFromStep(cause) ? run.journal.replace([], new Map([[ownFailure, ""]])) : Effect.void
-  ))
+    liftsTimers ? run.journal.replace([], new Map([[ownFailure, ""]])) : Effect.void,
+    isStuck ? warnOfKept(run) : Effect.void
+  ]))
   const hurry = () => run.job.isLost === true ? Effect.void : briefly(run.queue.store, Effect.interruptible(write))
   return Effect.exit(Effect.onInterrupt(restore(write), hurry))
 }

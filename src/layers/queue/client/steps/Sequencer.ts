@@ -7,11 +7,12 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
-import { briefWaitMs, missingCallMs, overlapMs } from "../../model/Limits.ts"
+import { briefWaitMs, overlapMs } from "../../model/Limits.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
 import type { Entry, Gate, Timeline } from "./History.ts"
 import { HistoryWriter } from "./HistoryWriter.ts"
 import { OpenWaits, type Wait } from "./OpenWaits.ts"
+import { Patience } from "./Patience.ts"
 import { Replay } from "./Replay.ts"
 import type { NewRecord, StepError, StepJournal } from "./StepJournal.ts"
 
@@ -54,7 +55,7 @@ export class Sequencer {
   readonly #run: Run
   readonly #timeline: Effect.Effect<Timeline, StepError>
   readonly #onJump: OnJump
-  readonly #startMs: number
+  readonly #patience: Patience
   readonly writer: HistoryWriter
   #replay: Replay | undefined
 
@@ -82,15 +83,14 @@ export class Sequencer {
   #stayUntilMs = 0
   /** The end of the last call without an entry. The times of later entries prove that end. */
   #aloneAtMs = 0
-  #blockedSinceMs: number | undefined
-  /** Halves with each jump, so that a changed loop does not wait in each round. */
-  #patienceMs = missingCallMs
+  /** The number of calls that have begun, without those in the moment in which the work ended. */
+  settledCount = 0
 
   constructor(run: Run, scope: string, timeline: Effect.Effect<Timeline, StepError>, onJump: OnJump) {
     this.#run = run
     this.#timeline = timeline
     this.#onJump = onJump
-    this.#startMs = run.clock.elapsedMs
+    this.#patience = new Patience(run.clock, run.limitAtMs)
     this.writer = new HistoryWriter(run.journal, scope)
     this.#waits = new OpenWaits(run.journal)
   }
@@ -125,7 +125,7 @@ export class Sequencer {
     this.#begun.add(call.id)
     this.#open.add(call)
     this.#asking.set(call.id, call)
-    this.writer.begin(call.id, this.#isReacting ? 0 : Math.ceil(this.#run.clock.elapsedMs - this.#startMs) + 1)
+    this.writer.begin(call.id, this.#patience.begin(call.id, call.isWait, this.#isReacting))
     this.isDrained.closeUnsafe()
     this.#needsSettling = true
     if (call.isWait) this.#stayUntilMs = 0
@@ -169,7 +169,7 @@ export class Sequencer {
       this.#reportsLeft = reportsMax
     }
     this.#needsSettling = true
-    this.#blockedSinceMs = undefined
+    this.#patience.exit(call.id, !this.#isReacting)
     if (this.#open.size === 0) this.isDrained.openUnsafe()
     else this.#stayUntilMs = this.#run.clock.elapsedMs + overlapMs
     this.#hasChanged.openUnsafe()
@@ -264,6 +264,7 @@ export class Sequencer {
     for (let turn = 0; turn < turns; turn++) yield* this.#run.settle
     this.#needsSettling = false
     this.#isReacting = false
+    if (!this.#isClosed) this.settledCount = this.#begun.size
   })
 
   #startAll(): Effect.Effect<void> {
@@ -295,21 +296,16 @@ export class Sequencer {
   /** Waits for the calls that earlier runs had begun by now, and then goes on without them. */
   readonly #whileBlocked = Effect.fnUntraced(function*(this: Sequencer, replay: Replay, gate: Gate, position: number) {
     if (yield* this.#giveImplied(replay, gate, this.#asking.keys())) return
-    const { begunAt } = replay.timeline
+    const { begunAt, reopenedAt } = replay.timeline
     const asking = [...this.#asking.values()]
     if (this.#isClosed) {
       for (const call of asking) this.#resume(call, Effect.interrupt)
       return void replay.jump()
     }
-    const nowMs = this.#run.clock.elapsedMs
-    const sinceMs = this.#blockedSinceMs ??= nowMs
-    const isOnCourse = asking.every(({ id }) => (begunAt.get(id) ?? Infinity) <= position)
-    const slowMs = isOnCourse ? Math.min(2 * gate.slowMs, this.#run.limitAtMs - sinceMs - 2 * missingCallMs) : 0
-    const leftMs = sinceMs + this.#patienceMs + Math.max(0, slowMs) - nowMs
+    const leftMs = this.#patience.leftMs(replay.timeline, gate, position, [...this.#asking.keys()])
     if (leftMs > 0) return yield* Effect.timeoutOption(this.#hasChanged.await, leftMs)
-    yield* this.#onJump(replay.missingAt(gate), asking.some(({ id }) => !begunAt.has(id)))
-    this.#patienceMs = Math.floor(this.#patienceMs / 2)
-    this.#blockedSinceMs = undefined
+    yield* this.#onJump(replay.missingAt(gate), asking.some(({ id }) => !begunAt.has(id) && !reopenedAt.has(id)))
+    this.#patience.jump()
     const entry = replay.jump()
     if (entry !== undefined) yield* this.#give(replay, entry)
   })

@@ -87,7 +87,7 @@ export const step = <A, E, R>(
     const attempt = () => Effect.flatMap(sequencer.work(call, working), store)
     // The work is done, so a worker that stops still tries to store it.
     const hurry = () =>
-      done === undefined || run.job.isLost === true || run.isPostponed
+      done === undefined || run.job.isLost === true || run.suspension !== undefined
         ? Effect.void
         : briefly(run.queue.store, Effect.interruptible(Effect.ignore(sequencer.commit(call, { path, text: done }))))
     const stored = Effect.onInterrupt(withAttempts<E | StepError, R>(scope, call, retries, attempt), hurry)

@@ -147,6 +147,10 @@ export class StepJournal {
     return now?.since !== this.#since || [...now.records.keys()].some(isNew)
   })
 
+  get attempt(): number {
+    return this.#job.header.attempts
+  }
+
   get #since(): number {
     return this.#stored?.since ?? 0
   }
