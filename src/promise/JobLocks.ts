@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { AsyncLocalStorage } from "node:async_hooks"
 import type { StepWork } from "../layers/queue/client/steps/CallScope.ts"
-import { type Activity, type Call, type Hold, newActivity, Stranded, StrandedLocks } from "./StrandedLocks.ts"
+import { type Activity, type Call, type Hold, Stranded, StrandedLocks } from "./StrandedLocks.ts"
 
 /** Opens at the end of a lock or lease. */
 type Release = Latch.Latch
@@ -75,15 +75,14 @@ export class JobLocks {
 
   /** Runs the work of a step, which holds no lock yet. */
   async enterStep<A>(within: StepWork | undefined, work: () => Promise<A> | A): Promise<A> {
-    const step = newActivity()
+    const step: Activity = { awaited: new Set() }
     const part: Part = { run: this, within, step, held: new Set(), acquired: new Set() }
     this.#stranded.steps.add(step)
     try {
       return await current.run(part, work)
     } finally {
-      this.keepLocksOf(part)
       this.#stranded.steps.delete(step)
-      step.ended.openUnsafe()
+      this.keepLocksOf(part)
     }
   }
 
@@ -95,6 +94,7 @@ export class JobLocks {
       // The next attempt skips the step, so it never gets this lock's `release`.
       this.#work?.catch(() => this.#stranded.isLeft.openUnsafe())
     }
+    this.#strandedLocks?.noteChange()
   }
 
   /** Notes that the calling code awaits a step or wait of this run. */
@@ -107,6 +107,7 @@ export class JobLocks {
         this.#stranded.watch(hold)
       }
     }
+    this.#strandedLocks?.noteChange()
   }
 
   add(release: Release, keepsJob: boolean): void {
@@ -187,7 +188,7 @@ export const lasting = <A>(begin: () => A): A => {
 /** Runs the work of a lock as a part of its own, because steps beside it are safe. */
 export const holding = async <A>(work: () => Promise<A> | A, controller: AbortController): Promise<A> => {
   const outer = current.getStore()
-  const activity = newActivity()
+  const activity = { ended: Latch.makeUnsafe(), awaited: new Set<Call>() }
   const part: Part = { ...outer, outer, held: new Set(), acquired: new Set() }
   let hold: Hold | undefined
   try {

@@ -17,24 +17,25 @@ export interface Call {
 
 /** A lock, a lease or the work of a step, from its beginning to its end. */
 export interface Activity {
-  readonly ended: Latch.Latch
   /** The calls that its code has awaited. */
   readonly awaited: Set<Call>
 }
 
 export interface Hold extends Activity {
+  readonly ended: Latch.Latch
   readonly abort: (reason: Error) => void
   readonly release: () => void
   /** True if it has outlasted the step or the outer lock that acquired it. */
   isKept?: boolean
 }
 
-export const newActivity = (): Activity => ({ ended: Latch.makeUnsafe(), awaited: new Set() })
-
 const isBlocked = ({ awaited }: Activity): boolean => [...awaited].some(({ isSettled }) => !isSettled)
 
 /** The time from the abort to the release, in which the steps of a cancelled job can stop. */
 const graceMs = 5000
+
+/** The call of a step settles only after its outcome is stored, and its caller then goes on. */
+const settleMs = 1000
 
 export class StrandedLocks {
   readonly #fork: (effect: Effect.Effect<void>) => unknown
@@ -44,13 +45,14 @@ export class StrandedLocks {
   readonly steps = new Set<Activity>()
   /** Opens when the run may have left a lock behind. Until then, nothing asks the servers. */
   readonly isLeft: Latch.Latch = Latch.makeUnsafe()
+  #changed: Latch.Latch | undefined
 
   constructor(fork: (effect: Effect.Effect<void>) => unknown, untilJobEnded: () => Effect.Effect<void>) {
     this.#fork = fork
     this.#untilJobEnded = untilJobEnded
   }
 
-  /** Releases a lock after the end of the job, if it is stranded then. */
+  /** Releases a lock after the end of the job, once it is stranded. */
   watch(hold: Hold): void {
     if (this.#watched.has(hold)) return
     this.#watched.add(hold)
@@ -58,14 +60,34 @@ export class StrandedLocks {
     this.#fork(Effect.ensuring(watching, Effect.sync(() => this.#watched.delete(hold))))
   }
 
+  /** Notes that a step or a holder has ended, or has begun to await a call. */
+  noteChange(): void {
+    const changed = this.#changed
+    this.#changed = undefined
+    changed?.openUnsafe()
+  }
+
+  #isStranded(hold: Hold): boolean {
+    return (hold.isKept === true || isBlocked(hold)) && [...this.steps].every(isBlocked)
+  }
+
+  /** Waits until a lock is stranded, and still is after `ms`. */
+  #untilStranded(hold: Hold, ms: number): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function*() {
+      do {
+        while (!this.#isStranded(hold)) yield* (this.#changed ??= Latch.makeUnsafe()).await
+        yield* Effect.sleep(ms)
+      } while (!this.#isStranded(hold))
+    })
+  }
+
   #releaseAtEnd(hold: Hold): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
       yield* this.isLeft.await
       yield* this.#untilJobEnded()
-      for (const step of this.steps) if (!isBlocked(step)) yield* step.ended.await
-      if (hold.isKept !== true && !isBlocked(hold)) return
+      yield* this.#untilStranded(hold, settleMs)
       hold.abort(new DOMException("the job that holds this lock or lease has ended; stop the work", "AbortError"))
-      yield* Effect.sleep(graceMs)
+      yield* this.#untilStranded(hold, graceMs)
       hold.release()
     })
   }

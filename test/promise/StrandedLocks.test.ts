@@ -51,6 +51,31 @@ describe("a lock that a step has kept", () => {
   })
 })
 
+describe("a kept lock, with a step that outlasts the job,", () => {
+  it.each(["then awaits a lost wait", "goes on after an inner step"])(
+    "lasts while the step works and %s",
+    async (way) => {
+      const { advance, jobs, titan } = await start()
+      let signal: AbortSignal | undefined
+      void jobs.work(async (_, job) => {
+        await job.step("take", async () => void (signal = (await titan.acquire("account")).signal))
+        const reply = job.waitFor("reply")
+        const slow = job.step("slow", async () => {
+          if (way === "then awaits a lost wait") return titan.clock.sleep("1 minute").then(() => reply)
+          await job.step("inner", () => titan.clock.sleep("20 seconds")).catch(() => {})
+          await titan.clock.sleep("40 seconds")
+        })
+        await Promise.race([slow, job.step("quick", () => titan.clock.sleep(2000))])
+      })
+      await jobs.add(1)
+      await advance("55 seconds")
+      assert.deepStrictEqual([await holders(titan), signal?.aborted], [1, false])
+      await advance("15 seconds")
+      assert.strictEqual(await holders(titan), 0)
+    }
+  )
+})
+
 describe("a lock whose holder awaits the loser of a race", () => {
   const ways: Record<string, (titan: Titan, reply: Promise<unknown>) => Promise<unknown>> = {
     "a lock": (titan, reply) => titan.lock("account", () => reply),
