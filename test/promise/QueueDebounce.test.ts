@@ -64,6 +64,65 @@ describe("a debounced job", () => {
     assert.deepStrictEqual(await leftKeys(), [])
   })
 
+  it.each([["1 hour", "completed"], [0, "removed"]] as const)(
+    "with keep %s is reported as %s once replaced",
+    async (keep, last) => {
+      const { advance, jobs } = await startWorking()
+      const types = new Map<string, string>()
+      const listen = async () => {
+        for await (const { id, type } of jobs.events()) types.set(id, type)
+      }
+      void failure(listen())
+      await jobs.add("fails", { debounce, keep })
+      await advance("15 seconds")
+      await jobs.add("new", { debounce })
+      await advance("15 seconds")
+      assert.deepStrictEqual([...types.values()], [last, "completed"])
+    }
+  )
+
+  it.each([
+    ["is replaced by a newer one", ["old", "new"]],
+    ["goes on without a newer one", ["old", "old"]]
+  ])("that pauses between the attempts of a step %s", async (_, expected) => {
+    const { advance, jobs, seen } = await start()
+    void jobs.work(async (text, job) => {
+      await job.log("begun")
+      return job.step("write", () => {
+        if (seen.push(text) === 1) throw new Error("no connection")
+        return text
+      }, { attempts: 2, backoff: "1 minute" })
+    })
+    const { id } = await jobs.add("old", { debounce, attempts: 1, keep: "1 hour" })
+    await advance("10 seconds")
+    if (expected.includes("new")) await jobs.run("new", { debounce })
+    await advance("2 minutes")
+    assert.deepStrictEqual([seen, await jobs.result(id)], [expected, expected[1]])
+    assert.lengthOf(await jobs.logs(id), 1)
+  })
+
+  it("holds up no other job while it is held back", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    await jobs.add("a", { debounce })
+    void jobs.work(() => titan.clock.sleep("1 minute"), { concurrency: 1 })
+    await advance("1 second")
+    await jobs.add("b", { debounce })
+    await jobs.add("plain")
+    void jobs.work((text) => seen.push(text), { concurrency: 1 })
+    await advance(500)
+    assert.deepStrictEqual(seen, ["plain"])
+  })
+
+  it("does not run again if drain removes the newer one", async () => {
+    const { advance, jobs, leftKeys, seen } = await startWorking()
+    await jobs.add("fails", { debounce, keep: "1 hour" })
+    await advance("15 seconds")
+    await jobs.add("new", { debounce, delay: "1 hour" })
+    await advance("1 second")
+    await jobs.drain()
+    assert.deepStrictEqual([await leftKeys(), seen], [[], ["fails"]])
+  })
+
   it("runs again for its caller if the newer one is removed before it begins", async () => {
     const { advance, jobs, seen } = await startWorking()
     await jobs.add("fails", { debounce, keep: "1 hour" })

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as WatchStart from "../../kv/client/WatchStart.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { type QueueKeys, splitKey } from "../model/QueueKeys.ts"
+import { type QueueKeys, seriesOf, splitKey } from "../model/QueueKeys.ts"
 import { decodeFailure, decodeHeader, readDetail } from "../model/QueueRecords.ts"
 
 /**
@@ -28,6 +28,11 @@ const eventOf = (keys: QueueKeys, change: KeyValueClient.Change, stopped: Set<st
   if (key.startsWith(keys.jobs)) {
     const id = key.slice(keys.jobs.length)
     return { type: change.type === "put" ? "added" : stopped.delete(id) ? "completed" : "removed", id }
+  }
+  if (change.type === "put" && key.startsWith(keys.ended)) {
+    // A replaced debounced job gets its result without an attempt.
+    const id = key.slice(keys.ended.length)
+    return void (seriesOf(id) !== undefined && stopped.add(id))
   }
   const prefix = [keys.running, keys.failed, keys.delayed].find((one) => key.startsWith(one))
   if (prefix === undefined) return undefined

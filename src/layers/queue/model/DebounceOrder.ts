@@ -107,7 +107,10 @@ export const begin = (context: RuleContext, job: Placed): JobHeader => {
   const { keys, store } = context
   const series = seriesOfJob(store, job)
   if (series === undefined) return job.header
-  const header = { ...job.header, options: job.header.options && { ...job.header.options, latestMs: undefined } }
+  const options = job.header.options && { ...job.header.options, latestMs: undefined }
+  // Between the attempts of a step, the job is not marked as suspended, so that it can be replaced.
+  const hasPaused = store.count(`${keys.stepsOf(job.id)}attempt/`) > 0
+  const header: JobHeader = { ...job.header, options: hasPaused ? { ...options, hasWaited: true } : options }
   if (sizeOf(store, keys, series) === 1 && store.get(keys.orderOf(series)) === undefined) return header
   record(store, keys, series, { last: job.id.slice(series.length) })
   const hasCallers = placedBelow(context, keys.jobs, series, seriesReadMax)
