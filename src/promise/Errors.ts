@@ -79,7 +79,7 @@ export const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unk
 
 /** Every error class of Titan is also an effect. A defect is not, and needs its own stack. */
 const isOfTitan = (error: unknown): error is Error =>
-  error instanceof Error && Effect.isEffect(error) && !ofProgram.has(error)
+  Effect.isEffect(error) && error instanceof Error && !ofProgram.has(error)
 
 /**
  * Adds `statusCode` to an error of Titan. It is not enumerable, so the error's JSON stays as it is.

@@ -165,6 +165,8 @@ export interface Queue<A = Json, B = Json> {
   readonly remove: (id: string, options?: Abortable) => Promise<void>
   /** Lets a job run again that has ended, and a delayed one now. */
   readonly retry: (id: string, options?: Abortable) => Promise<void>
+  /** Does the same, and runs a step again although the work has caught its error. */
+  readonly retryStep: (id: string, step: string, options?: Abortable) => Promise<void>
   /** Lets all failed jobs run again. Returns their number. */
   readonly retryFailed: (options?: Abortable) => Promise<number>
   /** Removes all failed jobs. Returns their number. */
@@ -310,6 +312,7 @@ export const make =
         iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),
       remove: byId((queue) => queue.remove),
       retry: byId((queue) => queue.retry),
+      retryStep: (id, step, options) => byId((queue) => (id) => queue.retryStep(id, step))(id, options),
       retryFailed: plain((queue) => queue.retryFailed),
       removeFailed: plain((queue) => queue.removeFailed),
       logs: byId((queue) => queue.logs),

@@ -68,7 +68,27 @@ describe("an error that the work catches", () => {
     })
     assert.strictEqual(await jobs.run(1, { attempts: 1 }), "invoiced")
     assert.deepStrictEqual(seen, ["card", "card"])
-    assert.include(warnings.join(), "errors: [CardError]")
+    assert.include(warnings.join(), "has looked at the class CardError")
+  })
+
+  it("stays after a deployment adds a step behind it, and runs again only after `retryStep`", async () => {
+    const { advance, jobs, seen } = await start()
+    const names = ["invoice"]
+    void jobs.work(async (_, job) => {
+      await job.step("card", decline(seen)).catch(({ code }) => code)
+      for (const name of names) await job.step(name, () => seen.push(name))
+      await job.sleep("grace", "1 hour")
+      throw new Error("unpaid")
+    })
+    await jobs.add(1, { id: "a", attempts: 2 })
+    await advance("1 minute")
+    names.unshift("audit")
+    await advance("2 hours")
+    assert.deepStrictEqual(seen, ["card", "invoice", "audit"])
+    assert.include(await failure(jobs.retryStep("a", "audit")), "has no failed step \"audit\"")
+    await jobs.retryStep("a", "card")
+    await advance("1 minute")
+    assert.deepStrictEqual(seen, ["card", "invoice", "audit", "card"])
   })
 
   it("does not complete the job if it comes from the stop of the worker", async () => {
@@ -97,6 +117,27 @@ describe("an error that the work throws", () => {
     assert.deepStrictEqual(seen, ["card", "alert", "card", "card"])
   })
 
+  it("costs parallel branches one attempt together, and lets no short timer end their steps", async () => {
+    const { jobs, titan } = await start()
+    void jobs.work((_, job) =>
+      Promise.all(["a", "b", "c"].map((name) => {
+        const step = job.step(name, () => job.attempt === 1 ? Promise.reject(new Error("busy")) : name)
+        return Promise.race([step, titan.clock.sleep(800)]).catch(async (error) => {
+          await job.step(`alert ${name}`, () => titan.clock.sleep(100))
+          throw error
+        })
+      }))
+    )
+    assert.deepStrictEqual(await jobs.run(1, { attempts: 2 }), ["a", "b", "c"])
+  })
+
+  it("gives a loop of retries all its rounds in each attempt", async () => {
+    const { jobs, seen } = await start()
+    void jobs.work((_, job) => job.step("card", decline(seen)).catch(() => job.step("card", decline(seen))))
+    await failure(jobs.run(1, { attempts: 3 }))
+    assert.lengthOf(seen, 6)
+  })
+
   it("does not let the history grow", async () => {
     const { advance, jobs, leftKeys } = await start()
     void jobs.work((_, job) => job.step("poll", () => Promise.reject(new RetryLater({ delay: "1 minute" }))))
@@ -122,7 +163,7 @@ describe("an error that the work does not await at once", () => {
 })
 
 describe("a step with attempts", () => {
-  const retries = { attempts: 3, backoff: { first: "1 hour", longest: "1 day" } }
+  const retries = { attempts: 3, backoff: { first: "1 hour", longest: "1 day" } } as const
 
   it("pauses without a worker or an attempt of the job, and has new attempts after `retry`", async () => {
     const { advance, jobs, seen } = await start()
@@ -154,6 +195,32 @@ describe("a step with attempts", () => {
     await jobs.retryFailed()
     await advance("1 hour")
     assert.deepStrictEqual([seen, (await jobs.get("a"))?.state], [["card", "undo"], "failed"])
+  })
+
+  it("pauses for `RetryLater`, which the work does not see", async () => {
+    const { advance, jobs, seen } = await start()
+    const ship = () => seen.push("try") < 4 ? Promise.reject(new RetryLater({ delay: "1 hour" })) : "shipped"
+    void jobs.work((_, job) => job.step("ship", ship, { attempts: 1 }).catch(() => "refunded"))
+    await jobs.add(1, { id: "a" })
+    await advance("150 minutes")
+    assert.lengthOf(seen, 3)
+    await advance("1 hour")
+    assert.strictEqual(await jobs.result("a"), "shipped")
+  })
+
+  it("begins no inner step after it has failed", async () => {
+    const { jobs, seen, titan } = await start()
+    void jobs.work((_, job) =>
+      job.step("outer", () =>
+        Promise.all([
+          job.step("a", () => seen.push("a") === 1 ? Promise.reject(new Error("busy")) : 1),
+          job.step("b", () => titan.clock.sleep(100)).then(() =>
+            job.step("c", () => titan.clock.sleep(seen.push("c") * 500))
+          )
+        ]), { attempts: 2, backoff: 0 })
+    )
+    await jobs.run(1, { attempts: 1 })
+    assert.deepStrictEqual(seen, ["a", "a", "c"])
   })
 
   it("ends at an unrecoverable error, and refuses wrong options", async () => {

@@ -17,7 +17,7 @@ describe("the time of a wait", () => {
     await advance("59 minutes")
     assert.deepStrictEqual((await jobs.get("a"))?.at, new Date(atMs))
     await advance("3 minutes")
-    assert.match(seen.join(), /^Unrecoverable: the time to sleep must be a duration.* or a valid Date/)
+    assert.match(seen.join(), /^Unrecoverable: the time to sleep must be a duration.* is an invalid Date/)
   })
 })
 

@@ -207,6 +207,21 @@ export const retry = changing(
   "Let jobs run again that have ended, and delayed ones now; a wait in a step goes on. Exit code 3: there is no such job, or it is running"
 )
 
+const stepName = Argument.String("STEP").pipe(Argument.withDescription("Name of a step that has failed"))
+
+export const retryStep = Command.make(
+  "retry-step",
+  { name: Options.name, id, step: stepName, ...Client.flags },
+  Effect.fnUntraced(function*(flags) {
+    yield* Options.write(flags, flags.name, (queue) => queue.retryStep(flags.id, flags.step))
+    yield* Client.print(flags, { retried: 1 }, `${Shown.text(flags.step)} of ${Shown.text(flags.id)} runs again`)
+  })
+).pipe(
+  Command.withDescription(
+    "Retry a job, and run a step again although the work has caught its error. Exit code 3: there is no such job, or it is running"
+  )
+)
+
 export const remove = changing(
   "remove",
   "removed",
@@ -249,7 +264,11 @@ export const send = Command.make(
     const value = isEmpty ? null : Payload.parse(yield* Add.readPayload({ ...flags, lines: false }))
     const key = Option.getOrUndefined(flags.key)
     if (!(yield* Options.write(flags, name, (queue) => queue.send(flags.id, message, value, { key })))) {
-      const reason = `the job has a message ${JSON.stringify(message)} already, or waits for it no more`
+      const reason = key === undefined
+        ? `the job has a message ${
+          JSON.stringify(message)
+        } already, or waits for it no more; --key queues up another one`
+        : `the job has had a message with the key ${JSON.stringify(key)}, or has completed`
       return yield* refused("MessageExists", reason)
     }
     yield* Client.print(flags, { sent: message }, `${Shown.text(message)} sent to ${Shown.text(flags.id)}`)

@@ -18,6 +18,7 @@ export const command = Command.make("queue").pipe(
     Schedules.remove,
     Jobs.send,
     Jobs.retry,
+    Jobs.retryStep,
     Jobs.remove,
     Jobs.cancel,
     Removal.drain,

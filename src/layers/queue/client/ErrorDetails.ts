@@ -13,11 +13,11 @@ const charactersPerEntry = 32
 const causesMax = 8
 
 /** The errors of HTTP and database clients often hold their credentials in such fields. */
-const secretPattern =
+export const secretPattern =
   /auth(?:orization)?$|cookie|credential|^pass$|passw|secret|token$|(?:api|private)[-_]?key|connection_?string/i
 
 /** Matches the user, the password and the query of a URL. */
-const urlSecrets = /(?<=:\/\/)[^\s/]*(?=@)|(?<=:\/\/[^\s?]{1,2000}\?)\S+/g
+export const urlSecrets = /(?<=:\/\/)[^\s/]*(?=@)|(?<=:\/\/[^\s?]{1,2000}\?)\S+/g
 
 const standardNames: ReadonlySet<string> = new Set(["_tag", "name", "message", "stack", "cause"])
 

@@ -33,6 +33,7 @@ import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { cancel, changeOne } from "./RetryAndRemove.ts"
 import * as Schedules from "./Schedules.ts"
 import { SharedEndWatch } from "./SharedEndWatch.ts"
+import { retryStep } from "./steps/Reopening.ts"
 import type { SendOptions, StepOptions } from "./steps/StepApi.ts"
 import { stepsOf } from "./steps/StepList.ts"
 import * as Work from "./WorkLoop.ts"
@@ -165,6 +166,8 @@ export interface JobQueue<A, B> {
   readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Lets a job run again that has ended, and a delayed one now. */
   readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
+  /** Does the same, and runs a step again although the work has caught its error. */
+  readonly retryStep: (id: string, step: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Lets all failed jobs run again. Returns their number. After an error, some may run again. */
   readonly retryFailed: Effect.Effect<number, RequestError>
   /** Removes all failed jobs. Returns their number. After an error, some may be gone. */
@@ -239,7 +242,7 @@ const get = Effect.fnUntraced(function*<A, B>(queue: QueueClient, formats: Work.
   if (found === undefined) return Option.none<Job<A, B>>()
   const job = yield* toJob(formats, found)
   const errors = yield* Lookup.errorsOf(queue.store, queue.keys, id)
-  const steps = yield* stepsOf(queue, id)
+  const steps = yield* stepsOf(queue, id, found.state)
   return Option.some<Job<A, B>>({
     ...job,
     ...errors,
@@ -340,6 +343,7 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
       if (header?.options?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
     }),
     retry: (id) => Effect.asVoid(changeOne(store, keys, id, "retry")),
+    retryStep: (id, step) => retryStep(queue, id, step),
     retryFailed: Removal.changeFailed(queue, "retry"),
     removeFailed: Removal.changeFailed(queue, "remove"),
     drain: Removal.drain(queue),

@@ -110,7 +110,7 @@ const workNames: KnownOptions.Names<WorkOptions> = {
 const errorsProblem = (given: unknown = []): string | undefined =>
   Array.isArray(given) && given.every((one) => typeof one === "function" && one.prototype !== undefined)
     ? undefined
-    : `errors must be a list of classes, such as [CardError], but is ${Arguments.shown(given)}`
+    : `errors must be a list of classes, such as [CardError], not of their names or instances`
 
 const workProblem = (options: WorkOptions): string | undefined => {
   const { concurrency = concurrencyDefault, finishWithin, label, limit, ttl } = options

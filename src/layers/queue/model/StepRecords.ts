@@ -25,7 +25,7 @@
  * | `failed/RUN-N` | a `Failure` as JSON |
  * | `retried/NAME` | the latest `Failure` of this name that was reopened |
  * | `retried/` | nothing; an attempt has failed outside of steps, see `ownFailure` |
- * | `attempt/CALL/N` | a `Failure` after which a step with its own attempts pauses |
+ * | `attempt/CALL/N` | a `Failure` after which a step with its own attempts pauses; number 0 is its latest `RetryLater` |
  * | `note/RUN-N` | a `Note` as JSON |
  * | `logged/RUN-N` | the hashes of lines that the work has logged outside of steps |
  * | `inbox/NAME` | the number from which `send` looks for a free place |

@@ -54,7 +54,7 @@ export const get = Effect.flatMap(query(OneJob), ({ from, id, queue: name, since
     const store = yield* KeyValueClient
     const queue = new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), yield* makeKeys(name))
     const job = yield* Lookup.get(queue.store, queue.keys, id, -1)
-    const { steps = [] } = job === undefined ? {} : yield* stepsOf(queue, id)
+    const { steps = [] } = job === undefined ? {} : yield* stepsOf(queue, id, job.state)
     const { children = [], error, parent } = job === undefined
       ? {}
       : yield* Flows.relatives(queue, job, steps.length > 0)

@@ -7,6 +7,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { parsePath, pathOf } from "../../model/StepRecords.ts"
 import { RetryLater } from "../JobErrors.ts"
+import { ErrorCopy } from "./ErrorCopy.ts"
 import { attemptsPath, type Entry, type Failure, failureIn } from "./History.ts"
 import type { Call, Sequencer } from "./Sequencer.ts"
 import type { StepError, StepJournal } from "./StepJournal.ts"
@@ -21,9 +22,12 @@ interface Given {
   readonly callCount: number
   /** Its position in the timeline, if an earlier run has stored it. */
   readonly position?: number
-  /** True if the work may tell it from the original error, and the step may run again. */
-  readonly isInexact?: boolean
+  readonly copy?: ErrorCopy
 }
+
+/** Programs that know neither `attempts` nor `errors` may rely on getting the original error. */
+const mayBeMisread = ({ copy, failure }: Given): boolean =>
+  copy !== undefined && copy.missed.size > 0 && !copy.isListed && failure.isLast !== true
 
 /** One transaction reopens so many failures. */
 const batchSize = 16
@@ -34,7 +38,7 @@ export class Failures {
   readonly #worker: WorkerSteps
   readonly #scope: string | undefined
   readonly #given: Array<Given> = []
-  /** The inexact failures after which the work has not yet made a call that earlier runs made. */
+  /** The replayed failures after which the work has not yet made a call that earlier runs made. */
   readonly #unconfirmed = new Set<Given>()
 
   constructor(journal: StepJournal, sequencer: Sequencer, worker: WorkerSteps, scope: string) {
@@ -53,7 +57,7 @@ export class Failures {
       call: call.id,
       scope: this.#scope,
       attempt: this.#journal.attempt,
-      error: StoredErrors.store(cause),
+      error: StoredErrors.store(cause, this.#worker.errors),
       ...more
     }
     const path = this.#journal.newPath("failed")
@@ -68,13 +72,17 @@ export class Failures {
 
   /** Fails with a stored error, which has the type of the original one. */
   replay({ path, position }: Entry, failure: Failure): Effect.Effect<never> {
-    const { cause, isExact, unknown } = StoredErrors.restore(failure.error, this.#worker.errors)
+    const copy = new ErrorCopy(failure.error, this.#worker.errors)
     const { callCount } = this.#sequencer
-    const isInexact = !isExact && failure.isLast !== true
-    const given: Given = { path, failure, error: Cause.squash(cause), callCount, position, isInexact }
+    const given: Given = { path, failure, error: Cause.squash(copy.cause), callCount, position, copy }
     this.#given.push(given)
-    if (isInexact && this.#isFollowed(given)) this.#unconfirmed.add(given)
-    return Effect.andThen(this.#worker.warnOfClasses(unknown), Effect.failCause(cause as Cause.Cause<never>))
+    if (this.#isFollowed(given)) this.#unconfirmed.add(given)
+    return Effect.failCause(copy.cause as Cause.Cause<never>)
+  }
+
+  /** The parts of stored errors that the work has missed. */
+  get missed(): ReadonlyArray<string> {
+    return this.#given.flatMap(({ copy }) => [...copy?.missed ?? []])
   }
 
   noteCall(id: string): void {
@@ -98,14 +106,14 @@ export class Failures {
   }
 
   get mayBeMisread(): boolean {
-    return this.#given.some(({ isInexact }) => isInexact)
+    return this.#given.some(mayBeMisread)
   }
 
   isFromStep(cause: Cause.Cause<unknown>): boolean {
     return this.#thrownBy(cause).length > 0
   }
 
-  /** Returns true if the work throws only errors of earlier attempts, which this one has not tried. */
+  /** Returns true if the work throws only errors of earlier attempts. */
   isStale(cause: Cause.Cause<unknown>): boolean {
     const thrown = this.#thrownBy(cause)
     return thrown.length > 0 &&
@@ -124,14 +132,12 @@ export class Failures {
 
   /**
    * Reopens the failures whose stored errors have led the work off its history, for example past an
-   * `instanceof`. Returns the names of their steps. Without `cause`, the work has made a new call.
+   * `instanceof`. Returns the names of their steps.
    */
   reopenMisread(cause?: Cause.Cause<unknown>): Effect.Effect<ReadonlyArray<string>, StepError> {
     const isRepetition = cause !== undefined && !this.#sequencer.writer.hasAppended
-    const thrown = isRepetition ? this.#thrownBy(cause).filter(({ isInexact }) => isInexact) : []
-    // Work tells a tagged error by its tag, so its new call comes from a deployment.
-    const isSuspect = ({ failure: { error } }: Given): boolean => cause !== undefined || !error.tag || !!error.isCut
-    const misread = [...new Set([...this.#unconfirmed, ...thrown])].filter(isSuspect)
+    const thrown = isRepetition ? this.#thrownBy(cause) : []
+    const misread = [...new Set([...this.#unconfirmed, ...thrown])].filter(mayBeMisread)
     return Effect.as(this.#reopen(misread, true), misread.map(({ failure }) => parsePath(failure.call).name))
   }
 

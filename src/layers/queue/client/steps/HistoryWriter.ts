@@ -70,8 +70,8 @@ export class HistoryWriter {
   )
 
   /**
-   * Stores the calls that a timer may have caused, before they start. After a crash, the replay must
-   * know that a timer of the work has won against a step.
+   * Stores the calls that a timer may have caused, before they start. After a crash, the replay
+   * must know that a timer of the work has won against a step.
    */
   noteSlowCalls(replay: Replay): Effect.Effect<void, StepError> | undefined {
     const calls = this.#newCalls(replay)

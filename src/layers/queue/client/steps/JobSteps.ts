@@ -77,6 +77,9 @@ export class JobSteps implements RunOfScopes {
   nextChild: number | undefined
   /** The places of messages whose waits were interrupted, by their name. */
   readonly sparePlaces = new Map<string, ReadonlyArray<number>>()
+  /** The open waits for messages by their name, with the number of outcomes before each. */
+  readonly openWaits = new Map<string, Map<string, number>>()
+  outcomeCount = 0
   /** Set once the job leaves its worker, to wait or to begin again. */
   suspension: Outcome | undefined
   /** True if the job has left because the store has no room for a step. */
@@ -185,6 +188,9 @@ export class JobSteps implements RunOfScopes {
           if (Exit.isFailure(exit) && !isInterrupted && !isInStep) {
             this.failed.set(Cause.squash(exit.cause), name)
           }
+          if (!isInterrupted) {
+            this.outcomeCount++
+          }
           onEnd?.(isInterrupted)
           this.#open.delete(call)
           scope.sequencer.exit(call, isInterrupted)
@@ -235,7 +241,7 @@ export class JobSteps implements RunOfScopes {
       yield* Effect.logWarning(
         `${this.title} treats the stored error of step ${
           names.map((name) => JSON.stringify(name)).join(", ")
-        } differently from the original, so that step runs again in every run; add the error's class to the worker's option errors, and use only its plain fields`
+        } differently from the original, so that step runs again in every run; to keep the error, list its class in the worker's option errors`
       )
       this.suspension = released
       return true

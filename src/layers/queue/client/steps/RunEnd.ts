@@ -39,7 +39,7 @@ const warnOfKept = ({ root, title }: JobSteps): Effect.Effect<void> => {
   return name === undefined ? Effect.void : Effect.logWarning(
     `${title} has failed without running a step, and the caught error of step ${
       JSON.stringify(name)
-    } stays; to run that step again, throw its error, or pass it as the cause of yours`
+    } stays; to run that step again, pass its error as the cause of yours, or call retryStep`
   )
 }
 
@@ -48,6 +48,11 @@ export const endSteps = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore) {
     const cause = exit !== undefined && Exit.isFailure(exit) ? exit.cause : undefined
     run.root.sequencer.close()
+    for (const part of run.root.failures.missed) {
+      yield* run.worker.steps.warnOnce(
+        `has looked at ${part} of a step's stored error, which lacks it; list the error's class in the worker's option errors, or decide inside the step and throw a plain error`
+      )
+    }
     const isOwnEnd = exit !== undefined && run.suspension === undefined
     if (isOwnEnd && run.root.failures.mayBeMisread) {
       // A result that may rest on a misread error must not complete the job.

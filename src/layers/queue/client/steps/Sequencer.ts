@@ -279,7 +279,7 @@ export class Sequencer {
     return Effect.void
   }
 
-  /** Gives the turn to one of these calls, and returns true, if it had ended alone before a gate. */
+  /** Gives one of these calls the turn, and returns true, if it had ended alone before a gate. */
   readonly #giveImplied = Effect.fnUntraced(
     function*(this: Sequencer, { timeline }: Replay, gate: Gate, ids: Iterable<string>) {
       for (const id of ids) {
@@ -295,7 +295,7 @@ export class Sequencer {
 
   /** Waits for the calls that earlier runs had begun by now, and then goes on without them. */
   readonly #whileBlocked = Effect.fnUntraced(function*(this: Sequencer, replay: Replay, gate: Gate, position: number) {
-    if (yield* this.#giveImplied(replay, gate, this.#asking.keys())) return
+    if (yield* this.#giveImplied(replay, gate, this.#asking.keys())) return undefined
     const { begunAt, reopenedAt } = replay.timeline
     const asking = [...this.#asking.values()]
     if (this.#isClosed) {
@@ -307,7 +307,7 @@ export class Sequencer {
     yield* this.#onJump(replay.missingAt(gate), asking.some(({ id }) => !begunAt.has(id) && !reopenedAt.has(id)))
     this.#patience.jump()
     const entry = replay.jump()
-    if (entry !== undefined) yield* this.#give(replay, entry)
+    return entry && (yield* this.#give(replay, entry))
   })
 
   /** Gives the turn to the step or wait that has ended first. Without one, the job may leave. */

@@ -25,31 +25,34 @@ const withAttempts = Effect.fnUntraced(function*<E, R>(
   attempt: () => Effect.Effect<Exit.Exit<string, E>, StepError, R>
 ): Effect.fn.Return<string, E | StepError, R> {
   const { clock, journal } = run
-  const isOwn = hasRetries(retries)
+  if (!hasRetries(retries)) {
+    const exit = yield* attempt()
+    // Work that has ended can't react to a failure, which would be reopened at once.
+    const isKept = Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause) && !sequencer.isClosed
+    return yield* isKept ? failures.store(call, exit.cause) : exit
+  }
   const pathAfter = (count: number): string => attemptsPath(call.id) + count
-  for (let count = 1, pause: StepRecord | undefined;; count++) {
-    const earlier = isOwn ? journal.known(pathAfter(count)) : undefined
-    if (earlier !== undefined) {
-      pause = earlier
-      continue
-    }
-    if (pause !== undefined) {
-      yield* sequencer.wait(call, { dueMs: failureIn(pause).dueMs ?? 0, isForChildren: false, isBackoff: true })
-    }
+  let count = 0
+  while (journal.known(pathAfter(count + 1)) !== undefined) count++
+  const pauses = [0, count].flatMap((one) => journal.known(pathAfter(one)) ?? [])
+  let dueMs = Math.max(...pauses.map((pause) => failureIn(pause).dueMs ?? 0))
+  for (;;) {
+    if (dueMs >= 0) yield* sequencer.wait(call, { dueMs, isForChildren: false, isBackoff: true })
     const exit = yield* attempt()
     if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
-    // Work that has ended can't react to a failure, which would be reopened at once.
-    if (!isOwn || find(exit.cause, RetryLater)) {
-      return yield* sequencer.isClosed ? exit : failures.store(call, exit.cause)
-    }
-    const pauseMs = stepPauseMs(retries, count)
+    const later = find(exit.cause, RetryLater)?.when
+    const pauseMs = later === undefined ? stepPauseMs(retries, ++count) : "delayMs" in later ? later.delayMs : 0
     if (pauseMs === undefined || find(exit.cause, Unrecoverable)) {
       return yield* failures.store(call, exit.cause, { isLast: true })
     }
-    const dueMs = Math.min(Math.ceil(yield* clock.after(pauseMs)), timeMax)
-    const error = StoredErrors.summaryOf(StoredErrors.store(exit.cause))
-    const failure: Failure = { call: call.id, error: { ...error, classes: [error.name] }, dueMs }
-    pause = yield* journal.write({ path: pathAfter(count), text: JSON.stringify(failure) })
+    const atMs = later !== undefined && "atMs" in later ? later.atMs : yield* clock.after(pauseMs)
+    dueMs = Math.min(Math.ceil(atMs), timeMax)
+    const { message, name } = StoredErrors.summaryOf(StoredErrors.store(exit.cause, []))
+    const text = JSON.stringify({ call: call.id, error: StoredErrors.brief(name, message), dueMs } satisfies Failure)
+    const path = pathAfter(later === undefined ? count : 0)
+    yield* journal.known(path) === undefined
+      ? journal.write({ path, text })
+      : journal.replace([], new Map([[path, text]]))
   }
 })
 

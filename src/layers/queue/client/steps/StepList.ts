@@ -1,7 +1,7 @@
 /** Lists the history of a job for `get`, `titan queue` and the dashboard. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { JobStep } from "../../model/Job.ts"
+import type { JobState, JobStep } from "../../model/Job.ts"
 import type { Range } from "../../model/JobCommands.ts"
 import { timeMax } from "../../model/Limits.ts"
 import { fits } from "../../model/QueueKeys.ts"
@@ -85,19 +85,19 @@ class Rows {
   }
 }
 
-/** Returns the outcomes in their order, and then the open waits of a job that has not completed. */
-export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
-  const { records, since } = (fits(queue.keys.stepsOf(id) + "unread") ? yield* read(queue, id) : undefined) ?? {}
+/** Returns the outcomes in their order, and then the open waits of a job that has not ended. */
+export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string, state: JobState) {
+  const { records } = (fits(queue.keys.stepsOf(id) + "unread") ? yield* read(queue, id) : undefined) ?? {}
   if (records === undefined || records.size === 0) return {}
   const { all } = new Rows(records, yield* queue.clock.nowMs)
-  for (const [path, { kind, state }] of all) {
-    const record = kind === "children" && state === "waiting" ? records.get(path) : undefined
+  for (const [path, row] of all) {
+    const record = row.kind === "children" && row.state === "waiting" ? records.get(path) : undefined
     const range = record && ifSound((): Range => JSON.parse(record.text))
     if (record === undefined || !range) continue
     const progress = yield* Children.progress(queue.store, { queue: queue.keys.name, id }, range)
     if (progress !== "pending") all.set(path, stepOf(path, "finished", record.atMs))
   }
   const rows = [...all.values()]
-  const waiting = since === 0 ? [] : rows.filter(({ state }) => state === "waiting")
-  return { steps: [...rows.filter(({ state }) => state !== "waiting"), ...waiting] }
+  const waiting = state === "completed" || state === "failed" ? [] : rows.filter((row) => row.state === "waiting")
+  return { steps: [...rows.filter((row) => row.state !== "waiting"), ...waiting] }
 })

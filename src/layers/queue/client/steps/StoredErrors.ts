@@ -1,40 +1,48 @@
-/** Stores the error of a step, and restores it for later runs. Hides secrets as `errors` does. */
+/** Turns the error of a step into JSON of a bounded size, without secrets. It marks each gap. */
 import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Predicate from "effect/Predicate"
-import { isDeepStrictEqual, types } from "node:util"
+import * as Redacted from "effect/Redacted"
+import { types } from "node:util"
 import * as ErrorIdentity from "../../../../services/ErrorIdentity.ts"
 import type { ErrorClass } from "../../model/JobOptions.ts"
-import { detailsOf, orElse } from "../ErrorDetails.ts"
+import { orElse, secretPattern, urlSecrets } from "../ErrorDetails.ts"
 
-/** A thrown value. Other values than objects have only `value`. */
-export interface StoredError {
-  /** The names of its class and of the classes above it. */
-  readonly classes?: ReadonlyArray<string>
-  readonly name?: string | undefined
-  readonly tag?: string | undefined
-  readonly message?: string | undefined
-  readonly stack?: string | undefined
-  readonly fields?: Readonly<Record<string, unknown>>
-  /** The names of the fields that hold a `Date`. */
-  readonly dates?: ReadonlyArray<string> | undefined
-  /** Its cause, and the other fields that hold an error. */
-  readonly nested?: Readonly<Record<string, StoredError>> | undefined
-  /** The errors of an `AggregateError`. */
-  readonly errors?: ReadonlyArray<StoredError> | undefined
-  readonly value?: unknown
-  /** True if parts were left out or hidden. */
-  readonly isCut?: true | undefined
-  /** True if Effect has reported it as a defect. */
-  readonly isDefect?: true | undefined
+export interface StoredObject {
+  readonly type: "object"
+  /** The names of its class and of those above it. A plain object has none. */
+  readonly classes: ReadonlyArray<string>
+  readonly fields: Readonly<Record<string, StoredValue>>
+  /** The fields that are not enumerable, and the values of its class's getters. */
+  readonly hidden?: Readonly<Record<string, StoredValue>>
 }
 
-/** One record holds so many errors, each within the limits of `detailsOf`. */
-const errorsMax = 8
-const stackMax = 1000
-const nameMax = 100
+export type StoredValue =
+  | null
+  | boolean
+  | number
+  | string
+  | StoredObject
+  | { readonly type: "list"; readonly items: ReadonlyArray<StoredValue> }
+  | { readonly type: "date" | "bigint" | "number"; readonly text: string }
+  | { readonly type: "undefined" }
+  /** The value is secret, too large, or no data. `text` has what may be shown of it. */
+  | { readonly type: "gap"; readonly text?: string }
 
-const builtIn: Readonly<Record<string, ErrorClass>> = {
+export interface StoredError {
+  readonly value: StoredValue
+  /** True if Effect has reported it as a defect. */
+  readonly isDefect?: true
+}
+
+const charactersMax = 16 << 10
+const stackMax = 1000
+const depthMax = 6
+
+/** Clients attach their requests and settings to errors, with secrets under any name. */
+const requestPattern = /^(?:config|options|settings|req|request|headers)$/i
+
+const builtIn = {
   AggregateError,
   DOMException,
   Error,
@@ -59,129 +67,129 @@ const standard: ReadonlyMap<string, ErrorClass> = new Map(Object.entries({ ...bu
 
 const nameOf = (prototype: object): string =>
   ErrorIdentity.nameOf(prototype) ?? Object.keys(ofEffect).find((name) => ofEffect[name]?.prototype === prototype)
-    ?? String(prototype.constructor.name).slice(0, nameMax)
+    ?? String(prototype.constructor.name).slice(0, 100)
 
-const classesOf = (value: object): ReadonlyArray<string> => {
-  const names: Array<string> = []
-  for (let above = Object.getPrototypeOf(value); above !== null; above = Object.getPrototypeOf(above)) {
-    if (Object.getPrototypeOf(above) !== null) names.push(nameOf(above))
-  }
-  return names
+/** `listed` has the option `errors` of the worker. */
+export const classOf = (name: string, listed: ReadonlyArray<ErrorClass>): ErrorClass | undefined =>
+  listed.find((one) => nameOf(one.prototype) === name) ?? ErrorIdentity.classOf(name) ?? standard.get(name)
+
+const prototypesOf = (value: object): ReadonlyArray<object> => {
+  const all: Array<object> = []
+  for (let above = Object.getPrototypeOf(value); above !== null; above = Object.getPrototypeOf(above)) all.push(above)
+  return all.slice(0, -1)
 }
+
+const gettersOf = (prototype: object): ReadonlyArray<string> =>
+  Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([name, { get }]) => get ? [name] : [])
 
 const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value)
 
-const textIn = (value: object, name: string, lengthMax: number): string | undefined => {
-  const text: unknown = Reflect.get(value, name)
-  return typeof text === "string" ? text.slice(0, lengthMax).toWellFormed() : undefined
+const gap: StoredValue = { type: "gap" }
+
+interface Walk {
+  readonly listed: ReadonlyArray<ErrorClass>
+  /** The most entries of a list, and of an object below the error. It also bounds texts. */
+  readonly width: number
+  readonly budget: { characters: number }
+  /** The objects around the present value. */
+  readonly path: ReadonlyArray<object>
+  /** False in the nested objects of an error of which the program has said nothing. */
+  readonly keepsText: boolean
 }
 
-const plain = (thrown: unknown): StoredError => {
-  const { value } = detailsOf(Cause.fail({ value: thrown })).fields
-  return { value, isCut: isDeepStrictEqual(value, thrown) ? undefined : true }
+const toText = (text: string, shown: string, { budget, width }: Walk): StoredValue => {
+  const kept = shown.slice(0, 32 * width)
+  budget.characters -= kept.length
+  return kept === text ? text : { type: "gap", text: kept }
 }
 
-const toStored = (thrown: unknown, budget: { left: number }): StoredError => {
-  budget.left--
-  if (!Predicate.isObject(thrown)) return plain(thrown)
-  const { fields: all, message } = detailsOf(Cause.fail(thrown))
-  const isAggregate = thrown instanceof AggregateError
-  const names = Object.keys(thrown).filter((name) => !["_tag", "name", "message", "stack", "cause"].includes(name))
-  const inner = [...thrown.cause === undefined ? [] : ["cause"], ...names.filter((name) => isError(thrown[name]))]
-  const nested: Record<string, StoredError> = {}
-  for (const name of inner) if (budget.left > 0) nested[name] = toStored(thrown[name], budget)
-  const errors = isAggregate
-    ? thrown.errors.flatMap((one) => budget.left > 0 ? [toStored(one, budget)] : [])
-    : undefined
-  const fields = Object.fromEntries(Object.entries(all).filter(([name]) => names.includes(name) && !(name in nested)))
-  const dates = names.filter((name) => thrown[name] instanceof Date).slice(0, errorsMax)
-  for (const name of dates) fields[name] = thrown[name]
-  const isKept = (name: string): boolean =>
-    name in nested || dates.includes(name) || isDeepStrictEqual(fields[name], thrown[name])
-  const isWhole = message === (thrown.message ?? "") && [...names, ...inner].every(isKept)
-    && (!isAggregate || errors?.length === thrown.errors.length)
+const toField = (owner: object, name: string, walk: Walk, keepsNestedText: boolean): StoredValue => {
+  const value: unknown = Reflect.get(owner, name)
+  walk.budget.characters -= name.length
+  if (isError(owner) && typeof value === "string") {
+    if (name === "message") return toText(value, value, walk)
+    if (name === "stack") return walk.path.length === 1 ? value.slice(0, stackMax) : ""
+  }
+  if (secretPattern.test(name) && value !== undefined) return { type: "gap", text: "<redacted>" }
+  if (!Predicate.isObjectKeyword(value)) return toValue(value, walk)
+  const keepsText = keepsNestedText || (isError(owner) && (name === "cause" || name === "errors"))
+  return requestPattern.test(name) ? gap : toValue(value, { ...walk, keepsText })
+}
+
+const toObject = (value: object, outer: Walk): StoredValue => {
+  const prototypes = prototypesOf(value)
+  const isThrown = isError(value) || outer.path.length === 0
+  const walk: Walk = { ...outer, path: [...outer.path, value], keepsText: outer.keepsText || isThrown }
+  const isOwn = "_tag" in value || outer.listed.some((one) => value instanceof one)
+  const keepsNestedText = isError(value) ? isOwn : walk.keepsText
+  const names = Object.keys(value)
+  if (!isThrown && (prototypes.length > 0 || names.length > 4 * walk.width)) return gap
+  const toFields = (some: Iterable<string>): Record<string, StoredValue> =>
+    Object.fromEntries([...some].map((name) => [name, orElse(() => toField(value, name, walk, keepsNestedText), gap)]))
+  const inherited = ["_tag", "name", "message"].filter((name) => name in value).concat(prototypes.flatMap(gettersOf))
+  const others = new Set(
+    [...Object.getOwnPropertyNames(value), ...inherited].filter((name) =>
+      !Object.prototype.propertyIsEnumerable.call(value, name)
+    )
+  )
   return {
-    classes: classesOf(thrown),
-    name: textIn(thrown, "name", nameMax),
-    tag: textIn(thrown, "_tag", nameMax),
-    message: typeof thrown.message === "string" ? message : undefined,
-    stack: textIn(thrown, "stack", stackMax),
-    fields,
-    dates: dates.length === 0 ? undefined : dates,
-    nested: inner.length === 0 ? undefined : nested,
-    errors,
-    isCut: isWhole ? undefined : true
+    type: "object",
+    classes: prototypes.map(nameOf),
+    fields: toFields(names),
+    ...others.size > 0 && { hidden: toFields(others) }
   }
 }
 
-export const store = (cause: Cause.Cause<unknown>): StoredError => {
-  const unreadable: StoredError = { classes: ["Error"], message: "the error throws when it is read", isCut: true }
-  const stored = orElse(() => toStored(Cause.squash(cause), { left: errorsMax }), unreadable)
-  return Cause.hasFails(cause) ? stored : { ...stored, isDefect: true }
+const toValue = (value: unknown, walk: Walk): StoredValue => {
+  if ((walk.budget.characters -= 16) < 0 || Redacted.isRedacted(value)) return gap
+  if (value === undefined) return { type: "undefined" }
+  if (value === null || typeof value === "boolean") return value
+  if (typeof value === "number") return Number.isFinite(value) ? value : { type: "number", text: `${value}` }
+  if (typeof value === "bigint") return { type: "bigint", text: `${value}` }
+  if (typeof value === "string") {
+    return walk.keepsText ? toText(value, value.slice(0, charactersMax).replace(urlSecrets, "<redacted>"), walk) : gap
+  }
+  if (typeof value !== "object" || walk.path.includes(value) || walk.path.length >= Math.min(depthMax, walk.width)) {
+    return gap
+  }
+  if (types.isDate(value)) return { type: "date", text: `${value.getTime()}` }
+  if (!Array.isArray(value)) return toObject(value, walk)
+  const inner: Walk = { ...walk, path: [...walk.path, value] }
+  return value.length > walk.width ? gap : { type: "list", items: Array.from(value, (item) => toValue(item, inner)) }
+}
+
+/** Returns an error that has only a name and a message. */
+export const brief = (name: string, message: string): StoredError => (
+  { value: { type: "object", classes: ["Error"], fields: {}, hidden: { name, message: message.slice(0, stackMax) } } }
+)
+
+/** The walks get narrower until one fits, so that a huge field displaces no small one. */
+export const store = (cause: Cause.Cause<unknown>, listed: ReadonlyArray<ErrorClass>): StoredError => {
+  for (let width = 256; width >= 1; width /= 4) {
+    const budget = { characters: charactersMax }
+    const value: StoredValue = orElse(
+      () => toValue(Cause.squash(cause), { listed, width, budget, path: [], keepsText: true }),
+      gap
+    )
+    if (budget.characters >= 0 && value !== gap) return Cause.hasFails(cause) ? { value } : { value, isDefect: true }
+  }
+  return brief("Error", "the error of the step can't be stored")
+}
+
+const textOf = (value: StoredValue | undefined): string | undefined => {
+  if (typeof value !== "object" || value === null) return value === undefined ? undefined : String(value)
+  return "text" in value ? value.text : undefined
 }
 
 /** Returns the name and the message of a stored error, for people. */
-export const summaryOf = (stored: StoredError): { readonly name: string; readonly message: string } => {
-  const { classes, fields = {}, message, name, tag, value } = stored
-  if (classes === undefined) {
-    return { name: typeof value, message: typeof value === "string" ? value : String(JSON.stringify(value)) }
-  }
+export const summaryOf = ({ value }: StoredError): { readonly name: string; readonly message: string } => {
+  if (typeof value !== "object" || value?.type !== "object") return { name: typeof value, message: textOf(value) ?? "" }
+  const { _tag, message, name } = { ...value.hidden, ...value.fields }
+  const plain = Object.entries(value.fields).filter(([key, one]) => key !== "_tag" && typeof one !== "object")
   return {
-    name: tag ?? (name === "Error" ? classes[0] : name) ?? "object",
-    message: message || (Object.keys(fields).length === 0 ? "" : JSON.stringify(fields))
+    name: textOf(_tag) ?? (name === "Error" ? value.classes[0] : textOf(name)) ?? "object",
+    message: textOf(message) || (plain.length === 0 ? "" : JSON.stringify(Object.fromEntries(plain)))
   }
-}
-
-export interface Restored {
-  readonly cause: Cause.Cause<unknown>
-  /** False if the work may tell it from the original error. */
-  readonly isExact: boolean
-  /** The classes that the worker does not know. */
-  readonly unknown: ReadonlyArray<string>
-}
-
-const define = (target: object, name: string, value: unknown, enumerable: boolean): void =>
-  void Object.defineProperty(target, name, { value, enumerable, writable: true, configurable: true })
-
-/** Creates an instance without its constructor, whose arguments are not known. */
-const create = (of: ErrorClass | undefined, { message, name }: StoredError): object => {
-  if (of === undefined) return {}
-  return of === DOMException ? new DOMException(message, name) : Object.setPrototypeOf(new Error(), of.prototype)
-}
-
-/** `listed` has the option `errors` of the worker. Its errors count as exact. */
-export const restore = (thrown: StoredError, listed: ReadonlyArray<ErrorClass>): Restored => {
-  const find = (name: string): ErrorClass | undefined =>
-    listed.find((one) => nameOf(one.prototype) === name) ?? ErrorIdentity.classOf(name) ?? standard.get(name)
-  const unknown: Array<string> = []
-  let isExact = true
-  const toValue = (stored: StoredError): unknown => {
-    const { classes, dates = [], errors, fields = {}, isCut, message, name, nested = {}, stack, tag } = stored
-    if (isCut === true) isExact = false
-    if (classes === undefined) return stored.value
-    const [own] = classes
-    if (own !== undefined && find(own) === undefined) {
-      isExact = false
-      // Programs with Effect tell errors apart by their tags.
-      if (tag === undefined) unknown.push(own)
-    }
-    const of = classes.map(find).find((one) => one !== undefined)
-    const error = create(of, stored)
-    for (const [field, value] of Object.entries(fields)) {
-      define(error, field, dates.includes(field) ? new Date(String(value)) : value, true)
-    }
-    for (const [field, value] of Object.entries(nested)) define(error, field, toValue(value), field !== "cause")
-    if (errors !== undefined) define(error, "errors", errors.map(toValue), false)
-    if (tag !== undefined) define(error, "_tag", tag, true)
-    for (const [field, text] of Object.entries({ name, message, stack })) {
-      if (text !== undefined) define(error, field, text, of === undefined)
-    }
-    return error
-  }
-  const error = toValue(thrown)
-  const isListed = listed.some((one) => one !== Error && error instanceof one)
-  const cause = thrown.isDefect === true ? Cause.die(error) : Cause.fail(error)
-  return { cause, isExact: isExact || isListed, unknown: isListed ? [] : unknown }
 }
 
 /** A getter can make an endless chain of causes. */

@@ -25,7 +25,8 @@ const deadlineOf = Effect.fnUntraced(function*({ clock, journal }: JobSteps, pat
   if (known !== undefined) return Number(known.text) || 0
   const atMs = types.isDate(until) ? until.getTime() : yield* clock.after(Durations.toMs(until))
   if (Number.isNaN(atMs)) {
-    const problem = `${what} must be a duration, such as "3 days", or a valid Date, but is ${Arguments.shown(until)}`
+    const given = types.isDate(until) ? "an invalid Date" : Arguments.shown(until)
+    const problem = `${what} must be a duration, such as "3 days", or a Date, such as new Date(text), but is ${given}`
     return yield* Effect.fail(new Unrecoverable(problem))
   }
   const dueMs = Math.max(0, Math.min(Math.ceil(atMs), timeMax))
@@ -58,7 +59,10 @@ export const sleep = (run: JobSteps, name: string, until: Until): Effect.Effect<
 class MessageWait {
   readonly #run: JobSteps
   readonly #name: string
+  readonly #id: string
   readonly #own: number
+  /** True if an earlier wait of this name may have lost a race. */
+  readonly #isBehindLoser: boolean
   readonly #inherited: ReadonlyArray<number>
 
   constructor(run: JobSteps, id: string) {
@@ -68,6 +72,11 @@ class MessageWait {
     this.#own = occurrence
     this.#inherited = run.sparePlaces.get(name) ?? []
     run.sparePlaces.delete(name)
+    this.#id = id
+    const open = run.openWaits.get(name) ?? new Map<string, number>()
+    const [oldest = Infinity] = open.values()
+    this.#isBehindLoser = oldest < run.outcomeCount
+    run.openWaits.set(name, open.set(id, run.outcomeCount))
   }
 
   #at(place: number): KnownRecord | undefined {
@@ -90,6 +99,7 @@ class MessageWait {
 
   /** Leaves the places that this call has not used to the next one. */
   end(isInterrupted: boolean): void {
+    this.#run.openWaits.get(this.#name)?.delete(this.#id)
     const used = isInterrupted ? undefined : this.#place
     const spare = [...this.#inherited, this.#own].filter((one) => one !== used && this.#at(one)?.text !== timedOut)
     const { sparePlaces } = this.#run
@@ -99,6 +109,13 @@ class MessageWait {
   readonly #open = Effect.fnUntraced(function*(this: MessageWait, id: string, timeout: Until | undefined) {
     const { journal, queue } = this.#run
     if (this.#own > 1) yield* journal.patiently(queue.requireLevel5("several waits for messages of one name"))
+    if (this.#isBehindLoser) {
+      yield* this.#run.worker.steps.warnOnce(
+        `waits for ${
+          JSON.stringify(this.#name)
+        } while an earlier wait is open, which gets the next message even if it has lost a race; in a loop, keep the earlier promise`
+      )
+    }
     const isThere = this.#at(this.#place) !== undefined && journal.known(id) === undefined
     const dueMs = isThere ? timeMax : yield* deadlineOf(this.#run, id, "timeout", timeout ?? timeMax)
     // The servers would apply the old timeouts to these places.

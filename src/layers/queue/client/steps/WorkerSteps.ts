@@ -24,6 +24,8 @@ const sum = (steps: ReadonlyArray<NewStep>, of: (step: NewStep) => number): numb
 /** The memory of a record or a job in the cache, apart from its texts. */
 const overheadBytes = 150
 
+const warningsMax = 100
+
 const sizeOf = ({ children, records }: StoredSteps): number => {
   let bytes = 4 * overheadBytes
   for (const [path, { text }] of records) bytes += overheadBytes + path.length + text.length
@@ -36,7 +38,7 @@ export class WorkerSteps {
   /** The histories of jobs that will run again, the least recently used first. */
   readonly #cache = new Map<string, { readonly steps: StoredSteps; readonly bytes: number }>()
   #cachedBytes = 0
-  readonly #unknownClasses = new Set<string>()
+  readonly #warnings = new Set<string>()
   readonly errors: ReadonlyArray<ErrorClass>
   /** True from the refusal of a step until there is room for the steps of new jobs again. */
   isShortOfRoom = false
@@ -80,15 +82,10 @@ export class WorkerSteps {
     }
   }
 
-  /** Warns once of each class that a stored error has lost. */
-  warnOfClasses(names: ReadonlyArray<string>): Effect.Effect<void> {
-    const fresh = [...new Set(names)].filter((name) => !this.#unknownClasses.has(name))
-    for (const name of fresh) this.#unknownClasses.add(name)
-    const queue = JSON.stringify(this.#queue.keys.name)
-    return fresh.length === 0 ? Effect.void : Effect.logWarning(
-      `a job of queue ${queue} gets the stored error of a step without its class; if the work uses instanceof, give the worker the option errors: [${
-        fresh.join(", ")
-      }]`
-    )
+  /** Logs a warning about the work unless this worker has done so, because each job would. */
+  warnOnce(problem: string): Effect.Effect<void> {
+    if (this.#warnings.has(problem) || this.#warnings.size >= warningsMax) return Effect.void
+    this.#warnings.add(problem)
+    return Effect.logWarning(`a job of queue ${JSON.stringify(this.#queue.keys.name)} ${problem}`)
   }
 }

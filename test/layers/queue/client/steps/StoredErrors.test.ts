@@ -4,9 +4,21 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { assert, describe, it } from "vitest"
 import { JobTimedOut, RetryLater } from "../../../../../src/layers/queue/client/JobErrors.ts"
-import { restore, store } from "../../../../../src/layers/queue/client/steps/StoredErrors.ts"
+import { ErrorCopy } from "../../../../../src/layers/queue/client/steps/ErrorCopy.ts"
+import { store } from "../../../../../src/layers/queue/client/steps/StoredErrors.ts"
 
-const copy = (cause: Cause.Cause<unknown>) => restore(JSON.parse(JSON.stringify(store(cause))), [])
+const copy = (cause: Cause.Cause<unknown>, ...listed: Parameters<typeof store>[1]) =>
+  new ErrorCopy(JSON.parse(JSON.stringify(store(cause, listed))), listed)
+
+class HttpError extends Error {
+  readonly #retries = 3
+  readonly password = "hunter2"
+  readonly config = { pin: "hunter2" }
+  readonly response = { status: 402, data: { code: "no_funds" }, body: "x".repeat(1 << 20) }
+  get retries() {
+    return this.#retries
+  }
+}
 
 describe("a stored error", () => {
   it.each([
@@ -22,7 +34,7 @@ describe("a stored error", () => {
     new JobTimedOut({ timeLimitMs: 5 }),
     new Cause.TimeoutError("late")
   ])("equals %s", (thrown) => {
-    const { cause, isExact } = copy(Cause.fail(thrown))
+    const { cause, missed } = copy(Cause.fail(thrown))
     const partsOf = (value: unknown): unknown =>
       value instanceof Error
         ? [
@@ -35,13 +47,23 @@ describe("a stored error", () => {
           .concat(["_tag", "code", "since", "when", "timeLimitMs"].map((name) => Reflect.get(value, name)))
         : value
     assert.deepStrictEqual(partsOf(Cause.squash(cause)), partsOf(thrown))
-    assert.isTrue(isExact)
+    assert.isEmpty(missed)
   })
 
-  it("hides secrets, and then is not exact", () => {
-    const cause = Cause.fail(Object.assign(new Error("refused"), { password: "hunter2" }))
-    assert.notInclude(JSON.stringify(store(cause)), "hunter2")
-    assert.isFalse(copy(cause).isExact)
+  it("has nested texts if its class is listed, but no secrets", () => {
+    assert.notInclude(JSON.stringify(store(Cause.fail(new HttpError()), [HttpError])), "hunter2")
+    const { cause, missed } = copy(Cause.fail(new HttpError()), HttpError)
+    const error = Cause.squash(cause) as HttpError
+    assert.deepStrictEqual([error instanceof HttpError, error.response.data.code, error.retries], [true, "no_funds", 3])
+    assert.isEmpty(missed)
+  })
+
+  it("notices the missing parts that code looks at", () => {
+    const { cause, missed } = copy(Cause.fail(new HttpError()))
+    const error = Cause.squash(cause) as HttpError
+    assert.deepStrictEqual([error.response.status, missed.size], [402, 0])
+    assert.deepStrictEqual([error.response.data.code, error instanceof HttpError], [undefined, false])
+    assert.deepStrictEqual([...missed], ["the field response.data.code", "the class HttpError"])
   })
 
   it("keeps its tag without its class, and stays a defect", () => {
