@@ -12,6 +12,7 @@ import * as Fs from "node:fs"
 import * as Path from "node:path"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../../src/layers/queue/JobQueue.ts"
+import { withHistory } from "../../fixtures/histories.ts"
 import { withSteps } from "../../fixtures/queues.ts"
 import { clientOf, start } from "../soleServer.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
@@ -35,7 +36,10 @@ const open = Effect.fnUntraced(function*(level: number, name: string) {
   return yield* Effect.provideService(making, KeyValueClient.KeyValueClient, store)
 })
 
-it.live.each([3, 4].flatMap((level) => ["snapshot", "log"].map((name) => ({ level, name }))))(
+const partsAt = (...levels: ReadonlyArray<number>) =>
+  levels.flatMap((level) => ["snapshot", "log"].map((name) => ({ level, name })))
+
+it.live.each(partsAt(3, 4, 5))(
   "the jobs in the $name of a server at feature level $level go on",
   ({ level, name }) =>
     Effect.gen(function*() {
@@ -57,11 +61,11 @@ it.live.each([3, 4].flatMap((level) => ["snapshot", "log"].map((name) => ({ leve
     }).pipe(Effect.scoped)
 )
 
-it.live.each(["snapshot", "log"])(
-  "the steps, debounced jobs and schedules in the %s of a server go on",
-  (name) =>
+it.live.each(partsAt(4, 5))(
+  "the steps, debounced jobs and schedules in the $name of a server at feature level $level go on",
+  ({ level, name }) =>
     Effect.gen(function*() {
-      const queue = yield* open(4, `${name} steps`)
+      const queue = yield* open(level, `${name} steps`)
       const payloads = (yield* Stream.runCollect(queue.jobs(["waiting", "delayed"]))).map(({ payload }) => payload)
       assert.sameMembers([...new Set(payloads)], ["parent", "debounced", "scheduled"])
       assert.isFalse((yield* queue.add("again", { debounce: "key" })).isNew)
@@ -69,5 +73,43 @@ it.live.each(["snapshot", "log"])(
       yield* Effect.andThen(queue.resume, queue.send("parent", "late", "last"))
       yield* Effect.forkScoped(queue.work(withSteps("second")))
       assert.strictEqual(yield* queue.result("parent"), "first, child, message, last")
+    }).pipe(Effect.scoped)
+)
+
+it.live.each(partsAt(5))(
+  "the history in the $name of a server at feature level $level is replayed",
+  ({ level, name }) =>
+    Effect.gen(function*() {
+      const queue = yield* open(level, `${name} history`)
+      assert.deepStrictEqual((yield* Stream.runCollect(queue.jobs(["waiting"]))).map(({ id }) => id), ["job", "later"])
+      yield* queue.remove("later")
+      assert.isFalse(yield* queue.send("job", "item", "again", { key: "a" }))
+      assert.isTrue(yield* queue.send("job", "late", "last"))
+      yield* Effect.forkScoped(queue.work(withHistory("second")))
+      const result = yield* queue.result("job")
+      assert.strictEqual(result, "first, RangeError: first, RangeError: first, first, winner, a, b, last, c")
+      assert.deepStrictEqual(yield* queue.logs("job"), ["once"])
+    }).pipe(Effect.scoped)
+)
+
+it.live.each(partsAt(5))(
+  "the debounced jobs in the $name of a server at feature level $level keep their order",
+  ({ level, name }) =>
+    Effect.gen(function*() {
+      const queue = yield* open(level, `${name} order`)
+      const jobs = yield* Stream.runCollect(queue.jobs(["waiting", "delayed", "running"]))
+      const ids = new Map(jobs.map(({ id, payload }) => [payload, id]))
+      const idOf = (payload: string): string => ids.get(payload) ?? assert.fail(payload)
+      assert.includeMembers([...ids.keys()], ["replaced", "newer", "running", "held"])
+      assert.isFalse(ids.has("child"))
+      const bounded = yield* queue.add("due", { debounce: "c", delay: "1 day", maxDelay: "1 day" })
+      yield* queue.add("newest", { debounce: "a" })
+      yield* queue.resume
+      yield* Effect.forkScoped(queue.work((payload) => Effect.succeed(payload)))
+      assert.strictEqual(yield* queue.result(idOf("replaced")), "newest")
+      assert.strictEqual(yield* queue.result(bounded.id), "due")
+      assert.strictEqual(Option.getOrThrow(yield* queue.get(idOf("held"))).state, "waiting")
+      yield* queue.cancel(idOf("running"))
+      assert.strictEqual(yield* queue.result(idOf("held")), "held")
     }).pipe(Effect.scoped)
 )
