@@ -47,12 +47,12 @@ export interface Steps {
    * Lets the job leave its worker for a time, or until a date. This promise then never
    * settles, and a later run of the work goes on behind it.
    */
-  readonly sleep: (name: string, until: Until) => Promise<void>
+  sleep(name: string, until: Until): Promise<void>
   /**
    * Waits in the same way for the next message with this name. `undefined` after `timeout`. A
    * `Date` in it arrives as text, so write `waitFor<AsJson<Message>>(…)`.
    */
-  readonly waitFor: <A = Json>(name: string, options?: { readonly timeout?: Until }) => Promise<A | undefined>
+  waitFor<A = Json>(name: string, options?: { readonly timeout?: Until }): Promise<A | undefined>
   /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
   readonly waitForChildren: (
     name: string,
@@ -73,7 +73,7 @@ const unlessAborted = <A>({ controller: { signal } }: Attempt, work: () => Promi
 const functionProblem = (given: unknown, example: string): string | undefined =>
   typeof given === "function" ? undefined : `wrong arguments; write ${example}`
 
-export const deferOf = (attempt: Attempt, defer: JobQueue.JobWithSteps["defer"]) => (cleanUp: () => unknown): void => {
+export const deferOf = (attempt: Attempt, defer: JobQueue.DurableJob["defer"]) => (cleanUp: () => unknown): void => {
   const problem = functionProblem(cleanUp, "job.defer(() => connection.close())")
   if (problem !== undefined) throw new Unrecoverable(problem)
   const here = contextOfStep(attempt)

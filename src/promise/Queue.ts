@@ -77,12 +77,20 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
 }
 
 /**
- * A running job with its steps, as `work` passes it.
+ * A running job with its steps.
  *
  * @category models
  * @since 0.2.0
  */
-export interface JobWithSteps extends RunningJob, Steps {
+export interface JobWithSteps extends RunningJob, Steps {}
+
+/**
+ * A running job with its steps and clean-ups, as `work` passes it.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface DurableJob extends JobWithSteps {
   /**
    * Calls `cleanUp` when this run ends for any reason, also for a wait: after its running steps,
    * and the last one first. It can't begin steps, and its errors are logged.
@@ -126,7 +134,7 @@ export interface Queue<A = Json, B = Json> {
    * unhandled rejection in a program that doesn't await it.
    */
   readonly work: (
-    perform: (payload: A, job: JobWithSteps) => Promise<B> | B,
+    perform: (payload: A, job: DurableJob) => Promise<B> | B,
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
   /**
@@ -221,12 +229,12 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
 const attempting = <A, B>(
   { untilDisposed, untilSettled }: Pick<Promises, "untilDisposed" | "untilSettled">,
   queue: string,
-  perform: (payload: A, job: JobWithSteps) => Promise<B> | B,
+  perform: (payload: A, job: DurableJob) => Promise<B> | B,
   stopping: AbortSignal
 ) =>
 (
   payload: A,
-  { defer, finish = () => {}, isLost, steps, untilEnded, ...job }: JobQueue.JobWithSteps
+  { defer, finish = () => {}, isLost, steps, untilEnded, ...job }: JobQueue.DurableJob
 ): Effect.Effect<B, unknown> =>
   Effect.contextWith((context: Context.Context<never>) => {
     const controller = new AbortController()

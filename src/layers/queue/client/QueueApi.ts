@@ -127,7 +127,7 @@ export interface JobQueue<A, B> {
   readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
   /** Runs jobs until it is interrupted. */
   readonly work: <E, R>(
-    perform: (payload: A, job: Work.JobWithSteps) => Effect.Effect<B, E, R>,
+    perform: (payload: A, job: Work.DurableJob) => Effect.Effect<B, E, R>,
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /**

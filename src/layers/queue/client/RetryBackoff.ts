@@ -82,7 +82,7 @@ export const afterFailure = (
  * error. If the work throws that error, the job fails for good.
  *
  * @category options
- * @since 0.2.0
+ * @since 0.3.0
  */
 export interface StepRetries {
   /** The number of times that the step may fail, from 1 to 1,000. Default with `backoff`: 10. */

@@ -72,12 +72,20 @@ export interface RunningJob {
 }
 
 /**
- * A running job with its steps, as `work` passes it.
+ * A running job with its steps.
  *
  * @category models
  * @since 0.2.0
  */
-export interface JobWithSteps extends RunningJob, Steps {
+export interface JobWithSteps extends RunningJob, Steps {}
+
+/**
+ * A running job with its steps and clean-ups, as `work` passes it.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface DurableJob extends JobWithSteps {
   /**
    * Runs `cleanUp` when this run ends for any reason, also for a wait: after its running steps, and
    * the last one first. It can't begin steps, and its errors are logged.
@@ -130,7 +138,7 @@ export interface Formats<A, B> {
 
 /** The work of a job. */
 interface Performer<A, B, E, R> {
-  readonly perform: (payload: A, job: JobWithSteps) => Effect.Effect<B, E, R>
+  readonly perform: (payload: A, job: DurableJob) => Effect.Effect<B, E, R>
   readonly formats: Formats<A, B>
   /** For the children that a job adds. */
   readonly input: Input

@@ -128,7 +128,7 @@ export const stepKeysMax = 4000
 export const messagesMax = 10_000
 /** `send` looks among so many refused messages for one to replace. */
 export const refusalsMax = 16
-/** A job whose history a worker of an earlier version would misread is delayed for so long. */
-export const newerWorkerMs = 1000
+/** The delay of a job whose history an earlier worker would misread. */
+export const newerWorkerMs = { present: 1000, absent: 15_000 } as const
 /** A command deletes so many steps of a job that has gone. The leader deletes the rest. */
 export const sweptStepsMax = 16

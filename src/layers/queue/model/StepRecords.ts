@@ -16,7 +16,8 @@
  * | `end/NAME` | the kind of a wait or transaction whose outcome the work has got |
  * | `unread` | nothing; a message or a result has come while the job ran, and the key goes when it would wait |
  *
- * Format 2 adds these keys, which workers of format 1 ignore:
+ * In format 2, workers end the time with ".2", and there are further keys. Workers of format 1
+ * ignore both:
  *
  * | key | text |
  * | --- | --- |
@@ -42,6 +43,8 @@ export type Kind = CallKind | "message" | "refused" | "end" | "retried" | "inbox
 export interface StepRecord {
   readonly atMs: number
   readonly text: string
+  /** True in format 2, whose notes show the calls that ran beside this one, or around it. */
+  readonly isOrdered?: boolean | undefined
 }
 
 /** No message is this text, because it is not JSON. */
@@ -86,8 +89,13 @@ export const unreadKey = (keys: QueueKeys, id: string): string => keys.stepsOf(i
 export const encodeStep = (atMs: number, text: string | Uint8Array): Uint8Array =>
   Buffer.concat([Buffer.from(`${Math.max(0, Math.floor(atMs))} `), typeof text === "string" ? Buffer.from(text) : text])
 
+/** Encodes a record of a worker. */
+export const encodeOrdered = (atMs: number, text: string): Uint8Array =>
+  Buffer.from(`${Math.max(0, Math.floor(atMs))}.2 ${text}`)
+
 export const decodeStep = (value: Uint8Array): StepRecord => {
   const all = textOf(value)
   const end = all.indexOf(" ")
-  return { atMs: Number(all.slice(0, end)), text: all.slice(end + 1) }
+  const time = all.slice(0, end)
+  return { atMs: Math.floor(Number(time)), text: all.slice(end + 1), isOrdered: time.endsWith(".2") }
 }

@@ -7,7 +7,7 @@ import { flowKeysOf } from "./FlowRecords.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
 import type { Action, BulkResult, NewStep, Outcome } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
-import { newerWorkerMs, stepKeysMax } from "./Limits.ts"
+import { jobsMax, newerWorkerMs, stepKeysMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
 import { fits, type QueueKeys, readsHistories } from "./QueueKeys.ts"
 import { decodeHeader } from "./QueueRecords.ts"
@@ -59,21 +59,28 @@ export const resumed = (store: Keys, header: JobHeader): JobHeader => {
 /** Workers of format 1 would run a failed step again, or take a repeated name for a mistake. */
 const newerPaths: ReadonlyArray<string> = ["failed/", "attempt/", "+sleep/", "+wait/", "ended/"]
 
+export const isNewer = (worker: string): boolean => worker.endsWith(readsHistories)
+
+export const wouldMisread = (store: Keys, keys: QueueKeys, worker: string, id: string): boolean => {
+  if (isNewer(worker) || !hasRule(store, "histories") || store.get(keys.log(id)) === undefined) return false
+  const since = store.get(keys.job(id))?.createRevision ?? Infinity
+  return newerPaths.some((path) => store.first(keys.stepsOf(id) + path, 1).some(({ revision }) => revision > since))
+}
+
 /** Delays a waiting job, and returns true, if this worker would misread its history. */
 export const leaveToNewer = (
   { keys, moves, store, timeMs }: RuleContext,
   worker: string,
   { header, id, stored }: { readonly header: JobHeader; readonly id: string; readonly stored: Stored }
 ): boolean => {
-  if (worker.endsWith(readsHistories) || !hasRule(store, "histories") || !store.get(keys.log(id))) return false
-  const since = store.get(keys.job(id))?.createRevision ?? Infinity
-  const has = (path: string): boolean => store.first(keys.stepsOf(id) + path, 1).some((one) => one.revision > since)
-  if (!newerPaths.some(has)) return false
+  if (!wouldMisread(store, keys, worker, id)) return false
   // The check of an earlier job can have withdrawn this one.
   if (store.get(stored.key) === undefined) return true
   store.delete(stored.key)
   const reason = "a worker of an earlier version can't read the history of this job; start a worker of this version"
-  moves.delay(id, header, timeMs + newerWorkerMs, newerWorkerMs, reason)
+  const hasNewer = store.first(keys.workers, jobsMax).some(({ key }) => isNewer(key))
+  const delayMs = hasNewer ? newerWorkerMs.present : newerWorkerMs.absent
+  moves.delay(id, header, timeMs + delayMs, delayMs, reason)
   return true
 }
 

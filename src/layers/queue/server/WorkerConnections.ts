@@ -14,9 +14,11 @@ import type { LocalStore } from "../../kv/store/LocalStore.ts"
 import * as Suspects from "../model/CrashRules.ts"
 import { deliveries } from "../model/JobCodecs.ts"
 import { type Delivery, type DispatchedJob, toCommands } from "../model/JobCommands.ts"
+import type { Keys } from "../model/JobMoves.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey } from "../model/QueueKeys.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
 import { hasRule } from "../model/RuleLevels.ts"
+import { isNewer, wouldMisread } from "../model/StepRules.ts"
 import { keysIn } from "./JobExecution.ts"
 
 /** The next worker is woken if one has not asked for jobs after this time. */
@@ -35,6 +37,11 @@ interface Workers {
   /** The room of workers that were woken, and will ask in a moment. */
   readonly woken: Map<string, { readonly room: number }>
 }
+
+/** Returns true if the next job would only be delayed by the request of an earlier worker. */
+const isForNewer = (store: Keys, { all, keys }: Workers, worker: string): boolean =>
+  !isNewer(worker) && [...all.keys()].some(isNewer)
+  && store.first(keys.waiting, 1).some(({ key }) => wouldMisread(store, keys, worker, splitKey(keys.waiting, key).id))
 
 export class WorkerConnections {
   readonly #store: LocalStore
@@ -106,6 +113,7 @@ export class WorkerConnections {
       const wake = { room }
       if (jobs <= asked || subscriber === undefined) return
       if (waiting - suspects <= asked && Suspects.allowed(store, keys, worker, 1).length === 0) continue
+      if (isForNewer(store, workers, worker)) continue
       asked += room
       idle.delete(worker)
       woken.set(worker, wake)

@@ -49,6 +49,8 @@ export interface Failure {
 /** The calls that must begin before a replay passes a point, and the last record up to there. */
 export interface Gate {
   readonly begun: Array<string>
+  /** True with records of format 1, whose calls may be inside of a step or behind an error. */
+  isGuessed?: boolean
   slowMs: number
   /** True if the steps that were too slow for a timer at this point get another chance. */
   isLifted?: boolean
@@ -103,7 +105,8 @@ export class Timeline {
     this.reach(record)
   }
 
-  reach({ atMs, revision }: StoredRecord): void {
+  reach({ atMs, isOrdered, revision }: StoredRecord): void {
+    if (isOrdered !== true) this.tail.isGuessed = true
     this.tail.atMs = Math.max(this.tail.atMs, atMs)
     this.tail.revision = revision
   }

@@ -54,7 +54,7 @@ export class Patience {
     const mustRun = (id: string): boolean => !entryOf.has(id) && (reopenedAt.has(id) || !begunAt.has(id))
     const isRetry = gate.slowMs === 0 && asking.some((id) => mustRun(id) && reopenedAt.has(id))
     // A timer of the work must not end a step that only waits for its turn.
-    if (gate.isLifted === true || isRetry || asking.every(mustRun)) {
+    if (gate.isLifted === true || gate.isGuessed === true || isRetry || asking.every(mustRun)) {
       return sinceMs + Math.min(this.#ms, changedWorkMs) - nowMs
     }
     const isOnCourse = asking.every((id) => !mustRun(id) && (begunAt.get(id) ?? Infinity) <= position)

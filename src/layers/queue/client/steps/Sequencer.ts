@@ -304,7 +304,8 @@ export class Sequencer {
     }
     const leftMs = this.#patience.leftMs(replay.timeline, gate, position, [...this.#asking.keys()])
     if (leftMs > 0) return yield* Effect.timeoutOption(this.#hasChanged.await, leftMs)
-    yield* this.#onJump(replay.missingAt(gate), asking.some(({ id }) => !begunAt.has(id) && !reopenedAt.has(id)))
+    const missing = gate.isGuessed === true ? undefined : replay.missingAt(gate)
+    yield* this.#onJump(missing, asking.some(({ id }) => !begunAt.has(id) && !reopenedAt.has(id)))
     this.#patience.jump()
     const entry = replay.jump()
     return entry && (yield* this.#give(replay, entry))

@@ -33,7 +33,7 @@ export interface StepOptions<A> {
  * Options of a message.
  *
  * @category options
- * @since 0.2.0
+ * @since 0.3.0
  */
 export interface SendOptions {
   /** Lets the message queue up behind others of its name. One with a repeated key is dropped. */
@@ -96,12 +96,12 @@ export interface Steps {
     options?: O & StepOptions<A> & StepRetries
   ) => Effect.Effect<ResultOf<A, O>, E | FailureOf<T> | StepError, R>
   /** Lets the job leave its worker for a time, or until a date. That interrupts the work. */
-  readonly sleep: (name: string, until: Until) => Effect.Effect<void, StepError>
+  sleep(name: string, until: Until): Effect.Effect<void, StepError>
   /** Waits in the same way for the next message with this name. Has none after `timeout`. */
-  readonly waitFor: <A = unknown>(
+  waitFor<A = unknown>(
     name: string,
     options?: StepOptions<A> & { readonly timeout?: Until | undefined }
-  ) => Effect.Effect<Option.Option<A>, StepError>
+  ): Effect.Effect<Option.Option<A>, StepError>
   /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
   readonly waitForChildren: (
     name: string,

@@ -6,7 +6,7 @@ import { isPassing, pauses } from "../../../coordination/TransientFailures.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
 import { valueBytesMax } from "../../../kv/model/Limits.ts"
 import { roomMs } from "../../model/Limits.ts"
-import { decodeStep, encodeStep, parsePath, type StepRecord, unreadKey } from "../../model/StepRecords.ts"
+import { decodeStep, encodeOrdered, parsePath, type StepRecord, unreadKey } from "../../model/StepRecords.ts"
 import type { HeldJob } from "../HeldJobs.ts"
 import { JobLost, Unrecoverable } from "../JobErrors.ts"
 import { isFull, isRefused, type QueueClient, type RequestError } from "../QueueClient.ts"
@@ -194,7 +194,7 @@ export class StepJournal {
     return Effect.map(this.#queue.clock.nowMs, (nowMs) => ({
       condition: Txn.every(this.#isHeld, Txn.revision(key).isBelow(this.#since + 1)),
       // The steps go with the log.
-      operation: Txn.all(Txn.put(key, encodeStep(nowMs, text)), Txn.if(Txn.isMissing(log)).then(Txn.put(log, "")))
+      operation: Txn.all(Txn.put(key, encodeOrdered(nowMs, text)), Txn.if(Txn.isMissing(log)).then(Txn.put(log, "")))
     }))
   }
 
@@ -225,7 +225,7 @@ export class StepJournal {
       const atMs = record.atMs ?? (yield* this.#queue.clock.nowMs)
       const { id, revision, worker } = this.#job
       const steps = [record, note, this.takeLines()].flatMap((one) =>
-        one === undefined ? [] : [{ worker, id, revision, name: one.path, value: encodeStep(atMs, one.text) }]
+        one === undefined ? [] : [{ worker, id, revision, name: one.path, value: encodeOrdered(atMs, one.text) }]
       )
       const tooLarge = (bytes: number) =>
         Effect.fail(unstorable(parsePath(path).name, `it has over ${bytes} bytes; store it elsewhere`))
@@ -246,7 +246,7 @@ export class StepJournal {
       const deletes = gone.map((path) =>
         path.endsWith("/") ? Txn.delete({ prefix: this.#prefix + path }) : Txn.delete(this.#prefix + path)
       )
-      const puts = [...put].map(([path, text]) => Txn.put(this.#prefix + path, encodeStep(nowMs, text)))
+      const puts = [...put].map(([path, text]) => Txn.put(this.#prefix + path, encodeOrdered(nowMs, text)))
       const run = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
         this.#queue.store.txn(Txn.if(this.#isHeld).then(...operations))
       const done = yield* this.patiently(Effect.catchIf(run([...deletes, ...puts]), isRefused, () => run(deletes)))

@@ -28,8 +28,8 @@ export const revisionOf = (key: string) => Txn.range({ key }, { keysOnly: true }
 
 const merge = (known: Records, prefix: string, since: number, entries: ReadonlyArray<Entry>): Records => {
   const fresh = entries.filter(({ revision }) => revision > since).map(({ key, revision, value }) => {
-    const { atMs, text } = decodeStep(value)
-    return [key.slice(prefix.length), { atMs, text, revision } satisfies StoredRecord] as const
+    const { atMs, isOrdered, text } = decodeStep(value)
+    return [key.slice(prefix.length), { atMs, text, isOrdered, revision } satisfies StoredRecord] as const
   })
   const records = new Map(known)
   for (const [path, record] of inOrder(fresh)) {
