@@ -4,6 +4,7 @@
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import { types } from "node:util"
 import * as ErrorIdentity from "../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../services/ErrorResponse.ts"
 
@@ -56,7 +57,8 @@ const ofProgram = new WeakSet<object>()
 
 /** Marks an error of the program, so that it reaches the caller unchanged. Returns it. */
 export const passOn = <E>(error: E): E => {
-  if (error instanceof Error) ofProgram.add(error)
+  // The copy of a step's error would take `instanceof` for a check by the program.
+  if (types.isNativeError(error)) ofProgram.add(error)
   return error
 }
 

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { Unrecoverable } from "../layers/queue/client/JobErrors.ts"
 import { Within } from "../layers/queue/client/steps/CallScope.ts"
+import { isCopy } from "../layers/queue/client/steps/ErrorCopy.ts"
 import type { Host, JobSteps } from "../layers/queue/client/steps/JobSteps.ts"
 import { forCaller } from "./Errors.ts"
 import { currentPart, type JobLocks } from "./JobLocks.ts"
@@ -34,6 +35,8 @@ const afterMicrotasks = Effect.callback<void>((resume) => {
   const go = (): void => resume(Effect.yieldNow)
   void Promise.resolve().then(() => nextTick === undefined ? go() : nextTick(go))
 })
+
+const forWork = (error: unknown): unknown => isCopy(error) ? error : forCaller(error)
 
 export class StepHost implements Host {
   readonly #attempt: Attempt
@@ -86,7 +89,7 @@ export class StepHost implements Host {
           this.#abandoned.push(reject)
           return locks.abandonStep()
         }
-        if (Exit.isFailure(exit)) return reject(isInterrupted ? readReason() : forCaller(Cause.squash(exit.cause)))
+        if (Exit.isFailure(exit)) return reject(isInterrupted ? readReason() : forWork(Cause.squash(exit.cause)))
         call.isSettled = true
         succeed(exit.value)
       })

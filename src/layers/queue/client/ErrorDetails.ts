@@ -43,7 +43,7 @@ const cut = (text: string, { width }: Walk): string =>
   text.length > width * charactersPerEntry ? `${text.slice(0, width * charactersPerEntry).toWellFormed()}…` : text
 
 /** Applies `toJSON` and `Redactable`, with which values such as `Redacted` hide their content. */
-const publicForm = (given: unknown): unknown => {
+export const publicForm = (given: unknown): unknown => {
   const value = Redactable.redact(given)
   if (ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`
   // Sockets and requests hold raw headers, and say nothing about an error.

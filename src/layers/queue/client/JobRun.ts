@@ -68,14 +68,12 @@ export class JobRun {
     const { header } = this.#job
     const limited = steps?.root.failures.isExhausted(cause) === true ? { ...header, maxAttempts: 0 } : header
     const step = steps?.failed.get(Cause.squash(cause))
+    const ending = afterFailure(this.#worker.queue, limited, this.#options, cause, step)
+    if (steps === undefined) return ending
     // Parallel branches throw their errors one at a time, which must not cost an attempt each.
-    const isFree = steps?.root.failures.isStale(cause) === true && !find(cause, Unrecoverable) &&
-      !find(cause, RetryLater)
-    const ending: Effect.Effect<Ending> = isFree
-      ? Effect.succeed(released)
-      : afterFailure(this.#worker.queue, limited, this.#options, cause, step)
-    return steps === undefined
-      ? ending
-      : Effect.tap(ending, ({ _tag }) => reopen(steps, cause, _tag === "Failed", restore))
+    const isFree = steps.root.failures.isStale(cause) && !find(cause, Unrecoverable) && !find(cause, RetryLater)
+    if (!isFree) return Effect.tap(ending, ({ _tag }) => reopen(steps, cause, _tag === "Failed", restore))
+    // An error that stays would restart the job for ever.
+    return Effect.flatMap(reopen(steps, cause, false, restore), (isDone) => isDone ? Effect.succeed(released) : ending)
   }
 }

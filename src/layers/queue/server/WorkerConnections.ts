@@ -38,10 +38,15 @@ interface Workers {
   readonly woken: Map<string, { readonly room: number }>
 }
 
-/** Returns true if the next job would only be delayed by the request of an earlier worker. */
+/** An earlier worker is woken if it can run one of so many next jobs. */
+const lookAhead = 16
+
+/** Returns true if the next jobs would only be delayed by the request of an earlier worker. */
 const isForNewer = (store: Keys, { all, keys }: Workers, worker: string): boolean =>
   !isNewer(worker) && [...all.keys()].some(isNewer)
-  && store.first(keys.waiting, 1).some(({ key }) => wouldMisread(store, keys, worker, splitKey(keys.waiting, key).id))
+  && store.first(keys.waiting, lookAhead).every(({ key }) =>
+    wouldMisread(store, keys, worker, splitKey(keys.waiting, key).id)
+  )
 
 export class WorkerConnections {
   readonly #store: LocalStore

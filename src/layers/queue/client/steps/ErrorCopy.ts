@@ -6,8 +6,14 @@ import * as Cause from "effect/Cause"
 import type { ErrorClass } from "../../model/JobOptions.ts"
 import { classOf, type StoredError, type StoredObject, type StoredValue } from "./StoredErrors.ts"
 
+const copies = new WeakSet<object>()
+
+/** Titan must pass such an error on without looking at it. */
+export const isCopy = (error: unknown): boolean => copies.has(Object(error))
+
 export class ErrorCopy {
   readonly #listed: ReadonlyArray<ErrorClass>
+  readonly #className: string | undefined
   readonly cause: Cause.Cause<unknown>
   /** The missing parts that code has looked at, such as "the field response.data". */
   readonly missed = new Set<string>()
@@ -16,10 +22,19 @@ export class ErrorCopy {
 
   constructor({ isDefect, value }: StoredError, listed: ReadonlyArray<ErrorClass>) {
     this.#listed = listed
+    this.#className = typeof value === "object" && value?.type === "object" ? value.classes[0] : undefined
     const error = this.#toValue(value, "")
+    copies.add(Object(error))
     this.cause = isDefect === true ? Cause.die(error) : Cause.fail(error)
     this.isListed = listed.some((one) => error instanceof one)
     this.missed.clear()
+  }
+
+  /** Counts a missing class as missed, because checks of symbols or private fields go unnoticed. */
+  suspectClass(): void {
+    if (this.#className !== undefined && classOf(this.#className, this.#listed) === undefined) {
+      this.missed.add(`the class ${this.#className}`)
+    }
   }
 
   #toValue(stored: StoredValue, path: string): unknown {

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { parsePath, pathOf } from "../../model/StepRecords.ts"
 import { RetryLater } from "../JobErrors.ts"
 import { ErrorCopy } from "./ErrorCopy.ts"
-import { attemptsPath, type Entry, type Failure, failureIn } from "./History.ts"
+import { attemptsPath, type Entry, type Failure, failureIn, reopenedRecords } from "./History.ts"
 import type { Call, Sequencer } from "./Sequencer.ts"
 import type { StepError, StepJournal } from "./StepJournal.ts"
 import * as StoredErrors from "./StoredErrors.ts"
@@ -94,6 +94,11 @@ export class Failures {
     }
   }
 
+  /** Notes the errors that the work throws, although an earlier run has gone on after them. */
+  noteThrown(cause: Cause.Cause<unknown>): void {
+    for (const given of this.#thrownBy(cause)) if (this.#unconfirmed.has(given)) given.copy?.suspectClass()
+  }
+
   #isFollowed({ callCount, position = Infinity }: Given): boolean {
     return this.#sequencer.settledCount > callCount || (this.#sequencer.timeline?.lastBegunAt ?? 0) > position
   }
@@ -166,11 +171,7 @@ export class Failures {
   /** Deletes the records, so that a job can fail any number of times without growing. */
   #reopen(all: ReadonlyArray<Given>, isMisread: true | undefined): Effect.Effect<void, StepError> {
     const reopenSome = (some: ReadonlyArray<Given>): Effect.Effect<void, StepError> => {
-      const put = new Map<string, string>()
-      for (const { failure } of some) {
-        put.set(pathOf("retried", parsePath(failure.call).name), JSON.stringify({ ...failure, isMisread }))
-        if (failure.refused !== undefined) put.set(failure.refused, "")
-      }
+      const put = reopenedRecords(some.map(({ failure }) => ({ ...failure, isMisread })))
       const attempts = some.flatMap(({ failure }) => failure.isLast === true ? [attemptsPath(failure.call)] : [])
       return this.#journal.replace([...some.map(({ path }) => path), ...attempts], put)
     }

@@ -3,7 +3,7 @@
  * work has got them, each with the calls that had begun before. `StepRecords.ts` has the format.
  */
 import { escape } from "../../../kv/ReservedPrefixes.ts"
-import { ownFailure, parsePath, type StepRecord } from "../../model/StepRecords.ts"
+import { ownFailure, parsePath, pathOf, type StepRecord } from "../../model/StepRecords.ts"
 import type { StoredError } from "./StoredErrors.ts"
 
 export interface StoredRecord extends StepRecord {
@@ -193,6 +193,16 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
 }
 
 export const failureIn = ({ text }: StepRecord): Failure => JSON.parse(text)
+
+/** Returns the texts that replace reopened failures, by their paths. The last of a name counts. */
+export const reopenedRecords = (failures: ReadonlyArray<Failure>): ReadonlyMap<string, string> => {
+  const records = new Map<string, string>()
+  for (const failure of failures) {
+    records.set(pathOf("retried", parsePath(failure.call).name), JSON.stringify(failure))
+    if (failure.refused !== undefined) records.set(failure.refused, "")
+  }
+  return records
+}
 
 /** Returns the call to which a result or an end belongs, unless a note names another one. */
 export const callOf = (path: string, text: string): string => {

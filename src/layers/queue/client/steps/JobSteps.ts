@@ -216,6 +216,7 @@ export class JobSteps implements RunOfScopes {
         const { scope } = within
         if (scope === undefined || Cause.hasInterruptsOnly(cause)) return Effect.void
         within.hasFailed = true
+        scope.failures.noteThrown(cause)
         scope.sequencer.close()
         const reopen = () => scope.failures.reopen(cause, false, this.host.ignored())
         return scope.sequencer.isDrained.await.pipe(Effect.flatMap(() => checkMisread(cause)), Effect.flatMap(reopen))

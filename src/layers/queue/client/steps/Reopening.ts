@@ -4,17 +4,24 @@ import * as Effect from "effect/Effect"
 import { malformed } from "../../../kv/client/StoreAccess.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
 import { operationsMax } from "../../../kv/model/Limits.ts"
-import { parsePath } from "../../model/StepRecords.ts"
+import { encodeOrdered, parsePath, pathOf } from "../../model/StepRecords.ts"
 import { JobNotFound, JobRunning, named } from "../JobErrors.ts"
 import * as Lookup from "../JobLookup.ts"
-import type { QueueClient } from "../QueueClient.ts"
+import { isRefused, type QueueClient } from "../QueueClient.ts"
 import { changeOne } from "../RetryAndRemove.ts"
-import { failureIn } from "./History.ts"
+import { failureIn, type Records, reopenedRecords } from "./History.ts"
 import { read } from "./StepLookup.ts"
 
 const failureKinds: ReadonlySet<string> = new Set(["failed", "attempt", "retried"])
 
-/** Deletes the errors of a step while its job does not run, and then retries the job. */
+const failuresOf = (records: Records, step: string) =>
+  [...records].flatMap(([path, record]) => {
+    const { kind, name } = parsePath(path)
+    const failure = failureKinds.has(kind) && name !== "" ? failureIn(record) : undefined
+    return failure !== undefined && parsePath(failure.call).name === step ? [{ path, kind, failure }] : []
+  })
+
+/** Reopens the errors of a step while its job does not run, and then retries the job. */
 export const retryStep = Effect.fnUntraced(function*(queue: QueueClient, id: string, step: string) {
   const { keys, store } = queue
   const job = { queue: keys.name, id }
@@ -24,15 +31,27 @@ export const retryStep = Effect.fnUntraced(function*(queue: QueueClient, id: str
   if (place.state === "completed") {
     return yield* malformed(`${named(job)} has completed; a retry would run all its steps`)
   }
-  const paths = [...(yield* read(queue, id))?.records ?? []].flatMap(([path, record]) => {
-    const { kind, name } = parsePath(path)
-    return failureKinds.has(kind) && name !== "" && parsePath(failureIn(record).call).name === step ? [path] : []
-  })
-  if (paths.length === 0) return yield* malformed(`${named(job)} has no failed step ${JSON.stringify(step)}`)
+  const records: Records = (yield* read(queue, id))?.records ?? new Map()
+  const found = failuresOf(records, step)
+  if (found.length === 0) return yield* malformed(`${named(job)} has no failed step ${JSON.stringify(step)}`)
+  const results = [pathOf("step", step), pathOf("transaction", step), found.at(-1)?.failure.scope ?? ""]
+  const finished = results.find((path) => records.has(path))
+  if (finished !== undefined) {
+    const name = JSON.stringify(parsePath(finished).name)
+    return yield* malformed(`${named(job)} has finished step ${name}, whose result stays; add a new job instead`)
+  }
   const isUnchanged = Txn.revision(place.entry.key).is(place.entry.revision)
-  for (const some of Array.chunksOf(paths.filter((path) => !path.startsWith("retried/")), operationsMax / 2)) {
-    const deletes = some.map((path) => Txn.delete(keys.stepsOf(id) + path))
-    if (!(yield* store.txn(Txn.if(isUnchanged).then(...deletes))).succeeded) return yield* new JobRunning(job)
+  const write = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
+    store.txn(Txn.if(isUnchanged).then(...operations))
+  const nowMs = yield* queue.clock.nowMs
+  for (const some of Array.chunksOf(found.filter(({ kind }) => kind !== "retried"), operationsMax / 4)) {
+    const deletes = some.map(({ path }) => Txn.delete(keys.stepsOf(id) + path))
+    const reopened = reopenedRecords(
+      some.flatMap(({ failure, kind }) => kind === "failed" ? [failure] : []).toReversed()
+    )
+    const puts = [...reopened].map(([path, text]) => Txn.put(keys.stepsOf(id) + path, encodeOrdered(nowMs, text)))
+    const { succeeded } = yield* Effect.catchIf(write([...deletes, ...puts]), isRefused, () => write(deletes))
+    if (!succeeded) return yield* new JobRunning(job)
   }
   yield* Effect.catchTag(changeOne(store, keys, id, "retry"), "JobRunning", () => Effect.void)
 })

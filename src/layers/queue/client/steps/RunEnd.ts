@@ -48,6 +48,7 @@ export const endSteps = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore) {
     const cause = exit !== undefined && Exit.isFailure(exit) ? exit.cause : undefined
     run.root.sequencer.close()
+    if (cause !== undefined) run.root.failures.noteThrown(cause)
     for (const part of run.root.failures.missed) {
       yield* run.worker.steps.warnOnce(
         `has looked at ${part} of a step's stored error, which lacks it; list the error's class in the worker's option errors, or decide inside the step and throw a plain error`
@@ -71,8 +72,8 @@ export const endSteps = Effect.fnUntraced(
 )
 
 /**
- * Lets the steps run again with which an attempt has failed. If that is not stored, the next
- * attempt gets the same errors, and reopens them.
+ * Lets the steps run again with which an attempt has failed. Returns false if that is refused.
+ * The next attempt then gets the same errors, and reopens them.
  */
 export const reopen = (run: JobSteps, cause: Cause.Cause<unknown>, isForGood: boolean, restore: Restore) => {
   const { failures, sequencer } = run.root
@@ -82,11 +83,15 @@ export const reopen = (run: JobSteps, cause: Cause.Cause<unknown>, isForGood: bo
   const isTimeout = [...thrownBy(cause)].some((error) => Object(error).name === "TimeoutError")
   // The work may have failed because a timer has won against a step, as it would in each replay.
   const liftsTimers = hasSlowCalls && isOwn && (isStuck || isForGood || isTimeout)
-  const write = Effect.ignore(Effect.all([
+  const write = Effect.isSuccess(Effect.all([
     failures.reopen(cause, isForGood, run.host.ignored()),
     liftsTimers ? run.journal.replace([], new Map([[ownFailure, ""]])) : Effect.void,
     isStuck ? warnOfKept(run) : Effect.void
   ]))
-  const hurry = () => run.job.isLost === true ? Effect.void : briefly(run.queue.store, Effect.interruptible(write))
-  return Effect.exit(Effect.onInterrupt(restore(write), hurry))
+  const hurry = () =>
+    run.job.isLost === true ? Effect.void : briefly(run.queue.store, Effect.interruptible(Effect.asVoid(write)))
+  return Effect.catchCause(
+    Effect.onInterrupt(restore(write), hurry),
+    (ended) => Effect.succeed(Cause.hasInterruptsOnly(ended))
+  )
 }

@@ -3,10 +3,11 @@ import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
+import { Buffer } from "node:buffer"
 import { types } from "node:util"
 import * as ErrorIdentity from "../../../../services/ErrorIdentity.ts"
 import type { ErrorClass } from "../../model/JobOptions.ts"
-import { orElse, secretPattern, urlSecrets } from "../ErrorDetails.ts"
+import { orElse, publicForm, secretPattern, urlSecrets } from "../ErrorDetails.ts"
 
 export interface StoredObject {
   readonly type: "object"
@@ -35,7 +36,7 @@ export interface StoredError {
   readonly isDefect?: true
 }
 
-const charactersMax = 16 << 10
+const bytesMax = 16 << 10
 const stackMax = 1000
 const depthMax = 6
 
@@ -82,7 +83,15 @@ const prototypesOf = (value: object): ReadonlyArray<object> => {
 const gettersOf = (prototype: object): ReadonlyArray<string> =>
   Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([name, { get }]) => get ? [name] : [])
 
-const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value)
+/** The native check comes first, because an `ErrorCopy` would notice `instanceof`. */
+const isError = (value: unknown): value is Error => types.isNativeError(value) || value instanceof Error
+
+const standardNames: ReadonlySet<string> = new Set(["_tag", "name", "message", "code", "cause", "errors"])
+
+/** Returns true if an object keeps a field of its own out of `shown`, its public form. */
+const isConcealed = (owner: object, shown: object, name: string): boolean =>
+  Object.hasOwn(owner, name) && !(isError(owner) && standardNames.has(name))
+  && !(Object.prototype.propertyIsEnumerable.call(shown, name) && Reflect.get(shown, name) === Reflect.get(owner, name))
 
 const gap: StoredValue = { type: "gap" }
 
@@ -120,12 +129,17 @@ const toObject = (value: object, outer: Walk): StoredValue => {
   const prototypes = prototypesOf(value)
   const isThrown = isError(value) || outer.path.length === 0
   const walk: Walk = { ...outer, path: [...outer.path, value], keepsText: outer.keepsText || isThrown }
-  const isOwn = "_tag" in value || outer.listed.some((one) => value instanceof one)
-  const keepsNestedText = isError(value) ? isOwn : walk.keepsText
+  const isListed = outer.listed.some((one) => value instanceof one)
+  const keepsNestedText = isError(value) ? isListed || "_tag" in value : walk.keepsText
   const names = Object.keys(value)
   if (!isThrown && (prototypes.length > 0 || names.length > 4 * walk.width)) return gap
+  const shown: object = orElse(() => Object(publicForm(value)), {})
+  const toOne = (name: string): StoredValue =>
+    !isListed && isConcealed(value, shown, name)
+      ? toField(value, name, { ...walk, keepsText: false }, false)
+      : toField(value, name, walk, keepsNestedText)
   const toFields = (some: Iterable<string>): Record<string, StoredValue> =>
-    Object.fromEntries([...some].map((name) => [name, orElse(() => toField(value, name, walk, keepsNestedText), gap)]))
+    Object.fromEntries([...some].map((name) => [name, orElse(() => toOne(name), gap)]))
   const inherited = ["_tag", "name", "message"].filter((name) => name in value).concat(prototypes.flatMap(gettersOf))
   const others = new Set(
     [...Object.getOwnPropertyNames(value), ...inherited].filter((name) =>
@@ -147,11 +161,12 @@ const toValue = (value: unknown, walk: Walk): StoredValue => {
   if (typeof value === "number") return Number.isFinite(value) ? value : { type: "number", text: `${value}` }
   if (typeof value === "bigint") return { type: "bigint", text: `${value}` }
   if (typeof value === "string") {
-    return walk.keepsText ? toText(value, value.slice(0, charactersMax).replace(urlSecrets, "<redacted>"), walk) : gap
+    return walk.keepsText ? toText(value, value.slice(0, bytesMax).replace(urlSecrets, "<redacted>"), walk) : gap
   }
   if (typeof value !== "object" || walk.path.includes(value) || walk.path.length >= Math.min(depthMax, walk.width)) {
     return gap
   }
+  if (ArrayBuffer.isView(value)) return gap
   if (types.isDate(value)) return { type: "date", text: `${value.getTime()}` }
   if (!Array.isArray(value)) return toObject(value, walk)
   const inner: Walk = { ...walk, path: [...walk.path, value] }
@@ -166,12 +181,13 @@ export const brief = (name: string, message: string): StoredError => (
 /** The walks get narrower until one fits, so that a huge field displaces no small one. */
 export const store = (cause: Cause.Cause<unknown>, listed: ReadonlyArray<ErrorClass>): StoredError => {
   for (let width = 256; width >= 1; width /= 4) {
-    const budget = { characters: charactersMax }
+    const budget = { characters: bytesMax }
     const value: StoredValue = orElse(
       () => toValue(Cause.squash(cause), { listed, width, budget, path: [], keepsText: true }),
       gap
     )
-    if (budget.characters >= 0 && value !== gap) return Cause.hasFails(cause) ? { value } : { value, isDefect: true }
+    const stored: StoredError = Cause.hasFails(cause) ? { value } : { value, isDefect: true }
+    if (budget.characters >= 0 && value !== gap && Buffer.byteLength(JSON.stringify(stored)) <= bytesMax) return stored
   }
   return brief("Error", "the error of the step can't be stored")
 }
@@ -204,7 +220,7 @@ const partsOf = (error: unknown): ReadonlyArray<unknown> => {
   if (!Predicate.isObject(error)) return []
   const parts = [
     error.cause,
-    ...Array.isArray(error.errors) ? error.errors : [],
+    ..."errors" in error && Array.isArray(error.errors) ? error.errors : [],
     ...Object.values(error).filter(isError)
   ]
   return parts.filter((part) => part !== undefined)
