@@ -5,6 +5,12 @@ const simulated = { rule: "programs", caughtBy: "simulation", clients: "programs
 
 const journal = "src/layers/queue/client/steps/StepJournal.ts"
 
+const testedIn = (file: string) => ({ rule: "programs", caughtBy: "tests", tests: [file] } as const)
+
+const inErrors = testedIn("test/promise/JobStepsErrors.test.ts")
+const inWaits = testedIn("test/promise/JobStepsWaits.test.ts")
+const inEffect = testedIn("test/layers/queue/client/steps/StepApiHistory.test.ts")
+
 export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS1",
@@ -30,7 +36,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JS3",
     bug: "a transaction commits without its record",
     file: journal,
-    find: "Txn.put(key, encodeStep(nowMs, text)), ",
+    find: "Txn.put(key, encodeOrdered(nowMs, text)), ",
     replace: "",
     ...simulated,
     property: /^a step has one result|^a transaction takes effect once/
@@ -52,5 +58,95 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "const next = { _tag: \"Live\" } as ReturnType<Replay[\"next\"]>",
     ...simulated,
     property: /^a step has one result/
+  },
+  {
+    id: "JS6",
+    bug: "a caught error is not stored",
+    file: "src/layers/queue/client/steps/StepCalls.ts",
+    find: "isKept ? failures.store(call, exit.cause) : exit",
+    replace: "exit",
+    ...inErrors,
+    property: /is the same after a wait/
+  },
+  {
+    id: "JS7",
+    bug: "a retry runs a compensated step again",
+    file: "src/layers/queue/client/steps/Failures.ts",
+    find: "hasNewAttempts && isUnused",
+    replace: "hasNewAttempts",
+    ...inErrors,
+    property: /never runs again once the work has compensated/
+  },
+  {
+    id: "JS8",
+    bug: "RetryLater uses an attempt of a step",
+    file: "src/layers/queue/client/steps/StepCalls.ts",
+    find: "find(exit.cause, RetryLater)?.when",
+    replace: "undefined as RetryLater[\"when\"] | undefined",
+    ...inErrors,
+    property: /pauses for `RetryLater`/
+  },
+  {
+    id: "JS9",
+    bug: "a replay does not wait for a timer that has won against a step",
+    file: "src/layers/queue/client/steps/Patience.ts",
+    find: "this.#ms + Math.max(0, slowMs)",
+    replace: "this.#ms",
+    ...inWaits,
+    property: /lets a timer of the work win/
+  },
+  {
+    id: "JS10",
+    bug: "the clean-ups of a completed job run beside its steps",
+    file: "src/layers/queue/client/steps/CleanUps.ts",
+    find: "!isCompleted || isDrained.isOpen()",
+    replace: "true",
+    ...inWaits,
+    property: /wait for a running step if the job completes/
+  },
+  {
+    id: "JS11",
+    bug: "clean-ups run in the order of their calls",
+    file: "src/layers/queue/client/steps/CleanUps.ts",
+    find: ".splice(0).toReversed()",
+    replace: ".splice(0)",
+    ...inEffect,
+    property: /each run ends with its clean-ups/
+  },
+  {
+    id: "JS12",
+    bug: "an interrupted wait takes its message with it",
+    file: "src/layers/queue/client/steps/WaitCalls.ts",
+    find: "isInterrupted ? undefined : this.#place",
+    replace: "this.#place",
+    ...inEffect,
+    property: /leaves the message of an interrupted wait/
+  },
+  {
+    id: "JS13",
+    bug: "a transaction ignores its attempts",
+    file: "src/layers/queue/client/steps/StepCalls.ts",
+    find: "known === undefined ? retries : {}",
+    replace: "{}",
+    ...inEffect,
+    property: /attempts of its own/
+  },
+  {
+    id: "JS14",
+    bug: "a stored error has its password",
+    file: "src/layers/queue/client/steps/StoredErrors.ts",
+    find: "secretPattern.test(name) && value !== undefined",
+    replace: "false",
+    ...testedIn("test/layers/queue/client/steps/StoredErrors.test.ts"),
+    property: /but no secrets/
+  },
+  {
+    id: "JS15",
+    bug: "a cached history keeps a reopened failure",
+    file: "src/layers/queue/client/steps/StepLookup.ts",
+    find: " && merged.size + markers === fresh.count",
+    replace: "",
+    ...testedIn("test/layers/queue/client/steps/StepLookup.test.ts"),
+    property: /is dropped once one has gone/
   }
 ]

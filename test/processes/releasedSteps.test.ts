@@ -11,6 +11,7 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../src/layers/queue/JobQueue.ts"
+import { newerWorkerMs } from "../../src/layers/queue/model/Limits.ts"
 import * as Database from "../../src/layers/sql/Database.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { inBackground } from "../layers/queue/QueueProcesses.ts"
@@ -68,7 +69,7 @@ const start = Effect.fnUntraced(function*(server: Side, options: Partial<TestClu
     yield* shift(from === "released" ? "current" : "released", work)
     return yield* read
   })
-  return { client, handOver, read, shift, steps, workers }
+  return { client, handOver, queues, read, shift, steps, workers }
 })
 
 const go = (job: JobQueue.JobWithSteps) => Effect.map(job.waitFor("go"), Option.getOrNull)
@@ -192,9 +193,26 @@ describeWith(["the git history"], "at feature level 5, a released worker never g
         const { handOver, read, shift, steps, workers } = yield* start("current")
         assert.oneOf((yield* handOver("current", expected.work)).state, ["delayed", "waiting"])
         assert.deepStrictEqual([...workers], ["current"])
+        yield* TestClock.adjust(newerWorkerMs.absent)
         yield* shift("current", expected.work)
         assert.deepInclude(yield* read, { state: "completed", attempts: 1, result: expected.result })
         assert.deepStrictEqual(steps, expected.steps)
       }))
   }
+})
+
+describeWith(["the git history"], "an idle released worker", () => {
+  it.effect("gets a job behind one that needs a newer worker, which is busy", () =>
+    Effect.gen(function*() {
+      const { queues: { current, released }, shift } = yield* start("current")
+      yield* shift("current", caught)
+      yield* inBackground(current.work(() => Effect.never))
+      yield* Effect.andThen(run(current.add("long")), TestClock.adjust("1 second"))
+      const done: Array<string> = []
+      yield* inBackground(released.work((payload) => Effect.sync(() => done.push(payload))))
+      yield* TestClock.adjust("1 second")
+      yield* run(Effect.andThen(current.send("a", "go", "message"), current.add("plain")))
+      yield* TestClock.adjust("2 seconds")
+      assert.deepStrictEqual(done, ["plain"])
+    }))
 })

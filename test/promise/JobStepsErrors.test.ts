@@ -1,4 +1,5 @@
 /** Errors of steps in the history of a job, and steps with their own attempts. */
+import * as Data from "effect/Data"
 import { assert, describe, it } from "vitest"
 import { RetryLater, Unrecoverable } from "../../src/promise.ts"
 import { failure, start, startWithWarnings } from "./jobCluster.ts"
@@ -6,6 +7,8 @@ import { failure, start, startWithWarnings } from "./jobCluster.ts"
 class CardError extends Error {
   readonly code = 51
 }
+
+class Declined extends Data.TaggedError("Declined") {}
 
 const decline = (seen: Array<unknown>) => () => Promise.reject(new CardError(`try ${seen.push("card")}`))
 
@@ -71,6 +74,17 @@ describe("an error that the work catches", () => {
     assert.include(warnings.join(), "has looked at the class CardError")
   })
 
+  it("is made anew if the work throws it after a check that the copy can't notice", async () => {
+    const { jobs, seen } = await start()
+    const mark = Symbol()
+    const charge = () => Promise.reject(Object.assign(new CardError(), { [mark]: seen.push("card") }))
+    void jobs.work((_, job) =>
+      job.step("card", charge).catch((error) => mark in error ? job.sleep("grace", 2000) : Promise.reject(error))
+    )
+    await jobs.run(1, { attempts: 1 })
+    assert.deepStrictEqual(seen, ["card", "card"])
+  })
+
   it("stays after a deployment adds a step behind it, and runs again only after `retryStep`", async () => {
     const { advance, jobs, seen } = await start()
     const names = ["invoice"]
@@ -116,6 +130,22 @@ describe("an error that the work throws", () => {
     assert.include(await failure(jobs.run(1, { attempts: 3 })), "after 3 attempts")
     assert.deepStrictEqual(seen, ["card", "alert", "card", "card"])
   })
+
+  it.each([new CardError(), new Declined()])(
+    "after a wait needs no class, and causes no warning: %s",
+    async (error) => {
+      const { jobs, seen, warnings } = await startWithWarnings()
+      void jobs.work((_, job) =>
+        job.step("card", () => seen.push("card") && Promise.reject(error)).catch(async (thrown) => {
+          await job.sleep("grace", "2 seconds")
+          throw thrown
+        })
+      )
+      await failure(jobs.run(1, { attempts: 1 }))
+      assert.deepStrictEqual(seen, ["card"])
+      assert.notInclude(warnings.join(), "stored error")
+    }
+  )
 
   it("costs parallel branches one attempt together, and lets no short timer end their steps", async () => {
     const { jobs, titan } = await start()
@@ -229,5 +259,31 @@ describe("a step with attempts", () => {
     assert.include(await failure(jobs.run(retries)), "no such card")
     assert.include(await failure(jobs.run({ attempts: 0 })), "attempts must be a whole number from 1 to 1000")
     assert.include(await failure(jobs.run({ backoff: "soon" })), "backoff must be a duration")
+  })
+})
+
+describe("retryStep", () => {
+  it("lets a waiting job take the other branch, without a warning", async () => {
+    const { advance, jobs, seen, warnings } = await startWithWarnings()
+    const charge = () => seen.push("card") === 1 ? Promise.reject(new Error("busy")) : "paid"
+    void jobs.work((_, job) => job.step("card", charge, { attempts: 1 }).catch(() => job.waitFor("invoice")))
+    await jobs.add(1, { id: "a" })
+    await advance("1 minute")
+    await jobs.retryStep("a", "card")
+    assert.strictEqual(await jobs.result("a"), "paid")
+    assert.isEmpty(warnings)
+  })
+
+  it("refuses a step that can't run again, because it or the step around it has finished", async () => {
+    const { advance, jobs, seen } = await start()
+    void jobs.work(async (_, job) => {
+      await job.step("card", decline(seen)).catch(() => job.step("card", () => "paid"))
+      await job.step("outer", () => job.step("inner", decline(seen)).catch(() => "unpaid"))
+      await job.waitFor("end")
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("1 minute")
+    assert.include(await failure(jobs.retryStep("a", "card")), "has finished step \"card\"")
+    assert.include(await failure(jobs.retryStep("a", "inner")), "has finished step \"outer\"")
   })
 })

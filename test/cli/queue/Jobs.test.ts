@@ -158,7 +158,8 @@ describe("titan queue send", () => {
       assert.deepInclude(yield* send("shipped", "{\"parcel\":42}"), { code: 0, stdout: "shipped sent to a" })
       assert.deepInclude(yield* send("shipped", "other"), {
         code: 3,
-        stderr: "titan: not applied: the job has a message \"shipped\" already, or waits for it no more"
+        stderr:
+          "titan: not applied: the job has a message \"shipped\" already, or waits for it no more; --key queues up another one"
       })
       yield* watch.printed(/^suspended {2}a {2}until 2/m)
       assert.match((yield* titan("queue", "get", "orders", "a")).stdout, /^ +paid +message +waiting until \S+Z$/m)
@@ -168,6 +169,41 @@ describe("titan queue send", () => {
         code: 3,
         stderr: "titan: not applied: the job \"a\" has ended already"
       })
+    }).pipe(Effect.scoped), 60_000)
+})
+
+describe("titan queue retry-step", () => {
+  it.live("runs a caught step again, whose job then gets the messages of send --key", () =>
+    Effect.gen(function*() {
+      const { titan, url } = yield* serve([])
+      const client = connect({ endpoints: [url] })
+      yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
+      const orders = client.queue("orders")
+      let charges = 0
+      void orders.work(async (_, job) => {
+        await job.step("card", () => assert.isAbove(++charges, 1), { attempts: 1 }).catch(async (error) => {
+          await job.step("alert", () => {})
+          throw error
+        })
+        return [await job.waitFor("item"), await job.waitFor("item")]
+      })
+      yield* Effect.flip(Effect.tryPromise(() => orders.run(1, { id: "a" })))
+
+      const send = (item: string, key: string) => titan("queue", "send", "orders", "a", "item", item, "--key", key)
+      assert.deepInclude(yield* send("1", "tea"), { code: 0, stdout: "item sent to a" })
+      assert.deepInclude(yield* send("2", "tea"), {
+        code: 3,
+        stderr: "titan: not applied: the job has had a message with the key \"tea\", or has completed"
+      })
+      yield* send("3", "jam")
+
+      const retry = (id: string, step: string) => titan("queue", "retry-step", "orders", id, step)
+      assert.strictEqual((yield* retry("b", "card")).code, 3)
+      const wrong = yield* retry("a", "alert")
+      assert.strictEqual(wrong.code, 2)
+      assert.include(wrong.stderr, "has no failed step \"alert\"")
+      assert.deepInclude(yield* retry("a", "card"), { code: 0, stdout: "card of a runs again" })
+      assert.deepStrictEqual(yield* Effect.promise(() => orders.result("a")), [1, 3])
     }).pipe(Effect.scoped), 60_000)
 })
 

@@ -10,30 +10,15 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Tracer from "effect/Tracer"
 import { Buffer } from "node:buffer"
-import * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import type { StepError } from "../../../../../src/layers/queue/client/steps/StepJournal.ts"
-import * as JobQueue from "../../../../../src/layers/queue/JobQueue.ts"
 import { keysOf } from "../../../../../src/layers/queue/model/QueueKeys.ts"
 import * as Database from "../../../../../src/layers/sql/Database.ts"
 import { OutcomeUnknown } from "../../../../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
 import { fill, inBackground, queueOver, startQueuesWith, storeUpTo } from "../../QueueProcesses.ts"
+import { databases, start, startWith } from "./stepCluster.ts"
 
 const run = TestCluster.whileTimePasses
-
-const databases = { shop: { migrations: { "1_t": "create table t (n)" } } }
-
-const startWith = Effect.fnUntraced(function*(options: Partial<TestCluster.Options>) {
-  const cluster = yield* TestCluster.make({ size: 1, seed: 1, ...options })
-  const store = KeyValueClient.make(cluster.client)
-  const making = JobQueue.make({ name: "jobs", payload: Schema.String, attempts: 1 })
-  const jobs = yield* Effect.provideService(making, KeyValueClient.KeyValueClient, store)
-  const seen: Array<unknown> = []
-  const note = (value: unknown) => Effect.sync(() => seen.push(value))
-  return { cluster, store, jobs, seen, note, shop: Database.make(cluster.client, "shop") }
-})
-
-const start = startWith({})
 
 describe("a step", () => {
   it.effect("and a message have the type of their schema in every run", () =>

@@ -2,6 +2,8 @@
 import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Redactable from "effect/Redactable"
+import { Buffer } from "node:buffer"
 import { assert, describe, it } from "vitest"
 import { JobTimedOut, RetryLater } from "../../../../../src/layers/queue/client/JobErrors.ts"
 import { ErrorCopy } from "../../../../../src/layers/queue/client/steps/ErrorCopy.ts"
@@ -56,6 +58,25 @@ describe("a stored error", () => {
     const error = Cause.squash(cause) as HttpError
     assert.deepStrictEqual([error instanceof HttpError, error.response.data.code, error.retries], [true, "no_funds", 3])
     assert.isEmpty(missed)
+  })
+
+  it.each(Object.entries({
+    "toJSON": Object.assign(new Error("no"), { card: "hunter2", toJSON: () => ({ card: "***" }) }),
+    "a nested toJSON": { user: { cards: ["hunter2"], toJSON: () => "ada" } },
+    "Redactable": { user: { card: "hunter2", [Redactable.symbolRedactable]: () => ({}) } },
+    "a field that is not enumerable": Object.defineProperty(new Error("no"), "card", { value: "hunter2" })
+  }))("lacks a text that is hidden by %s", (_, thrown) => {
+    assert.notInclude(JSON.stringify(store(Cause.fail(thrown), [])), "hunter2")
+  })
+
+  it.each(Object.entries({
+    "escapes": "\u0001".repeat(8000),
+    "wide characters": "語".repeat(8000),
+    "gaps": Array.from({ length: 200 }, () => ({ token: 1, secret: 2 }))
+  }))("has at most 16 KiB with many %s, and keeps its small fields", (_, body) => {
+    const text = JSON.stringify(store(Cause.fail({ body, code: "no_funds" }), []))
+    assert.isAtMost(Buffer.byteLength(text), 16 << 10)
+    assert.include(text, "no_funds")
   })
 
   it("notices the missing parts that code looks at", () => {
