@@ -105,6 +105,19 @@ describe("an error that the work catches", () => {
     assert.deepStrictEqual(seen, ["card", "invoice", "audit", "card"])
   })
 
+  it("stays if its class is listed, although a missing field lets the work throw it", async () => {
+    const { jobs, seen, warnings } = await startWithWarnings()
+    const pay = () => Promise.reject(Object.assign(new CardError(), { token: `t${seen.push("card")}` }))
+    void jobs.work(
+      (_, job) =>
+        job.step("card", pay).catch((error) => error.token === "t1" ? job.sleep("grace", 2000) : Promise.reject(error)),
+      { errors: [CardError] }
+    )
+    assert.include(await failure(jobs.run(1, { attempts: 2 })), "after 2 attempts")
+    assert.deepStrictEqual(seen, ["card"])
+    assert.include(warnings.join(), "has looked at the field token")
+  })
+
   it("does not complete the job if it comes from the stop of the worker", async () => {
     const { advance, jobs, titan } = await start()
     const stop = new AbortController()

@@ -106,8 +106,13 @@ export class Failures {
   /** Several steps can fail with one value, such as a text. The latest of them has thrown it. */
   #thrownBy(cause: Cause.Cause<unknown>): ReadonlyArray<Given> {
     if (this.#given.length === 0) return []
+    // An earlier run has compensated for this error, and only a gap in its copy causes the throw.
+    const isMistaken = (given: Given): boolean =>
+      given.copy?.isListed === true && given.copy.missed.size > 0 && this.#unconfirmed.has(given)
     const latest = new Map(this.#given.map((given) => [given.error, given]))
-    return [...StoredErrors.thrownBy(cause)].flatMap((error) => latest.get(error) ?? [])
+    return [...StoredErrors.thrownBy(cause)].flatMap((error) => latest.get(error) ?? []).filter((given) =>
+      !isMistaken(given)
+    )
   }
 
   get mayBeMisread(): boolean {
