@@ -155,7 +155,7 @@ const releaseNext = (context: RuleContext, series: string): void => {
   record(store, keys, series, { next: job.id.slice(series.length) })
 }
 
-/** Brings a series up to date. `key` is that of its record. */
+/** Brings a series up to date. `key` names its record. */
 export const settle = (context: RuleContext, key: string): void => {
   const { keys, store } = context
   const series = `${key.slice(keys.root.length)}/`

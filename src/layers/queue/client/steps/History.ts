@@ -13,7 +13,7 @@ export interface StoredRecord extends StepRecord {
 /** The records of a job by their paths, the oldest first. */
 export type Records = ReadonlyMap<string, StoredRecord>
 
-/** A replay has left the stored order: after the outcome of one call, it gave that of another. */
+/** A replay has left the stored order: the outcome of `to` has followed the outcome of `from`. */
 export type Jump = readonly [from: string, to: string]
 
 /** Adds to the history what other records don't show. A step that runs alone needs none. */
@@ -138,7 +138,7 @@ export class Timeline {
   }
 }
 
-/** Returns the timelines of a job by their scopes. That of its own work has the empty one. */
+/** Returns the timelines of a job by their scopes. The scope of its own work is empty. */
 export const read = (records: Records): ReadonlyMap<string, Timeline> => {
   const timelines = new Map<string, Timeline>()
   const of = (scope: string = ""): Timeline => {

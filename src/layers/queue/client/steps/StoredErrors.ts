@@ -102,7 +102,7 @@ interface Walk {
   readonly budget: { characters: number }
   /** The objects around the present value. */
   readonly path: ReadonlyArray<object>
-  /** False in the nested objects of an error of which the program has said nothing. */
+  /** False in the nested objects of an error that is neither listed nor tagged. */
   readonly keepsText: boolean
 }
 
