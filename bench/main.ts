@@ -52,12 +52,13 @@
  * `--vs dbos` measures jobs of five steps on Titan and on DBOS with PostgreSQL.
  *
  * `--vs dqlite` and `--vs postgres-sql` run the same statements on a database of Titan, and on
- * three servers of dqlite or one of PostgreSQL.
+ * three servers of dqlite or PostgreSQL. `--row` selects rows.
  *
  * These options apply to several benchmarks:
  *
  * - `--seconds`: the length of each measurement (default 4)
  * - `--rounds`: the number of repetitions (default 3)
+ * - `--single-postgres`: leaves out the two standbys of `--vs dbos` and `--vs postgres-sql`
  * - `--peer-protocol`: the protocol between servers, `frames` (default) or `rpc`
  * - `--semi-space`: Node's `--max-semi-space-size` in MiB (default 16); 0 keeps Node's default
  *
@@ -114,6 +115,7 @@ const parse = () =>
     allowPositionals: true,
     options: {
       json: { type: "boolean", default: false },
+      "single-postgres": { type: "boolean", default: false },
       seconds: { type: "string", default: "4" },
       rounds: { type: "string", default: "3" },
       nodes: { type: "string", default: "3" },
@@ -150,14 +152,16 @@ if (!/^[1-9]\d*$/.test(flags.rounds)) refuse(`--rounds ${flags.rounds}: expected
 const semiSpace = flags["semi-space"] === "0" ? [] : [`--max-semi-space-size=${flags["semi-space"]}`]
 const peerProtocol = flags["peer-protocol"]
 if (!["rpc", "frames"].includes(peerProtocol)) refuse(`--peer-protocol ${peerProtocol}: expected rpc or frames`)
-const unknownRow = flags.row.find((row) => !Versus.rowNames.includes(row))
-if (unknownRow !== undefined) refuse(`unknown row ${unknownRow}; choose from ${Versus.rowNames.join(", ")}`)
+const { rowNames } = flags.vs === "dqlite" || flags.vs === "postgres-sql" ? Sql : Versus
+const unknownRow = flags.row.find((row) => !rowNames.includes(row))
+if (unknownRow !== undefined) refuse(`unknown row ${unknownRow}; choose from ${rowNames.join(", ")}`)
 // The servers inherit this environment.
 process.env["TITAN_PEER_PROTOCOL"] = peerProtocol
 const options = {
   seconds: Number(flags.seconds),
   rounds: Number(flags.rounds),
   rows: flags.row,
+  hasStandbys: !flags["single-postgres"],
   svg: flags.svg,
   nodeOptions: semiSpace
 }

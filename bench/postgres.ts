@@ -1,6 +1,6 @@
 /**
- * A PostgreSQL server on loopback with default settings, which include a sync of its log before
- * every acknowledgement.
+ * PostgreSQL on loopback with default settings, which include a sync of its log before every
+ * acknowledgement. With three servers, one of two standbys must have synced it too, as in Raft.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -47,8 +47,41 @@ const unprivileged = (): { readonly uid?: number; readonly gid?: number } => {
   return { uid: idOf("-u"), gid: idOf("-g") }
 }
 
-/** Creates a database below `directory` and starts its server, which ends when the scope closes. */
-export const make = Effect.fnUntraced(function*(directory: string) {
+/** Runs a program of PostgreSQL, and returns its output. */
+const run = (name: string, flags: ReadonlyArray<string>): Effect.Effect<string, Missing> =>
+  Effect.suspend(() => {
+    const done = spawnSync(join(programs(), name), flags, { ...unprivileged(), cwd: "/", encoding: "utf8" })
+    const message = `${name} failed: ${done.error?.message ?? done.stderr + done.stdout}`
+    return done.status === 0 ? Effect.succeed(done.stdout.trim()) : Effect.fail(new Missing({ message }))
+  })
+
+const patiently = { schedule: Schedule.spaced(100), times: 200 }
+
+/** Starts the server of a data directory, which ends when the scope closes. */
+const serve = Effect.fnUntraced(function*(data: string, setting: string) {
+  const port = String(yield* LocalCluster.freePorts(1))
+  const flags = ["-D", data, "-p", port, "-h", "127.0.0.1", "-k", "", "-c", setting]
+  const { pid = 0 } = yield* Effect.acquireRelease(
+    Effect.sync(() => spawn(join(programs(), "postgres"), flags, { ...unprivileged(), cwd: "/", stdio: "ignore" })),
+    // SIGQUIT also ends the processes of the connections.
+    (child) => LocalCluster.stopped(child, "SIGQUIT")
+  )
+  yield* Effect.retry(run("pg_isready", ["-h", "127.0.0.1", "-p", port]), patiently)
+  return { pid, port }
+})
+
+const addStandbys = Effect.fnUntraced(function*(home: string, url: string) {
+  for (const name of ["s1", "s2"]) {
+    yield* run("pg_basebackup", ["-d", url, "-D", join(home, name), "-R", "--checkpoint=fast"])
+    yield* serve(join(home, name), `cluster_name=${name}`)
+  }
+  const voters = run("psql", [url, "-Atc", "select count(*) from pg_stat_replication where sync_state = 'quorum'"])
+  const missing = () => new Missing({ message: "the standbys of PostgreSQL did not connect within 20 s" })
+  yield* Effect.retry(Effect.filterOrFail(voters, (count) => count === "2", missing), patiently)
+})
+
+/** Creates a database below `directory`, and starts its servers. */
+export const make = Effect.fnUntraced(function*(directory: string, hasStandbys: boolean = false) {
   const bin = programs()
   const version = spawnSync(join(bin, "postgres"), ["--version"], { encoding: "utf8" }).stdout
   const user = unprivileged()
@@ -69,28 +102,9 @@ export const make = Effect.fnUntraced(function*(directory: string) {
     const message = `initdb failed. Its user needs access to ${home}.\n${created.error?.message ?? created.stderr}`
     return yield* new Missing({ message })
   }
-  const port = yield* LocalCluster.freePorts(1)
-  const server = yield* Effect.acquireRelease(
-    Effect.sync(() =>
-      spawn(join(bin, "postgres"), ["-D", data, "-p", String(port), "-h", "127.0.0.1", "-k", ""], {
-        ...user,
-        cwd: "/",
-        stdio: "ignore"
-      })
-    ),
-    // SIGQUIT also ends the processes of the connections.
-    (child) => LocalCluster.stopped(child, "SIGQUIT")
-  )
-  const isReady = Effect.suspend(() =>
-    spawnSync(join(bin, "pg_isready"), ["-h", "127.0.0.1", "-p", String(port)]).status === 0
-      ? Effect.void
-      : Effect.fail(new Missing({ message: "PostgreSQL did not start within 20 s" }))
-  )
-  yield* Effect.retry(isReady, { schedule: Schedule.spaced(100), times: 200 })
+  const { pid, port } = yield* serve(data, `synchronous_standby_names=${hasStandbys ? "ANY 1 (s1, s2)" : ""}`)
   const url = `postgres://bench:${password}@127.0.0.1:${port}/postgres`
-  const analyze = Effect.suspend(() => {
-    const { status, stderr } = spawnSync(join(bin, "psql"), [url, "-c", "VACUUM ANALYZE"], { encoding: "utf8" })
-    return status === 0 ? Effect.void : Effect.fail(new Missing({ message: `VACUUM ANALYZE failed: ${stderr}` }))
-  })
-  return { url, version: version.trim(), pid: server.pid ?? 0, analyze } satisfies Postgres
+  if (hasStandbys) yield* addStandbys(home, url)
+  const analyze = Effect.asVoid(run("psql", [url, "-c", "VACUUM ANALYZE"]))
+  return { url, version: version.trim(), pid, analyze } satisfies Postgres
 })

@@ -1,6 +1,6 @@
 /**
- * Compares a database of Titan with dqlite or PostgreSQL. Titan and dqlite have three servers each,
- * and PostgreSQL has one. All sync their logs before they acknowledge a write. One other process
+ * Compares a database of Titan with dqlite or PostgreSQL. Each has three servers, unless PostgreSQL
+ * runs without standbys. All sync their logs before they acknowledge a write. One other process
  * has the callers; only those of the row `local` are in the process of one of Titan's servers.
  */
 import * as Console from "effect/Console"
@@ -32,9 +32,19 @@ const callers: Readonly<Record<Operation, ReadonlyArray<number>>> = {
   local: [64]
 }
 
+const allRows = (Object.entries(callers) as Array<[Operation, ReadonlyArray<number>]>)
+  .flatMap(([operation, counts]) =>
+    counts.map((inFlight) => ({ operation, inFlight, row: `${operation}-${inFlight}` }))
+  )
+
+export const rowNames: ReadonlyArray<string> = allRows.map(({ row }) => row)
+
 interface Options {
   readonly seconds: number
   readonly rounds: number
+  readonly hasStandbys: boolean
+  /** The rows to measure. Default: all. */
+  readonly rows: ReadonlyArray<string>
   readonly nodeOptions: ReadonlyArray<string>
 }
 
@@ -61,7 +71,7 @@ const titan = Effect.fnUntraced(function*(directory: string, options: Options) {
 })
 
 const postgres = Effect.fnUntraced(function*(directory: string, options: Options) {
-  const { analyze, url } = yield* Postgres.make(directory)
+  const { analyze, url } = yield* Postgres.make(directory, options.hasStandbys)
   const load = yield* startLoad(options, { postgres: url })
   yield* Effect.andThen(load("select", 1, { schema }), analyze)
   return load satisfies Measure
@@ -107,17 +117,18 @@ export const bench = Effect.fnUntraced(function*(name: "dqlite" | "postgres", op
   const directory = yield* Directory.make
   const theirs: Measure = name === "dqlite" ? yield* dqlite(directory, options) : yield* postgres(directory, options)
   const ours: Measure = yield* titan(directory, options)
-  const all = Object.entries(callers) as Array<[Operation, ReadonlyArray<number>]>
+  const all = allRows.filter(({ row }) => options.rows.length === 0 || options.rows.includes(row))
   yield* Table.progress("warming up")
-  for (const [operation] of all) yield* Effect.all([theirs(operation, 64), ours(operation, 64)])
+  for (const operation of new Set(all.map((one) => one.operation))) {
+    yield* Effect.all([theirs(operation, 64), ours(operation, 64)])
+  }
   yield* Console.log(`${"row".padEnd(16)}${`${name}/s`.padStart(11)}    Titan/s   ratio`)
   const ratios: Record<string, number> = {}
-  for (const [operation, inFlight] of all.flatMap(([one, counts]) => counts.map((count) => [one, count] as const))) {
+  for (const { inFlight, operation, row } of all) {
     const round = Effect.all([theirs(operation, inFlight), ours(operation, inFlight)])
     const rounds = yield* Effect.replicateEffect(round, options.rounds)
     const a = Table.median(rounds.map((one) => one[0]))
     const b = Table.median(rounds.map((one) => one[1]))
-    const row = `${operation}-${inFlight}`
     ratios[row] = Math.round(100 * b / a) / 100
     yield* Table.progress("")
     yield* Console.log(`${row.padEnd(16)}${Table.cell(a, 11)}${Table.cell(b, 11)}${Table.cell(b / a, 8, 2)}`)

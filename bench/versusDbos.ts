@@ -1,5 +1,5 @@
 /**
- * Compares jobs of five steps: DBOS with one PostgreSQL server, and Titan with three servers. Both
+ * Compares jobs of five steps: DBOS with PostgreSQL, and Titan, with three servers each. Both
  * sync each step to disk before the next one begins, and keep the steps of finished jobs.
  */
 import * as Console from "effect/Console"
@@ -16,6 +16,7 @@ import * as Table from "./table.ts"
 interface Options {
   readonly seconds: number
   readonly rounds: number
+  readonly hasStandbys: boolean
   readonly nodeOptions: ReadonlyArray<string>
 }
 
@@ -52,7 +53,7 @@ export const bench = Effect.fnUntraced(function*(options: Options) {
   if (!existsSync(resolve("bench/dbos/node_modules/@dbos-inc/dbos-sdk"))) {
     return yield* new Postgres.Missing({ message: "--vs dbos needs DBOS: npm ci --prefix bench/dbos" })
   }
-  const postgres = yield* Postgres.make(yield* Directory.make)
+  const postgres = yield* Postgres.make(yield* Directory.make, options.hasStandbys)
   const titan = yield* startTitan(options)
   const dbos = yield* startLoad(options, { postgres: postgres.url })
   yield* Table.progress("warming up")
