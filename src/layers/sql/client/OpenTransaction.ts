@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import { digestOf } from "../model/Digests.ts"
-import { keptBytesMax, longHoldMs } from "../model/Limits.ts"
+import { keptBytesMax, lockHoldMs, longHoldMs } from "../model/Limits.ts"
 import {
   encodeWork,
   type Outcome,
@@ -235,6 +235,16 @@ export class OpenTransaction {
   commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {
     return this.#sendOrLose({ _tag: "Commit", store })
   }
+
+  /**
+   * Waits for the write lock, and keeps it until the end or the idle timeout. The steps so far run
+   * again under it. Returns `Open`, `Conflict` if their results differ, or `Failed`. With
+   * `lockHoldMs` in the constructor, the first statement takes the lock without this request.
+   */
+  readonly lock: Effect.Effect<Outcome, SqlFailure> = Effect.suspend(() => {
+    this.#holdMs = lockHoldMs
+    return this.#sendOrLose({ _tag: "Statements", statements: [] })
+  })
 
   /** Turns the transaction into a migration. Its steps then run again, without foreign keys. */
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {

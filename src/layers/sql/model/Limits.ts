@@ -64,6 +64,9 @@ export const longHoldMs = 1000
 /** Others wait so many milliseconds for the next statement of `begin`. */
 export const beginHoldMs = 1000
 
+/** This `holdMs` asks for the write lock. A leader of level 4 grants its longest turn instead. */
+export const lockHoldMs = 2 ** 31 - 1
+
 /** The most small writes in one command. More would leave the writer idle during their commit. */
 export const groupWritesMax = 32
 
