@@ -1,7 +1,7 @@
 /** Bugs in the leader and the copies of a database, and in the parts of the core that it uses. */
 import type { Canary } from "./canaries.ts"
 
-const chain = "src/layers/sql/server/CommandChain.ts"
+const rules = "src/layers/sql/server/LeaderStep.ts"
 const lead = "src/layers/sql/server/DatabaseLeader.ts"
 const replica = "src/layers/sql/server/StatementReplica.ts"
 const writer = "src/layers/sql/legacy/Writer.ts"
@@ -41,9 +41,9 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB9",
     bug: "a reply leaves before the log has committed the rows that it shows",
-    file: chain,
-    find: "if (this.isBroken || this.#applied === this.#appended) release(",
-    replace: "if (true) release(",
+    file: rules,
+    find: "isCurrent && serial <= applied",
+    replace: "isCurrent",
     property: /Reply before commit/
   },
   {
@@ -79,9 +79,9 @@ export const canaries: ReadonlyArray<Canary> = [
     clients: "databases/deposing",
     id: "DB13",
     bug: "a deposed leader answers the reads of a transaction without a quorum",
-    file: "src/layers/sql/server/RequestOutcomes.ts",
-    find: "Effect.match(node.confirm,",
-    replace: "Effect.match(Effect.void,",
+    file: "src/layers/sql/server/LeaderEvents.ts",
+    find: "Effect.isSuccess(node.confirm)",
+    replace: "Effect.succeed(true)",
     property: /Linearizability/
   },
   {
@@ -90,16 +90,16 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a deposed leader takes back a commit without an entry, so its client commits twice",
     file: lead,
     find: "if (canCommit) this",
-    replace: "if (reply === again) this.#endings.answer(request, reply)\n    else if (canCommit) this",
+    replace: "if (canCommit && reply !== again) this",
     property: /not taken back by a deposed leader/
   },
   {
     ...tested("layers/sql/server/DatabaseLeader"),
     id: "DB15",
     bug: "a transaction whose chain has broken keeps the turn",
-    file: chain,
-    find: "    this.#onBreak()\n",
-    replace: "",
+    file: rules,
+    find: "{ ...unlock(state), replies }",
+    replace: "{ ...state, replies }",
     property: /run again without its rows/
   },
   {

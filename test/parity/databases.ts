@@ -44,6 +44,7 @@ export const databases: ReadonlyArray<Scenario> = [
   },
   {
     claim: "a write overtakes an idle transaction, which then has a conflict",
+    setup: "a short time for statements",
     run: async (titan) => {
       const shop = titan.database("shop")
       const tx = await shop.begin()

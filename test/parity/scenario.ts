@@ -46,7 +46,12 @@ export const setups = {
     recordChanges: false,
     databases: { shop: { migrations }, broken: { migrations: { "1": "create nothing" } } }
   },
-  "a short time for statements": { client, statementMsMax: 1500, databases: { shop: { migrations } } },
+  "a short time for statements": {
+    client,
+    statementMsMax: 1500,
+    transactionIdleMs: 1000,
+    databases: { shop: { migrations } }
+  },
   "the largest values": { client, valueBytesMax: "8MiB", machines: { notes }, databases: { shop: { migrations } } },
   "a client with a short queue": { client: { ...client, waitingMax: 2 } }
 } satisfies Record<string, InMemoryOptions>

@@ -70,10 +70,24 @@ const runProgram = Effect.fnUntraced(function*(clients: Clients, { program }: Wr
   return next.value
 })
 
+/** A function may see tentative rows, so only the reads of its last attempt count, at its end. */
+const inFunction = <A, E>(
+  clients: Clients,
+  body: (clients: Clients, tx: Transaction) => Effect.Effect<A, E>
+): Effect.Effect<A, E | Database.SqlFailure> => {
+  let rows: Array<Row> = []
+  const report = Effect.sync(() => rows.forEach((row) => clients.onRead(row)))
+  const ran = clients.shop.transaction((tx) => {
+    rows = []
+    return body({ ...clients, onRead: (row) => rows.push(row) }, tx)
+  })
+  return Effect.tapError(Effect.tap(ran, report), (error) => hasReason("Constraint")(error) ? report : Effect.void)
+}
+
 /** Returns `undefined` for a transaction that is not committed. */
 export const perform = Effect.fnUntraced(function*(clients: Clients, write: Write) {
   const { coverage, shop, store } = clients
-  if (write.kind === "transaction") return yield* shop.transaction((tx) => runProgram(clients, write, tx))
+  if (write.kind === "transaction") return yield* inFunction(clients, (own, tx) => runProgram(own, write, tx))
   if (write.kind === "begun" || write.kind === "dropped" || write.kind === "rolledBack") {
     const tx = yield* shop.begin
     const row = yield* Effect.onError(runProgram(clients, write, tx), () => tx.rollback)
@@ -144,17 +158,18 @@ export const performAtLevel3 = Effect.fnUntraced(function*(clients: Clients, wri
 
 /** Reads the state twice at the leader's writer, in one transaction. */
 export const readTwice = (
-  { onRead, shop }: Clients,
+  clients: Clients,
   way: "batch" | "transaction" | "begun",
   pauseMs: number
 ): Effect.Effect<ReadonlyArray<Row>, Database.SqlFailure> => {
-  const noted = (result: Database.Result): Row => {
+  const { shop } = clients
+  const noted = ({ onRead }: Clients) => (result: Database.Result): Row => {
     onRead(firstRow(result))
     return firstRow(result)
   }
-  const both = (tx: Transaction) =>
-    Effect.forEach(reads, (sql, i) => Effect.map(Effect.delay(tx.execute(sql), i * pauseMs), noted))
-  if (way === "batch") return Effect.map(shop.batch(reads.map((sql) => ({ sql }))), (all) => all.map(noted))
-  if (way === "transaction") return shop.transaction(both)
-  return Effect.flatMap(shop.begin, (tx) => Effect.ensuring(Effect.tap(both(tx), tx.commit), tx.rollback))
+  const both = (own: Clients, tx: Transaction) =>
+    Effect.forEach(reads, (sql, i) => Effect.map(Effect.delay(tx.execute(sql), i * pauseMs), noted(own)))
+  if (way === "batch") return Effect.map(shop.batch(reads.map((sql) => ({ sql }))), (all) => all.map(noted(clients)))
+  if (way === "transaction") return inFunction(clients, both)
+  return Effect.flatMap(shop.begin, (tx) => Effect.ensuring(Effect.tap(both(clients, tx), tx.commit), tx.rollback))
 }

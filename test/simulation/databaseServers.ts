@@ -127,7 +127,7 @@ export const programsOf = (history: DatabaseHistory, draws: Draws, directory: st
       disturb(path, draws)
     }
     const scope = yield* Effect.acquireRelease(Scope.fork(files), (own) => Scope.close(own, Exit.void))
-    return yield* Layer.buildWithScope(Machine.layer({ path, isInThread: true }), scope)
+    return yield* Layer.buildWithScope(Machine.layer({ path, isInThread: true, transactionIdleMs: 1000 }), scope)
   }))
   return {
     stateMachine: Layer.provide(recording, Store.layerWithMachines({ "sql.shop": database })),

@@ -1,17 +1,16 @@
-/** Runs more statements than one request can carry, as one transaction that holds the turn. */
+/** Runs more statements than one request can carry, as one transaction with the write lock. */
 import * as Effect from "effect/Effect"
 import { type Access, unexpected } from "../../layers/sql/client/Access.ts"
 import { conflict, fromFailure, type SqlFailure } from "../../layers/sql/client/DatabaseError.ts"
+import { OpenTransaction } from "../../layers/sql/client/OpenTransaction.ts"
 import { toResult } from "../../layers/sql/client/Statements.ts"
 import type { Result } from "../../layers/sql/Database.ts"
-import { encodeWork, type Statement, type StatementResult, type Version } from "../../layers/sql/model/Messages.ts"
+import { lockHoldMs } from "../../layers/sql/model/Limits.ts"
+import type { Statement, StatementResult } from "../../layers/sql/model/Messages.ts"
 
 /** A request ends at this size or number of statements. */
 const requestBytes = 256 << 10
 const requestStatements = 5000
-
-/** Other writes wait so many milliseconds for the next request. */
-const holdMs = 5000
 
 /** The leader takes the statements back when it changes, or when the next request is late. */
 const attemptsMax = 3
@@ -36,29 +35,23 @@ export const toRequests = (statements: ReadonlyArray<Statement>): Requests => {
 const attempt = Effect.fnUntraced(function*(access: Access, requests: Requests, isMigration: boolean) {
   const given = { ...yield* access.circumstances, isMigration }
   const results: Array<StatementResult> = []
-  let turn: Version | undefined
-  yield* Effect.addFinalizer(() =>
-    turn === undefined ? Effect.void : Effect.ignore(access.run({ work: new Uint8Array(), turn }, "holder"))
-  )
+  // It keeps no statements for a replay, because the whole script can run again.
+  const transaction = new OpenTransaction(access, given, lockHoldMs, 0)
+  transaction.isLong = true
+  transaction.tieToConnection()
+  yield* Effect.addFinalizer(() => transaction.release)
   for (const statements of requests) {
-    const sent = access.run(
-      { work: encodeWork({ ...given, statements }), holdMs, isLong: true, ...turn ? { turn } : { skip: 0 } },
-      turn ? "holder" : "waiter"
-    )
-    // Only the commit can have an effect.
-    const outcome = yield* Effect.catchTag(sent, "OutcomeUnknown", () => Effect.succeed({ _tag: "Again" as const }))
-    turn = outcome._tag === "Open" ? outcome.turn : undefined
+    const outcome = yield* transaction.run(statements[0] as Statement, ...statements.slice(1))
     const failure = outcome._tag === "Open" ? outcome.failure : outcome._tag === "Failed" ? outcome : undefined
     if (failure) return yield* fromFailure({ ...failure, position: results.length + failure.position }, true)
-    if (outcome._tag !== "Open") return undefined
+    if (outcome._tag !== "Open" || !outcome.isHeld) return undefined
+    for (const statement of statements) transaction.add(statement, {})
     results.push(...outcome.results)
   }
-  const commit = { work: encodeWork({ ...given, statements: [] }), isLong: true, ...turn && { turn } }
-  turn = undefined
-  const outcome = yield* access.run(commit, "holder")
+  const outcome = yield* transaction.commit(undefined)
   if (outcome._tag === "Done") return results.map((one) => toResult(one, outcome.revision))
   if (outcome._tag === "Failed") return yield* fromFailure(outcome)
-  return outcome._tag === "Again" ? undefined : yield* unexpected(outcome)
+  return outcome._tag === "Conflict" ? undefined : yield* unexpected(outcome)
 }, Effect.scoped)
 
 /** The `position` of a failure counts the statements of all requests. */

@@ -17,6 +17,7 @@ const optionNames: KnownOptions.Names<DatabaseOptions> = {
   migrations: true,
   bytesMax: true,
   statementMsMax: true,
+  transactionIdleMs: true,
   recordsChanges: true,
   functions: true,
   extensions: true
@@ -80,6 +81,7 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
   const problem = migrationsProblem(given.migrations)
     ?? sizeProblem(ByteSize.normalized(given.bytesMax))
     ?? limitProblem("statementMsMax", given.statementMsMax, statementMsLongest)
+    ?? limitProblem("transactionIdleMs", given.transactionIdleMs, statementMsLongest)
     ?? flags(given, ["recordsChanges"])
     ?? additionsProblem(given)
   return unknown ?? (problem && `databases.${name}.${problem}`)
@@ -183,7 +185,8 @@ export const check = Effect.fnUntraced(function*(
   values: Values,
   given?: Databases
 ): Effect.fn.Return<ReadonlyArray<Described>, SettingsError> {
-  const { databaseBytesMax, databaseExtensions, databases = [], recordsChanges, statementMsMax } = complete(values)
+  const { databaseBytesMax, databaseExtensions, databases = [], recordsChanges, statementMsMax, transactionIdleMs } =
+    complete(values)
   const nameOf = yield* SettingNames
   const setting = nameOf("databases")
   const all = Object.entries(given ?? (yield* fromList(databases)))
@@ -207,6 +210,7 @@ export const check = Effect.fnUntraced(function*(
         ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
         bytesMax: ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseBytesMax,
         statementMsMax: options.statementMsMax ?? statementMsMax,
+        transactionIdleMs: options.transactionIdleMs ?? transactionIdleMs,
         recordsChanges: options.recordsChanges ?? recordsChanges
       }
     })

@@ -198,6 +198,14 @@ const server = {
     max: statementMsLongest,
     meaning: "Maximum time of a SQL statement or batch"
   },
+  transactionIdleMs: {
+    flag: "transaction-idle-ms",
+    type: "number",
+    default: databaseDefaults.transactionIdleMs,
+    min: 1,
+    max: statementMsLongest,
+    meaning: "Time without a statement after which a SQL transaction loses the write lock"
+  },
   recordsChanges: {
     flag: "record-changes",
     type: "switch",

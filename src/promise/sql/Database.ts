@@ -60,14 +60,14 @@ export interface Transaction extends Statements<never> {
 }
 
 /**
- * A transaction that its caller commits. Other writes wait for it, but at most for a second after
- * each statement. Dropping it rolls it back.
+ * A transaction that its caller commits. It has the write lock until it ends, its client
+ * disconnects, or it is idle for `transactionIdleMs`. So always commit it or roll it back.
  *
  * @category models
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction {
-  /** Rejects with the reason `Conflict` if it has paused, and others have changed what it read. */
+  /** Rejects with the reason `Conflict` if it lost the lock, and others changed what it read. */
   readonly commit: () => Promise<void>
   /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
   readonly rollback: () => Promise<void>
@@ -93,7 +93,7 @@ export interface Database extends Statements<Reading & Abortable> {
    * again, so it must have no other effects. If it throws, nothing is changed.
    */
   readonly transaction: <A>(body: (tx: Transaction) => Promise<A> | A, options?: Abortable) => Promise<A>
-  /** Begins a transaction for which other writes wait. It is not run again after a conflict. */
+  /** Waits for the write lock, and begins a transaction. It is not run again after a conflict. */
   readonly begin: () => Promise<OpenTransaction>
   /**
    * Delivers the changed rows of a table in order, without gaps or repeats, beginning with the

@@ -2,7 +2,7 @@
  * The interfaces of a state machine whose leader runs commands before the log, as a database does.
  * The log then gets the effect of each command instead of the command itself.
  */
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
@@ -39,10 +39,21 @@ export interface EarlyWork {
   readonly run: (command: EarlyCommand) => void
   /** Returns the work that prepares the followers for a planned transfer, if they need any. */
   readonly beforeTransfer: () => Effect.Effect<unknown> | undefined
+  /** Begins no transaction until `resume`. Returns the wait for the open ones, if there are any. */
+  readonly drain: () => Effect.Effect<unknown> | undefined
+  readonly resume: (afterMs: number) => void
+}
+
+/** Runs the given waits at the same time. Returns `undefined` if there are none. */
+export const together = (
+  waits: ReadonlyArray<Effect.Effect<unknown> | undefined>
+): Effect.Effect<unknown> | undefined => {
+  const all = waits.filter((wait) => wait !== undefined)
+  return all.length === 0 ? undefined : Effect.all(all, { concurrency: "unbounded" })
 }
 
 /**
- * A transfer waits at most so long for `beforeTransfer`, within the default deadline of clients.
+ * The longest wait for `beforeTransfer` and `drain`, within the default deadline of clients.
  */
 export const preparationMsMax = 3000
 

@@ -1,6 +1,6 @@
 /** Connects the machines that use time, or run commands before the log, to their node. */
 import * as Effect from "effect/Effect"
-import type { EarlyWork, NodeAccess } from "../machine/EarlyWork.ts"
+import { type EarlyWork, type NodeAccess, together } from "../machine/EarlyWork.ts"
 import type { StateMachine } from "../machine/Machine.ts"
 import * as NamedRequests from "../machine/NamedRequests.ts"
 import type { StateHashing } from "../machine/StateHashing.ts"
@@ -71,9 +71,10 @@ export const earlyWorkOf = (
         const append: typeof given.append = (entry, onEnd) => given.append(NamedRequests.encode(name, entry), onEnd)
         work?.run({ ...given, command: request, append })
       },
-      beforeTransfer: () => {
-        const work = all.flatMap(({ early }) => early?.beforeTransfer() ?? [])
-        return work.length === 0 ? undefined : Effect.all(work, { concurrency: "unbounded" })
+      beforeTransfer: () => together(all.map(({ early }) => early?.beforeTransfer())),
+      drain: () => together(all.map(({ early }) => early?.drain())),
+      resume: (afterMs) => {
+        for (const { early } of all) early?.resume(afterMs)
       }
     },
     attach: (node) => {

@@ -5,7 +5,7 @@ import * as Membership from "../../domain/Membership.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as NodeState from "../../domain/NodeState.ts"
 import * as Transfer from "../../domain/Transfer.ts"
-import { preparationMsMax } from "../machine/EarlyWork.ts"
+import { preparationMsMax, together } from "../machine/EarlyWork.ts"
 import { type ChangeError, Overloaded, Stopped } from "../RaftErrors.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
 import { type Resume, toError } from "./PendingRequests.ts"
@@ -38,12 +38,19 @@ export const make = (
   parts: Parts
 ): Pick<NodeRequests, "reconfigure" | "previewReconfigure" | "transferLeadership" | "handOver"> => {
   const { isStopped, machine, now, requests, turns: { offer, state } } = parts
-  const transferLeadership = (to?: NodeId): Effect.Effect<void, ChangeError> =>
+  /** A server that stops lets transactions finish even without a successor. */
+  const prepared = (to: NodeId | undefined, isStopping: boolean): Effect.Effect<void, ChangeError> =>
     Effect.suspend(() => {
-      const preparation = Transfer.isPossible(state(), to, now()) ? machine.early?.beforeTransfer() : undefined
+      const { early } = machine
       const transfer = transferAtOnce(parts, to)
-      if (preparation === undefined) return transfer
-      return Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
+      const isPossible = Transfer.isPossible(state(), to, now())
+      if (early === undefined || !(isPossible || isStopping)) return transfer
+      const preparation = together([early.drain(), isPossible ? early.beforeTransfer() : undefined])
+      const whole = preparation === undefined
+        ? transfer
+        : Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
+      // The caller of `handOver` needs time to stop the server, but may also keep it running.
+      return Effect.ensuring(whole, Effect.sync(() => early.resume(isStopping ? preparationMsMax : 0)))
     })
   return {
     reconfigure: (asked) =>
@@ -63,7 +70,7 @@ export const make = (
         const error = toError(previewed.refusal)
         return error._tag === "TooLarge" ? Effect.die(error) : Effect.fail(error)
       }),
-    transferLeadership,
-    handOver: handOver(parts, transferLeadership())
+    transferLeadership: (to) => prepared(to, false),
+    handOver: handOver(parts, prepared(undefined, true))
   }
 }

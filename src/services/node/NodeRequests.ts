@@ -152,8 +152,8 @@ export interface NodeRequests {
   /**
    * Transfers leadership to `to`, or to the voter that is best suited (thesis §3.10). Resolves when
    * this server has stepped down for it. Until then this server takes no commands. It gives up
-   * after an election timeout. With large SQL databases, the servers first check their pages for up
-   * to 3 seconds, while commands go on.
+   * after an election timeout. First, SQL transactions finish and large databases are checked, for
+   * up to 3 seconds, while commands go on.
    */
   readonly transferLeadership: (to?: NodeId) => Effect.Effect<void, ChangeError>
   /**

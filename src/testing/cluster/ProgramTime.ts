@@ -10,7 +10,7 @@
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { isMainThread } from "node:worker_threads"
-import { beginHoldMs } from "../../layers/sql/model/Limits.ts"
+import { databaseDefaults } from "../../layers/sql/model/Limits.ts"
 import * as RealTime from "../../services/RealTime.ts"
 import { type Claim, claimWhile } from "./RealOperations.ts"
 import { realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
@@ -91,7 +91,7 @@ export class ProgramTime implements Pace {
   readonly #callbacks = new Set<Callback>()
   /** The calls that the test awaits, with the time until which each lets time pass. */
   readonly #awaited = new Map<Call, number>()
-  /** The transactions of `begin` that have their turn, with the time at which each may lose it. */
+  /** The transactions of `begin` that have the lock, with the time at which each may lose it. */
   readonly #turns = new Map<object, number>()
   readonly #sleeps = new Set<{ readonly endMs: number }>()
   #requests = 0
@@ -127,7 +127,7 @@ export class ProgramTime implements Pace {
   /** Notes the answer to a statement of a transaction that has no callback. */
   onStatement(transaction: object, isLast: boolean): void {
     if (isLast) this.#turns.delete(transaction)
-    else this.#turns.set(transaction, this.#time.nowMs + beginHoldMs)
+    else this.#turns.set(transaction, this.#time.nowMs + databaseDefaults.transactionIdleMs)
   }
 
   /** A test that advances the clock may want the transaction to expire. */

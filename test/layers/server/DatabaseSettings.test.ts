@@ -49,7 +49,13 @@ describe("the databases of a server", () => {
   it.effect("come from variables, unless the program has its own", () =>
     Effect.gen(function*() {
       const env = { TITAN_DATABASES: "shop, logs", TITAN_STATEMENT_MS_MAX: "700", TITAN_RECORD_CHANGES: "false" }
-      const limits = { migrations: [], bytesMax: 10 * 2 ** 30, statementMsMax: 700, recordsChanges: false }
+      const limits = {
+        migrations: [],
+        bytesMax: 10 * 2 ** 30,
+        statementMsMax: 700,
+        transactionIdleMs: 30_000,
+        recordsChanges: false
+      }
       assert.deepStrictEqual(yield* databasesOf({}, env), { shop: limits, logs: limits })
       assert.deepStrictEqual(yield* databasesOf({ databases: {} }, env), {})
       const databases = { a: {}, b: { bytesMax: 5, statementMsMax: 6, recordsChanges: true } }

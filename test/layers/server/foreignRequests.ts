@@ -120,7 +120,8 @@ export const messages = (lease: number) => {
     }),
     ...encodeAll<Sql.Subscription>("subscription", toDatabase(Sql.subscriptions.encode), {
       Watch: ["read", { table: "t", from: 0 }],
-      Export: ["read", { revision: 0 }]
+      Export: ["read", { revision: 0 }],
+      Lock: ["write", { turn: { term: 1, serial: 1 } }]
     }),
     ...([
       ["watch", "read", Messages.watchRequest.encode({ keys })],

@@ -104,6 +104,14 @@ export const full = (name: string): DatabaseError =>
       `not applied: the database ${name} has no room for this write; delete rows or drop tables first, or raise its bytesMax (--database-bytes-max) on every server`
   })
 
+export const lostLock = (): DatabaseError =>
+  new DatabaseError({
+    reason: "Conflict",
+    message: "not applied: this transaction lost the write lock, and other writes changed what it had read. "
+      + "It was idle for longer than transactionIdleMs (--transaction-idle-ms), or lost its leader; "
+      + "run it again, and await no other write to this database within it"
+  })
+
 export const conflict = (attempts: number): DatabaseError =>
   new DatabaseError({
     reason: "Conflict",

@@ -5,10 +5,11 @@
  */
 import * as Effect from "effect/Effect"
 import { digestOf } from "../model/Digests.ts"
-import { keptBytesMax, lockHoldMs, longHoldMs } from "../model/Limits.ts"
+import { keptBytesMax, lockHoldMs, longHoldMs, reconnectMs } from "../model/Limits.ts"
 import {
   encodeWork,
   type Outcome,
+  type Run,
   type Seen,
   type Statement,
   type StatementResult,
@@ -16,8 +17,9 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { keywordOf } from "../model/SqlText.ts"
-import { type Access, release } from "./Access.ts"
+import { type Access, release, type Way } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
+import { LockConnection } from "./LockConnection.ts"
 import { attemptsMax } from "./Writes.ts"
 
 /** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
@@ -90,6 +92,16 @@ export class OpenTransaction {
   #isWrite = false
   /** The requests of the present statement that have got no answer. */
   #losses = 0
+  #connection: LockConnection | undefined
+  /** True if the program has got results whose rows the log may never commit. */
+  #isUnconfirmed = false
+  /**
+   * Lets the first statements under the lock return without waiting for earlier commits. The caller
+   * must end with `confirm`. It becomes false if the leader is too old.
+   */
+  acceptsTentative = false
+  /** Gives the statements the time of a migration. */
+  isLong = false
 
   constructor(access: Access, circumstances: Omit<Work, "statements">, holdMs: number, keptBytes = keptBytesMax) {
     this.#keptBytes = keptBytes
@@ -104,7 +116,8 @@ export class OpenTransaction {
 
   /** A statement that has failed may have ended the transaction, which only its commit reports. */
   get needsCommit(): boolean {
-    return this.#isWrite || (this.#turn === undefined && this.#steps.some(({ seen }) => seen.code !== undefined))
+    if (this.#isWrite || this.#isUnconfirmed) return true
+    return this.#turn === undefined && this.#steps.some(({ seen }) => seen.code !== undefined)
   }
 
   /** Adds a statement that has run, or that the next request runs first. */
@@ -150,22 +163,50 @@ export class OpenTransaction {
     if (end?._tag === "Statements") statements.push(...end.statements)
     const run = {
       work: encodeWork({ ...this.#circumstances, statements }),
-      ...(this.#circumstances.isMigration && { isLong: true }),
+      ...((this.isLong || this.#circumstances.isMigration) && { isLong: true }),
       ...(this.#turn && { turn: this.#turn }),
       ...(!this.#isHeld && { skip: this.#ran }),
       ...(this.#revision !== undefined && { revision: this.#revision })
     }
     if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "grouped", end.store)
     const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
+    // The client may vanish while it waits, so only its subscription makes a new lock last.
+    const holdMs = this.#connection !== undefined && !this.#isHeld ? reconnectMs : this.#holdMs
+    const mayBeTentative = this.acceptsTentative && holdMs > 0 && to < shortSteps && (end?.statements.length ?? 0) > 0
     // Only a commit can have an effect, so the loss of another request costs just the turn.
     return Effect.catchTag(
-      this.#access.run({ ...run, holdMs: this.#holdMs }, way),
+      mayBeTentative ? this.#runTentative({ ...run, holdMs }, way) : this.#runFinal({ ...run, holdMs }, way, end),
       ["OutcomeUnknown", "SessionExpired"],
-      () => ++this.#losses >= lossesMax ? Effect.fail(unanswered()) : Effect.succeed(again)
+      () => ++this.#losses >= lossesMax ? Effect.fail(unanswered()) : Effect.as(this.release, again)
     )
   }
 
+  #runFinal(run: Run, way: Way, end?: End): Effect.Effect<Outcome, SqlFailure> {
+    return Effect.map(this.#access.run(run, way), (outcome) => {
+      if (outcome._tag !== "Open") return outcome
+      this.#revision = outcome.revision
+      if (end !== undefined) this.#isUnconfirmed = false
+      return outcome
+    })
+  }
+
+  /** Ignores the revision of the reply, because it may come from a deposed leader. */
+  #runTentative(run: Run, way: Way): Effect.Effect<Outcome, SqlFailure> {
+    return Effect.matchEffect(this.#access.run({ ...run, isTentative: true }, way), {
+      onSuccess: (outcome) => {
+        this.#isUnconfirmed ||= outcome._tag === "Open"
+        return Effect.succeed(outcome)
+      },
+      onFailure: (error) => {
+        if (error._tag !== "Malformed") return Effect.fail(error)
+        this.acceptsTentative = false
+        return this.#runFinal(run, way)
+      }
+    })
+  }
+
   #lose(): void {
+    this.#connection?.close()
     this.#turn = undefined
     this.#ran = 0
     this.#isHeld = false
@@ -178,12 +219,11 @@ export class OpenTransaction {
       this.#lose()
       return outcome
     }
-    const { failure, isHeld, isWrite, results, revision, skipped = 0, turn } = outcome
+    const { failure, isHeld, isWrite, results, skipped = 0, turn } = outcome
     const count = sent - skipped
     this.#turn = turn
     this.#ran = count
     this.#isHeld = isHeld
-    this.#revision = revision
     this.#isWrite ||= isWrite
     if (isHeld) this.#holdMs ||= longHoldMs
     const succeeded = failure === undefined ? count : count - 1
@@ -202,6 +242,7 @@ export class OpenTransaction {
       const piece = this.#nextPiece(endBytes)
       const count = piece.to + (piece.isLast ? added.length : 0)
       const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
+      if (this.#connection !== undefined && this.#turn !== undefined) yield* this.#connection.keep(this.#turn)
       if (outcome._tag === "Again") attempt++
       else if (piece.isLast || outcome._tag !== "Open") return outcome
       else if (outcome.failure !== undefined) break
@@ -233,7 +274,18 @@ export class OpenTransaction {
   }
 
   commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {
+    // A commit that may have taken effect must not lead to a conflict, and so to another attempt.
+    this.#isUnconfirmed = false
     return this.#sendOrLose({ _tag: "Commit", store })
+  }
+
+  get isUnconfirmed(): boolean {
+    return this.#isUnconfirmed
+  }
+
+  /** Waits until the log has all rows that the steps have seen, or returns `Conflict`. */
+  confirm(): Effect.Effect<Outcome, SqlFailure> {
+    return this.#sendOrLose({ _tag: "Statements", statements: [] })
   }
 
   /**
@@ -243,8 +295,13 @@ export class OpenTransaction {
    */
   readonly lock: Effect.Effect<Outcome, SqlFailure> = Effect.suspend(() => {
     this.#holdMs = lockHoldMs
-    return this.#sendOrLose({ _tag: "Statements", statements: [] })
+    return this.confirm()
   })
+
+  /** Lets the leader free the lock when this client disconnects. */
+  tieToConnection(): void {
+    this.#connection ??= new LockConnection(this.#access)
+  }
 
   /** Turns the transaction into a migration. Its steps then run again, without foreign keys. */
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {

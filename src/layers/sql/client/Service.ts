@@ -115,14 +115,14 @@ export interface Transaction extends Statements<never> {
 }
 
 /**
- * A transaction that its caller commits. Other writes wait for it, but at most for a second after
- * each statement. Dropping it rolls it back.
+ * A transaction that its caller commits. It has the write lock until it ends, its client
+ * disconnects, or it is idle for `transactionIdleMs`. So always commit it or roll it back.
  *
  * @category models
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction {
-  /** Fails with the reason `Conflict` if it has paused, and others have changed what it read. */
+  /** Fails with the reason `Conflict` if it lost the lock, and others changed what it read. */
   readonly commit: Effect.Effect<void, SqlFailure>
   /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
   readonly rollback: Effect.Effect<void>
@@ -150,7 +150,7 @@ export interface Database extends Statements<Reading> {
   readonly transaction: <A, E, R>(
     body: (tx: Transaction) => Effect.Effect<A, E, R>
   ) => Effect.Effect<A, E | SqlFailure, R>
-  /** Begins a transaction for which other writes wait. It is not run again after a conflict. */
+  /** Waits for the write lock, and begins a transaction. It is not run again after a conflict. */
   readonly begin: Effect.Effect<OpenTransaction>
   /**
    * Returns the changed rows of a table in order, without gaps or repeats. It fails with

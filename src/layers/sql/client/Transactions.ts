@@ -1,6 +1,6 @@
 /**
  * Transactions. The first attempt of a short one holds no turn, because most touch different rows.
- * After a conflict it holds the turn from its first statement on, as `begin` always does.
+ * After a conflict it holds the turn from its first statement on. `begin` takes the write lock.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -8,11 +8,11 @@ import * as Struct from "effect/Struct"
 import { OutcomeUnknown } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import { beginHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
-import { isCatchable, type Statement, type StatementResult } from "../model/Messages.ts"
+import { lockHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
+import { isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
-import { conflict, type DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
+import { conflict, type DatabaseError, fromFailure, lostLock, type SqlFailure } from "./DatabaseError.ts"
 import { OpenTransaction } from "./OpenTransaction.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
@@ -30,14 +30,40 @@ class Attempt {
   readonly #savepoints: Array<object> = []
   #committed: Exit.Exit<void, SqlFailure> | undefined
   #isOver = false
+  #toConflict = (): DatabaseError => conflict(1)
+  /** `begin` has no errors, so the first statement reports why it has got no lock. */
+  #lockFailure: SqlFailure | undefined
   hasConflict = false
 
   constructor(steps: OpenTransaction) {
     this.#steps = steps
   }
 
+  lock(): Effect.Effect<unknown> {
+    this.#toConflict = lostLock
+    this.#steps.tieToConnection()
+    return Effect.catch(this.#steps.lock, (error) => Effect.sync(() => this.#lockFailure = error))
+  }
+
+  #run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
+    const failure = this.#lockFailure
+    this.#lockFailure = undefined
+    return failure === undefined ? this.#steps.run(statement) : Effect.fail(failure)
+  }
+
+  /** A function that ends without a commit may have decided so from tentative results. */
+  confirm(): Effect.Effect<void, SqlFailure> {
+    if (!this.#steps.isUnconfirmed || this.hasConflict || this.#isOver) return Effect.void
+    return this.#order.run((turn) =>
+      Effect.map(Effect.andThen(turn, () => this.#isOver ? Effect.undefined : this.#steps.confirm()), (outcome) => {
+        // Only a failure of the statement itself proves that the earlier steps have run.
+        this.hasConflict ||= outcome?._tag === "Conflict" || (outcome?._tag === "Failed" && !isCatchable(outcome))
+      })
+    )
+  }
+
   #ifOpen<A>(run: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
-    return this.#isOver ? Effect.fail(malformed(ended)) : this.hasConflict ? Effect.fail(conflict(1)) : run()
+    return this.#isOver ? Effect.fail(malformed(ended)) : this.hasConflict ? Effect.fail(this.#toConflict()) : run()
   }
 
   #inOrder<A>(run: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
@@ -46,7 +72,7 @@ class Attempt {
 
   #conflict(): Effect.Effect<never, DatabaseError> {
     this.hasConflict = true
-    return Effect.andThen(this.#steps.release, Effect.fail(conflict(1)))
+    return Effect.andThen(this.#steps.release, Effect.fail(this.#toConflict()))
   }
 
   #record(statement: Statement, result: StatementResult): Service.Result {
@@ -62,7 +88,7 @@ class Attempt {
 
   execute(statement: Statement): Effect.Effect<Service.Result, SqlFailure> {
     return this.#inOrder(() =>
-      Effect.flatMap(this.#steps.run(statement), (outcome) => {
+      Effect.flatMap(this.#run(statement), (outcome) => {
         if (outcome._tag === "Conflict") return this.#conflict()
         const failure = outcome._tag === "Failed" ? outcome : outcome._tag === "Open" ? outcome.failure : undefined
         if (failure !== undefined) {
@@ -166,20 +192,27 @@ const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
 /** Others wait so long for the next statement of a function's second attempt. */
 const secondHoldMs = 500
 
+/** So many attempts ask for no tentative results after a leader of level 4 has refused them. */
+const plainAttemptsMax = 1000
+
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
-  const begin = (holdMs: number): Effect.Effect<Attempt> =>
-    Effect.map(access.circumstances, (given) => new Attempt(new OpenTransaction(access, given, holdMs)))
+  const start = (holdMs: number): Effect.Effect<OpenTransaction> =>
+    Effect.map(access.circumstances, (given) => new OpenTransaction(access, given, holdMs))
+  let plainAttempts = 0
   /** The share of recent first attempts with a conflict. Above a half, all hold the turn. */
   let contention = 0
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     for (let count = 1; count <= transactionAttemptsMax; count++) {
       // A function that is slow between its statements gets more time with each attempt.
       const holdMs = count === 1 && contention <= 0.5 ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
-      const attempt = yield* begin(holdMs)
+      const steps = yield* start(holdMs)
+      const isTentative = holdMs > 0 && --plainAttempts < 0
+      steps.acceptsTentative = isTentative
+      const attempt = new Attempt(steps)
+      const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
       // After an abort, a function with promises goes on, and its next call has to fail.
-      const exit = yield* Effect.exit(
-        Effect.ensuring(Effect.suspend(() => body(toTransaction(attempt))), attempt.rollback)
-      )
+      const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
+      if (isTentative && !steps.acceptsTentative) plainAttempts = plainAttemptsMax
       if (count === 1) {
         contention = holdMs === 0
           ? 0.9 * contention + 0.1 * Number(attempt.hasConflict)
@@ -192,6 +225,9 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   return {
     attempts,
     transaction: (body) => attempts((open) => Effect.tap(body(Struct.omit(open, ["commit", "rollback"])), open.commit)),
-    begin: Effect.map(begin(beginHoldMs), toTransaction)
+    begin: Effect.flatMap(start(lockHoldMs), (steps) => {
+      const attempt = new Attempt(steps)
+      return Effect.as(attempt.lock(), toTransaction(attempt))
+    })
   }
 }

@@ -41,7 +41,7 @@ export const nameProblem = (name: unknown): string | undefined =>
 export const machinePrefix = "sql."
 
 /** The defaults of the options of a database. */
-export const databaseDefaults = { bytesMax: 10 * 2 ** 30, statementMsMax: 5000 } as const
+export const databaseDefaults = { bytesMax: 10 * 2 ** 30, statementMsMax: 5000, transactionIdleMs: 30_000 } as const
 
 /** The highest `statementMsMax`, because timers of Node can't wait longer. */
 export const statementMsLongest = 2 ** 31 - 1
@@ -61,8 +61,8 @@ export const keptBytesMax = 64 << 20
 /** The turn of a transaction that has become long, in milliseconds between two statements. */
 export const longHoldMs = 1000
 
-/** Others wait so many milliseconds for the next statement of `begin`. */
-export const beginHoldMs = 1000
+/** A client without a connection keeps the write lock for so many idle milliseconds. */
+export const reconnectMs = 1000
 
 /** This `holdMs` asks for the write lock. A leader of level 4 grants its longest turn instead. */
 export const lockHoldMs = 2 ** 31 - 1

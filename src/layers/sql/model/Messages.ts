@@ -111,7 +111,9 @@ const run = struct({ work: bytes }, {
   /** The client understands `Reply.running`. */
   isPolled: flag,
   /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
-  isGroup: flag
+  isGroup: flag,
+  /** `Open` may show rows that the log lacks, because a later request confirms them. */
+  isTentative: flag
 })
 export type Run = TypeOf<typeof run>
 
@@ -140,7 +142,9 @@ const subscription = union({
   /** Delivers the changes of a table from revision `from`, which belongs to `clusterId`. */
   Watch: struct({ table: text, from: count }, { clusterId: text }),
   /** Delivers one of `exportHeads`, and then a SQLite file with all commands up to `revision`. */
-  Export: struct({ revision: count })
+  Export: struct({ revision: count }),
+  /** Ties the write lock of the transaction with this turn to the subscriber's connection. */
+  Lock: struct({ turn: version })
 })
 export type Subscription = TypeOf<typeof subscription>
 

@@ -26,6 +26,8 @@ export interface DatabaseOptions {
   readonly bytesMax?: number | string | undefined
   /** The longest time of a statement or batch, in milliseconds. Default 5,000. */
   readonly statementMsMax?: number | undefined
+  /** A transaction loses the write lock after so many idle milliseconds. Default 30,000. */
+  readonly transactionIdleMs?: number | undefined
   /** Records changed rows, which watches need. `false` makes writes faster. Default `true`. */
   readonly recordsChanges?: boolean | undefined
   /**

@@ -6,34 +6,28 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type { EarlyCommand, NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import { encodeCommand, type Version } from "../model/Messages.ts"
+import type { Event } from "./LeaderState.ts"
 
 /** A part is offered again to a full log after this pause. */
 const pauseMs = 20
 const offersMax = 500
 
-/** A reply that has seen the commands up to `serial`. */
-interface Held {
-  readonly serial: number
-  readonly release: (isCommitted: boolean) => void
-}
-
 export class CommandChain {
   readonly #node: NodeAccess
   readonly #newVersion: () => Version
-  readonly #onBreak: () => void
+  readonly #report: (event: Event) => void
   readonly #first: Version
   #last: Version
   /** The serials of the latest command that was appended, and of the latest that was applied. */
   #appended = 0
   #applied = 0
-  #held: Array<Held> = []
   #underWay = 0
   /** Open while no command waits for its result. */
   readonly settled = Latch.makeUnsafe(true)
   isBroken = false
 
-  constructor(node: NodeAccess, base: Version, newVersion: () => Version, onBreak: () => void) {
-    this.#onBreak = onBreak
+  constructor(node: NodeAccess, base: Version, newVersion: () => Version, report: (event: Event) => void) {
+    this.#report = report
     this.#node = node
     this.#last = base
     this.#newVersion = newVersion
@@ -43,23 +37,19 @@ export class CommandChain {
   break(): void {
     if (this.isBroken) return
     this.isBroken = true
-    this.#onBreak()
-    // Each goes back to the front of the queue, so the latest is first.
-    for (const { release } of this.#held.splice(0).toReversed()) release(false)
+    this.#report({ _tag: "Broken" })
   }
 
   /** Called for each command that takes effect. It may be a late one of an earlier chain. */
   onApplied({ serial, term }: Version): void {
     if (term !== this.#first.term || serial < this.#first.serial) return this.break()
     this.#applied = serial
-    const later = this.#held.findIndex((one) => one.serial > serial)
-    for (const { release } of this.#held.splice(0, later < 0 ? Infinity : later)) release(true)
+    this.#report({ _tag: "Applied", serial })
   }
 
-  /** Calls `release` once the log has committed everything that the writer has seen so far. */
-  afterCommit(release: Held["release"]): void {
-    if (this.isBroken || this.#applied === this.#appended) release(!this.isBroken)
-    else this.#held.push({ serial: this.#appended, release })
+  /** The serial of the latest command whose rows the writer has. */
+  get appended(): number {
+    return this.#appended
   }
 
   /** Returns the next command, and the function to call when it has its result. */

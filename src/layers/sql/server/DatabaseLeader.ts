@@ -1,13 +1,12 @@
 /**
  * The work of a database's leader in one term. It lets the writer run each request once, and
- * appends the changed pages to the log. No reply leaves before the log has what it has seen.
+ * appends the changed pages to the log. `LeaderStep.ts` decides which work comes next.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
-import { NotLeader, Overloaded } from "../../../services/RaftErrors.ts"
 import { diskFull } from "../engine/SpaceLimit.ts"
 import type { Answer, Task } from "../engine/Writer.ts"
 import { briefCallMsMax, failuresMax, migrationMsMax } from "../model/Limits.ts"
@@ -15,16 +14,16 @@ import { encodeWork, failed, replies, timeLimit, type Version } from "../model/M
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
 import { CommandChain } from "./CommandChain.ts"
 import { Files } from "./Files.ts"
-import { type Facts, phaseOf } from "./LeaderPhase.ts"
+import { LeaderEvents } from "./LeaderEvents.ts"
+import { type Batch, type FileFacts, isLocked, type Work } from "./LeaderState.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { convert } from "./PageConversion.ts"
 import { again } from "./PageReplica.ts"
 import type { Replica } from "./Replica.ts"
-import { RequestOutcomes } from "./RequestOutcomes.ts"
 import type { SizeLimit } from "./SizeLimit.ts"
 import { type HostError, inProcess, inThread, type MakeHost } from "./SqliteProcess.ts"
 import { precheck } from "./StoreParts.ts"
-import { type Batch, hasOnlyNewStatements, type Request, WriteQueue } from "./WriteQueue.ts"
+import { hasOnlyNewStatements, type Request } from "./WriteQueue.ts"
 import { WriterFiles } from "./WriterFiles.ts"
 import { WriterRoom } from "./WriterRoom.ts"
 
@@ -33,6 +32,7 @@ export interface Parts {
   readonly isInThread: boolean
   readonly isRecorded: boolean
   readonly statementMsMax: number
+  readonly transactionIdleMs: number
   readonly gate: MigrationGate | undefined
   readonly replica: Replica
   readonly usage: SizeLimit
@@ -52,6 +52,9 @@ const retryMs = 100
 /** The pause after repeated errors. */
 const troubleMs = 10_000
 
+/** A transfer waits at most so long for the last commit, because other writes go on. */
+const settleMs = 500
+
 export const lacksRoom = (problem: string): boolean => /disk is full|ENOSPC|EDQUOT/.test(problem)
 
 type Committed = Extract<Answer, { readonly _tag: "Committed" }>
@@ -69,16 +72,11 @@ export class DatabaseLeader {
   readonly #files: Files
   readonly #makeHost: MakeHost
   readonly #writer: WriterFiles
-  readonly #turns: WriteQueue
-  readonly #endings: RequestOutcomes
+  readonly events: LeaderEvents
   readonly room: WriterRoom
   #chain: CommandChain | undefined
   #resigning: Fiber.Fiber<unknown> | undefined
   #isSeeded: boolean
-  /** True while requests would wait in vain. */
-  #isTroubled = false
-  /** The number of steps in a row that have failed. */
-  #failures = 0
   /** The error that keeps the writer from opening. */
   problem: string | undefined
 
@@ -87,28 +85,32 @@ export class DatabaseLeader {
     this.#files = new Files(path, isInThread, Effect.orDie)
     this.#makeHost = isInThread ? inThread : inProcess
     this.#writer = new WriterFiles(this.#files, this.#makeHost, given.replica.additions, now)
-    this.#turns = new WriteQueue(now)
-    this.#endings = new RequestOutcomes(given, this.#turns)
-    this.room = new WriterRoom(given, this.#writer, this.#turns)
+    this.events = new LeaderEvents(given)
+    this.room = new WriterRoom(given, this.#writer, this.events)
     this.#isSeeded = isInThread
   }
 
   add(request: Request): void {
-    const { fork, node } = this.#parts
-    this.#endings.open.add(request)
-    if (this.#isTroubled) return this.#endings.refuse([request], new Overloaded())
-    // A request without work ends its transaction.
-    if (request.run.work.length === 0) {
-      if (this.#turns.continues(request)) this.#turns.release()
-      return this.#endings.answer(request, again)
-    }
-    if (request.store === undefined) return this.#turns.add(request)
+    const { node } = this.#parts
+    if (request.store === undefined) return void this.events.send({ _tag: "Arrived", request })
     // A refusal by the store would cost the writer its WAL, and the later requests a second run.
     const ask = (query: Uint8Array) => Effect.orElseSucceed(node.askStore(query), () => Reply.unreadable)
-    fork(Effect.map(precheck(ask, request.store), (reply) => {
+    const checked = Effect.map(precheck(ask, request.store), (reply) => {
       if (reply !== undefined) request.reply = replies.encode({ _tag: "StoreRefused", reply })
-      this.#turns.add(request)
-    }))
+    })
+    this.events.addAfter(checked, request)
+  }
+
+  /** Grants no new lock. Returns the wait for the transaction that has it. */
+  drain(): Effect.Effect<unknown> | undefined {
+    this.events.send({ _tag: "TransferPlanned" })
+    if (!isLocked(this.events.state)) return undefined
+    const unlocked = this.events.until((state) => !isLocked(state))
+    return Effect.andThen(unlocked, () => Effect.timeoutOption(this.#chain?.settled.await ?? Effect.void, settleMs))
+  }
+
+  resume(afterMs: number): void {
+    this.#parts.fork(Effect.map(Effect.sleep(afterMs), () => this.events.send({ _tag: "TransferEnded" })))
   }
 
   /** Waits for the commands on their way, and begins a chain at the applied state. */
@@ -117,7 +119,8 @@ export class DatabaseLeader {
     yield* this.#chain?.settled.await ?? Effect.void
     this.#chain?.break()
     this.#writer.abandon()
-    return this.#chain = new CommandChain(node, replica.pages.ledger.version, newVersion, () => this.#turns.release())
+    const { version } = replica.pages.ledger
+    return this.#chain = new CommandChain(node, version, newVersion, (event) => this.events.send(event))
   })
 
   readonly #open = Effect.gen({ self: this }, function*() {
@@ -129,7 +132,7 @@ export class DatabaseLeader {
     const isPacked = hasPacking.isOpen()
     const options = { size, freePages, stamp, bytesMax, isRecorded, isPacked, isSeeded, isTimed: !isInThread }
     // The deadlines of clients stand still while their requests wait here.
-    const impatience = this.#parts.fork(Effect.delay(Effect.sync(() => this.#refuseAll()), handOverMs))
+    const impatience = this.#parts.fork(Effect.delay(this.#refuseAll, handOverMs))
     const opened = Effect.map(this.#writer.open(copy, options, this.#parts.replica.shortenWal), (difference) => {
       // A late command of an earlier chain changes the files too.
       if (difference !== undefined && !chain.isBroken) pages.rebuild(difference)
@@ -144,10 +147,21 @@ export class DatabaseLeader {
       })
     )
     if (isSeeded !== this.#isSeeded || isPacked !== hasPacking.isOpen()) this.#writer.wear()
-    if (this.#failures > 0 && !chain.isBroken) yield* this.#writer.run([probe], briefCallMsMax)
-    this.#failures = 0
+    if (this.events.state.failures > 0 && !chain.isBroken) yield* this.#writer.run([probe], briefCallMsMax)
+    this.events.send({ _tag: "Opened" })
     this.problem = undefined
   })
+
+  /** Appends the last part of a transaction, whose result is the answer. */
+  #append(chain: CommandChain, request: Request, part: Uint8Array, store?: Uint8Array): void {
+    this.events.send({ _tag: "PassedOn" })
+    chain.end(request.append, part, store, request.old !== undefined)
+  }
+
+  #retryAfter(wait: Effect.Effect<unknown>, request: Request): void {
+    this.events.send({ _tag: "PassedOn" })
+    this.events.addAfter(wait, request)
+  }
 
   /**
    * A request that could have committed gets an entry all the same. Its session then decides
@@ -155,15 +169,15 @@ export class DatabaseLeader {
    */
   #endUnchanged(chain: CommandChain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
     const canCommit = request.run.holdMs === undefined && request.old !== "Rehearsal"
-    if (canCommit) this.#endings.append(chain, request, withoutPages(reply))
-    else this.#endings.answerAfterCommit(chain, request, reply, isCurrent)
+    if (canCommit) this.#append(chain, request, withoutPages(reply))
+    else this.events.send({ _tag: "Replied", reply: { request, bytes: reply, serial: chain.appended, isCurrent } })
   }
 
   /** A statement that has missed a table runs once more after the migrations. */
   #endAtGate(chain: CommandChain, request: Request, gate: MigrationGate, reply: Uint8Array, isCurrent: boolean): void {
     if (request.hasAwaitedMigrations === true) return this.#endUnchanged(chain, request, gate.explain(reply), isCurrent)
     request.hasAwaitedMigrations = true
-    this.#parts.fork(Effect.map(gate.settled, () => this.#turns.add(request)))
+    this.#retryAfter(gate.settled, request)
   }
 
   /** Sends the parts of a large transaction. Returns the last one. */
@@ -175,7 +189,7 @@ export class DatabaseLeader {
         const [, read] = yield* Effect.all([chain.send(next.part), Effect.exit(this.#writer.next)], { concurrency: 2 })
         next = yield* read
       }
-      if (chain.isBroken && ++request.failures >= failuresMax) this.#endings.refuse([request], new Overloaded())
+      if (chain.isBroken && ++request.failures >= failuresMax) this.events.send({ _tag: "GivenUp", count: 1 })
       return { ...first, ...next }
     }
   )
@@ -196,21 +210,23 @@ export class DatabaseLeader {
   }
 
   /** Only the transaction of the writer's last answer is still open. */
-  #conclude(chain: CommandChain, request: Request, { open, skip }: Task, answer: Answer, isLast: boolean): void {
+  #conclude(chain: CommandChain, request: Request, { open }: Task, answer: Answer, isLast: boolean): void {
     const { gate, replica } = this.#parts
-    const { old, run: { holdMs = 0, isLong, revision = Infinity }, store } = request
-    if (answer._tag === "Committed") return this.#endings.append(chain, request, answer.part, store)
-    if (answer._tag === "Unchanged" && answer.lacksRoom === true && this.room.retries(request)) return
+    const { old, run: { isLong, revision = Infinity }, store } = request
+    if (answer._tag === "Committed") return this.#append(chain, request, answer.part, store)
+    const room = answer._tag === "Unchanged" && answer.lacksRoom === true ? this.room.beforeRetry(request) : undefined
+    if (room !== undefined) return this.#retryAfter(room, request)
     const { reply } = answer
     // A deposed leader has old rows, unless the transaction has read a revision that it has too.
-    const isCurrent = skip !== undefined || old === "Rehearsal" || revision <= replica.revision
+    const isCurrent = old === "Rehearsal" || revision <= replica.revision
     if (isLong !== true && gate?.concerns(reply) === true) {
       return this.#endAtGate(chain, request, gate, reply, isCurrent)
     }
     if (answer._tag === "Unchanged") return this.#endUnchanged(chain, request, reply, isCurrent)
     const isOpen = answer._tag === "Open" && open !== undefined && isLast
-    const beginWait = isOpen ? this.#turns.open(open.turn, answer.isHeld, holdMs) : undefined
-    this.#endings.answerAfterCommit(chain, request, reply, isCurrent, beginWait)
+    const kept = isOpen ? { turn: open.turn, isHeld: answer.isHeld } : undefined
+    const serial = chain.appended
+    this.events.send({ _tag: "Replied", reply: { request, bytes: reply, serial, isCurrent, open: kept } })
   }
 
   /** Decides about the request that was running when the writer failed. The others run again. */
@@ -228,7 +244,7 @@ export class DatabaseLeader {
     }
   )
 
-  /** Lets the writer run the first requests. Puts the others back. */
+  /** Lets the writer run the first requests. */
   readonly #runAll = Effect.fnUntraced(function*(this: DatabaseLeader, chain: CommandChain, batch: Batch) {
     const { isContinued, requests } = batch
     const all = requests.map((request, i) => this.#toTask(request, i === 0 && isContinued))
@@ -250,21 +266,18 @@ export class DatabaseLeader {
       return Effect.andThen(this.#writer.stop, chain.isBroken ? Effect.void : this.#blame(request, error, limitMs))
     }
     const refusing = (defect: unknown): Effect.Effect<never> => {
-      this.#endings.refuse(requests.slice(ended), new Overloaded())
+      this.events.send({ _tag: "GivenUp", count: Infinity })
       return Effect.die(defect)
     }
     yield* running.pipe(Effect.catch(failing), Effect.catchDefect(refusing))
-    this.#turns.putBack(requests.slice(ended).filter((request) => this.#endings.open.has(request)))
   })
 
-  #runNext(chain: CommandChain, first: Request): Effect.Effect<void> {
-    const batch = this.#turns.take()
+  #runNext(chain: CommandChain, batch: Batch): Effect.Effect<void> {
+    const first = batch.requests[0] as Request
     const reply = first.reply ?? (hasOnlyNewStatements(first) && !batch.isContinued ? again : undefined)
     if (reply === undefined) return this.#runAll(chain, batch)
-    this.#turns.putBack(batch.requests.slice(1))
-    // The next step then probes the writer, because the request may not be to blame.
-    if (first.failures >= failuresMax) this.#failures++
-    return Effect.sync(() => this.#endUnchanged(chain, first, reply, true))
+    this.#endUnchanged(chain, first, reply, true)
+    return Effect.void
   }
 
   /** Tries once in this term to hand over. */
@@ -272,15 +285,12 @@ export class DatabaseLeader {
     Fiber.await(this.#resigning ??= this.#parts.fork(this.#parts.handOver))
   )
 
-  #refuseAll(): void {
-    this.#isTroubled = true
-    this.#endings.refuse(this.#turns.takeAll(), new Overloaded())
-  }
+  readonly #refuseAll: Effect.Effect<unknown> = Effect.sync(() => this.events.send({ _tag: "Stalled" }))
 
   /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
   readonly #giveWay = Effect.fnUntraced(function*(this: DatabaseLeader, repaired: Effect.Effect<void>) {
     yield* this.#parts.handOver
-    if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") this.#refuseAll()
+    if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") yield* this.#refuseAll
   })
 
   /** Sends a transaction of the leader itself. */
@@ -291,16 +301,14 @@ export class DatabaseLeader {
     )
   }
 
-  #facts(): Facts {
+  #facts(): FileFacts {
     const { pages: { ledger }, present, statements } = this.#parts.replica
     return {
       hasFile: present.isOpen(),
       needsConversion: statements !== undefined || !ledger.isShared,
       hasStagedPages: ledger.staged !== undefined,
       hasChain: this.#chain?.isBroken === false,
-      writer: this.#writer.state,
-      hasOpenTransaction: this.#turns.hasOpenTransaction,
-      hasFailed: this.#failures > 0
+      writer: this.#writer.state
     }
   }
 
@@ -310,19 +318,11 @@ export class DatabaseLeader {
     return Effect.andThen(waited, () => present.isOpen() ? Effect.void : this.#giveWay(present.await))
   }
 
-  /** Opens the writer only when a request needs it. */
-  #serve(first: Request | undefined): Effect.Effect<void, unknown> {
-    if (first === undefined) return Effect.void
-    const chain = this.#chain
-    const { state } = this.#writer
-    const isUsable = state === "Fresh" || (state === "Worn" && this.#turns.continues(first))
-    return chain?.isBroken === false && isUsable ? this.#runNext(chain, first) : this.#open
-  }
-
-  #step(): Effect.Effect<void, unknown> {
-    const facts = this.#facts()
-    if (facts.hasFile && !facts.hasFailed) this.#isTroubled = false
-    switch (phaseOf(facts)) {
+  #perform(work: Work | undefined): Effect.Effect<void, unknown> {
+    if (work === undefined) return Effect.void
+    if (work._tag === "Wait") return this.events.wait(work.untilMs)
+    if (work._tag === "Run") return this.#runNext(this.#chain as CommandChain, work)
+    switch (work.upkeep) {
       case "ReleasingFile":
         return this.#writer.stop
       case "AwaitingFile":
@@ -331,12 +331,12 @@ export class DatabaseLeader {
         return this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
       case "DiscardingStaged":
         return this.#sendOwn((chain) => chain.send(withoutPages(again)))
-      case "Reopening":
+      case "Opening":
         return this.#open
       case "ClosingWriter":
-        return this.room.closing(Effect.andThen(this.#newChain, this.#writer.close))
-      case "Serving":
-        return Effect.flatMap(this.#turns.next, (first) => this.#serve(first))
+        return Effect.andThen(this.#newChain, this.#writer.close)
+      case "Troubled":
+        return Effect.andThen(this.#giveWay(Effect.never), Effect.sleep(troubleMs))
     }
   }
 
@@ -346,14 +346,15 @@ export class DatabaseLeader {
     const { isDamaged, message: problem } = Object(Cause.squash(cause))
     this.#chain?.break()
     yield* this.#writer.stop
-    if ((isDamaged === true && (yield* replica.pages.checks.suspect)) || ++this.#failures < failuresMax) return
+    if (isDamaged === true && (yield* replica.pages.checks.suspect)) return
+    const work = this.events.send({ _tag: "Failed" })
+    if (work === undefined) return
     this.problem = problem
     const line = Effect.logError(
       "cannot run the writes of a database, and tries again: check the free space, the disk and the memory"
     )
     yield* Effect.annotateLogs(line, { path, problem })
-    yield* this.#giveWay(Effect.never)
-    yield* Effect.sleep(troubleMs)
+    yield* Effect.orDie(this.#perform(work))
   })
 
   /** Clients of level 3 expect the time and the random numbers of their rehearsal again. */
@@ -370,14 +371,15 @@ export class DatabaseLeader {
       onApplied: (version) => this.#chain?.onApplied(version),
       onLoss: () => {
         this.#chain?.break()
-        this.#turns.wake()
+        this.events.wake()
       }
     }
-    const step = Effect.catchCause(Effect.suspend(() => this.#step()), (cause) => this.#recover(cause))
+    const next = Effect.suspend(() => this.#perform(this.events.send({ _tag: "Idle", facts: this.#facts() })))
+    const step = Effect.catchCause(next, (cause) => this.#recover(cause))
     const end = Effect.suspend(() => {
       onEnd()
       replica.pages.observer = undefined
-      this.#endings.refuse([...this.#endings.open], new NotLeader({}))
+      this.events.send({ _tag: "TermEnded" })
       return this.#writer.stop
     })
     return replica.hasPages.await.pipe(

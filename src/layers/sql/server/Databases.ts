@@ -15,7 +15,9 @@ import { MigrationGate } from "./MigrationGate.ts"
 import * as Migrations from "./Migrations.ts"
 
 /** A database whose options are checked, and whose migrations are read. */
-export interface Described extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "recordsChanges"> {
+export interface Described
+  extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "transactionIdleMs" | "recordsChanges">
+{
   readonly name: string
   readonly additions?: Additions
   readonly migrations: ReadonlyArray<Migration>

@@ -1,4 +1,4 @@
-/** Decides what the leader of a database does next. `DatabaseLeader.ts` does it. */
+/** Decides which work the files of a database need before its leader can run requests. */
 
 /** A writer that is `Worn` still ends its open transaction, but begins no other. */
 export type WriterState = "Closed" | "Fresh" | "Worn"
@@ -27,8 +27,8 @@ export type Phase =
   | "Converting"
   /** Frees the room of a transaction that will never end. */
   | "DiscardingStaged"
-  /** Opens and probes the writer without waiting for a request. */
-  | "Reopening"
+  /** Opens the writer, and probes it after a failure. */
+  | "Opening"
   /** Frees the writer's WAL at once. It can fill the disk, and then no request would arrive. */
   | "ClosingWriter"
   /** Waits for requests and runs them. */
@@ -39,6 +39,6 @@ export const phaseOf = (facts: Facts): Phase => {
   if (facts.needsConversion) return "Converting"
   const canEndStaged = facts.hasChain && facts.writer !== "Closed"
   if (facts.hasStagedPages && !canEndStaged) return "DiscardingStaged"
-  if (facts.hasFailed) return "Reopening"
+  if (facts.hasFailed) return "Opening"
   return facts.writer === "Worn" && !facts.hasOpenTransaction ? "ClosingWriter" : "Serving"
 }

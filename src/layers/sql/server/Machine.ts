@@ -42,7 +42,9 @@ import { SizeLimit } from "./SizeLimit.ts"
 import { SlowQueryTickets } from "./SlowQueryTickets.ts"
 import { Writes } from "./Writes.ts"
 
-export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "recordsChanges"> {
+export interface Options
+  extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "transactionIdleMs" | "recordsChanges">
+{
   readonly additions?: Additions | undefined
   /** The SQLite file. */
   readonly path: string
@@ -116,21 +118,26 @@ const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
 
 type Subscribe = NonNullable<StateMachine["Service"]["subscribe"]>
 
-const subscribing = (replica: Replica, copies: Exports, options: Options): Subscribe => (bytes, { clusterId }) => {
-  const subscription = orUndefined(() => subscriptions.decode(bytes))
-  if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
-  return Stream.unwrap(Effect.map(Effect.andThen(options.gate?.settled ?? Effect.void, replica.open), () => {
-    if (subscription._tag === "Export") return copies.send(subscription.revision)
-    return options.recordsChanges === false
-      ? refuse(
-        "this database records no changes, so it has no watches; set recordsChanges to true (--record-changes) on every server"
-      )
-      : replica.watches.watch(subscription, clusterId, () => replica.revision)
-  }))
-}
+const subscribing =
+  (replica: Replica, writes: Writes, copies: Exports, options: Options): Subscribe => (bytes, { clusterId }) => {
+    const subscription = orUndefined(() => subscriptions.decode(bytes))
+    if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
+    if (subscription._tag === "Lock") return writes.followOwner(subscription.turn)
+    return Stream.unwrap(Effect.map(Effect.andThen(options.gate?.settled ?? Effect.void, replica.open), () => {
+      if (subscription._tag === "Export") return copies.send(subscription.revision)
+      return options.recordsChanges === false
+        ? refuse(
+          "this database records no changes, so it has no watches; set recordsChanges to true (--record-changes) on every server"
+        )
+        : replica.watches.watch(subscription, clusterId, () => replica.revision)
+    }))
+  }
 
-const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) =>
-  kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined
+const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
+  const isRehearsal = kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse"
+  const isLock = kind === "subscription" && orUndefined(() => subscriptions.decode(request))?._tag === "Lock"
+  return isRehearsal || isLock ? "write" : undefined
+}
 
 const make = Effect.fnUntraced(function*(options: Options) {
   const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = databaseDefaults.statementMsMax } =
@@ -147,7 +154,17 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const replica: Replica = new Replica({ path, isInThread, fork }, options.additions, nowMs)
   close = replica.close
   const usage = new SizeLimit(ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseDefaults.bytesMax)
-  const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
+  const { transactionIdleMs = databaseDefaults.transactionIdleMs } = options
+  const writes = new Writes({
+    path,
+    isInThread,
+    isRecorded: recordsChanges,
+    statementMsMax,
+    transactionIdleMs,
+    gate,
+    replica,
+    usage
+  })
   const health = new DatabaseHealth(replica, fork)
   let attached: NodeAccess | undefined
   // The client then asks the node, which refuses, and goes on to another server.
@@ -156,7 +173,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
     query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads }),
-    subscribe: subscribing(replica, new Exports(replica, path), options),
+    subscribe: subscribing(replica, writes, new Exports(replica, path), options),
     early: writes,
     disk: diskUseOf(replica, writes),
     whileLeading: (leader) => writes.whileLeading(leader),

@@ -3,8 +3,9 @@ import * as Effect from "effect/Effect"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import type { Task } from "../engine/Writer.ts"
 import { pageBytes } from "../pages/ChangedPages.ts"
+import type { LeaderEvents } from "./LeaderEvents.ts"
 import type { Replica } from "./Replica.ts"
-import { hasOnlyNewStatements, type Request, type WriteQueue } from "./WriteQueue.ts"
+import { hasOnlyNewStatements, type Request } from "./WriteQueue.ts"
 import type { WriterFiles } from "./WriterFiles.ts"
 
 interface Parts {
@@ -31,14 +32,13 @@ const reclaimMsMax = 30_000
 export class WriterRoom {
   readonly #parts: Parts
   readonly #writer: WriterFiles
-  readonly #turns: WriteQueue
+  readonly #events: LeaderEvents
   readonly #retries = new WeakMap<Request, { readonly count: number; readonly sinceMs: number }>()
-  #isClosing = false
 
-  constructor(parts: Parts, writer: WriterFiles, turns: WriteQueue) {
+  constructor(parts: Parts, writer: WriterFiles, events: LeaderEvents) {
     this.#parts = parts
     this.#writer = writer
-    this.#turns = turns
+    this.#events = events
   }
 
   /** Adds the present budget to the first task. */
@@ -49,41 +49,35 @@ export class WriterRoom {
     return tasks.with(0, { ...tasks[0], budget: { ...given, fileBytes: size * pageBytes, usedBytes } })
   }
 
-  /** Returns true if a request that did not fit will run again, after the node has made room. */
-  retries(request: Request): boolean {
+  /** Returns the wait for room, if a request that did not fit should run again. */
+  beforeRetry(request: Request): Effect.Effect<unknown> | undefined {
     const { fork, node: { disk }, now } = this.#parts
-    if (disk?.budget() === undefined) return false
+    if (disk?.budget() === undefined) return undefined
     const { count, sinceMs } = this.#retries.get(request) ?? { count: 0, sinceMs: now() }
     const isQuick = disk.budget()?.isFull === false && now() < sinceMs + quickRetries.withinMs
     const reclaimed = Effect.timeoutOption(disk.reclaim, reclaimMsMax)
     if (count >= (isQuick ? quickRetries.max : retriesMax)) {
       disk.onRefused()
-      return false
+      return undefined
     }
     // The client would begin such a transaction anew, and never learn of the refusal.
     if (hasOnlyNewStatements(request)) {
       fork(reclaimed)
-      return false
+      return undefined
     }
     this.#retries.set(request, { count: count + 1, sinceMs })
-    fork(Effect.map(reclaimed, () => this.#turns.add(request)))
-    return true
+    return reclaimed
   }
 
-  /** Runs `close`, during which the writer counts as closed, but still has its WAL. */
-  closing<E>(close: Effect.Effect<void, E>): Effect.Effect<void, E> {
-    const mark = (isClosing: boolean): Effect.Effect<void> => Effect.sync(() => void (this.#isClosing = isClosing))
-    return Effect.ensuring(Effect.andThen(mark(true), close), mark(false))
-  }
-
+  /** A writer that is closing still has its WAL. */
   #hasWornWal(): boolean {
-    return this.#writer.state === "Worn" || this.#isClosing
+    return this.#writer.state === "Worn" || this.#events.state.writer === "ClosingWriter"
   }
 
   /** Frees the room of the writer's WAL. The next write opens a new one. */
   readonly closeWriter: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     this.#writer.wear()
-    this.#turns.wake()
+    this.#events.wake()
     for (let i = 0; i < pausesMax && this.#hasWornWal(); i++) yield* Effect.sleep(pauseMs)
   })
 }

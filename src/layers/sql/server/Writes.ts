@@ -3,6 +3,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberSet from "effect/FiberSet"
+import * as Stream from "effect/Stream"
 import type { EarlyCommand, EarlyWork } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { Overloaded } from "../../../services/RaftErrors.ts"
@@ -61,6 +62,14 @@ export class Writes implements EarlyWork {
     if (checks.isSmall) return undefined
     const announced = Effect.flatMap(Deferred.await(node), ({ append }) => append(transferNotice))
     return Effect.ignore(Effect.andThen(announced, checks.announcedCheck))
+  }
+
+  readonly drain = (): Effect.Effect<unknown> | undefined => this.#lead?.drain()
+
+  readonly resume = (afterMs: number): void => this.#lead?.resume(afterMs)
+
+  followOwner(turn: Version): Stream.Stream<Uint8Array> {
+    return this.#lead?.events.followOwner(turn) ?? Stream.empty
   }
 
   readonly closeWriter: Effect.Effect<void> = Effect.suspend(() => this.#lead?.room.closeWriter ?? Effect.void)

@@ -80,16 +80,16 @@ describe("transactions with a turn", { concurrent: false }, () => {
   )
 
   shopTest(
-    "block others for a second while they pause, and commit afterwards",
+    "block others until the idle timeout, and commit afterwards if their results are the same",
     Effect.fn(function*({ items, shop }) {
       const tx = yield* shop.begin
       yield* tx.run(order, ["paused"])
-      assert.closeTo(yield* timeOf(shop.run(order, ["other"])), 1000, 100)
+      assert.closeTo(yield* timeOf(shop.run(order, ["other"])), 2000, 100)
       assert.isBelow(yield* timeOf(shop.run(order, ["next"])), 100)
       yield* tx.commit
       assert.deepEqual(yield* items, ["other", "next", "paused"])
     }),
-    single
+    { ...single, databases: { shop: { transactionIdleMs: 2000 } } }
   )
 
   shopTest(

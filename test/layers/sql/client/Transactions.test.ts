@@ -14,7 +14,7 @@ interface Parts {
 
 const withShop = (test: (parts: Parts) => Effect.Effect<void, unknown, Client.KeyValueClient>) => () =>
   Effect.gen(function*() {
-    const { client } = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: {} } })
+    const { client } = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: { transactionIdleMs: 500 } } })
     const shop = Database.make(client, "shop")
     const store = Client.make(client)
     const orders = Effect.map(shop.all("select item from orders order by id"), (rows) => rows.map(({ item }) => item))

@@ -21,7 +21,7 @@ it.each<[Partial<Facts>, Phase]>([
   [{ hasStagedPages: true }, "Serving"],
   [{ hasStagedPages: true, hasChain: false }, "DiscardingStaged"],
   [{ hasStagedPages: true, writer: "Closed", hasFailed: true }, "DiscardingStaged"],
-  [{ hasFailed: true, writer: "Worn" }, "Reopening"],
+  [{ hasFailed: true, writer: "Worn" }, "Opening"],
   [{ writer: "Worn" }, "ClosingWriter"],
   [{ writer: "Worn", hasOpenTransaction: true }, "Serving"]
 ])("a leader with %j is %s", (facts, phase) => assert.strictEqual(phaseOf({ ...healthy, ...facts }), phase))

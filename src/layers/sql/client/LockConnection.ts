@@ -1,0 +1,32 @@
+/** Keeps a subscription beside the write lock, so that the leader notices a vanished client. */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
+import type { Version } from "../model/Messages.ts"
+import type { Access } from "./Access.ts"
+
+export class LockConnection {
+  readonly #access: Access
+  /** Ends with false if the servers offer no such subscription. The idle timeout then remains. */
+  #fiber: Fiber.Fiber<boolean> | undefined
+
+  constructor(access: Access) {
+    this.#access = access
+  }
+
+  /** Subscribes, unless a subscription is open or was refused. */
+  keep(turn: Version): Effect.Effect<void> {
+    const exit = this.#fiber?.pollUnsafe()
+    if (this.#fiber !== undefined && !(exit?._tag === "Success" && exit.value)) return Effect.void
+    const subscribed = Effect.match(
+      Stream.runDrain(this.#access.subscribe({ _tag: "Lock", turn }, { atLeader: true })),
+      { onSuccess: () => true, onFailure: ({ reason }) => reason === "Interrupted" }
+    )
+    return Effect.map(Effect.forkDetach(subscribed, { startImmediately: true }), (fiber) => void (this.#fiber = fiber))
+  }
+
+  close(): void {
+    this.#fiber?.interruptUnsafe()
+    this.#fiber = undefined
+  }
+}
