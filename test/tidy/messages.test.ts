@@ -16,13 +16,13 @@ const decoders = ["services/OutcomePrefix.ts", "services/ReleasedTexts.ts"]
 /** These files read the messages of Node, Effect, SQLite or the system. */
 const readersOfOthers = [
   "cli/doctor/Verdict.ts",
-  "cli/sql/Import.ts",
   "layers/client-protocol/ServerConnection.ts",
   "layers/http/MissingUpgrade.ts",
   "layers/peer/ContactStatus.ts",
   "layers/sql/client/DatabaseError.ts",
   "layers/sql/drivers/SqlErrors.ts",
   "layers/sql/engine/Failures.ts",
+  "layers/sql/engine/Importer.ts",
   "layers/sql/engine/MissingFunctions.ts",
   "layers/sql/server/MigrationGate.ts",
   "services/Obstacle.ts",

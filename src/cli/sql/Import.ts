@@ -1,210 +1,140 @@
-/**
- * `titan sql NAME --import FILE`: copies a SQLite file into a database. It takes many commands, so
- * it first checks whatever could be refused.
- */
+/** `titan sql NAME --import FILE`: copies a SQLite file or a dump into a database, all or nothing. */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
+import { constants } from "node:buffer"
 import { statSync } from "node:fs"
-import * as Access from "../../layers/sql/client/Access.ts"
-import * as Writes from "../../layers/sql/client/Writes.ts"
+import type * as Access from "../../layers/sql/client/Access.ts"
+import { type DatabaseError, detailOf } from "../../layers/sql/client/DatabaseError.ts"
+import * as Imports from "../../layers/sql/client/Imports.ts"
 import * as Database from "../../layers/sql/Database.ts"
-import { encodeWork, type Statement } from "../../layers/sql/model/Messages.ts"
-import { quoted } from "../../layers/sql/model/SqlText.ts"
-import { withoutOutcome } from "../../services/OutcomePrefix.ts"
-import { counted } from "../../services/text/Wording.ts"
-import type * as Client from "../Client.ts"
-import { CommandFailed, notMet, usageError } from "../ExitCodes.ts"
+import { keywordOf } from "../../layers/sql/model/SqlText.ts"
+import type { Piece } from "../../layers/sql/model/StatementSplitter.ts"
+import { byteSize, counted } from "../../services/text/Wording.ts"
+import { CommandFailed, unavailable, usageError } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
+import * as DumpText from "./DumpText.ts"
+import { reading, refusal } from "./ImportErrors.ts"
+import * as LocalFile from "./LocalFile.ts"
 import * as ResultFormats from "./ResultFormats.ts"
-import { type Definition, plain, SourceFile } from "./SourceFile.ts"
+import * as RowImport from "./RowImport.ts"
+import { turnsOffKeys } from "./Run.ts"
 
-const reading = <A>(file: string, read: () => A): Effect.Effect<A, CommandFailed> =>
-  Effect.try({
-    try: read,
-    catch: (error) => {
-      const { message } = Object(error)
-      const advice = /not a database/.test(message) ? "; for a text with statements, use --file" : ""
-      return usageError(ResultFormats.visible(`cannot read ${file}: ${message}${advice}`))
-    }
-  })
-
-const refusal = (file: string, problem: string): CommandFailed =>
-  new CommandFailed({
-    exitCode: notMet,
-    tag: "ImportRefused",
-    outcome: "not-applied",
-    message: ResultFormats.visible(`cannot import ${file}, and nothing was changed: ${problem}`)
-  })
-
-/** Opens and checks a file, which stays open until the scope closes. */
-export const open = Effect.fnUntraced(function*(file: string, extensions: ReadonlyArray<string>) {
-  if (!(yield* reading(file, () => statSync(file).isFile()))) return yield* usageError(`${file} is no regular file`)
-  const source = yield* Effect.acquireRelease(
-    reading(file, () => new SourceFile(file, extensions)),
-    (opened) => Effect.sync(() => opened.close())
-  )
-  const problem = yield* reading(file, () => source.problem())
-  return problem === undefined ? source : yield* refusal(file, problem)
-})
-
-const create = ({ sql }: Definition): Statement => plain(sql)
-
-/** Rows may refer to rows that follow, so only the last step checks foreign keys. */
-const unchecked = { isMigration: true, isUnchecked: true } as const
+/** `path` is a SQLite file with the content of `file`. */
+interface Opened extends LocalFile.Origin {
+  readonly path: string
+  /** True for `--file`, whose errors are those of statements. */
+  readonly isScript?: boolean
+}
 
 const progressMs = 5000
 
-export class Import {
-  readonly #file: string
-  readonly #source: SourceFile
-  readonly #database: Database.Database
-  readonly #access: Access.Access
-  readonly #write: Writes.Write
-  #rows = 0
-  /** The present step, once the database has changed. */
-  #step: string | undefined
+/** The reasons for which the file is to blame. */
+const refusingReasons: ReadonlySet<DatabaseError["reason"]> = new Set(["Statement", "Constraint", "Refused", "Limit"])
 
-  constructor(client: Access.Client, name: string, file: string, source: SourceFile) {
-    this.#file = file
-    this.#source = source
-    this.#database = Database.make(client, name)
-    this.#access = Access.make(client, name)
-    this.#write = Writes.make(this.#access)
-  }
+const lost = (): CommandFailed =>
+  new CommandFailed({
+    exitCode: unavailable,
+    tag: "Unavailable",
+    outcome: "not-applied",
+    message:
+      `not applied: the upload broke off ${Imports.attemptsMax} times; check the cluster with titan status, and run the command again`
+  })
 
-  /** Lets the leader run statements, and take them back. */
-  #try(statements: ReadonlyArray<Statement>) {
-    return Effect.flatMap(
-      this.#access.circumstances,
-      (given) =>
-        this.#access.run(
-          { work: encodeWork({ ...given, ...unchecked, statements }), skip: 0, holdMs: 0, isLong: true },
-          "shared"
-        )
-    )
-  }
+/** Prepares a file, which stays open until the scope closes. */
+export const open = Effect.fnUntraced(function*(origin: LocalFile.Origin) {
+  const { file } = origin
+  if (!(yield* reading(file, () => statSync(file).isFile()))) return yield* usageError(`${file} is no regular file`)
+  const isDatabase = yield* reading(file, () => DumpText.isDatabase(file))
+  return { ...origin, path: isDatabase ? yield* LocalFile.freeze(origin) : (yield* LocalFile.load(origin, file)).path }
+})
 
-  /** Returns the statements that drop what has the same names as in the file. */
-  readonly #drops = Effect.fnUntraced(function*(this: Import, mayOverwrite: boolean) {
-    const names = new Set(
-      [...this.#source.ofType("table"), ...this.#source.ofType("view")].map(({ name }) => name.toLowerCase())
-    )
-    const present = yield* this.#database.all<Definition>(
-      "select type, name from sqlite_schema where type in ('table', 'view') order by rowid desc"
-    )
-    const taken = present.filter(({ name }) => names.has(name.toLowerCase()))
-    const first = taken.at(-1)
-    if (first === undefined || mayOverwrite) {
-      return taken.map(({ name, type }) => plain(`drop ${type} if exists ${quoted(name)}`))
+/** Returns `undefined` if the servers are too old for uploads. */
+const upload = Effect.fnUntraced(
+  function*(client: Access.Client, name: string, { file, isScript = false, path }: Opened, mayOverwrite: boolean) {
+    const { bytes, read } = yield* LocalFile.toSource(file, path)
+    let sent = 0
+    const counting: typeof read = (at, length) => {
+      sent = at + length
+      return read(at, length)
     }
-    return yield* refusal(
-      this.#file,
-      `the database has the ${first.type} ${first.name} already. With --overwrite, the tables of the file replace those with the same names`
-    )
-  })
-
-  /** Lets the leader run the whole schema, and take it back. */
-  readonly #checkSchema = Effect.fnUntraced(function*(this: Import, drops: ReadonlyArray<Statement>) {
-    const definitions = (["table", "index", "view", "trigger"] as const).flatMap((type) => this.#source.ofType(type))
-    const statements = [...drops, ...definitions.map(create)]
-    const tried = yield* this.#try(statements)
-    const outcome = tried._tag === "Failed" ? tried : tried._tag === "Open" ? tried.failure : undefined
-    if (outcome === undefined) return
-    const failed = definitions[outcome.position - drops.length]
-    return yield* refusal(
-      this.#file,
-      `${failed === undefined ? "" : `${failed.type} ${failed.name}: `}${outcome.message}`
-    )
-  })
-
-  /** Only the leader knows the limit of commands. It gets a command of the largest row's size. */
-  readonly #checkSizes = Effect.fnUntraced(function*(this: Import) {
-    let acceptedBytes = 0
-    for (const table of this.#source.ofType("table")) {
-      const [largest] = yield* reading(this.#file, () => [...this.#source.inserts(table, true)])
-      if (largest === undefined || largest[2] <= acceptedBytes) continue
-      // Its table may be missing. That is an outcome, and no error.
-      const proposed = this.#try([largest[0]])
-      yield* Effect.catchTag(proposed, "TooLarge", ({ limitBytes, sizeBytes }) =>
-        refusal(
-          this.#file,
-          `a row of ${table.name} needs ${sizeBytes} bytes, and the servers accept ${limitBytes}; raise their --value-bytes-max`
-        ))
-      acceptedBytes = largest[2]
-    }
-  })
-
-  /** Reads the next rows while the servers apply the previous ones. */
-  readonly #copy = Effect.fnUntraced(function*(this: Import, table: Definition) {
-    this.#step = `the rows of ${table.name}`
-    const inserts = this.#source.inserts(table)
-    const read = reading(this.#file, () => inserts.next())
-    for (let next = yield* read; next.done !== true;) {
-      const [statement, rows] = next.value
-      const inserted = Effect.map(this.#write([statement], unchecked), () => this.#rows += rows)
-      next = (yield* Effect.all([inserted, Effect.delay(read, 1)], { concurrency: 2 }))[1]
-    }
-  })
-
-  readonly #change = Effect.fnUntraced(function*(this: Import, drops: ReadonlyArray<Statement>) {
-    const source = this.#source
-    const tables = source.ofType("table")
-    this.#step = "the tables"
-    // Full-text tables can have views as their content.
-    yield* Effect.tapError(
-      this.#write([...drops, ...[...tables, ...source.ofType("view")].map(create)], unchecked),
-      (error) => Effect.sync(() => void (this.#step = Object(error).outcome === "not-applied" ? undefined : this.#step))
-    )
-    for (const table of tables) yield* this.#copy(table)
-    for (const one of [...tables, ...source.ofType("index")]) {
-      this.#step = `the index ${one.name}`
-      const statements = one.type === "index" ? [create(one)] : yield* reading(this.#file, () => source.fullText(one))
-      if (statements.length > 0) yield* this.#write(statements, unchecked)
-    }
-    this.#step = "the triggers and the check of foreign keys"
-    const last = [...yield* reading(this.#file, () => source.counters()), ...source.ofType("trigger").map(create)]
-    yield* this.#write([...last, plain("select 1")], { isMigration: true })
-  })
-
-  #state(): string {
-    return ResultFormats.visible(
-      `The import has stopped at ${this.#step}, after ${
-        counted(this.#rows, "row")
-      }. The database keeps the tables so far, ` +
-        "which may lack rows, indexes and triggers. Run the command again with --overwrite, or drop them"
-    )
-  }
-
-  #failed(error: Client.Refusal): CommandFailed {
-    const { exitCode, message, tag = "Failed" } = ResultFormats.toFailed(error)
-    return this.#step === undefined
-      ? ResultFormats.toFailed(error)
-      : new CommandFailed({ exitCode, tag, message: `${withoutOutcome(message)}. ${this.#state()}` })
-  }
-
-  run(mayOverwrite: boolean) {
     const progress = Effect.suspend(() =>
-      this.#step === undefined || !process.stderr.isTTY
-        ? Effect.void
-        : Console.error(ResultFormats.visible(`${counted(this.#rows, "row")} so far; now at ${this.#step}`))
+      Console.error(
+        sent < bytes ? `uploaded ${byteSize(sent)} of ${byteSize(bytes)}` : "the leader is importing the file"
+      )
     )
-    return Effect.gen({ self: this }, function*() {
-      const drops = yield* this.#drops(mayOverwrite)
-      yield* this.#checkSchema(drops)
-      yield* this.#checkSizes()
-      yield* Effect.forkScoped(Effect.forever(Effect.delay(progress, progressMs)))
-      yield* this.#change(drops)
-      const tables = this.#source.ofType("table").length
-      const rows = this.#rows
-      const { name } = this.#database
-      return {
-        json: { database: name, file: this.#file, tables, rows },
-        text: `imported ${counted(tables, "table")} with ${counted(rows, "row")} into database ${name}`
-      }
-    }).pipe(
-      Effect.scoped,
-      Effect.mapError((error) => this.#failed(error)),
-      Effect.onInterrupt(() => this.#step === undefined ? Effect.void : StandardError.warn(this.#state()))
+    if (process.stderr.isTTY) yield* Effect.forkScoped(Effect.forever(Effect.delay(progress, progressMs)))
+    const imported = yield* Imports.run(client, name, { bytes, read: counting }, mayOverwrite).pipe(
+      Effect.catchTag("NoUploads", () => Effect.undefined),
+      Effect.mapError((error) => {
+        if (error._tag === "UploadLost") return lost()
+        const isRefused = error._tag === "DatabaseError" && refusingReasons.has(error.reason)
+        return isRefused && !isScript ? refusal(file, detailOf(error)) : ResultFormats.toFailed(error)
+      }),
+      Effect.onInterrupt(() =>
+        StandardError.warn(
+          sent < bytes
+            ? "nothing was imported"
+            : "the leader may still import the whole file; look at the tables before you try again"
+        )
+      )
     )
+    for (const warning of imported?.warnings ?? []) yield* StandardError.warn(ResultFormats.visible(warning))
+    return imported
+  },
+  Effect.scoped
+)
+
+export const run = Effect.fnUntraced(
+  function*(client: Access.Client, name: string, opened: Opened, mayOverwrite: boolean) {
+    const { extensions, file, path } = opened
+    const byRows = Effect.gen(function*() {
+      const source = yield* RowImport.open(file, path, extensions)
+      yield* LocalFile.checkQuotes(opened, path)
+      return yield* new RowImport.RowImport(client, name, file, source).run(mayOverwrite)
+    })
+    const { rows, tables } = (yield* upload(client, name, opened, mayOverwrite)) ?? (yield* Effect.scoped(byRows))
+    return {
+      json: { database: name, file, tables, rows },
+      text: `imported ${counted(tables, "table")} with ${counted(rows, "row")} into database ${name}`
+    }
   }
-}
+)
+
+/**
+ * Loads the text of `--file` if it only creates and fills tables of its own. Returns `undefined`
+ * for any other script, whose faults the leader reports.
+ */
+export const openDump = Effect.fnUntraced(function*(file: string, input: DumpText.Input) {
+  const origin = { file, extensions: [] }
+  let isMigration = false
+  let hasDrops = false
+  // A script must fit into a string, and may not write the schema.
+  let needsImport = (typeof input === "string" ? statSync(input).size : input.length) > constants.MAX_STRING_LENGTH
+  const accepts = (piece: Piece): boolean => {
+    isMigration ||= turnsOffKeys(piece)
+    needsImport ||= /^insert\s+into\s+sqlite_(?:schema|master)\b/i.test(piece.sql)
+    const isDrop = !needsImport && keywordOf(piece.sql) === "drop"
+    hasDrops ||= isDrop
+    return isDrop || DumpText.isSelfContained(piece.sql)
+  }
+  const loaded = yield* Effect.catchIf(
+    LocalFile.load(origin, input, accepts),
+    () => !needsImport,
+    () => Effect.undefined
+  )
+  return loaded && { ...origin, ...loaded, isScript: true, isMigration, hasDrops, needsImport }
+})
+
+type Dump = NonNullable<Effect.Success<ReturnType<typeof openDump>>>
+
+/** Imports a dump. Returns false if its statements have to run as a script instead. */
+export const runDump = Effect.fnUntraced(function*(client: Access.Client, name: string, dump: Dump) {
+  if (dump.hasDrops) return yield* Effect.as(LocalFile.checkQuotes(dump, dump.path), false)
+  if (dump.needsImport) return yield* Effect.as(run(client, name, dump, false), true)
+  const present = yield* Database.make(client, name).all<{ name: string }>("select name from sqlite_schema")
+  // With `if not exists`, a script adds to the tables that are there.
+  if (present.some((one) => dump.names.has(one.name.toLowerCase()))) return false
+  // With foreign keys on, a script checks each statement, and prints its results.
+  if (dump.isMigration && (yield* upload(client, name, dump, false)) !== undefined) return true
+  return yield* Effect.as(LocalFile.checkQuotes(dump, dump.path), false)
+})

@@ -25,7 +25,7 @@ const readingWords: ReadonlySet<string> = new Set(["select", "values", "explain"
 const isRead = ({ sql }: StatementSplitter.Piece): boolean => readingWords.has(keywordOf(sql))
 
 /** Dumps of `sqlite3` have this statement, and so have scripts that rebuild a table. */
-const turnsOffKeys = ({ sql }: StatementSplitter.Piece): boolean =>
+export const turnsOffKeys = ({ sql }: StatementSplitter.Piece): boolean =>
   /^pragma\s+(?:main\.)?foreign_keys\s*[=(]\s*['"]?(?:off|0|false|no)\b/i.test(sql)
 
 /** Returns the statements without `begin` and `commit`, because they all run as one transaction. */

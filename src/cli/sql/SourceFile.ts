@@ -1,26 +1,18 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
 import type { DatabaseSync, DatabaseSyncOptions, SQLOutputValue } from "node:sqlite"
+import { type Definition as FullDefinition, isFullText, moduleOf } from "../../layers/sql/engine/FileSchema.ts"
 import { openWith } from "../../layers/sql/engine/UserFunctions.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 
-export interface Definition {
-  readonly type: "table" | "index" | "view" | "trigger"
-  readonly name: string
-  readonly sql: string
-}
+export type Definition = Omit<FullDefinition, "table">
 
 export const plain = (sql: string, ...values: ReadonlyArray<Value>): Statement => ({ sql, values })
 
 /** An insert ends at this size or number of values. It delays other writes while it runs. */
 export const insertBytes = 256 << 10
 export const insertValues = 8000
-
-const moduleOf = ({ sql }: Definition): string | undefined =>
-  /^create virtual table\s[^]*?\busing\s+["'`[]?(\w+)/i.exec(sql)?.[1]?.toLowerCase()
-
-const isFullText = (table: Definition): boolean => /^fts[345]$/.test(moduleOf(table) ?? "")
 
 /** The modules whose tables only show other data. */
 const withoutRows = /^(?:fts5vocab|fts4aux|fts3tokenize|dbstat)$/
@@ -35,7 +27,7 @@ const sumOf = (terms: ReadonlyArray<string>): string =>
     ? terms[0] ?? "0"
     : `(${sumOf(terms.slice(0, terms.length >> 1))} + ${sumOf(terms.slice(terms.length >> 1))})`
 
-const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
+export const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
   openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })
 
 const namesOf = (database: DatabaseSync, table: string): ReadonlySet<unknown> =>

@@ -2,22 +2,26 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
+import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
+import { statSync } from "node:fs"
 import { resolve } from "node:path"
 import * as SqlJson from "../../layers/api/sql/SqlJson.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { nameProblem } from "../../layers/sql/model/Limits.ts"
+import { orUndefined } from "../../layers/sql/model/Messages.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
-import { shellWord } from "../../services/text/Wording.ts"
+import { counted, shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { usageError } from "../ExitCodes.ts"
 import * as Signals from "../Signals.ts"
 import * as InputFile from "../text/InputFile.ts"
 import * as JsonText from "../text/JsonText.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
+import * as DumpText from "./DumpText.ts"
 import * as Export from "./Export.ts"
 import * as Repl from "./Repl.ts"
 import * as Run from "./Run.ts"
@@ -40,11 +44,13 @@ const parameters = {
   csv: PlainFlag.boolean("csv", "Print CSV with a heading. Null is an empty field, and a blob is hexadecimal"),
   import: PlainFlag.optionalText(
     "import",
-    "Copy the tables, indexes, views and triggers of this SQLite file into the database"
+    "Copy the tables, indexes, views and triggers of this SQLite file or dump into the database, all or nothing"
   ),
   extensions: Flag.String("database-extension").pipe(
     Flag.atLeast(0),
-    Flag.withDescription("With --import: PATH of a SQLite extension that the file's tables need; may be repeated")
+    Flag.withDescription(
+      "With --import: PATH of a SQLite extension that a dump needs, or a file below feature level 5; may be repeated"
+    )
   ),
   export: PlainFlag.optionalText(
     "export",
@@ -111,10 +117,10 @@ const parseValues = ({ texts, values }: Flags): Result.Result<Database.Values | 
       SqlJson.parseValues
     )
 
-const readFile = Effect.fnUntraced(function*(file: string) {
-  const bytes = yield* InputFile.read(file, "statements")
+const readFile = Effect.fnUntraced(function*(file: string, input: DumpText.Input) {
+  const bytes = typeof input === "string" ? yield* InputFile.read(file, "statements") : input
   const name = InputFile.describeFile(file)
-  if (bytes.toString("latin1", 0, 16) === "SQLite format 3\0") {
+  if (DumpText.isDatabase(bytes)) {
     return yield* usageError(`${name} is a SQLite database, not a text; use --import`)
   }
   const text = TextFile.decodeStrictly(bytes)
@@ -123,6 +129,30 @@ const readFile = Effect.fnUntraced(function*(file: string) {
 
 const connected = <A, E, R>(flags: Flags, use: (client: RaftClient["Service"]) => Effect.Effect<A, E, R>) =>
   Client.withClient(flags, Effect.flatMap(RaftClient, use), flags.timeoutMs)
+
+/** Only an import needs SQLite in this process. */
+const loadImport = Effect.promise(() => import("./Import.ts"))
+
+/** Returns true if the text is a dump, and was imported. */
+const runAsDump = Effect.fnUntraced(function*(flags: Flags, file: string, input: DumpText.Input, options: Run.Options) {
+  const isPlain = options.values === undefined && flags.consistency === "linearizable"
+  if (!isPlain || orUndefined(() => DumpText.beginsLikeDump(input)) !== true) return false
+  if (process.getBuiltinModule("node:sqlite") === undefined) return false
+  const { openDump, runDump } = yield* loadImport
+  const dump = yield* openDump(InputFile.describeFile(file), input)
+  if (dump === undefined || !(yield* connected(flags, (client) => runDump(client, flags.name, dump)))) return false
+  if (options.format === "table") yield* Console.log(`ran ${counted(dump.statements, "statement")}`)
+  return true
+}, Effect.scoped)
+
+const runFile = Effect.fnUntraced(function*(flags: Flags, file: string, options: Run.Options) {
+  // A pipe can be read only once.
+  const isRegular = file !== "-" && orUndefined(() => statSync(file).isFile()) === true
+  const input = isRegular ? file : yield* InputFile.read(file, "statements")
+  if (yield* runAsDump(flags, file, input, options)) return
+  const pieces = yield* readFile(file, input)
+  yield* connected(flags, (client) => Run.run(client, flags.name, pieces, options))
+})
 
 const runStatements = Effect.fnUntraced(function*(flags: Flags, minIndex: { readonly minIndex?: number }) {
   const { consistency, file, name, sql } = flags
@@ -135,9 +165,8 @@ const runStatements = Effect.fnUntraced(function*(flags: Flags, minIndex: { read
     const terminal = { input: process.stdin, output: process.stdout.isTTY ? process.stdout : process.stderr }
     return yield* connected(flags, (client) => Repl.run(Database.make(client, name), options, terminal))
   }
-  const pieces = Option.isSome(sql) && sql.value !== "-"
-    ? yield* Run.parse(sql.value, "SQL")
-    : yield* readFile(Option.getOrElse(file, () => "-"))
+  if (Option.isNone(sql) || sql.value === "-") return yield* runFile(flags, Option.getOrElse(file, () => "-"), options)
+  const pieces = yield* Run.parse(sql.value, "SQL")
   yield* connected(flags, (client) => Run.run(client, name, pieces, options))
 })
 
@@ -147,10 +176,9 @@ const exportTo = Effect.fnUntraced(function*(flags: Flags, file: string) {
 })
 
 const importFrom = Effect.fnUntraced(function*(flags: Flags, file: string) {
-  // Only an import needs SQLite in this process.
-  const { Import, open } = yield* Effect.promise(() => import("./Import.ts"))
-  const source = yield* open(file, flags.extensions.map((path) => resolve(path)))
-  return yield* connected(flags, (client) => new Import(client, flags.name, file, source).run(flags.overwrite))
+  const { open, run } = yield* loadImport
+  const opened = yield* open({ file, extensions: flags.extensions.map((path) => resolve(path)) })
+  return yield* connected(flags, (client) => run(client, flags.name, opened, flags.overwrite))
 }, Effect.scoped)
 
 export const command = Command.make("sql", parameters, (flags) =>

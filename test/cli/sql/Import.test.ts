@@ -1,9 +1,13 @@
 /** Tests imports, and the exports that return their files. */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import { readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
+import { Uploads } from "../../../src/layers/sql/server/Uploads.ts"
+import * as Reply from "../../../src/services/machine/Reply.ts"
+import * as SqlServer from "../../layers/api/routes/sqlServer.ts"
 import * as Titan from "../titan.ts"
 import { start } from "./shopServer.ts"
 
@@ -79,8 +83,10 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
         const [i, [script, message]] of [
           ["create table taken (v)", "has the table Taken already"],
           ["create table b (v references a); insert into b values (9)", "a row of b refers to a missing row of a"],
-          ["create table b (v); insert into b values (zeroblob(1200000))", "a row of b needs"],
-          ["create virtual table b using fts5(v, content='')", "stores no text"],
+          [
+            "create table b (k unique, v); insert into b values (1, zeroblob(40000000))",
+            "table b: string or blob too big"
+          ],
           [`pragma writable_schema = on; insert into sqlite_schema values (${vectors})`, "needs the module vec0"],
           ["create index taken on a (id)", "index taken: there is already a table"]
         ].entries()
@@ -94,9 +100,70 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       assert.strictEqual((yield* sql(names, "--csv")).stdout, "name\nTaken")
     }))
 
-  it.live("tell what a failure leaves, and begin again with --overwrite", () =>
+  it.live("load a dump with a full-text table, and refuse one that is cut off or would not work", () =>
     Effect.gen(function*() {
       const { path, sql } = yield* start
+      const dump = readFileSync(join(import.meta.dirname, "searchDump.sql"), "utf8")
+      const load = (flag: string, text: string, ...flags: ReadonlyArray<string>) => {
+        writeFileSync(path("dump.sql"), text)
+        return sql(flag, path("dump.sql"), ...flags)
+      }
+      for (const flag of ["--file", "--import"]) {
+        assert.include((yield* load(flag, dump.replace("COMMIT;", ""))).stderr, "line 2: begin has no commit")
+        assert.include(
+          (yield* load(flag, `begin; create view v as select "text"; commit`)).stderr,
+          "view v: no such column"
+        )
+      }
+      assert.include(
+        (yield* load("--import", `${dump} attach '${path("other.db")}' as other`)).stderr,
+        "too many attached"
+      )
+      assert.deepInclude(yield* load("--file", dump), { code: 0, stderr: "" })
+      assert.include((yield* load("--file", dump)).stderr, "has the table search already")
+      assert.deepInclude(yield* load("--import", dump, "--overwrite"), {
+        stdout: "imported 1 table with 2 rows into database shop"
+      })
+      assert.strictEqual((yield* sql("select * from search ('tea')", "--csv")).stdout, "body\ngreen tea")
+    }))
+
+  it.live("need the role write, and take the commits in the WAL of an open file", () =>
+    Effect.gen(function*() {
+      const { directory, tokens, url } = yield* SqlServer.start({ hasTokens: true })
+      const file = join(directory, "in.db")
+      using open = new DatabaseSync(file)
+      open.exec(
+        "pragma journal_mode = wal; create table a (v); insert into a values (1); begin; insert into a values (2)"
+      )
+      const load = (token: string) => {
+        writeFileSync(join(directory, "token"), token, { mode: 0o600 })
+        return Titan.runHere([
+          "sql",
+          "shop",
+          "--import",
+          file,
+          "--endpoint",
+          url,
+          "--token-file",
+          join(directory, "token")
+        ])
+      }
+      const uploads = () => readdirSync(directory, { recursive: true }).filter((name) => name.includes(".uploads"))
+      assert.match((yield* load(tokens.read)).stderr, /role/)
+      assert.lengthOf(uploads(), 0)
+      assert.deepInclude(yield* load(tokens.write), { stdout: "imported 1 table with 1 row into database shop" })
+      assert.lengthOf(uploads(), 1, "only the folder stays")
+    }))
+
+  it.live("copy rows to servers without uploads, and tell what a failure leaves", () =>
+    Effect.gen(function*() {
+      const { path, sql } = yield* start
+      using _ = vi.spyOn(Uploads.prototype, "run").mockImplementation((_, answer) =>
+        answer(Exit.succeed(Reply.unreadable))
+      )
+      assert.deepInclude(yield* sql("--import", created(path("in.db"), shopSql)), { code: 0, stderr: "" })
+      yield* sql("--export", path("out.db"))
+      assert.deepStrictEqual(contentOf(path("out.db")), contentOf(path("in.db")))
       const rows = "create table a (v); insert into a values ('2020-01-01');"
       const local = created(path("local.db"), `${rows} create table b (v)`)
       yield* sql("create table b (v unique); create table c (v references b (v)); insert into b values (1)")

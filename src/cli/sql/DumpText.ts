@@ -1,0 +1,69 @@
+/** Reads the statements of a dump, which may be longer than any string. */
+import { closeSync, openSync, readSync } from "node:fs"
+import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
+import { type Piece, piecesOf, wordsOf } from "../../layers/sql/model/StatementSplitter.ts"
+import * as TextFile from "../../layers/wire/TextFile.ts"
+
+/** The path of a regular file, or the content of a pipe. */
+export type Input = string | Uint8Array
+
+const chunkBytes = 4 << 20
+
+export function* chunksOf(input: Input, bytes = chunkBytes): Generator<Uint8Array> {
+  if (typeof input !== "string") {
+    for (let at = 0; at < input.length; at += bytes) yield input.subarray(at, at + bytes)
+    return
+  }
+  const file = openSync(input, "r")
+  try {
+    const chunk = new Uint8Array(bytes)
+    for (let length = readSync(file, chunk); length > 0; length = readSync(file, chunk)) yield chunk.subarray(0, length)
+  } finally {
+    closeSync(file)
+  }
+}
+
+export const isDatabase = (input: Input): boolean => {
+  const [first = new Uint8Array()] = chunksOf(input, 16)
+  return Buffer.from(first).toString("latin1") === "SQLite format 3\0"
+}
+
+/** Yields the statements that each chunk completes. Throws if the bytes are no text. */
+export function* statementsOf(chunks: Iterable<Uint8Array>): Generator<ReadonlyArray<Piece>> {
+  let decoder: InstanceType<typeof TextDecoder> | undefined
+  let rest = ""
+  let linesBefore = 0
+  const split = (text: string): Array<Piece> =>
+    Array.from(piecesOf(text), (one) => ({ ...one, line: one.line + linesBefore }))
+  for (const chunk of chunks) {
+    decoder ??= new TextDecoder(TextFile.detectEncoding(chunk), { fatal: true })
+    const text = rest + decoder.decode(chunk, { stream: true })
+    // The end of a chunk within a line could cut a comment.
+    const lines = text.slice(0, text.lastIndexOf("\n") + 1)
+    const pieces = split(lines)
+    const unfinished = pieces.at(-1)?.isEnded === false ? pieces.pop() : undefined
+    const end = lines.length - (unfinished?.sql.length ?? 0)
+    linesBefore += text.slice(0, end).split("\n").length - 1
+    rest = text.slice(end)
+    yield pieces
+  }
+  yield split(rest + (decoder?.decode() ?? ""))
+}
+
+/** Returns true if a text begins as the dumps of `sqlite3` and other tools do. */
+export const beginsLikeDump = (input: Input): boolean => {
+  const [first = new Uint8Array()] = chunksOf(input, 64 << 10)
+  return /^(?:pragma|begin)$/.test(keywordOf(TextFile.decode(first)))
+}
+
+const framing =
+  /^(?:begin|commit|end|pragma (?:foreign_keys|defer_foreign_keys|writable_schema) =|pragma (?:user_version|application_id) = [1-9]|delete from sqlite_sequence$|analyze sqlite_(?:schema|master)$)/
+
+/** Returns true if a statement that works in an empty database does the same beside other tables. */
+export const isSelfContained = (sql: string): boolean => {
+  const words = /^insert\b/i.test(sql) ? "insert" : wordsOf(sql, 5)
+  if (!/^(?:insert|create table)\b/.test(words)) {
+    return /^create (?:virtual|unique|index|view|trigger) /.test(words) || framing.test(words)
+  }
+  return !/\b(?:select|returning)\b|[?:@$]/i.test(codeOf(sql))
+}

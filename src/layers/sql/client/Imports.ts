@@ -1,0 +1,102 @@
+/** Uploads a SQLite file to the leader, which then imports it as one transaction. */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
+import * as Reply from "../../../services/machine/Reply.ts"
+import { machinePrefix } from "../model/Limits.ts"
+import { type UploadCommand, uploadCommands, uploadIdleMs, uploadReplies } from "../model/UploadMessages.ts"
+import * as Access from "./Access.ts"
+import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
+import * as Writes from "./Writes.ts"
+
+export interface Source<E> {
+  readonly bytes: number
+  readonly read: (at: number, length: number) => Effect.Effect<Uint8Array, E>
+}
+
+export interface Imported {
+  readonly tables: number
+  readonly rows: number
+  readonly warnings: ReadonlyArray<string>
+}
+
+/** No leader has kept the whole file, so nothing was imported. */
+export class UploadLost extends Data.TaggedError("UploadLost") {}
+
+/** Some servers are too old for uploads, so nothing was imported. */
+export class NoUploads extends Data.TaggedError("NoUploads") {}
+
+type Failure = SqlFailure | UploadLost | NoUploads
+
+/** Returns the id of the upload. */
+type Send = (command: UploadCommand) => Effect.Effect<string, Failure>
+
+const pieceBytes = 256 << 10
+const piecesUnderWay = 4
+
+/** A rolling restart can change the leader once for each server. */
+export const attemptsMax = 5
+
+/** The longest wait for the deletion of an upload, which expires anyway. */
+const endMs = 2000
+
+const sending = (client: Access.Client, name: string): Send =>
+  Effect.fnUntraced(function*(command) {
+    const proposed = client.propose(NamedRequests.encode(machinePrefix + name, uploadCommands.encode(command)))
+    // An upload has no effect on the database, whatever has become of its command.
+    const encoded = yield* Effect.catchTag(proposed, "OutcomeUnknown", () => new UploadLost())
+    if (encoded[0] !== Reply.understood) return yield* new NoUploads()
+    const reply = uploadReplies.decode(encoded)
+    if (reply._tag === "Accepted") return reply.id
+    if (reply._tag === "Lost") return yield* new UploadLost()
+    if (reply._tag === "OverLimit") return yield* full(name)
+    return yield* new DatabaseError({ reason: "Full", message: `not applied: ${reply.message}` })
+  })
+
+/** Halves a piece until it is within the servers' limit of commands. */
+const sendPiece = (send: Send, id: string, at: number, piece: Uint8Array): Effect.Effect<unknown, Failure> =>
+  Effect.catchTag(send({ _tag: "Piece", id, at, piece }), "TooLarge", (error) => {
+    const half = piece.length >> 1
+    if (half === 0) return Effect.fail(error)
+    return Effect.andThen(
+      sendPiece(send, id, at, piece.subarray(0, half)),
+      sendPiece(send, id, at + half, piece.subarray(half))
+    )
+  })
+
+const attempt = Effect.fnUntraced(
+  function*<E>(client: Access.Client, name: string, source: Source<E>, mayOverwrite: boolean) {
+    const { bytes, read } = source
+    const send = sending(client, name)
+    const id = yield* send({ _tag: "Begin", bytes })
+    yield* Effect.addFinalizer(() =>
+      Effect.ignore(Effect.timeout(Effect.interruptible(send({ _tag: "End", id })), endMs))
+    )
+    // The import may have to wait for the write lock.
+    const keepAlive = Effect.ignore(send({ _tag: "Piece", id, at: 0, piece: new Uint8Array() }))
+    yield* Effect.forkScoped(Effect.forever(Effect.delay(keepAlive, uploadIdleMs / 4)))
+    yield* Effect.forEach(
+      Array.from({ length: Math.ceil(bytes / pieceBytes) }, (_, i) => i * pieceBytes),
+      (at) => Effect.flatMap(read(at, Math.min(pieceBytes, bytes - at)), (piece) => sendPiece(send, id, at, piece)),
+      { concurrency: piecesUnderWay, discard: true }
+    )
+    const statement = { sql: "", values: [], upload: { id, mayOverwrite } }
+    const { results } = yield* Writes.send(Access.make(client, name), [statement], { isMigration: true })
+    const [counts, ...warnings] = results[0]?.rows ?? []
+    if (counts === undefined) return yield* new UploadLost()
+    return { tables: Number(counts[0]), rows: Number(counts[1]), warnings: warnings.map(([text]) => String(text)) }
+  },
+  Effect.scoped
+)
+
+/** Imports a file at most once. A new leader gets the upload again. */
+export const run = <E>(
+  client: Access.Client,
+  name: string,
+  source: Source<E>,
+  mayOverwrite: boolean
+): Effect.Effect<Imported, E | Failure> =>
+  Effect.retry(attempt(client, name, source, mayOverwrite), {
+    times: attemptsMax - 1,
+    while: (error) => error instanceof UploadLost
+  })

@@ -1,0 +1,73 @@
+/** Reads the definitions of a SQLite file. */
+import type { DatabaseSync } from "../model/Sqlite.ts"
+import { codeOf, nameLacksPrefix, quoted } from "../model/SqlText.ts"
+
+export interface Definition {
+  readonly type: "table" | "index" | "view" | "trigger"
+  readonly name: string
+  /** The table or view of an index or trigger. */
+  readonly table: string
+  readonly sql: string
+}
+
+/** Leaves out the tables of SQLite, and those that Titan keeps up to feature level 3. */
+export const definitionsOf = (database: DatabaseSync): ReadonlyArray<Definition> =>
+  database.prepare(
+    `select type, name, tbl_name as "table", sql from main.sqlite_schema where sql is not null
+    and ${nameLacksPrefix("sqlite_")} and tbl_name not in ('_titan_history', '_titan_journal') order by rowid`
+  ).all() as never
+
+export const moduleOf = ({ sql }: Pick<Definition, "sql">): string | undefined =>
+  /^create virtual table\s[^]*?\busing\s*["'`[]?(\w+)/i.exec(sql)?.[1]?.toLowerCase()
+
+export const isFullText = (table: Pick<Definition, "sql">): boolean => /^fts[345]$/.test(moduleOf(table) ?? "")
+
+/** Returns the quoted names of the columns that statements can set. */
+export const columnsOf = (database: DatabaseSync, table: string): ReadonlyArray<string> =>
+  database.prepare("select name from pragma_table_xinfo(?, 'main') where hidden = 0").all(table)
+    .map(({ name }) => quoted(String(name)))
+
+/** Returns a statement that compiles only if the definition works. */
+export const probeOf = (database: DatabaseSync, definition: Definition): string => {
+  const { sql, table, type } = definition
+  const name = `main.${quoted(table)}`
+  if (type === "view" || moduleOf(definition) !== undefined) return `select * from ${name}`
+  const event = type === "trigger" ? /\b(?:insert|update|delete)\b/i.exec(codeOf(sql))?.[0].toLowerCase() : "insert"
+  if (event === "delete") return `delete from ${name}`
+  if (event !== "update") return `insert into ${name} default values`
+  return `update ${name} set ${columnsOf(database, table).map((column) => `${column} = null`).join()}`
+}
+
+/** Returns the message of the error that `use` throws. */
+export const problemOf = (use: () => unknown): string | undefined => {
+  try {
+    use()
+    return undefined
+  } catch (error) {
+    return String(Object(error).message)
+  }
+}
+
+/**
+ * Names the cause of a probe's failure. SQLite doesn't tell which trigger it was compiling, so this
+ * drops all that make no difference. The caller must roll back.
+ */
+export const blame = (database: DatabaseSync, definition: Definition, probe: () => string | undefined): string => {
+  const problem = probe()
+  const needed: Array<Definition> = []
+  for (const trigger of definitionsOf(database).filter(({ type }) => type === "trigger")) {
+    database.exec(`savepoint blame; drop trigger main.${quoted(trigger.name)}`)
+    if (probe() === problem) continue
+    database.exec("rollback to blame")
+    needed.push(trigger)
+  }
+  return `${
+    (needed.length > 0 ? needed : [definition]).map(({ name, type }) => `${type} ${name}`).join(", ")
+  }: ${problem}`
+}
+
+export const hasTable = (database: DatabaseSync, name: string): boolean =>
+  database.prepare("select 1 from main.sqlite_schema where type = 'table' and name = ?").get(name) !== undefined
+
+export const nameTaken = ({ name, type }: Pick<Definition, "name" | "type">): string =>
+  `the database has the ${type} ${name} already. With --import and --overwrite, the tables of the file replace those with the same names`

@@ -1,0 +1,164 @@
+/** Imports files into a cluster in memory. */
+import { assert, describe } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
+import { DatabaseSync } from "node:sqlite"
+import * as Imports from "../../../../src/layers/sql/client/Imports.ts"
+import { directory } from "../../../cli/titan.ts"
+import { order, type Shop, shopTest } from "../shopCluster.ts"
+
+const single = { size: 1 }
+
+const fileOf = (script: string) =>
+  Effect.map(directory, (folder) => {
+    const path = join(folder, "in.db")
+    using database = new DatabaseSync(path, {
+      enableDoubleQuotedStringLiterals: true,
+      enableForeignKeyConstraints: false
+    })
+    database.enableDefensive(false)
+    database.function("mine", { deterministic: true }, (value) => value)
+    database.exec(`pragma synchronous = off; ${script}`)
+    return readFileSync(path)
+  })
+
+const sourceOf = (file: Uint8Array): Imports.Source<never> => ({
+  bytes: file.length,
+  read: (at, length) => Effect.succeed(file.subarray(at, at + length))
+})
+
+const load = ({ cluster }: Shop, script: string, mayOverwrite = false) =>
+  Effect.flatMap(fileOf(script), (file) => Imports.run(cluster.client, "shop", sourceOf(file), mayOverwrite))
+
+const namesOf = ({ shop }: Shop) =>
+  Effect.map(shop.all("select name from sqlite_schema"), (rows) => rows.map(({ name }) => name))
+
+const large = "create table big (v); insert into big values (printf('%.2000000c', 'x'))"
+
+describe("an import", () => {
+  for (const format of ["page_size = 512", "page_size = 65536", "auto_vacuum = full", "encoding = 'UTF-16be'"]) {
+    shopTest(
+      `takes any table from a file with ${format}, and keeps the others`,
+      Effect.fnUntraced(function*(given) {
+        const { items, shop } = given
+        const script = `pragma ${format};
+        create virtual table search using fts5 (body, content=''); insert into search (rowid, body) values (7, 'grüner tee');
+        create table keyed (k text primary key check (k <> ''), v); insert into keyed (rowid, k) values (9, 'a'), (4, 'b');
+        create table twice (n unique, d as (2 * n) stored); insert into twice (rowid, n) values (5, 21); analyze`
+        yield* shop.run(order, ["tea"])
+        assert.deepStrictEqual(yield* load(given, script), { tables: 3, rows: 3, warnings: [] })
+        yield* load(given, script, true)
+        yield* shop.run("insert into search (rowid, body) values (8, 'tee')")
+        assert.deepStrictEqual(yield* shop.all("select rowid from search ('tee')"), [{ rowid: 7 }, { rowid: 8 }])
+        assert.deepStrictEqual(yield* shop.all("select rowid from keyed order by k"), [{ rowid: 9 }, { rowid: 4 }])
+        assert.deepStrictEqual(yield* shop.all("select rowid, d from twice"), [{ rowid: 5, d: 42 }])
+        assert.deepStrictEqual(yield* shop.all("select stat from sqlite_stat1 where tbl = 'keyed'"), [{ stat: "2 1" }])
+        assert.deepStrictEqual(yield* shop.all("pragma integrity_check"), [{ integrity_check: "ok" }])
+        assert.deepStrictEqual(yield* items, ["tea"])
+        assert.include((yield* Effect.flip(shop.run("delete from search_data"))).message, "may not be modified")
+      }),
+      single
+    )
+  }
+
+  shopTest(
+    "names what would not work, and changes nothing",
+    Effect.fnUntraced(function*(given) {
+      const trigger = (event: string, value: string): string =>
+        `create trigger good after ${event} on a begin select 1; end; create trigger bad after ${event} on a begin select ${value}; end`
+      const cases: ReadonlyArray<readonly [string, string]> = [
+        [trigger("insert", `"text"`), ": trigger bad: no such column"],
+        [trigger("update of v", "mine(1)"), ": trigger bad: no such function"],
+        [trigger("delete", "total_changes()"), ": trigger bad: total_changes()"],
+        [`create view b as select "text"`, "view b: no such column"],
+        ["create view b as select * from generate_series(1, 2)", "view b: no such table"],
+        [`create table b (v check (v <> "text"))`, "table b: no such column"],
+        ["create table b (v default (mine(1)))", "table b: unknown function"],
+        ["create table b (v references gone)", "table b: it refers to the missing table gone"],
+        ["create index b on a (mine(v))", "mine"],
+        ["create table _titanic (v)", "table _titanic: names that begin"],
+        ["create virtual table pragma_b using fts5 (v)", "belong to SQLite"],
+        [
+          "pragma ignore_check_constraints = on; create table b (v unique check (v > 0)); insert into b values (0)",
+          "failed in b"
+        ],
+        [
+          `create virtual table b using fts5 (v, tokenize=porter); pragma writable_schema = on;
+        update sqlite_schema set sql = replace(sql, 'porter', 'other')`,
+          "table b: no such tokenizer"
+        ],
+        ["create table orders (other)", "view items: no such column"]
+      ]
+      yield* given.shop.run("create view items as select item from orders")
+      for (const [script, message] of cases) {
+        assert.include((yield* Effect.flip(load(given, `create table a (v); ${script}`, true))).message, message)
+        assert.deepStrictEqual(yield* namesOf(given), ["orders", "items"])
+      }
+    }),
+    single
+  )
+
+  shopTest(
+    "takes an empty database, and warns of a view that was outdated in the file",
+    Effect.fnUntraced(function*(given) {
+      assert.deepStrictEqual(yield* load(given, "vacuum"), { tables: 0, rows: 0, warnings: [] })
+      assert.match((yield* load(given, "create view old as select * from gone")).warnings.join(), /^the view old fails/)
+    }),
+    single
+  )
+
+  shopTest(
+    "refuses a damaged file, and one beyond the limit of the database",
+    Effect.fnUntraced(function*(given) {
+      const file = yield* fileOf("create table a (v); insert into a values (1)")
+      for (const broken of [file.subarray(0, 4096), Buffer.from(file).fill(7, 4096), Buffer.from(file).fill(7, 16)]) {
+        const { message } = yield* Effect.flip(Imports.run(given.cluster.client, "shop", sourceOf(broken), false))
+        assert.include(message, "SQLite finds a fault")
+      }
+      assert.deepInclude(yield* Effect.flip(load(given, large)), { reason: "Full" })
+      yield* given.shop.run(order, ["tea"])
+      assert.deepStrictEqual(yield* namesOf(given), ["orders"])
+    }),
+    { ...single, databases: { shop: { bytesMax: 1 << 20 } } }
+  )
+
+  shopTest(
+    "ends only the watches of the tables that it replaces",
+    Effect.fnUntraced(function*(given) {
+      const { shop } = given
+      const from = (yield* shop.run("create table a (v)")).revision + 1
+      const kept = yield* Effect.forkChild(Stream.runHead(shop.watch("orders", { from })))
+      yield* load(given, "create table a (v); insert into a values (1)", true)
+      yield* shop.run(order, ["tea"])
+      const { revision } = yield* shop.run("insert into a values ('later')")
+      assert.strictEqual((yield* Effect.flip(Stream.runHead(shop.watch("a", { from }))))._tag, "Compacted")
+      assert.include(JSON.stringify(yield* Fiber.join(kept)), "tea")
+      assert.include(JSON.stringify(yield* Stream.runHead(shop.watch("a", { from: revision }))), "later")
+    }),
+    single
+  )
+
+  for (const [moment, delayMs] of [["the upload", 0], ["the transaction", 60]] as const) {
+    shopTest(
+      `takes effect once if the leader crashes during ${moment}`,
+      Effect.fnUntraced(function*({ cluster, leader, shop }) {
+        const { bytes, read } = sourceOf(yield* fileOf(large))
+        const scope = yield* Effect.scope
+        let uploads = 0
+        for (const disk of cluster.disks.values()) disk.syncDelayMs = 20
+        const crashing = Effect.fnUntraced(function*(at: number, length: number) {
+          if (at + length === bytes && ++uploads === 1) {
+            yield* Effect.forkIn(Effect.delay(cluster.crash(leader), delayMs), scope)
+          }
+          return yield* read(at, length)
+        })
+        yield* Imports.run(cluster.client, "shop", { bytes, read: crashing }, false)
+        assert.strictEqual(uploads, 2)
+        assert.deepStrictEqual(yield* shop.all("select length(v) as n from big"), [{ n: 2_000_000 }])
+      })
+    )
+  }
+})
