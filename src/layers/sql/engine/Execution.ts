@@ -75,7 +75,7 @@ export abstract class Execution {
     return step()
   }
 
-  #statement(statement: Statement, budget: Budget): StatementResult {
+  protected statement(statement: Statement, budget: Budget): StatementResult {
     const { connection } = this
     if (statement.isScript !== true) {
       const prepared = this.compile(statement, () => connection.prepare(statement.sql))
@@ -96,11 +96,11 @@ export abstract class Execution {
   #checked(statement: Statement, budget: Budget): StatementResult | undefined {
     const { seen, sql } = statement
     if (seen === undefined) {
-      const ran = this.#statement(statement, budget)
+      const ran = this.statement(statement, budget)
       return ran.rows.length === 0 ? ran : { ...ran, ...wholeRealsOf(ran.rows) }
     }
     try {
-      const result = this.#statement(statement, { bytes: answerBytesMax })
+      const result = this.statement(statement, { bytes: answerBytesMax })
       return isAsSeen(seen, sql, result) ? { ...result, columns: [], rows: [] } : undefined
     } catch (error) {
       if (this.failure(error, 0).code !== seen.code) return undefined

@@ -1,5 +1,5 @@
 /** One transaction of the leader's writer, from its first statement to its commit. */
-import type { Failure, StatementResult, Work } from "../model/Messages.ts"
+import type { Failure, Statement, StatementResult, Work } from "../model/Messages.ts"
 import { codeOf, nameLacksPrefix, quoted } from "../model/SqlText.ts"
 import {
   counters,
@@ -12,9 +12,10 @@ import {
   totalChanges
 } from "./Authorizer.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
-import type { Connection, Prepared } from "./Connection.ts"
+import type { Budget, Connection, Prepared } from "./Connection.ts"
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
+import { endImport, importUpload } from "./Importer.ts"
 import { checkClock, type SeededFunctions } from "./SeededFunctions.ts"
 import type { SpaceLimit } from "./SpaceLimit.ts"
 import { calledBy } from "./StatementCost.ts"
@@ -163,6 +164,13 @@ export class Transaction extends Execution {
     return result
   }
 
+  protected override statement(statement: Statement, budget: Budget): StatementResult {
+    if (statement.upload === undefined) return super.statement(statement, budget)
+    if (!this.#isSingle || !this.#isMigration) throw new Refusal("Refused", "an import must be alone in a migration")
+    this.mayChangeSchema = true
+    return importUpload(this.connection, this.#parts.recorder, statement.upload)
+  }
+
   #dropTemporary(): void {
     const { connection } = this
     // Triggers, views and virtual tables have no root page. The last take their own tables along.
@@ -186,6 +194,7 @@ export class Transaction extends Execution {
     const { connection } = this
     if (connection.database.isTransaction) connection.own("rollback").run()
     connection.authorizer.isMigration = false
+    if (this.#isMigration) endImport(connection)
     if (this.#isMigration) connection.database.exec("pragma foreign_keys = on")
     if (this.mayChangeSchema) connection.reload()
   }

@@ -52,7 +52,9 @@ const statement = struct({ sql: text, values: list(value) }, {
   /** The positions of values such as 2.0, which must not become integers. Needs `isTyped`. */
   wholeReals: list(count),
   /** Returns only columns, `types` and `isWrite`, and doesn't run the statement. */
-  isDescribed: flag
+  isDescribed: flag,
+  /** Imports an uploaded file instead of running `sql`. It must be alone in a migration. */
+  upload: struct({ id: text, mayOverwrite: flag })
 })
 export type Statement = TypeOf<typeof statement>
 

@@ -19,9 +19,11 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
+import { isUpload, uploadLevel } from "../model/UploadMessages.ts"
 import { DatabaseLeader, type Parts } from "./DatabaseLeader.ts"
 import { noTicket } from "./SlowQueryTickets.ts"
 import { forOldClient } from "./UpgradeRefusal.ts"
+import { removeUploads, Uploads } from "./Uploads.ts"
 
 /** No version reads a command with this first byte. */
 const voided = Uint8Array.of(255)
@@ -39,11 +41,13 @@ type Lasting = Omit<Parts, "node" | "now" | "newVersion" | "fork" | "handOver">
 export class Writes implements EarlyWork {
   readonly #parts: Lasting
   #lead: DatabaseLeader | undefined
+  #uploads: Uploads | undefined
   #serial = 0
   #handedOver = { term: 0, atMs: -Infinity }
 
   constructor(parts: Lasting) {
     this.#parts = parts
+    removeUploads(parts.path)
   }
 
   get problem(): string | undefined {
@@ -74,7 +78,7 @@ export class Writes implements EarlyWork {
 
   readonly closeWriter: Effect.Effect<void> = Effect.suspend(() => this.#lead?.room.closeWriter ?? Effect.void)
 
-  readonly levelFor = (): number => pagesLevel
+  readonly levelFor = (command: Uint8Array): number => isUpload(command) ? uploadLevel : pagesLevel
 
   readonly voided = (): Uint8Array => voided
 
@@ -82,6 +86,7 @@ export class Writes implements EarlyWork {
     decodeCommand(command)?._tag === "Write" ? forOldClient(reply) : reply
 
   readonly run = ({ allowPolling, answer, append, command: bytes, isAwaited }: EarlyCommand): void => {
+    if (isUpload(bytes)) return this.#lead ? this.#uploads?.run(bytes, answer) : answer(Exit.fail(new Overloaded()))
     const command = decodeCommand(bytes)
     const store = storeCommandOf(bytes)
     const lead = this.#lead
@@ -131,6 +136,8 @@ export class Writes implements EarlyWork {
       })
       const newVersion = (): Version => ({ term, serial: ++this.#serial })
       const lead = new DatabaseLeader({ ...this.#parts, node, now, fork, handOver, newVersion })
+      this.#uploads = new Uploads({ ...this.#parts, node, now, fork })
+      yield* Effect.addFinalizer(() => Effect.sync(() => removeUploads(this.#parts.path)))
       this.#lead = lead
       return yield* lead.run(() => this.#lead = undefined)
     }))
