@@ -1,4 +1,4 @@
-/** `titan sql NAME --import FILE`: copies a SQLite file or a dump into a database, all or nothing. */
+/** `titan sql NAME --import FILE`: copies a SQLite file or a dump, all or nothing. */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { constants } from "node:buffer"

@@ -59,6 +59,9 @@ const isOutdated = ({ sql, type }: Definition, problem: string): boolean => {
   return type === "view" && missing !== undefined && !new RegExp(`\\b${missing}\\s*\\(`, "i").test(sql)
 }
 
+const isRelation = ({ type }: Definition): boolean => type === "table" || type === "view"
+const folded = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())
+
 class Importer {
   readonly #connection: Connection
   readonly #database: DatabaseSync
@@ -124,10 +127,8 @@ class Importer {
     }
   }
 
-  /** Drops the tables and views that the file has too. Returns the others that have worked so far. */
+  /** Drops the tables and views that the file has too. Returns the others that have worked. */
   #dropTaken(mayOverwrite: boolean): ReadonlyArray<Definition> {
-    const isRelation = ({ type }: Definition): boolean => type === "table" || type === "view"
-    const folded = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())
     const names = new Set(this.#definitions.filter(isRelation).map(({ name }) => folded(name)))
     const present = definitionsOf(this.#database)
     const taken = present.filter((one) => isRelation(one) && names.has(folded(one.name)))

@@ -46,6 +46,11 @@ const fileBytesMax = (bytesMax: number): number => 4 * bytesMax + (16 << 20)
 
 const noRoom = (message: string): UploadReply => ({ _tag: "NoRoom", message })
 
+const onFailure = (cause: Cause.Cause<never>): UploadReply =>
+  Cause.hasDies(cause)
+    ? noRoom(`the leader cannot store the file (${Object(Cause.squash(cause)).message}); check its disk`)
+    : { _tag: "Lost" }
+
 /** Deletes all uploads of a database. A crash may have left some. */
 export const removeUploads = (path: string): void =>
   orUndefined(() => rmSync(uploadFolder(path), { recursive: true, force: true }))
@@ -139,10 +144,6 @@ export class Uploads {
   run(encoded: Uint8Array, answer: EarlyCommand["answer"]): void {
     const command = orUndefined(() => uploadCommands.decode(encoded))
     if (command === undefined) return answer(Exit.succeed(Reply.unreadable))
-    const onFailure = (cause: Cause.Cause<never>): UploadReply =>
-      Cause.hasDies(cause)
-        ? noRoom(`the leader cannot store the file (${Object(Cause.squash(cause)).message}); check its disk`)
-        : { _tag: "Lost" }
     const end = (exit: Exit.Exit<UploadReply>): void =>
       answer(Exit.succeed(uploadReplies.encode(Exit.isSuccess(exit) ? exit.value : onFailure(exit.cause))))
     const performed = Effect.suspend(() => this.#perform(command))
