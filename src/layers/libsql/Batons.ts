@@ -45,6 +45,11 @@ export class Batons {
     this.#server = server
   }
 
+  /** The streams that wait for their next request. */
+  get streams(): Array<Stream> {
+    return [...this.#kept.values()].flatMap((ofToken) => Array.from(ofToken.values(), ({ stream }) => stream))
+  }
+
   /** A baton works once, so two requests never share a stream. */
   take({ database, token }: Owner, baton: string): Stream | undefined {
     const kept = this.#kept.get(token)?.get(baton)

@@ -1,17 +1,20 @@
 /** Makes the transactions of a database behave like one connection to SQLite. */
 import * as Effect from "effect/Effect"
 import { databaseReason } from "../../services/ReleasedTexts.ts"
-import { type Access, unexpected } from "../sql/client/Access.ts"
-import { conflict, fromFailure, type SqlFailure } from "../sql/client/DatabaseError.ts"
-import { OpenTransaction, repeatedBytes, repeatedSteps, sizeOf } from "../sql/client/OpenTransaction.ts"
+import type { Access } from "../sql/client/Access.ts"
+import { fromFailure } from "../sql/client/DatabaseError.ts"
+import { repeatedBytes, repeatedSteps, sizeOf } from "../sql/client/OpenTransaction.ts"
 import * as Writes from "../sql/client/Writes.ts"
-import { longHoldMs } from "../sql/model/Limits.ts"
-import { isCatchable, noResult, type Statement, type StatementResult } from "../sql/model/Messages.ts"
-import { changesRows, codeOf, keywordOf, mayRead } from "../sql/model/SqlText.ts"
+import { noResult, type Statement, type StatementResult } from "../sql/model/Messages.ts"
+import { changesRows } from "../sql/model/SqlText.ts"
 import type { Value } from "../sql/model/Values.ts"
+import type { LocalDatabase } from "../sql/server/LocalDatabase.ts"
 import { fromError, LibsqlError, problem } from "./Errors.ts"
-import { keptBytesMax, responseBytesMax } from "./Limits.ts"
-import type { Bound, Control } from "./Statements.ts"
+import { responseBytesMax } from "./Limits.ts"
+import { ReadPhase } from "./ReadPhase.ts"
+import { type Bound, type Control, isWellFormed, writes } from "./Statements.ts"
+import * as TableRebuilds from "./TableRebuilds.ts"
+import { done, type Ran, type Running, Transaction } from "./Transaction.ts"
 
 /** The state of a connection between its transactions. */
 export interface State {
@@ -20,33 +23,17 @@ export interface State {
   readonly hasForeignKeys: boolean
 }
 
-interface Transaction {
-  readonly steps: OpenTransaction
-  readonly isReadOnly: boolean
-  /** The open savepoints, if the first one has begun the transaction. */
-  readonly savepoints: Array<string> | undefined
-  /** The reason why it was taken back. Its further statements must not commit one by one. */
-  failure?: string
-  /** So many statements go to the leader one by one, to find the one that fails. */
-  alone: number
-  /** An action of a foreign key may have run, so the steps can't run again without them. */
-  mayCascade?: boolean
+/** The server that has a connection. */
+export interface Host {
+  readonly database: () => LocalDatabase | undefined
+  readonly isStopping: () => boolean
 }
 
-/** The results of the first statements, and the error of the next one. */
-interface Ran {
-  readonly results: ReadonlyArray<StatementResult>
-  readonly error?: SqlFailure
-}
+const stopping = "not applied: this server is stopping; run the transaction again, at another server"
 
-type Running = Effect.Effect<Ran, SqlFailure | LibsqlError>
-
-const done: Running = Effect.succeed({ results: [noResult] })
+const afterBegin = (ran: Ran): Ran => ({ ...ran, results: [noResult, ...ran.results] })
 
 const refuse = (message: string, code = "SQLITE_ERROR"): Running => Effect.fail(problem(code, message))
-
-const mayCascade = ({ sql }: Statement): boolean =>
-  (changesRows(sql) || keywordOf(sql) === "with") && /\b(?:delete|update|replace)\b/i.test(codeOf(sql))
 
 /** Returns the statements up to the next one that changes the connection. */
 const plainFrom = (pending: ReadonlyArray<Bound>, from: number): Array<Statement> => {
@@ -56,12 +43,14 @@ const plainFrom = (pending: ReadonlyArray<Bound>, from: number): Array<Statement
 
 export class Connection {
   readonly #access: Access
+  readonly #host: Host
   #transaction: Transaction | undefined
   state: State
   /** The size of the results in the present response. */
   responseBytes = 0
 
-  constructor(access: Access, state: State) {
+  constructor(access: Access, state: State, host: Host) {
+    this.#host = host
     this.#access = access
     this.state = state
   }
@@ -72,96 +61,98 @@ export class Connection {
 
   /** Takes the open transaction back. */
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
-    const steps = this.#transaction?.steps
+    const open = this.#transaction
     this.#transaction = undefined
-    return steps?.release ?? Effect.void
+    return open?.close ?? Effect.void
   })
+
+  /** Checks a statement after which its new stream closes. */
+  checkOnly(sql: string): Effect.Effect<void, LibsqlError> {
+    return Effect.mapErrorEager(TableRebuilds.check(this.#access, sql), fromError)
+  }
 
   #options(isReadOnly = false): Writes.Options {
     const { hasForeignKeys, ...stream } = this.state
     return hasForeignKeys || isReadOnly ? { stream } : { stream, isMigration: true, isUnchecked: true }
   }
 
-  #alone(statement: Statement): Running {
+  #optionsOfSeveral(isReadOnly = false): Writes.Options {
+    return { ...this.#options(isReadOnly), ...(this.#host.database()?.keepsResults() && { keepsResults: true }) }
+  }
+
+  #readPhase(): ReadPhase {
+    return new ReadPhase(this.#access, this.#host.database(), this.state)
+  }
+
+  #autocommit(statement: Statement): Running {
     const write = Writes.send(this.#access, [statement], this.#options())
-    if (!mayRead(statement.sql) && statement.isDescribed !== true) return write
-    return Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome): Running => {
-      if (outcome._tag === "Done") return Effect.succeed(outcome)
-      // Only the writer has `last_insert_rowid()` and `changes()`.
-      const isForWriter = outcome._tag !== "Failed" || databaseReason(outcome) === "NeedsWriter"
-      return isForWriter ? write : Effect.fail(fromFailure(outcome))
+    if (writes(statement.sql) && statement.isDescribed !== true) return write
+    const read = Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {
+      if (outcome._tag !== "Failed" || databaseReason(outcome) !== "NeedsWriter") return Effect.succeed(outcome)
+      // The shared readers lack this stream's `last_insert_rowid()` and `changes()`.
+      const reading = this.#readPhase()
+      return Effect.ensuring(reading.read(statement), reading.close)
+    })
+    return Effect.flatMap(read, (outcome): Running => {
+      if (outcome?._tag === "Done") return Effect.succeed(outcome)
+      return outcome?._tag === "Failed" ? Effect.fail(fromFailure(outcome)) : write
     })
   }
 
-  readonly #send = Effect.fnUntraced(function*(this: Connection, open: Transaction, given: Array<Statement>) {
-    const [first, ...others] = (open.alone-- > 0 ? given.slice(0, 1) : given) as [Statement, ...Array<Statement>]
-    const { steps } = open
-    open.mayCascade ||= given.some(mayCascade)
-    const outcome = yield* steps.run(first, ...others)
-    if (open.isReadOnly && steps.isWrite) {
-      return yield* problem("SQLITE_READONLY", "attempt to write a readonly database")
-    }
-    if (outcome._tag === "Failed") {
-      const error = fromFailure(outcome)
-      if (outcome.reason === "TimeLimit" || (others.length === 0 && isCatchable(outcome))) return yield* error
-      open.alone = others.length === 0 ? 0 : given.length
-      return others.length === 0 ? { results: [], error } : { results: [] }
-    }
-    if (outcome._tag !== "Open") return yield* conflict(1)
-    const { failure, skipped = 0 } = outcome
-    const count = 1 + others.length - skipped - Number(failure !== undefined)
-    const results = outcome.results.slice(outcome.results.length - count)
-    for (const [i, result] of results.entries()) {
-      const step = steps.addResult(given[i] as Statement, result)
-      // The client has got the rowid, so a second run must have the same.
-      if (result.changes > 0) step.seen = { ...step.seen, lastInsertRowid: result.lastInsertRowid }
-    }
-    if (failure === undefined) return { results }
-    steps.add(given[count] as Statement, { code: failure.code })
-    return { results, error: fromFailure(failure) }
-  })
-
-  /** An error of this effect, unlike one in its result, ends the whole transaction. */
-  #within(open: Transaction, statements: Array<Statement>): Running {
-    return Effect.tapError(this.#send(open, statements), ({ message }) => {
-      open.failure = message
-      return open.steps.release
-    })
+  #commit(open: Transaction): Running {
+    const committed = Effect.tapError(open.commit(), () => this.close)
+    return Effect.tap(committed, ({ error }) => error === undefined ? this.close : Effect.void)
   }
 
-  #commit({ steps }: Transaction): Running {
-    if (!steps.needsCommit) return Effect.andThen(this.close, done)
-    return Effect.flatMap(Effect.tapError(steps.commit(undefined), () => this.close), (outcome): Running => {
-      // After a deferred foreign key has failed, SQLite keeps the transaction open.
-      if (outcome._tag === "Failed" && outcome.reason === "Constraint") return Effect.fail(fromFailure(outcome))
-      this.#transaction = undefined
-      if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
-      return outcome._tag === "Done" ? done : outcome._tag === "Conflict" ? conflict(1) : unexpected(outcome)
-    })
-  }
-
-  #open(isReadOnly: boolean, savepoints?: Array<string>): Effect.Effect<Transaction> {
+  #open(isReadOnly: boolean): Effect.Effect<Transaction> {
     return Effect.map(this.#access.circumstances, (given) => {
-      const steps = new OpenTransaction(
-        this.#access,
-        { ...given, ...this.#options(isReadOnly) },
-        longHoldMs,
-        keptBytesMax
-      )
-      return this.#transaction = { steps, isReadOnly, alone: 0, savepoints }
+      const circumstances = { ...given, ...this.#optionsOfSeveral(isReadOnly) }
+      return this.#transaction = new Transaction(this.#access, circumstances, this.#readPhase(), isReadOnly)
     })
   }
 
-  /** A whole transaction needs one request and no turn. If it fails, it runs again in steps. */
-  #begin(pending: ReadonlyArray<Bound>, isReadOnly: boolean): Running {
-    const opened = Effect.andThen(this.#open(isReadOnly), done)
-    const statements = plainFrom(pending, 1)
-    const isWhole = statements.length > 0 && pending[statements.length + 1]?.control?.kind === "commit"
-    if (!isWhole || isReadOnly || this.responseBytes > responseBytesMax) return opened
-    return Writes.send(this.#access, statements, this.#options()).pipe(
-      Effect.map(({ results }) => ({ results: [noResult, ...results, noResult] })),
-      Effect.catchIf((error) => error._tag === "DatabaseError" && error.reason !== "TimeLimit", () => opened)
+  /** Runs a whole transaction in one request, so that it holds the lock for no round trip. */
+  #whole(statements: ReadonlyArray<Statement>, inSteps: Running): Running {
+    const options = this.#optionsOfSeveral()
+    let failed: Required<Ran> | undefined
+    const run: Access["run"] = (...request) =>
+      Effect.map(this.#access.run(...request), (outcome) => {
+        if (outcome._tag !== "Failed" && outcome._tag !== "Stopped") return outcome
+        failed = { results: outcome._tag === "Stopped" ? outcome.results : [], error: fromFailure(outcome) }
+        return { ...outcome, _tag: "Failed" }
+      })
+    return Writes.send({ ...this.#access, run }, statements, options).pipe(
+      Effect.map(({ results }) => afterBegin({ results: [...results, noResult] })),
+      Effect.catchTag("DatabaseError", (cause): Running => {
+        if (failed === undefined || cause.reason === "TimeLimit") return Effect.fail(cause)
+        // Steps may return more than one request, and are never taken for a single statement.
+        const mayPass = cause.reason === "Limit" || (cause.reason === "Refused" && statements.length === 1)
+        if (mayPass || options.keepsResults !== true) return inSteps
+        const { error, results } = failed
+        return Effect.flatMap(this.#open(false), (open) => Effect.map(open.abort(error, results), afterBegin))
+      })
     )
+  }
+
+  #begin(pending: ReadonlyArray<Bound>, kind: Control["kind"], rollsBack: boolean): Running {
+    const statements = this.responseBytes > responseBytesMax ? [] : plainFrom(pending, 1)
+    const inSteps = Effect.flatMap(this.#open(kind === "readonly"), (open) => {
+      if (kind !== "immediate") return done
+      const locked = Effect.flatMap(
+        open.lock(statements),
+        (ran): Running =>
+          statements.length === 0 && ran.error !== undefined ? Effect.fail(ran.error) : Effect.succeed(afterBegin(ran))
+      )
+      return Effect.tapError(locked, () => this.close)
+    })
+    if (statements.length === 0 || pending[statements.length + 1]?.control?.kind !== "commit") {
+      return this.#host.isStopping() ? refuse(stopping, "SQLITE_BUSY") : inSteps
+    }
+    const needsLock = kind === "immediate" || (kind === "begin" && statements.some(({ sql }) => writes(sql)))
+    if (!needsLock) return inSteps
+    // Without a rollback, the transaction must keep its lock after a failure.
+    if (rollsBack) return this.#whole(statements, inSteps)
+    return kind === "immediate" ? inSteps : this.#begin(pending, "immediate", false)
   }
 
   #foreignKeys(isOn: boolean | undefined): Running {
@@ -170,25 +161,29 @@ export class Connection {
     if (isOn === undefined) return Effect.succeed({ results: [{ ...noResult, columns: ["foreign_keys"], rows }] })
     if (open === undefined) this.state = { ...this.state, hasForeignKeys: isOn }
     // SQLite ignores the pragma here, and the rebuild of a table then deletes the referring rows.
-    else if (!isOn && !open.isReadOnly && open.mayCascade !== true) return Effect.andThen(open.steps.migrate, done)
+    else if (!isOn) return open.migrate()
     return done
   }
 
   #savepoint(open: Transaction, { kind, name }: Extract<Control, { name: string }>, statement: Statement): Running {
-    const { savepoints = [] } = open
-    const at = savepoints.lastIndexOf(name)
-    if (kind === "release" && at === 0) return this.#commit(open)
-    return Effect.tap(this.#within(open, [statement]), ({ error }) => {
-      // A savepoint that SQLite refuses has begun no transaction.
-      if (error !== undefined) return open.savepoints?.length === 0 ? this.close : Effect.void
-      if (kind === "savepoint") savepoints.push(name)
+    const { isOfSavepoint, savepoints } = open
+    const at = savepoints.findLastIndex((one) => one.name === name)
+    if (kind === "release" && at === 0 && isOfSavepoint) return this.#commit(open)
+    // Before the first write, there is nothing to take back.
+    const isLocal = !open.hasLock && isWellFormed(statement.sql)
+    if (isLocal && kind !== "savepoint" && at < 0) return refuse(`no such savepoint: ${name}`)
+    const ran = Effect.map(isLocal ? done : open.write([statement]), (answer) => {
+      if (answer.error !== undefined) return answer
+      if (kind === "savepoint") savepoints.push({ name, statement })
       else if (at >= 0) savepoints.length = kind === "release" ? at : at + 1
-      return Effect.void
+      return answer
     })
+    // A savepoint that SQLite refuses has begun no transaction.
+    return Effect.onExit(ran, () => isOfSavepoint && savepoints.length === 0 ? this.close : Effect.void)
   }
 
   /** Runs the first statement, and those that can travel with it. */
-  #runFirst(pending: ReadonlyArray<Bound>): Running {
+  #runFirst(pending: ReadonlyArray<Bound>, rollsBack: boolean): Running {
     const { control, statement } = pending[0] as Bound
     const open = this.#transaction
     if (control?.kind === "rollback") {
@@ -203,12 +198,13 @@ export class Connection {
         if (this.responseBytes > responseBytesMax) {
           return refuse(`not applied: the response has over ${responseBytesMax} bytes; ask for less`, "SQLITE_TOOBIG")
         }
-        return open ? this.#within(open, plainFrom(pending, 0)) : this.#alone(statement)
+        return open ? open.run(plainFrom(pending, 0)) : this.#autocommit(statement)
       case "begin":
+      case "immediate":
       case "readonly":
         return open
           ? refuse("cannot start a transaction within a transaction")
-          : this.#begin(pending, control.kind === "readonly")
+          : this.#begin(pending, control.kind, rollsBack)
       case "commit":
         return open ? this.#commit(open) : refuse("cannot commit - no transaction is active")
       case "foreign keys":
@@ -218,7 +214,11 @@ export class Connection {
       case "rollback to":
         if (open) return this.#savepoint(open, control, statement)
         if (control.kind !== "savepoint") return refuse(`no such savepoint: ${control.name}`)
-        return Effect.flatMap(this.#open(false, []), (opened) => this.#savepoint(opened, control, statement))
+        if (this.#host.isStopping()) return refuse(stopping, "SQLITE_BUSY")
+        return Effect.flatMap(this.#open(false), (opened) => {
+          opened.isOfSavepoint = true
+          return this.#savepoint(opened, control, statement)
+        })
     }
   }
 
@@ -235,9 +235,17 @@ export class Connection {
     return { ...result, rows, lastInsertRowid: this.state.lastInsertRowid }
   }
 
-  /** Runs statements until one fails. It takes only as many from `all` as one request can carry. */
+  /**
+   * Runs statements until one fails. It takes only as many from `all` as one request can carry.
+   * With `rollsBack`, the caller promises a rollback after a failure.
+   */
   readonly run = Effect.fnUntraced(
-    function*(this: Connection, all: Iterator<Bound | LibsqlError>, onResult: (result: StatementResult) => void) {
+    function*(
+      this: Connection,
+      all: Iterator<Bound | LibsqlError>,
+      onResult: (result: StatementResult) => void,
+      rollsBack: boolean = false
+    ) {
       for (let next = all.next(); next.done !== true;) {
         // Pauses for heartbeats, because statements may fail here, or return many rows.
         yield* Effect.yieldNow
@@ -249,7 +257,7 @@ export class Connection {
           pending.push(next.value)
         }
         while (pending.length > 0) {
-          const { error, results }: Ran = yield* Effect.tap(this.#runFirst(pending), Effect.yieldNow)
+          const { error, results }: Ran = yield* Effect.tap(this.#runFirst(pending, rollsBack), Effect.yieldNow)
           for (const result of results) onResult(this.#note(pending.shift() as Bound, result))
           if (error !== undefined) return yield* error
         }

@@ -13,15 +13,16 @@ import type { Answer, Request } from "../api/Responses.ts"
 import { bodyBytesMax, type Options as ApiOptions } from "../api/routes/Transactions.ts"
 import { list, object, respond } from "../api/store/SlicedJson.ts"
 import * as MemberRequests from "../http/MemberRequests.ts"
-import * as NodeStream from "../http/platform/NodeStream.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import * as Access from "../sql/client/Access.ts"
 import { nameProblem } from "../sql/model/Limits.ts"
 import { TextCache } from "../sql/model/TextCache.ts"
+import type { LocalDatabase } from "../sql/server/LocalDatabase.ts"
 import { Batons, expired, parse } from "./Batons.ts"
 import { Connection } from "./Connection.ts"
-import { type LibsqlError, problem, unknownOutcome } from "./Errors.ts"
-import { idleMs } from "./Limits.ts"
+import { type LibsqlError, problem } from "./Errors.ts"
+import { passOn } from "./Forwarding.ts"
+import { drainMs, idleMs } from "./Limits.ts"
 import * as Requests from "./Requests.ts"
 import { cursorText } from "./Responses.ts"
 import { Stream } from "./Stream.ts"
@@ -29,6 +30,9 @@ import { Stream } from "./Stream.ts"
 export interface Options extends ApiOptions {
   readonly id: string
   readonly urlOf: UrlOf
+  readonly databases: ReadonlyMap<string, LocalDatabase>
+  /** Gets the work that a planned stop must wait for. */
+  readonly beforeStop: (drain: Effect.Effect<void>) => void
   readonly tls: MemberRequests.Tls
   readonly clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>
 }
@@ -38,28 +42,6 @@ export type Libsql = (
   database: string,
   isCursor: boolean
 ) => Effect.Effect<Answer, never, Scope.Scope>
-
-const passedOn = "titan-passed-on"
-
-/** Behind a load balancer, the requests of one transaction reach different servers. */
-const passOn = (
-  members: MemberRequests.MemberRequests,
-  url: string | undefined,
-  request: Request,
-  body: Uint8Array
-) => {
-  if (url === undefined || request.headers[passedOn] !== undefined) return Effect.fail(expired())
-  const { authorization } = request.headers
-  const headers = { [passedOn]: "1", "content-length": String(body.length), ...(authorization && { authorization }) }
-  return Effect.mapBoth(members.send({ url, path: request.url, method: "POST", headers, body }), {
-    onFailure: ({ isSent, reason }) => isSent ? unknownOutcome(`the server of this stream ${reason}`) : expired(),
-    onSuccess: (response) =>
-      HttpServerResponse.stream(NodeStream.fromReadable({ evaluate: () => response }), {
-        status: response.statusCode,
-        contentType: "application/json"
-      })
-  })
-}
 
 const readBody = Effect.fnUntraced(function*(request: Request, bytesMax: number, isCursor: boolean) {
   const body = yield* Effect.orDie(RequestBody.read(request, bytesMax))
@@ -79,10 +61,24 @@ const refusal = ({ code, message }: LibsqlError): Effect.Effect<Answer> =>
     status: code === "OUTCOME_UNKNOWN" ? 504 : code === "SQLITE_TOOBIG" ? 413 : 400
   }))
 
+/** Waits until each of the present streams has ended its transaction, and sent its answer. */
+const drain = Effect.fnUntraced(function*(batons: Batons, answering: ReadonlySet<{ readonly stream: Stream }>) {
+  const busy = (): Array<Stream> => Array.from(answering, ({ stream }) => stream)
+  for (const stream of [...batons.streams, ...busy()]) {
+    while (!stream.connection.isAutocommit || busy().includes(stream)) yield* Effect.sleep(10)
+  }
+})
+
 export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Libsql, never, Scope.Scope> {
   const members = yield* MemberRequests.make(options.tls)
   const batons = new Batons(options.id)
   yield* Effect.forkScoped(batons.expire)
+  const answering = new Set<{ readonly stream: Stream }>()
+  let isStopping = false
+  options.beforeStop(Effect.suspend(() => {
+    isStopping = true
+    return Effect.asVoid(Effect.timeoutOption(Effect.interruptible(drain(batons, answering)), drainMs))
+  }))
   const callers = yield* RcMap.make({
     // A client must outlive its streams.
     idleTimeToLive: 2 * idleMs,
@@ -108,17 +104,20 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     const requests = yield* Requests.decodeAll(body.requests)
     const owner = { database, token: options.tokens === undefined ? "" : tokenOf(request) }
     const accessTo = yield* RcMap.get(callers, owner.token)
+    const host = { database: () => options.databases.get(database), isStopping: () => isStopping }
     const stream = server === ""
-      ? new Stream(new Connection(accessTo(database), state))
+      ? new Stream(new Connection(accessTo(database), state, host))
       : batons.take(owner, body.baton ?? "")
     if (stream === undefined) return yield* expired()
+    const use = { stream }
+    yield* Effect.acquireRelease(Effect.sync(() => answering.add(use)), () => Effect.sync(() => answering.delete(use)))
     stream.connection.responseBytes = 0
     const text = Effect.gen(function*() {
       if (isCursor && requests[0]?.type === "batch") {
         const endings = yield* stream.batch(requests[0].steps)
         return cursorText(yield* batons.put(owner, stream), endings)
       }
-      const results = yield* Effect.forEach(requests, (one) => stream.answer(one))
+      const results = yield* stream.answerAll(requests, typeof body.baton !== "string")
       const next = stream.isClosed ? ["null"] : yield* batons.put(owner, stream)
       return object({ baton: next, base_url: ["null"], results: list(results, (one) => one) })
     })

@@ -6,6 +6,14 @@ export const idleMs = 30_000
 /** The most such streams of one token on one server. */
 export const streamsMax = 256
 
+/** A planned stop waits so many milliseconds for the transactions of this server's streams. */
+export const drainMs = 5000
+
+/** A request that was passed on fails when its server has been silent for so many milliseconds. */
+export const silenceMs = 15_000
+/** The pause between two probes of that server. */
+export const probeMs = 3000
+
 /** The most stored texts of a stream. */
 export const textsMax = 1000
 /** The most characters of these texts together. */

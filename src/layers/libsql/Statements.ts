@@ -1,14 +1,15 @@
 /** Binds the values of a statement, and recognizes the statements that change a connection. */
 import { Buffer } from "node:buffer"
-import type { Statement } from "../sql/model/Messages.ts"
-import { codeOf, keywordOf, parameter } from "../sql/model/SqlText.ts"
+import { orUndefined, type Statement } from "../sql/model/Messages.ts"
+import { DatabaseSync } from "../sql/model/Sqlite.ts"
+import { codeOf, fromStatement, keywordOf, parameter } from "../sql/model/SqlText.ts"
 import { controlOf, wordsOf } from "../sql/model/StatementSplitter.ts"
 import type { Value } from "../sql/model/Values.ts"
 import { type LibsqlError, problem } from "./Errors.ts"
 import type * as Requests from "./Requests.ts"
 
 export type Control =
-  | { readonly kind: "begin" | "readonly" | "commit" | "rollback" }
+  | { readonly kind: "begin" | "immediate" | "readonly" | "commit" | "rollback" }
   | { readonly kind: "savepoint" | "release" | "rollback to"; readonly name: string }
   | { readonly kind: "foreign keys"; readonly isOn?: boolean }
 
@@ -27,12 +28,25 @@ export const toControl = (sql: string): Control | undefined => {
   // SQLite ignores the name of a transaction.
   const unnamed = words.replace(/ transaction [^ ;]+$/, "")
   const kind = /^begin (?:transaction )?readonly$/.test(words) ? "readonly" : controlOf(unnamed)
+  if (kind === "begin" && /^begin (?:immediate|exclusive)/.test(words)) return { kind: "immediate" }
   if (kind !== undefined) return { kind }
   const [, begins, releases, name] = savepoint.exec(words) ?? []
   if (name !== undefined) return { kind: begins ? "savepoint" : releases ? "release" : "rollback to", name }
   const [pragma, value] = foreignKeys.exec(words) ?? []
   if (pragma === undefined) return undefined
   return { kind: "foreign keys", ...(value !== undefined && { isOn: /^(?:on|true|yes|0*[1-9]\d*)$/.test(value) }) }
+}
+
+/** Returns true if the first word shows that a statement writes. For others, SQLite tells. */
+export const writes = (sql: string): boolean =>
+  /^(?:insert|update|delete|replace|create|alter|drop|analyze|reindex|vacuum)$/.test(keywordOf(sql))
+
+let parser: DatabaseSync | undefined
+
+/** Returns true if the text of a savepoint, or of its end, is one valid statement. */
+export const isWellFormed = (sql: string): boolean => {
+  const source = orUndefined(() => (parser ??= new DatabaseSync(":memory:")).prepare(sql).sourceSQL)
+  return source !== undefined && fromStatement(sql.slice(source.length)) === ""
 }
 
 /** Returns the name of each parameter, in SQLite's order. SQLite refuses more than 32,766. */

@@ -53,6 +53,13 @@ export class Stream {
     return ending !== undefined && ending instanceof LibsqlError === (condition.type === "error")
   }
 
+  /** Returns true if a step rolls back whenever the one before it has not succeeded. */
+  #rollsBack(step: Step | undefined, before: number): boolean {
+    if (step?.condition?.type !== "not" || !follows({ ...step, condition: step.condition.cond }, before)) return false
+    const sql = this.#textOf(step.stmt)
+    return typeof sql === "string" && toControl(sql)?.kind === "rollback"
+  }
+
   /** Steps that each need only the success of the one before go to the connection together. */
   readonly batch = Effect.fnUntraced(function*(this: Stream, steps: ReadonlyArray<Step>) {
     const endings: Array<Ending> = steps.map(() => undefined)
@@ -62,7 +69,11 @@ export class Stream {
       if (condition && !this.#holds(condition, endings)) continue
       let at = from
       const statements = this.#bound(steps.slice(from, to).map(({ stmt }) => stmt))
-      const ran = this.connection.run(statements, (result) => endings[at++] = result)
+      const ran = this.connection.run(
+        statements,
+        (result) => endings[at++] = result,
+        this.#rollsBack(steps[to], to - 1)
+      )
       yield* Effect.catch(ran, (error) => Effect.succeed(endings[at] = error))
     }
     return endings
@@ -114,13 +125,21 @@ export class Stream {
     }
   )
 
-  answer(request: Request): Effect.Effect<Text> {
+  /** Answers the requests of a pipeline. `isNew` is true if it has no baton. */
+  answerAll(requests: ReadonlyArray<Request>, isNew: boolean): Effect.Effect<Array<Text>> {
+    const [first, second] = requests
+    const sql = isNew && first?.type === "execute" && second?.type === "close" ? first.stmt.sql : undefined
+    const check = typeof sql === "string" ? this.connection.checkOnly(sql) : undefined
+    return Effect.forEach(requests, (one) => this.answer(one, one === first ? check : undefined))
+  }
+
+  answer(request: Request, check: Effect.Effect<void, LibsqlError> = Effect.void): Effect.Effect<Text> {
     const { type } = request
     const response: Effect.Effect<Text, LibsqlError> = this.isClosed
       ? Effect.fail(problem("STREAM_CLOSED", "not applied: an earlier request has closed the stream"))
       : request.type === "get_autocommit"
       ? Effect.succeed(object({ type, is_autocommit: this.connection.isAutocommit }))
-      : Effect.map(this.#perform(request), (result) => object({ type, result }))
+      : Effect.map(Effect.andThen(check, this.#perform(request)), (result) => object({ type, result }))
     return Effect.match(response, {
       onSuccess: (response) => object({ type: "ok", response }),
       onFailure: (error) => object({ type: "error", error: errorText(error) })

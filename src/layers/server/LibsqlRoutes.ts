@@ -9,15 +9,19 @@ import { RaftNode } from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type { Options } from "./DashboardRoutes.ts"
 import * as EmbeddedClient from "./EmbeddedClient.ts"
+import { LocalSql } from "./LocalSql.ts"
 
 export const layer = ({ cluster, security, valueBytesMax }: Options, urlOf: UrlOf) =>
   valueBytesMax === undefined ? Layer.empty : HttpRouter.use(Effect.fnUntraced(function*(router) {
     const scope = yield* Effect.scope
     const node = Layer.succeed(RaftNode, yield* RaftNode)
+    const local = yield* LocalSql
     const load = Effect.flatMap(Effect.promise(() => import("../libsql/Libsql.ts")), ({ make }) =>
       make({
         id: cluster.id,
         urlOf,
+        databases: local.databases,
+        beforeStop: (drain) => local.drain = drain,
         valueBytesMax,
         tokens: security.tokens,
         tls: EmbeddedClient.authorities(security.tls),

@@ -38,6 +38,7 @@ import * as LeaderReport from "./LeaderReport.ts"
 import * as LibsqlRoutes from "./LibsqlRoutes.ts"
 import * as ServerLimits from "./LimitReport.ts"
 import { listener, listening, type Upgrades, withoutListening } from "./Listener.ts"
+import type { LocalSql } from "./LocalSql.ts"
 import type * as OpenFileLimit from "./OpenFileLimit.ts"
 import type { ProgramServers } from "./ProgramServers.ts"
 import * as QuickStart from "./QuickStart.ts"
@@ -272,19 +273,20 @@ export const store = (
 export const layer = (
   options: StoreOptions
 ): Layer.Layer<
-  RaftNode.RaftNode | ServerTransport.Peers,
+  RaftNode.RaftNode | ServerTransport.Peers | LocalSql,
   StorageError | RaftNode.SettingsError | ServerError | ServeError
 > =>
   Layer.unwrap(
     Effect.map(
       SqlDatabases.open(options),
-      ({ machines, migrating }) =>
+      ({ local, machines, migrating }) =>
         QuickStart.layer(options, (verifying) =>
           migrating.pipe(
             Layer.provide(served(options, () => LogLevel.layer)),
             // Built first, so that the log is read before any request is accepted.
             Layer.provideMerge(node(options, verifying)),
-            Layer.provide(store(options, machines))
+            Layer.provide(store(options, machines)),
+            Layer.provideMerge(local)
           ))
     )
   )

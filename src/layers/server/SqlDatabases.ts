@@ -8,6 +8,7 @@ import type { Machines } from "../KeyValueStore.ts"
 import type { Described } from "../sql/server/Databases.ts"
 import type { Cluster } from "./ClusterSettings.ts"
 import * as EmbeddedClient from "./EmbeddedClient.ts"
+import * as LocalSql from "./LocalSql.ts"
 import type * as Security from "./Security.ts"
 import * as ServerTransport from "./ServerTransport.ts"
 
@@ -22,13 +23,19 @@ export interface Options {
 
 export interface SqlDatabases {
   readonly machines: Machines
+  readonly local: Layer.Layer<LocalSql.LocalSql>
   /** Applies the migrations in the background. */
   readonly migrating: Layer.Layer<never, SettingsError, RaftNode | ServerTransport.Peers>
   /** Returns the client for this server's program, whose statements wait for the migrations. */
   readonly forProgram: (client: RaftClient.RaftClient["Service"], deadlineMs?: number) => typeof client
 }
 
-const none: SqlDatabases = { machines: {}, migrating: Layer.empty, forProgram: (client) => client }
+const none: SqlDatabases = {
+  machines: {},
+  local: LocalSql.layer(new Map()),
+  migrating: Layer.empty,
+  forProgram: (client) => client
+}
 
 /** Shorter than the usual deadline, so that waiting calls can say why they have waited. */
 const localDeadlineMs = 3000
@@ -41,13 +48,14 @@ export const open = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   const { cluster, databases = [], directory, security: { tls }, token } = options
   if (databases.length === 0) return none
   const Databases = yield* Effect.promise(() => import("../sql/server/Databases.ts"))
-  const { machines, migrate, own } = Databases.make(databases, directory)
+  const { machines, migrate, opened, own } = Databases.make(databases, directory)
   const migrating = Effect.gen(function*() {
     const toLeader = yield* clientOf(EmbeddedClient.layer(cluster, tls, yield* ServerTransport.urlOf, { token }))
     yield* migrate(toLeader, yield* clientOf(RaftClient.layerNode({ deadlineMs: localDeadlineMs })))
   }).pipe(Effect.scoped, Effect.tapDefect(Effect.logError), Effect.annotateLogs({ node: cluster.id }))
   return {
     machines,
+    local: LocalSql.layer(opened),
     migrating: Layer.effectDiscard(Effect.forkScoped(migrating)),
     forProgram: (client, deadlineMs) => ({ ...client, ownDatabases: own(cluster.url, deadlineMs) })
   }

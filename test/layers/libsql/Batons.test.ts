@@ -20,15 +20,17 @@ const access: Access.Access = {
   subscribe: assert.fail as never
 }
 
+const host = { database: () => undefined, isStopping: () => false }
+
 const inTransaction = Effect.suspend(() => {
-  const stream = new Stream(new Connection(access, state))
+  const stream = new Stream(new Connection(access, state, host))
   return Effect.as(stream.answer({ type: "execute", stmt: { sql: "begin" } }), stream)
 })
 
 describe("the batons of a server", () => {
   it.effect("carry a stream without a transaction, and name no server", () =>
     Effect.gen(function*() {
-      const baton = yield* new Batons("n1").put(owner, new Stream(new Connection(access, state)))
+      const baton = yield* new Batons("n1").put(owner, new Stream(new Connection(access, state, host)))
       assert.deepStrictEqual(parse(baton), { state, server: "" })
     }))
 

@@ -10,7 +10,7 @@ import { toResult } from "./Statements.ts"
 /** The most attempts of a request that the leader takes back. */
 export const attemptsMax = 100
 
-export type Options = Pick<Work, "isMigration" | "isUnchecked" | "stream">
+export type Options = Pick<Work, "isMigration" | "isUnchecked" | "stream" | "keepsResults">
 
 export type Write = (
   statements: ReadonlyArray<Statement>,

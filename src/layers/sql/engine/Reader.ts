@@ -1,6 +1,6 @@
 /** Answers reads from a connection that can't write. */
 import { answerBytesMax } from "../model/Limits.ts"
-import { type Outcome, replies, type Statement } from "../model/Messages.ts"
+import { type Outcome, replies, type Statement, type Work } from "../model/Messages.ts"
 import { wholeRealsOf } from "../model/Rows.ts"
 import { quoted } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
@@ -10,7 +10,7 @@ import { Refusal, toFailure } from "./Failures.ts"
 import { loadSchema } from "./MissingFunctions.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
 import { scannedBy } from "./StatementCost.ts"
-import type { Additions } from "./UserFunctions.ts"
+import { type Additions, toBound } from "./UserFunctions.ts"
 
 /** The state of a server's file. */
 export interface Head {
@@ -26,7 +26,10 @@ export interface Answered {
   readonly isBrief: boolean
 }
 
-interface Options {
+/** The values of `changes()` and `last_insert_rowid()`. */
+export type Counters = NonNullable<Work["stream"]>
+
+export interface Options {
   readonly path: string
   readonly additions?: Additions | undefined
   /** Set for the server's own thread. A range that isn't brief fails with the reason `Limit`. */
@@ -49,6 +52,7 @@ export class Reader {
   readonly #seeded: SeededFunctions | undefined
   readonly #nowMs: Options["nowMs"]
   #reads = 0
+  #counters: Counters | undefined
 
   constructor({ additions, isInServer = false, nowMs, path }: Options) {
     this.#connection = new Connection(path, new Authorizer(false), undefined, additions)
@@ -103,7 +107,9 @@ export class Reader {
       }
       const { isBrief, isRange = false, isSingle, isWrite } = connection.costOf(prepared)
       if (isWrite) return [{ _tag: "IsWrite" }, false]
-      if (prepared.readsCounter) throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
+      if (prepared.readsCounter && this.#counters === undefined) {
+        throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
+      }
       // Node needs less than half the time without an iterator.
       const asked = isSingle === true && isCurrent ? { ...statement, isFirst: true } : statement
       const budget = this.#isInServer && !isBrief ? { ...briefRange } : { bytes: answerBytesMax }
@@ -144,6 +150,26 @@ export class Reader {
     process.nextTick(() => {
       if (connection.database.isOpen && connection.database.isTransaction) connection.own("rollback").run()
     })
+  }
+
+  /** Keeps the present state of the file for all further reads, and returns its `Head.schema`. */
+  beginSnapshot(counters: Counters): number {
+    const { database } = this.#connection
+    if (this.#counters === undefined) {
+      database.function("changes", () => toBound(this.#counters?.changes ?? 0))
+      database.function("last_insert_rowid", () => toBound(this.#counters?.lastInsertRowid ?? 0))
+    }
+    this.#counters = counters
+    database.exec("begin")
+    return Number(this.#connection.own("pragma schema_version").get()?.["schema_version"])
+  }
+
+  get hasSnapshot(): boolean {
+    return this.#connection.database.isTransaction
+  }
+
+  endSnapshot(): void {
+    if (this.hasSnapshot) this.#connection.database.exec("rollback")
   }
 
   read(statement: Statement, revision: number, schema: number): Answered {

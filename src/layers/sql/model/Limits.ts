@@ -73,6 +73,9 @@ export const groupWritesMax = 32
 /** The most slow reads that run at the same time. */
 export const slowReadsMax = 3
 
+/** The most read snapshots of a database on a server, their age, and the WAL that they may keep. */
+export const snapshotLimits = { count: 256, ageMs: 600_000, walBytes: 1 << 30 } as const
+
 /** A process for reads or checkpoints ends after so many idle milliseconds, to free memory. */
 export const processIdleMs = 60_000
 

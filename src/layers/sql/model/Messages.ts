@@ -69,7 +69,9 @@ const workOptions = {
 const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
   ...workOptions,
   /** The counters that earlier transactions of a libSQL stream have left. */
-  stream: struct({ changes: count, lastInsertRowid: value })
+  stream: struct({ changes: count, lastInsertRowid: value }),
+  /** A failure after other statements gets the outcome `Stopped`. Needs feature level 5. */
+  keepsResults: flag
 })
 export type Work = TypeOf<typeof work>
 
@@ -179,7 +181,8 @@ const fixedText: Format<string> = {
 }
 
 /** `position` counts the statements. `code` is SQLite's extended result code, or 0. */
-const failure = struct({ reason: literals(...reasons), code: count, message: fixedText, position: count })
+const failureFields = { reason: literals(...reasons), code: count, message: fixedText, position: count }
+const failure = struct(failureFields)
 export type Failure = TypeOf<typeof failure>
 
 /** Returns true if a transaction can go on after this failure, and would have it again. */
@@ -213,7 +216,9 @@ const outcome = union({
   /** The leader has taken the statements back without a failure. The client sends all again. */
   Again: struct({}),
   /** The replies to a group. A transaction whose reply is empty or missing has had no effect. */
-  Several: struct({ revision: count, replies: list(bytes) })
+  Several: struct({ revision: count, replies: list(bytes) }),
+  /** Like `Failed`, with the results of the earlier statements that have no `seen`. */
+  Stopped: struct({ ...failureFields, results })
 })
 export type Outcome = TypeOf<typeof outcome>
 
@@ -280,6 +285,7 @@ export const timeLimit = (limitMs: number): Uint8Array =>
 export const kindOf = (given: Outcome): number | undefined => replies.encode(given)[1]
 
 export const doneKind = kindOf({ _tag: "Done", revision: 0, results: [] })
+export const stoppedKind = kindOf({ _tag: "Stopped", reason: "Full", code: 0, message: "", position: 0, results: [] })
 export const severalKind = kindOf({ _tag: "Several", revision: 0, replies: [] })
 
 /** Fills in the revision of a reply that has 0 in its place, without decoding its rows. */

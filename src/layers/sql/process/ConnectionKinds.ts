@@ -2,10 +2,11 @@
 import { Checkpointer } from "../engine/Checkpointer.ts"
 import { Exporter } from "../engine/Exporter.ts"
 import { Reader } from "../engine/Reader.ts"
+import { SnapshotReaders } from "../engine/SnapshotReaders.ts"
 import { Writers } from "../engine/Writer.ts"
 import type { Writer as Statements } from "../legacy/Writer.ts"
 
-const present = { Checkpointer, Exporter, Reader, Writers }
+const present = { Checkpointer, Exporter, Reader, SnapshotReaders, Writers }
 
 type Roles = typeof present & { Statements: typeof Statements }
 

@@ -15,13 +15,15 @@ const checkpointMsMax = 2000
 export class Checkpoints {
   readonly #logBytes: () => number
   readonly #checkpoint: Effect.Effect<void>
+  readonly #stepBytes: number
   readonly #open = Latch.makeUnsafe(true)
   readonly #drained = Latch.makeUnsafe(true)
   #running = 0
   /** The size of the log at the last pause, or 0 if it has begun anew since. */
   #pausedAt = 0
 
-  constructor(logBytes: () => number, checkpoint: Effect.Effect<void>) {
+  constructor(logBytes: () => number, checkpoint: Effect.Effect<void>, stepBytes: number = pauseBytes) {
+    this.#stepBytes = stepBytes
     this.#logBytes = logBytes
     this.#checkpoint = checkpoint
   }
@@ -29,7 +31,7 @@ export class Checkpoints {
   #isDue(): boolean {
     const bytes = this.#logBytes()
     if (bytes < this.#pausedAt) this.#pausedAt = 0
-    if (bytes < this.#pausedAt + pauseBytes) return false
+    if (bytes < this.#pausedAt + this.#stepBytes) return false
     this.#pausedAt = bytes
     return true
   }

@@ -8,6 +8,7 @@ import * as Database from "../Database.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { machinePrefix } from "../model/Limits.ts"
 import type { DatabaseOptions } from "../model/Options.ts"
+import type { LocalDatabase } from "./LocalDatabase.ts"
 import type * as LocalReads from "./LocalReads.ts"
 import * as Machine from "./Machine.ts"
 import type { Migration } from "./MigrationFiles.ts"
@@ -28,6 +29,8 @@ export interface Described
 export interface Databases {
   /** A state machine for each database, with its file in the data directory. */
   readonly machines: Machines
+  /** Has each database whose machine is built. */
+  readonly opened: ReadonlyMap<string, LocalDatabase>
   /** Returns the machines for one server of a test cluster. They start no processes. */
   readonly inThread: (directory: string) => Machines
   /** Applies the migrations. `local` is a client that asks only this server. */
@@ -64,13 +67,18 @@ export const fileOf = (directory: string, name: string): string => resolve(direc
 export const make = (described: ReadonlyArray<Described>, directory: string): Databases => {
   const all = described.map((one) => [one, new MigrationGate(one.name, one.migrations.length > 0)] as const)
   const localReads = new Map<string, LocalReads.Read>()
+  const opened = new Map<string, LocalDatabase>()
   const machinesIn = (folder: string, own: (name: string) => Partial<Machine.Options>): Machines =>
     Object.fromEntries(all.map(([{ name, ...options }, gate]) => [
       machinePrefix + name,
       Machine.layer({ ...options, gate, path: fileOf(folder, name), ...own(name) })
     ]))
   return {
-    machines: machinesIn(directory, (name) => ({ onLocalReads: (read) => localReads.set(name, read) })),
+    machines: machinesIn(directory, (name) => ({
+      onLocalReads: (read) => localReads.set(name, read),
+      onOpen: (database) => opened.set(name, database)
+    })),
+    opened,
     inThread: (folder) => machinesIn(folder, () => ({ isInThread: true })),
     migrate: (cluster, local) =>
       Effect.forEach(all, ([one, gate]) => gate.isOpen ? warnIfEmpty(one) : migrate(one, gate, cluster, local), {

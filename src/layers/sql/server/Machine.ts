@@ -34,6 +34,7 @@ import { DatabaseHealth } from "./DatabaseHealth.ts"
 import { lacksRoom } from "./DatabaseLeader.ts"
 import { diskUseOf } from "./DiskUse.ts"
 import { Exports } from "./Exports.ts"
+import * as LocalDatabase from "./LocalDatabase.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { removeCopy } from "./PageConversion.ts"
@@ -54,6 +55,7 @@ export interface Options
   readonly gate?: MigrationGate | undefined
   /** Gets the function with which the server's own program reads the file. */
   readonly onLocalReads?: ((read: LocalReads.Read) => void) | undefined
+  readonly onOpen?: ((database: LocalDatabase.LocalDatabase) => void) | undefined
 }
 
 const unusable = (problem: string): Uint8Array => Reply.failure(`${phrases.unusableFile}: ${problem}`)
@@ -170,6 +172,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
   // The client then asks the node, which refuses, and goes on to another server.
   const onLocalReads = (read: LocalReads.Read): void =>
     options.onLocalReads?.((statement, minIndex) => attached?.hasDiverged() ? undefined : read(statement, minIndex))
+  const hasDiverged = (): boolean => attached?.hasDiverged() === true
+  options.onOpen?.(LocalDatabase.make({ ...options, replica, usage, gate, statementMsMax, hasDiverged }))
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
     query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads }),

@@ -7,7 +7,7 @@ import * as Latch from "effect/Latch"
 import { DeadlineExceeded } from "../../../services/client/ClientErrors.ts"
 import { DatabaseError } from "../client/DatabaseError.ts"
 import { migrationWaitMs } from "../model/Limits.ts"
-import { type Failure, kindOf, orUndefined, replies } from "../model/Messages.ts"
+import { type Failure, kindOf, orUndefined, replies, stoppedKind } from "../model/Messages.ts"
 
 /** Failures have a fixed size below this, so longer replies need not be decoded. */
 const failureBytesMax = 512
@@ -23,10 +23,10 @@ const open = kindOf({
 })
 
 const missingIn = (reply: Uint8Array): Failure | undefined => {
-  const outcome = reply.length > failureBytesMax && reply[1] !== open
+  const outcome = reply.length > failureBytesMax && reply[1] !== open && reply[1] !== stoppedKind
     ? undefined
     : orUndefined(() => replies.decode(reply))
-  const failure = outcome?._tag === "Open" ? outcome.failure : outcome?._tag === "Failed" ? outcome : undefined
+  const failure = outcome?._tag === "Open" ? outcome.failure : outcome && "reason" in outcome ? outcome : undefined
   return /no such |has no column named /.test(failure?.message ?? "") ? failure : undefined
 }
 

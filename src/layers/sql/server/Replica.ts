@@ -23,6 +23,7 @@ import { Uint32List } from "../pages/Uint32List.ts"
 import { Checkpoints } from "./Checkpoints.ts"
 import { PageReplica, type Parts } from "./PageReplica.ts"
 import { Readers } from "./Readers.ts"
+import { ReadSnapshots } from "./ReadSnapshots.ts"
 import type { ReplicaFile } from "./ReplicaFile.ts"
 import * as SnapshotContent from "./SnapshotContent.ts"
 import { inProcess, inThread } from "./SqliteProcess.ts"
@@ -66,6 +67,7 @@ export class Replica {
   /** Present while the file is one that statements have made. */
   statements: StatementReplica | undefined
   readonly readers: Readers
+  readonly snapshots: ReadSnapshots
   readonly watches: Watches
   /** Open while the file can be read. */
   readonly present = Latch.makeUnsafe(false)
@@ -88,7 +90,7 @@ export class Replica {
     const { halted, node, present } = this
     const stopReaders = Effect.suspend(() => {
       if (this.statements !== undefined) this.watches.stop()
-      return this.readers.stop
+      return Effect.all([this.snapshots.stop, this.readers.stop], { concurrency: 2, discard: true })
     })
     this.#parts = { ...given, halted, node, present, stopReaders }
     this.pages = new PageReplica(this.#parts)
@@ -96,12 +98,11 @@ export class Replica {
     const walBytes = (): number =>
       (this.statements ?? this.pages.copy)?.isHeld === false ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
     const checkpoint = Effect.suspend(() => (this.statements ?? this.pages).checkpoint)
-    this.readers = new Readers(
-      { path, additions, nowMs },
-      isInThread ? inThread : inProcess,
-      present,
-      new Checkpoints(walBytes, checkpoint)
-    )
+    const options = { path, additions, nowMs }
+    const makeHost = isInThread ? inThread : inProcess
+    const hasFile = (): boolean => present.isOpen()
+    this.readers = new Readers(options, makeHost, present, new Checkpoints(walBytes, checkpoint))
+    this.snapshots = new ReadSnapshots({ options, makeHost, fork: given.fork, hasFile, walBytes, checkpoint })
     this.watches = new Watches(() => this.statements ?? this.pages.history)
     if (!isInThread) given.fork(Effect.forever(Effect.delay(this.shortenWal, shortenMs)))
   }

@@ -1,6 +1,6 @@
 /** The size limit of a database on one server, and its figures for the status and the metrics. */
 import * as Reply from "../../../services/machine/Reply.ts"
-import { doneKind, kindOf, reasons, replies, severalKind } from "../model/Messages.ts"
+import { doneKind, kindOf, reasons, replies, severalKind, stoppedKind } from "../model/Messages.ts"
 
 const conflict = kindOf({ _tag: "Conflict" })
 const failed = kindOf({ _tag: "Failed", reason: "Full", code: 0, message: "", position: 0 })
@@ -29,10 +29,10 @@ export class SizeLimit {
       if (reply.length > Reply.unreadable.length) this.#fail("Server")
     } else if (reply[1] === doneKind) this.counts[success]++
     else if (reply[1] === conflict) this.counts.conflicts++
-    else if (reply[1] === failed || reply[1] === severalKind) {
+    else if (reply[1] === failed || reply[1] === stoppedKind || reply[1] === severalKind) {
       const outcome = replies.decode(reply)
       if (outcome._tag === "Several") { for (const one of outcome.replies) this.count(one, success) }
-      if (outcome._tag === "Failed") this.#fail(outcome.reason)
+      if ("reason" in outcome) this.#fail(outcome.reason)
     }
     return reply
   }

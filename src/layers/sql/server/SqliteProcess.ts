@@ -148,7 +148,7 @@ class Process {
   #watchFirst(): void {
     clearTimeout(this.#timer)
     const [first] = this.waiting
-    if (first === undefined && /^(?:Reader|Checkpointer)$/.test(this.#opening().role)) {
+    if (first === undefined && /^(?:Reader|SnapshotReaders|Checkpointer)$/.test(this.#opening().role)) {
       this.#timer = setTimeout(() => this.waiting.length === 0 && this.end(closed), processIdleMs).unref()
     }
     if (this.#sent === 0 || first?.timed === undefined) return

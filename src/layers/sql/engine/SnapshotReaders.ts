@@ -1,0 +1,51 @@
+/** The connections of read transactions in one process. Each keeps one state of the file. */
+import { digestOf } from "../model/Digests.ts"
+import { replies, type Statement } from "../model/Messages.ts"
+import { type Counters, type Options, Reader } from "./Reader.ts"
+
+/** The most unused connections. A new one has to parse the whole schema. */
+const spareMax = 8
+
+export class SnapshotReaders {
+  readonly #options: Options
+  readonly #open = new Map<number, { readonly reader: Reader; readonly schema: number }>()
+  readonly #spare: Array<Reader> = []
+
+  constructor(options: Options) {
+    this.#options = options
+  }
+
+  begin(id: number, counters: Counters): void {
+    const reader = this.#spare.pop() ?? new Reader(this.#options)
+    try {
+      this.#open.set(id, { reader, schema: reader.beginSnapshot(counters) })
+    } catch (error) {
+      reader.close()
+      throw error
+    }
+  }
+
+  /** Returns `undefined` if the snapshot has ended, perhaps with an earlier process. */
+  read(id: number, statement: Statement, revision: number): Uint8Array | undefined {
+    const open = this.#open.get(id)
+    if (open?.reader.hasSnapshot !== true) return undefined
+    const [outcome] = open.reader.run(statement, { revision, schema: open.schema })
+    if (outcome._tag !== "Done") return replies.encode(outcome)
+    const results = outcome.results.map((one) => ({ ...one, digest: digestOf(statement.sql, one.rows) }))
+    return replies.encode({ ...outcome, results })
+  }
+
+  end(id: number): void {
+    const reader = this.#open.get(id)?.reader
+    if (reader === undefined) return
+    this.#open.delete(id)
+    if (this.#spare.length >= spareMax) return reader.close()
+    reader.endSnapshot()
+    this.#spare.push(reader)
+  }
+
+  close(): void {
+    for (const id of this.#open.keys()) this.end(id)
+    for (const reader of this.#spare.splice(0)) reader.close()
+  }
+}

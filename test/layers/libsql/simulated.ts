@@ -1,0 +1,41 @@
+/** Streams of libSQL on a server in memory, whose clock the test drives. */
+import * as Effect from "effect/Effect"
+import { join } from "node:path"
+import * as Store from "../../../src/layers/KeyValueStore.ts"
+import { Connection } from "../../../src/layers/libsql/Connection.ts"
+import { LibsqlError } from "../../../src/layers/libsql/Errors.ts"
+import { Stream } from "../../../src/layers/libsql/Stream.ts"
+import * as Access from "../../../src/layers/sql/client/Access.ts"
+import * as Database from "../../../src/layers/sql/Database.ts"
+import { noResult, type StatementResult } from "../../../src/layers/sql/model/Messages.ts"
+import type { LocalDatabase } from "../../../src/layers/sql/server/LocalDatabase.ts"
+import * as Machine from "../../../src/layers/sql/server/Machine.ts"
+import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import * as Titan from "../../cli/titan.ts"
+
+export const start = Effect.gen(function*() {
+  const directory = yield* Titan.directory
+  let local: LocalDatabase | undefined
+  const onOpen = (opened: LocalDatabase): void => void (local = opened)
+  const machine = Machine.layer({ path: join(directory, "shop.db"), isInThread: true, onOpen })
+  const stateMachine = Store.layerWithMachines({ "sql.shop": machine })
+  const { client } = yield* TestCluster.make({ size: 1, seed: 1, stateMachine })
+  const direct = Access.make(client, "shop")
+  const sent = { runs: 0 }
+  const run: Access.Access["run"] = (...request) => {
+    sent.runs++
+    return direct.run(...request)
+  }
+  const open = (changed: Partial<LocalDatabase> = {}): Stream => {
+    const server = { database: () => local && { ...local, ...changed }, isStopping: () => false }
+    const state = { changes: 0, lastInsertRowid: 0, hasForeignKeys: true }
+    return new Stream(new Connection({ ...direct, run }, state, server))
+  }
+  return { directory, open, sent, shop: Database.make(client, "shop") }
+})
+
+export const execute = (stream: Stream, sql: string): Effect.Effect<StatementResult, LibsqlError> =>
+  Effect.flatMap(
+    stream.batch([{ stmt: { sql } }]),
+    ([ending = noResult]) => ending instanceof LibsqlError ? Effect.fail(ending) : Effect.succeed(ending)
+  )
