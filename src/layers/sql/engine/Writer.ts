@@ -8,19 +8,15 @@ import { dirname } from "node:path"
 import { pathToFileURL } from "node:url"
 import { bytes, count, flag, list, struct, type TypeOf, union } from "../../wire/Encoding.ts"
 import { GroupChanges, type Recorded, toPieces } from "../model/Changes.ts"
-import { digestOf } from "../model/Digests.ts"
 import { answerBytesMax, resultBytesMax } from "../model/Limits.ts"
 import {
   codecOf,
   decodeWork,
   groups,
-  isCatchable,
   noResult,
   orUndefined,
   type Outcome,
   replies,
-  type Statement,
-  type StatementResult,
   version,
   type Work
 } from "../model/Messages.ts"
@@ -32,6 +28,7 @@ import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
+import { goesOnAfter, toOutcome, withDigest } from "./Outcomes.ts"
 import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
 import { budget, SpaceLimit } from "./SpaceLimit.ts"
@@ -103,16 +100,6 @@ const isVacuum = ({ statements: [first, second] }: Work): boolean =>
   && /^[\s;]*vacuum(?:\s+main)?[\s;]*$/i.test(codeOf(first.sql))
 
 const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: replies.encode(outcome) })
-
-const toOutcome = (executed: Executed): Outcome => {
-  if (executed._tag === "Conflict") return executed
-  const { failure, results } = executed
-  return failure === undefined ? { _tag: "Done", revision: 0, results } : { _tag: "Failed", ...failure }
-}
-
-/** Adds the hash of the rows, so that the client need not compute it. */
-const withDigest = (result: StatementResult, statement: Statement | undefined): StatementResult =>
-  result.columns.length === 0 ? result : { ...result, digest: digestOf(statement?.sql ?? "", result.rows) }
 
 /** The revision of `Done` is 0, because it is known only when the command is applied. */
 interface Ended {
@@ -194,19 +181,21 @@ export class Writer {
   }
 
   /** Takes the transaction back, after a conflict or a failure. */
-  #abandon(executed: Executed): Answer {
+  #abandon(executed: Executed, work: Work, skip = 0): Answer {
     this.#end()
-    return unchanged(toOutcome(executed))
+    return unchanged(toOutcome(executed, work, skip))
   }
 
   #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
     const executed = this.#execute(transaction, work, skip)
-    if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) return this.#abandon(executed)
+    if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) {
+      return this.#abandon(executed, work, skip)
+    }
     const { failure } = executed
     // The client of a stream is a server, whose heartbeats would wait for the hash of many rows.
     const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
     // A program can catch the error of a statement, and go on.
-    if (failure !== undefined && !isCatchable(failure)) return this.#abandon(executed)
+    if (failure !== undefined && !goesOnAfter(failure, work)) return this.#abandon(executed, work, skip)
     const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
     const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
     const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }
@@ -219,7 +208,7 @@ export class Writer {
 
   #rehearse(transaction: Transaction, work: Work): Answer {
     const executed = this.#execute(transaction, work)
-    if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed)
+    if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed, work)
     this.#end()
     const results = executed.results.map((one, i) => withDigest(one, work.statements[i]))
     const { mayChangeSchema, mayWrite: isWrite, spentMs } = transaction
@@ -239,7 +228,7 @@ export class Writer {
       changes = recorded
     })
     this.#end()
-    return { outcome: toOutcome(executed), changes }
+    return { outcome: toOutcome(executed, work, skip), changes }
   }
 
   #begin(work: Work, isLast: boolean): Transaction {
@@ -262,7 +251,7 @@ export class Writer {
       const { changes: own = [], outcome } = this.#commit(this.#begin(work, true), work)
       changes.add(own)
       // Other failures may depend on the group, or make the write wait for migrations.
-      const isFinal = outcome._tag !== "Failed" || outcome.reason === "Constraint"
+      const isFinal = !("reason" in outcome) || outcome.reason === "Constraint"
       all.push(isFinal ? replies.encode(outcome) : new Uint8Array())
     }
     return this.#committed(changes.all, replies.encode({ _tag: "Several", revision: 0, replies: all }), true)

@@ -1,0 +1,34 @@
+/** Turns the writer's results into the outcomes that clients get. */
+import { digestOf } from "../model/Digests.ts"
+import {
+  type Failure,
+  isCatchable,
+  type Outcome,
+  type Statement,
+  type StatementResult,
+  type Work
+} from "../model/Messages.ts"
+import { keywordOf } from "../model/SqlText.ts"
+import type { Executed } from "./Execution.ts"
+
+/** Returns the outcome of a transaction that has ended. The first `skip` statements ran earlier. */
+export const toOutcome = (executed: Executed, { keepsResults, statements }: Work, skip = 0): Outcome => {
+  if (executed._tag === "Conflict") return executed
+  const { failure, results } = executed
+  if (failure === undefined) return { _tag: "Done", revision: 0, results }
+  // A lack of room is the fault of no single statement.
+  const isKept = keepsResults === true && failure.reason !== "Full"
+  const kept = isKept ? results.filter((_, i) => statements[skip + i]?.seen === undefined) : []
+  return kept.length === 0 ? { _tag: "Failed", ...failure } : { _tag: "Stopped", ...failure, results: kept }
+}
+
+/** Returns true if the transaction stays open: the failure has changed nothing, and would recur. */
+export const goesOnAfter = (failure: Failure, { keepsResults, statements }: Work): boolean => {
+  if (isCatchable(failure)) return true
+  const isOneRead = statements.length === 1 && keywordOf(statements[0]?.sql ?? "") === "select"
+  return keepsResults === true && (failure.reason === "Refused" || (failure.reason === "Limit" && isOneRead))
+}
+
+/** Adds the hash of the rows, so that the client need not compute it. */
+export const withDigest = (result: StatementResult, statement: Statement | undefined): StatementResult =>
+  result.columns.length === 0 ? result : { ...result, digest: digestOf(statement?.sql ?? "", result.rows) }
