@@ -68,7 +68,7 @@ describe("the transactions of a stream", { tags: "slow" }, () => {
 
   it("a read-only transaction refuses a write", async () => {
     const codes = await open().codes("BEGIN TRANSACTION READONLY", "select 1", insert(1), "commit")
-    assert.deepStrictEqual([codes, await stored()], [["ok", "ok", "SQLITE_READONLY", "SQLITE_ABORT"], ""])
+    assert.deepStrictEqual([codes, await stored()], [["ok", "ok", "SQLITE_READONLY", "ok"], ""])
   })
 
   it("a rollback to a savepoint takes back only the later statements", async () => {
@@ -105,32 +105,50 @@ describe("the transactions of a stream", { tags: "slow" }, () => {
     assert.strictEqual(await open().rows("select count(*) from t"), "2100")
   })
 
-  it("a transaction that has lost its turn goes on only if its results are the same", async () => {
+  it("a transaction with an outdated snapshot may write only if its results are the same", async () => {
     const same = open()
     const other = open()
     await other.run("begin", "select count(*) from t")
-    // This statement ends the turn at once, where a pause would need a second.
-    await other.codes("attach 'x' as x")
-    resultOf(await same.send(execute("begin")))
-    await same.send(
-      sequence("select 2.0, 1 << 60, x'00' union select 1, 2, 3; select v from t where v = 9; attach 1 as x")
-    )
+    await same.send(sequence("begin; select 2.0, 1 << 60, x'00' union select 1, 2, 3; select v from t where v = 9"))
     await open().run(insert(1))
     await same.run(insert(2), "commit")
-    assert.deepStrictEqual(await other.codes(insert(3), insert(4), "commit"), [
-      "SQLITE_BUSY",
-      "SQLITE_ABORT",
-      "SQLITE_ABORT"
-    ])
+    const { error } = await other.send(execute(insert(3)))
+    assert.match(`${error?.code} ${error?.message}`, /^SQLITE_BUSY .*SQLITE_BUSY_SNAPSHOT/)
+    assert.strictEqual(await other.rows("select count(*) from t"), "0")
+    await other.run("commit")
     assert.strictEqual(await stored(), "1 2")
   })
 
-  it("a transaction fails if another write has taken a rowid that its client has got", async () => {
+  it("a transaction that has read random values may write if nobody else has", async () => {
+    await open().run("begin", "select random() from (select count(*) from t)", insert(1), "commit")
+    assert.strictEqual(await stored(), "1")
+  })
+
+  it("a transaction that has lost the lock fails if another write has taken its rowid", async () => {
     const stream = open()
-    await stream.codes("begin", insert(1), "attach 'x' as x")
-    await open().run(insert(2))
+    await stream.run(...family("deferrable initially deferred"), "begin", insert(1), "insert into child values (2)")
+    await stream.codes("commit")
+    await open().run(insert(2), "insert into parent values (2)")
     assert.deepStrictEqual([await stream.codes("commit"), await stored()], [["SQLITE_BUSY"], "2"])
   })
+
+  it.each([["on delete cascade", 0], ["", 1]])(
+    "a rebuild on many streams ends or changes nothing: %s",
+    async (action, at) => {
+      const steps = ["PRAGMA foreign_keys=OFF;", ...rebuild.map((sql) => sql.replace("next", "`__new_parent`"))]
+      const firstFailure = async (): Promise<number> => {
+        for (const [i, sql] of steps.entries()) {
+          const { results } = await open().pipeline([execute(sql), { type: "close" }])
+          if (results?.[0]?.error !== undefined) return i
+        }
+        return -1
+      }
+      await open().run(...family(action))
+      assert.strictEqual(await firstFailure(), at)
+      await open().run("delete from child")
+      assert.strictEqual(await firstFailure(), -1)
+    }
+  )
 })
 
 describe("the state of a stream", { tags: "slow" }, () => {

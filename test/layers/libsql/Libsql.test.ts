@@ -198,3 +198,23 @@ describe("libSQL with tokens", { tags: "slow" }, () => {
       })
     }))
 })
+
+describe("a planned stop", { tags: "slow" }, () => {
+  it.live("refuses new transactions, and lets the open ones finish", () =>
+    Effect.flatMap(SqlServer.start(), ({ titan, url }) =>
+      Effect.promise(async () => {
+        const open = (): Stream => new Stream(`${url}/v1/sql/shop`)
+        const writer = open()
+        const reader = open()
+        await writer.run("create table t (v)", "begin immediate", insert(1))
+        await reader.run("begin", "select * from t")
+        const closed = titan.close()
+        let code: string | undefined = "ok"
+        for (let i = 0; i < 1000 && code === "ok"; i++) [code] = await open().codes("begin", "rollback")
+        assert.strictEqual(code, "SQLITE_BUSY")
+        await writer.run(insert(2), "commit")
+        assert.strictEqual(await reader.rows("select count(*) from t"), "0")
+        await reader.run("commit")
+        await closed
+      })))
+})

@@ -1,0 +1,97 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { LibsqlError } from "../../../src/layers/libsql/Errors.ts"
+import type { Step } from "../../../src/layers/libsql/Requests.ts"
+import type { Stream } from "../../../src/layers/libsql/Stream.ts"
+import { snapshotLimits } from "../../../src/layers/sql/model/Limits.ts"
+import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { insert, transaction } from "./hrana.ts"
+import { execute, start } from "./simulated.ts"
+
+const test = (title: string, body: (server: Effect.Success<typeof start>) => Effect.Effect<void, unknown>): void =>
+  it.effect(title, () =>
+    Effect.flatMap(start, (server) => {
+      const created = server.shop.migrate("create table t (id integer primary key, v unique)")
+      return TestCluster.whileTimePasses(Effect.andThen(created, body(server)))
+    }))
+
+/** Returns the rows or the error code of the last statement. */
+const last = (stream: Stream, ...all: ReadonlyArray<string>): Effect.Effect<string | undefined> =>
+  Effect.match(Effect.forEach(all, (sql) => execute(stream, sql)), {
+    onSuccess: (results) => results.at(-1)?.rows.join(" "),
+    onFailure: ({ code }) => code
+  })
+
+const count = "select count(*) from t"
+
+describe("the transaction of a stream", { tags: "slow" }, () => {
+  for (const failing of [insert(1), "insert or rollback into t (v) values (1)", "attach 'x' as x"]) {
+    test(`runs a failing batch once, and gets the same results from an old leader: ${failing}`, ({ open, sent }) =>
+      Effect.gen(function*() {
+        const steps = transaction([insert(1), count, failing, insert(2)]).batch.steps as Array<Step>
+        for (const isNew of [true, false]) {
+          const endings = yield* open(isNew ? {} : { keepsResults: () => false }).batch(steps)
+          const shown = endings.map((one) => one instanceof LibsqlError ? "fails" : one?.rows.join())
+          assert.deepStrictEqual(shown, ["", "", "1", "fails", undefined, undefined, ""])
+          assert.strictEqual(sent.runs === 1, isNew)
+        }
+        assert.strictEqual(yield* last(open(), count), "0")
+      }))
+  }
+
+  test("keeps the lock after a refused statement and after too large a read", ({ open }) =>
+    Effect.gen(function*() {
+      const stream = open()
+      yield* last(stream, "begin immediate", insert(1))
+      const other = yield* Effect.forkChild(last(open(), insert(2)))
+      assert.strictEqual(yield* last(stream, "attach 'x' as x"), "SQLITE_AUTH")
+      assert.strictEqual(yield* last(stream, "select zeroblob(1e8)"), "SQLITE_TOOBIG")
+      yield* Effect.sleep(100)
+      assert.strictEqual(yield* last(stream, "commit"), "")
+      yield* Fiber.join(other)
+      assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
+    }))
+
+  test("reads its counters and its old schema without the writer", ({ open, sent, shop }) =>
+    Effect.gen(function*() {
+      const stream = open()
+      assert.strictEqual(yield* last(stream, "insert into t values (7, 8)", "select last_insert_rowid()"), "7")
+      yield* last(stream, "begin", count)
+      yield* shop.run("alter table t add w default 9")
+      assert.strictEqual(yield* last(stream, "select *, changes() from t"), "7,8,1")
+      assert.strictEqual(yield* last(stream, "commit", "begin", "select * from t"), "7,8,9")
+      assert.strictEqual(sent.runs, 1)
+    }))
+
+  test("outlives its snapshot only if its results are the same", ({ open }) =>
+    Effect.gen(function*() {
+      const same = open()
+      const other = open()
+      yield* last(same, "begin", `${count} where v = 9`)
+      yield* last(other, "begin", count)
+      yield* last(open(), insert(1))
+      yield* Effect.sleep(snapshotLimits.ageMs + 1)
+      const answers = yield* Effect.forEach([same, other, other], (stream) => last(stream, count))
+      assert.deepStrictEqual(answers, ["1", "SQLITE_BUSY", "SQLITE_BUSY"])
+    }))
+
+  test("gets no snapshot beyond the limit, until another one ends", ({ open }) =>
+    Effect.gen(function*() {
+      const first = open()
+      const beyond = open()
+      for (let i = 0; i < snapshotLimits.count; i++) yield* last(i === 0 ? first : open(), "begin", count)
+      assert.strictEqual(yield* last(beyond, "begin", count), "SQLITE_BUSY")
+      yield* last(first, "commit")
+      assert.strictEqual(yield* last(beyond, count), "0")
+    }))
+
+  test("reads at the leader if its server has no file", ({ open }) =>
+    Effect.gen(function*() {
+      const stream = open({ snapshot: () => Effect.succeed("NoFile") })
+      assert.strictEqual(yield* last(stream, "begin transaction readonly", count), "0")
+      assert.strictEqual(yield* last(stream, insert(1)), "SQLITE_READONLY")
+      yield* last(stream, "commit")
+      assert.strictEqual(yield* last(stream, count), "0")
+    }))
+})
