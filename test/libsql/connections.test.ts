@@ -90,6 +90,7 @@ const onTitan = ({ titan }: Pair, sql: string): Effect.Effect<string> =>
 
 const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWriter: () => boolean) {
   const history: Array<string> = []
+  const pausesMs = [1500, 6000, 1500, 1500, 6000]
   let waiter: { readonly pair: Pair; readonly sql: string; readonly fiber: Fiber.Fiber<string> } | undefined
   const compare = (answer: Effect.Effect<string>, expected: string): Effect.Effect<void> =>
     Effect.map(
@@ -106,7 +107,7 @@ const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWr
     if (expected !== locked) yield* compare(onTitan(pair, sql), expected)
     else if (waiter === undefined && !pair.file.isTransaction) {
       waiter = { pair, sql, fiber: yield* Effect.forkChild(onTitan(pair, sql)) }
-      yield* Effect.sleep(oneOf(10, 10, 1500, 6000))
+      yield* Effect.sleep((below(3) === 0 && pausesMs.pop()) || 10)
     }
     if (waiter === undefined || hasWriter()) return
     yield* compare(Fiber.join(waiter.fiber), onFile(waiter.pair.file, waiter.sql))

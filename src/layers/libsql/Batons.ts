@@ -20,7 +20,8 @@ const format = /^[\da-f-]{36} (\d{1,9}) (-?\d{1,19}) ([01]) (.*)$/
 export const expired = (): LibsqlError =>
   problem(
     "STREAM_EXPIRED",
-    `not applied: the stream has ended, and has kept only what it had committed: it was idle for ${idleMs} ms, ` +
+    `not applied: the stream has ended, and has kept only what it had committed: it was idle for ${idleMs} ms ` +
+      "(or for transactionIdleMs, if that is longer), " +
       `its server has stopped, its token has over ${streamsMax} streams there, or an earlier request has used ` +
       "this baton. Run the transaction again, unless an earlier request had its commit"
   )
@@ -62,7 +63,7 @@ export class Batons {
     const baton = `${randomUUID()} ${changes} ${lastInsertRowid} ${+hasForeignKeys} ${needsServer ? this.#server : ""}`
     const ofToken = this.#kept.get(token) ?? new Map()
     if (!needsServer || ofToken.size >= streamsMax) return Effect.as(close, baton)
-    this.#kept.set(token, ofToken.set(baton, { stream, database, leftMs: idleMs }))
+    this.#kept.set(token, ofToken.set(baton, { stream, database, leftMs: stream.connection.idleMs }))
     return Effect.succeed(baton)
   }
 

@@ -10,7 +10,7 @@ import { changesRows } from "../sql/model/SqlText.ts"
 import type { Value } from "../sql/model/Values.ts"
 import type { LocalDatabase } from "../sql/server/LocalDatabase.ts"
 import { fromError, LibsqlError, problem } from "./Errors.ts"
-import { responseBytesMax } from "./Limits.ts"
+import { idleMs, responseBytesMax } from "./Limits.ts"
 import { ReadPhase } from "./ReadPhase.ts"
 import { type Bound, type Control, isWellFormed, writes } from "./Statements.ts"
 import * as TableRebuilds from "./TableRebuilds.ts"
@@ -57,6 +57,11 @@ export class Connection {
 
   get isAutocommit(): boolean {
     return this.#transaction === undefined
+  }
+
+  /** The time for which a server keeps it between two requests. */
+  get idleMs(): number {
+    return Math.max(idleMs, this.#host.database()?.transactionIdleMs ?? 0)
   }
 
   /** Takes the open transaction back. */

@@ -1,7 +1,6 @@
 /** Passes a request to the server of its stream, because a load balancer may choose any server. */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
-import * as Schedule from "effect/Schedule"
 import type { Answer, Request } from "../api/Responses.ts"
 import type { MemberRequest, MemberRequests } from "../http/MemberRequests.ts"
 import * as NodeStream from "../http/platform/NodeStream.ts"
@@ -17,8 +16,8 @@ type Members = Pick<MemberRequests, "send">
 const untilSilent = (members: Members, probe: MemberRequest): Effect.Effect<never, LibsqlError> =>
   Effect.suspend(() => members.send(probe)).pipe(
     Effect.map((response) => response.destroy()),
-    Effect.retry(Schedule.spaced(probeMs)),
     Effect.delay(probeMs),
+    Effect.eventually,
     Effect.timeoutOrElse({
       duration: silenceMs,
       orElse: () => Effect.fail(unknownOutcome(`the server of this stream has not answered for ${silenceMs} ms`))

@@ -81,7 +81,8 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   }))
   const callers = yield* RcMap.make({
     // A client must outlive its streams.
-    idleTimeToLive: 2 * idleMs,
+    idleTimeToLive: idleMs +
+      Math.max(idleMs, ...Array.from(options.databases.values(), (one) => one.transactionIdleMs)),
     lookup: (token: string) =>
       Effect.map(Effect.orDie(Layer.build(Layer.fresh(options.clientOf(token || undefined)))), (services) => {
         const client = Context.get(services, RaftClient)

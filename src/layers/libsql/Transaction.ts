@@ -134,6 +134,8 @@ export class Transaction {
 
   #newSteps(reads: ReadPhase["reads"] = []): OpenTransaction {
     const steps = new OpenTransaction(this.#access, this.#circumstances, lockHoldMs, keptBytesMax)
+    // Otherwise the crash of this server would block all writes until the idle timeout.
+    steps.tieToConnection()
     for (const { seen, statement } of reads) steps.add(statement, seen)
     for (const { statement } of this.savepoints) steps.add(statement, {})
     return this.#steps = steps
@@ -168,7 +170,8 @@ export class Transaction {
   /** Runs the first statements at the leader. */
   write(given: Statements): Running {
     if (this.#steps !== undefined) return this.#underLock(this.#steps, this.#together(given))
-    return Effect.tap(this.lock(given), ({ results }) => {
+    const locked = Effect.catchIf(this.lock(given), ({ _tag }) => _tag !== "LibsqlError", (error) => this.abort(error))
+    return Effect.tap(locked, ({ results }) => {
       // A statement that SQLite can't compile takes no lock.
       const hasRun = results.length > 0 || this.#steps?.isWrite === true
       return hasRun ? this.#reading.close : this.#unlock

@@ -1,25 +1,33 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Connection } from "../../../src/layers/libsql/Connection.ts"
+import { LibsqlError } from "../../../src/layers/libsql/Errors.ts"
+import type { Step } from "../../../src/layers/libsql/Requests.ts"
 import { Stream } from "../../../src/layers/libsql/Stream.ts"
 import * as Access from "../../../src/layers/sql/client/Access.ts"
 import type { SqlFailure } from "../../../src/layers/sql/client/DatabaseError.ts"
 import { OutcomeUnknown, Overloaded } from "../../../src/services/RaftErrors.ts"
 import { type Shop, shopTest } from "../sql/shopCluster.ts"
-import { codeOf } from "./hrana.ts"
+import { codeOf, transaction } from "./hrana.ts"
 
 const order = "insert into orders (item) values (1)"
 
-/** Returns a function that runs a script on one stream. With `error`, the leader doesn't get it. */
+const host = { database: () => undefined, isStopping: () => false }
+
+/** Returns a function that runs a script or batch on one stream. `error` stops its requests. */
 const streamOf = ({ cluster }: Shop) => {
   const access = Access.make(cluster.client, "shop")
   let failure: SqlFailure | undefined
   const run: Access.Access["run"] = (...given) => failure === undefined ? access.run(...given) : Effect.fail(failure)
   const stream = new Stream(
-    new Connection({ ...access, run }, { changes: 0, lastInsertRowid: 0, hasForeignKeys: true })
+    new Connection({ ...access, run }, { changes: 0, lastInsertRowid: 0, hasForeignKeys: true }, host)
   )
-  return (sql: string, error?: SqlFailure) => {
+  return (sql: string | ReadonlyArray<string>, error?: SqlFailure) => {
     failure = error
+    if (typeof sql !== "string") {
+      const endings = stream.batch(transaction(sql).batch.steps as Array<Step>)
+      return Effect.map(endings, (all) => all.find((one) => one instanceof LibsqlError)?.code ?? "ok")
+    }
     return Effect.map(stream.answer({ type: "sequence", sql }), (text) => codeOf(JSON.parse([...text].join(""))))
   }
 }
@@ -33,7 +41,7 @@ describe("an error of the cluster", () => {
         const [error, code] of [[new OutcomeUnknown(), "OUTCOME_UNKNOWN"], [new Overloaded(), "SQLITE_BUSY"]] as const
       ) {
         assert.strictEqual(yield* send(order, error), code)
-        assert.strictEqual(yield* send(`begin; ${order}; commit`, error), code)
+        assert.strictEqual(yield* send([order], error), code)
         assert.strictEqual(yield* send(`begin; ${order}`), "ok")
         assert.strictEqual(yield* send("commit", error), code)
       }
@@ -48,7 +56,7 @@ describe("an error of the cluster", () => {
       yield* send(`begin; ${order}`)
       assert.strictEqual(yield* send(order, new Overloaded()), "SQLITE_BUSY")
       assert.deepStrictEqual([yield* send(order), yield* send("commit")], ["SQLITE_ABORT", "SQLITE_ABORT"])
-      assert.strictEqual(yield* send("savepoint a", new Overloaded()), "SQLITE_BUSY")
+      assert.strictEqual(yield* send(`savepoint a; ${order}`, new Overloaded()), "SQLITE_BUSY")
       assert.deepStrictEqual([yield* send(order), yield* send("rollback")], ["SQLITE_ABORT", "ok"])
       assert.deepStrictEqual(yield* shop.items, [])
     }),

@@ -7,6 +7,7 @@ import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import { conditionDepthMax } from "../../../src/layers/libsql/Limits.ts"
 import { serve } from "../../../src/promise.ts"
 import * as Titan from "../../cli/titan.ts"
+import * as SqlServer from "../api/routes/sqlServer.ts"
 import {
   batch,
   codeOf,

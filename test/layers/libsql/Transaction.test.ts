@@ -64,14 +64,14 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       assert.strictEqual(sent.runs, 1)
     }))
 
-  test("outlives its snapshot only if its results are the same", ({ open }) =>
+  test("outlives its snapshot only if its results are the same", ({ endSnapshots, open }) =>
     Effect.gen(function*() {
       const same = open()
       const other = open()
       yield* last(same, "begin", `${count} where v = 9`)
       yield* last(other, "begin", count)
       yield* last(open(), insert(1))
-      yield* Effect.sleep(snapshotLimits.ageMs + 1)
+      yield* endSnapshots
       const answers = yield* Effect.forEach([same, other, other], (stream) => last(stream, count))
       assert.deepStrictEqual(answers, ["1", "SQLITE_BUSY", "SQLITE_BUSY"])
     }))

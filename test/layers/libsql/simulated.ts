@@ -10,6 +10,7 @@ import * as Database from "../../../src/layers/sql/Database.ts"
 import { noResult, type StatementResult } from "../../../src/layers/sql/model/Messages.ts"
 import type { LocalDatabase } from "../../../src/layers/sql/server/LocalDatabase.ts"
 import * as Machine from "../../../src/layers/sql/server/Machine.ts"
+import type { Lent } from "../../../src/layers/sql/server/ReadSnapshots.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import * as Titan from "../../cli/titan.ts"
 
@@ -26,12 +27,16 @@ export const start = Effect.gen(function*() {
     sent.runs++
     return direct.run(...request)
   }
+  const lent: Array<Lent> = []
+  const snapshot: LocalDatabase["snapshot"] = (...given) =>
+    Effect.tap((local as LocalDatabase).snapshot(...given), (one) => Effect.sync(() => lent.push(one)))
+  const endSnapshots = Effect.forEach(lent, (one) => typeof one === "string" ? Effect.void : one.close)
   const open = (changed: Partial<LocalDatabase> = {}): Stream => {
-    const server = { database: () => local && { ...local, ...changed }, isStopping: () => false }
+    const server = { database: () => local && { ...local, snapshot, ...changed }, isStopping: () => false }
     const state = { changes: 0, lastInsertRowid: 0, hasForeignKeys: true }
     return new Stream(new Connection({ ...direct, run }, state, server))
   }
-  return { directory, open, sent, shop: Database.make(client, "shop") }
+  return { directory, endSnapshots, open, sent, shop: Database.make(client, "shop") }
 })
 
 export const execute = (stream: Stream, sql: string): Effect.Effect<StatementResult, LibsqlError> =>

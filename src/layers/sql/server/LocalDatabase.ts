@@ -11,6 +11,7 @@ export interface LocalDatabase {
   readonly snapshot: (revision: number, counters: Counters) => Effect.Effect<Lent>
   /** Returns true if every leader understands `Work.keepsResults`. */
   readonly keepsResults: () => boolean
+  readonly transactionIdleMs: number
 }
 
 interface Parts {
@@ -18,6 +19,7 @@ interface Parts {
   readonly usage: SizeLimit
   readonly gate: MigrationGate | undefined
   readonly statementMsMax: number
+  readonly transactionIdleMs: number
   readonly hasDiverged: () => boolean
 }
 
@@ -25,7 +27,10 @@ interface Parts {
 const catchUpMs = 2000
 const pollMs = 2
 
-export const make = ({ gate, hasDiverged, replica, statementMsMax, usage }: Parts): LocalDatabase => ({
+export const make = (
+  { gate, hasDiverged, replica, statementMsMax, transactionIdleMs, usage }: Parts
+): LocalDatabase => ({
+  transactionIdleMs,
   keepsResults: () => replica.hasPacking.isOpen(),
   snapshot: Effect.fnUntraced(function*(revision, counters): Effect.fn.Return<Lent> {
     yield* gate?.settled ?? Effect.void

@@ -173,7 +173,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const onLocalReads = (read: LocalReads.Read): void =>
     options.onLocalReads?.((statement, minIndex) => attached?.hasDiverged() ? undefined : read(statement, minIndex))
   const hasDiverged = (): boolean => attached?.hasDiverged() === true
-  options.onOpen?.(LocalDatabase.make({ ...options, replica, usage, gate, statementMsMax, hasDiverged }))
+  options.onOpen?.(LocalDatabase.make({ replica, usage, gate, statementMsMax, transactionIdleMs, hasDiverged }))
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
     query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads }),
