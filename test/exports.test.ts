@@ -45,6 +45,7 @@ describe("package.json", () => {
     assert.sameMembers(paths.map(([path]) => path), [
       ".",
       "./promise",
+      "./prisma",
       "./kysely",
       "./drizzle",
       "./testing",

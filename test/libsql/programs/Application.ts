@@ -81,6 +81,7 @@ const start = Effect.fnUntraced(function*(root: string, library: string, step: s
 const make = Effect.fnUntraced(function*(library: string) {
   const root = yield* temporaryDirectory
   cpSync(import.meta.dirname, root, { recursive: true })
+  cpSync(join(import.meta.dirname, "../../../src/promise/sql/Prisma.ts"), join(root, "titanPrisma.ts"))
   symlinkSync(join(npmFolder, "node_modules"), join(root, "node_modules"))
   writeFileSync(join(root, "package.json"), `{"type":"module"}`)
   const cluster = yield* makeCluster(root)

@@ -3,6 +3,7 @@ import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
 import { existsSync } from "node:fs"
 import { authToken, sample, sampleOf, url } from "./shared.mjs"
+import { withErrorCodes } from "./titanPrisma.ts"
 
 if (!existsSync("prisma")) {
   // `generate` needs no schema engine, but downloads one unless it is given a path.
@@ -11,7 +12,7 @@ if (!existsSync("prisma")) {
 }
 const { PrismaClient } = await import("./prisma/client.ts")
 
-const adapter = new PrismaLibSql({ url, authToken, intMode: "bigint" })
+const adapter = withErrorCodes(new PrismaLibSql({ url, authToken, intMode: "bigint" }))
 const prisma = new PrismaClient({ adapter, transactionOptions: { maxWait: 60_000, timeout: 60_000 } })
 
 const users = (table, name) => `
@@ -57,14 +58,14 @@ export const types = async () => {
   assert.deepEqual(found._count, { posts: 0 })
 }
 
-/** Over HTTP, `@libsql/client` has no numeric code, from which the adapter would make P2002 or P2003. */
 export const constraints = async () => {
   const post = (userId) => prisma.post.create({ data: { userId } })
   await assert.rejects(prisma.$transaction([post(1), prisma.user.create({ data: { email: "ada" } })]), {
-    code: "P2039",
-    message: /UNIQUE constraint failed: users.email/
+    code: "P2002",
+    message: /Unique constraint failed on the fields: \(`email`\)/
   })
-  await assert.rejects(post(99), { code: "P2039", message: /FOREIGN KEY constraint failed/ })
+  await assert.rejects(post(99), { code: "P2003" })
+  await assert.rejects(prisma.user.create({ data: { id: 1, email: "new" } }), { code: "P2002" })
   await assert.rejects(prisma.user.update({ where: { id: 99 }, data: { name: "" } }), { code: "P2025" })
 }
 

@@ -1,0 +1,48 @@
+/**
+ * Gives Prisma's adapter for libSQL the error codes that it has with a local file. This module
+ * imports nothing.
+ *
+ * @since 0.2.0
+ */
+
+/** libSQL's client drops extended result codes over HTTP, so only SQLite's words tell them. */
+const codes: Readonly<Record<string, number>> = { "UNIQUE": 2067, "FOREIGN KEY": 787, "NOT NULL": 1299, "CHECK": 275 }
+
+const throwWithCode = (error: unknown): never => {
+  const failure = Object(error)
+  if (failure.code === "SQLITE_CONSTRAINT") {
+    const kind = /^(?:SQLITE_\w+: )*([A-Z ]+) constraint failed/.exec(failure.message)?.[1]
+    failure.rawCode ??= codes[kind ?? ""]
+  }
+  throw error
+}
+
+/** Wraps the methods of a client or a transaction of libSQL that the adapter calls. */
+const addCodes = (client: object): object => {
+  for (const name of ["execute", "executeMultiple", "commit", "transaction"]) {
+    const method: unknown = Reflect.get(client, name)
+    if (typeof method !== "function") continue
+    Reflect.set(
+      client,
+      name,
+      (...values: Array<unknown>) =>
+        method.apply(client, values).then(name === "transaction" ? addCodes : undefined, throwWithCode)
+    )
+  }
+  return client
+}
+
+/**
+ * Makes a `PrismaLibSql` report `P2002` for a duplicate, `P2003` for a foreign key, and `P2011` for
+ * a null, instead of `P2039`. Returns the same adapter.
+ *
+ * @category constructors
+ * @since 0.2.0
+ */
+export const withErrorCodes = <A extends { createClient(config: never): object }>(adapter: A): A => {
+  if (typeof adapter?.createClient !== "function") {
+    throw new TypeError("withErrorCodes needs the adapter of @prisma/adapter-libsql; pass new PrismaLibSql({ url })")
+  }
+  const create = adapter.createClient.bind(adapter)
+  return Object.assign(adapter, { createClient: (config: never) => addCodes(create(config)) })
+}
