@@ -14,6 +14,7 @@ import * as Access from "./client/Access.ts"
 import { DatabaseError, fromFailure, invalidAt, type SqlFailure } from "./client/DatabaseError.ts"
 import type { Database, Result, Statement } from "./client/Service.ts"
 import * as Statements from "./client/Statements.ts"
+import * as StatementSpans from "./client/StatementSpans.ts"
 import * as Transactions from "./client/Transactions.ts"
 import * as Watches from "./client/Watches.ts"
 import * as Writes from "./client/Writes.ts"
@@ -119,7 +120,7 @@ export const make = (client: Access.Client, name: string): Database => {
   const databases = made.get(client) ?? new Map<string, Database>()
   // Names can come from requests.
   if (databases.size >= databasesMax) databases.clear()
-  const database = databases.get(name) ?? create(client, name)
+  const database = databases.get(name) ?? StatementSpans.add(create(client, name))
   made.set(client, databases.set(name, database))
   return database
 }

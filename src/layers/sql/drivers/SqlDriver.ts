@@ -18,6 +18,7 @@ import { layerPer } from "../../../services/LayerPerService.ts"
 import { RaftClient } from "../../../services/RaftClient.ts"
 import { SettingsError } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
+import * as StatementSpans from "../client/StatementSpans.ts"
 import * as Database from "../Database.ts"
 import { nameProblem } from "../model/Limits.ts"
 import { toRow } from "../model/Rows.ts"
@@ -151,7 +152,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     ? "the options of SqlDriver.layer must be an object, such as { database: \"shop\" }"
     : KnownOptions.problem(options, names, "SqlDriver.layer") ?? nameProblem(options.database)
   if (message !== undefined) return yield* new SettingsError({ message })
-  const database = yield* Database.named(options.database)
+  const database = StatementSpans.remove(yield* Database.named(options.database))
   const { transformQueryNames, transformResultNames } = options
   const attributes = { "db.system.name": "sqlite", "db.namespace": database.name, ...options.spanAttributes }
   const spanAttributes = Object.entries(attributes)

@@ -94,3 +94,12 @@ export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\""
 
 /** Returns a condition for `name`. It avoids `glob`, which a program's function can replace. */
 export const nameLacksPrefix = (prefix: string): string => `name not between '${prefix}' and '${prefix}\u{10ffff}'`
+
+const token = new RegExp(
+  String.raw`x?(?:'[^']*'?)+|${inQuotes}|${comment}|\.?\d(?:e[-+]|[\w.])*|[\w$:@?\u0080-\uffff]+`,
+  "gi"
+)
+
+/** Replaces texts, blobs and numbers by `?`, and comments by a space. */
+export const withoutLiterals = (sql: string): string =>
+  sql.replace(token, (found) => /^(?:x?'|\.?\d)/i.test(found) ? "?" : /^[-/]/.test(found) ? " " : found)
