@@ -118,7 +118,7 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
   override get message(): string {
     const advice = this.limitBytes === EntryLimit.commandBytesMax
       ? "servers can't replicate a larger entry, so split the command"
-      : "for the store and for databases, that is a little more than --value-bytes-max (valueBytesMax) of the servers"
+      : "for the store, that is a little more than --value-bytes-max (valueBytesMax) of the servers, and for SQL it is --statement-bytes-max"
     return `not applied: the whole command has ${this.sizeBytes} bytes, and ${this.limitBytes} are allowed; ${advice}`
   }
 

@@ -10,6 +10,7 @@ export const phrases = {
   noDatabase: "has no database",
   unusableFile: "this server cannot use its database",
   overLimit: "",
+  largeResult: "the result has more than",
   ofConnection: "belongs",
   sameClusterId: ". Two clusters were begun",
   readOnly: "titan-read-only",
@@ -22,7 +23,7 @@ interface Received {
   readonly message?: string
 }
 
-export type Reason = "NoDatabase" | "UnusableFile" | "OverLimit" | "NeedsWriter" | "ReadOnly"
+export type Reason = "NoDatabase" | "UnusableFile" | "OverLimit" | "NeedsWriter" | "ReadOnly" | "LargeCommit"
 
 /** Decodes the reason of an error or outcome with which a server has answered for a database. */
 export const databaseReason = ({ _tag, message = "", reason }: Received): Reason | undefined => {
@@ -34,6 +35,7 @@ export const databaseReason = ({ _tag, message = "", reason }: Received): Reason
       return message.includes(phrases.noDatabase) ? "NoDatabase" : undefined
     case "Failed":
       if (reason === "Full") return message === phrases.overLimit ? "OverLimit" : undefined
+      if (reason === "Limit" && message.startsWith(`${phrases.largeResult} 1048576 bytes`)) return "LargeCommit"
       return ` ${message}`.includes(` changes() ${phrases.ofConnection}`) ? "NeedsWriter" : undefined
     case "Forbidden":
       return message.includes(phrases.readOnly) ? "ReadOnly" : undefined

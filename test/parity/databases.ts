@@ -56,9 +56,9 @@ export const databases: ReadonlyArray<Scenario> = [
     expected: ["DatabaseError Conflict", [{ body: "overtakes" }]]
   },
   {
-    claim: "a statement has about 1 MiB",
+    claim: "a statement has 32 MiB",
     run: (titan) =>
-      around(1, (count) => titan.database("shop").run("insert into notes (body) values (?)", [text(count * mib)])),
+      around(31, (count) => titan.database("shop").run("delete from notes where body = ?", [text(count * mib)])),
     expected: ["ok", "TooLarge"]
   },
   {
@@ -75,15 +75,15 @@ export const databases: ReadonlyArray<Scenario> = [
     expected: ["ok", "DatabaseError Limit"]
   },
   {
-    claim: "a read returns 8 MiB",
-    run: (titan) => around(8, (count) => titan.database("shop").get("select zeroblob(?)", [count * 1_000_000])),
+    claim: "a read returns 32 MiB",
+    run: (titan) => around(33, (count) => titan.database("shop").get("select zeroblob(?)", [count * 1_000_000])),
     expected: ["ok", "DatabaseError Limit"]
   },
   {
-    claim: "a write returns 1 MiB",
+    claim: "a write returns 32 MiB",
     run: (titan) =>
       around(
-        1,
+        33,
         (count) =>
           titan.database("shop").get("insert into notes default values returning zeroblob(?)", [count * 1_000_000])
       ),

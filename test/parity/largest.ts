@@ -13,22 +13,18 @@ const scenarios: ReadonlyArray<Scenario> = [
     expected: ["ok", "Malformed Unencodable", 8 * mib]
   },
   {
-    claim: "jobs, statements and commands have at most about 8 MiB",
+    claim: "jobs and commands have at most about 8 MiB",
     run: async (titan) => [
       await around(8, (count) => titan.queue("large").add(text(count * 1_000_000))),
-      await around(
-        8,
-        (count) => titan.database("shop").run("delete from notes where body = ?", [text(count * 1_000_000)])
-      ),
       await around(8, (count) => titan.machine("notes").propose({ text: text(count * 1_000_000) }))
     ],
-    expected: times(3, () => ["ok", "TooLarge"])
+    expected: times(2, () => ["ok", "TooLarge"])
   },
   {
-    claim: "a row has 8 MiB",
+    claim: "a row has 32 MiB",
     run: (titan) =>
       around(
-        8,
+        33,
         (count) => titan.database("shop").run("insert into notes (body) values (zeroblob(?))", [count * 1_000_000])
       ),
     expected: ["ok", "DatabaseError Limit"]

@@ -10,7 +10,7 @@ import { below, start } from "./shopServers.ts"
 /** Returns a number that differs from the limit by up to a tenth, and mostly by much less. */
 const near = (limit: number): number => Math.round(limit + (below(2) === 0 ? -1 : 1) * (limit / 10) ** Math.random())
 
-const requestBytesMax = 1 << 20
+const requestBytesMax = Limits.statementBytes.max
 const changeBytesMax = Limits.answerBytesMax - (1 << 20)
 
 const check = Effect.fnUntraced(function*(rounds: number) {
@@ -33,7 +33,8 @@ const check = Effect.fnUntraced(function*(rounds: number) {
     "the rows of a result": () =>
       shop.execute(`${numbers(near(Limits.rowsMax))} insert into t (n) select i from n returning 1`),
     "an error": () => shop.run(`insert into t (n) values (json_extract('{}', hex(randomblob(${near(4e6)}))))`),
-    "a name": () => shop.run(`alter table t add ${"x".repeat(near(requestBytesMax))}`).then(() => fill(partBytes))
+    "a name": () =>
+      shop.run(`alter table t add ${"x".repeat(near(Limits.definitionBytesMax))}`).then(() => fill(partBytes))
   }
   for (let round = 0; round < rounds; round++) {
     for (const [limit, send] of Object.entries(cases)) {

@@ -9,6 +9,7 @@ describe("the texts of released servers", () => {
       noDatabase: "has no database",
       unusableFile: "this server cannot use its database",
       overLimit: "",
+      largeResult: "the result has more than",
       ofConnection: "belongs",
       sameClusterId: ". Two clusters were begun",
       readOnly: "titan-read-only",

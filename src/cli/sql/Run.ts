@@ -55,7 +55,7 @@ const located = (pieces: ReadonlyArray<StatementSplitter.Piece>) => (error: Data
   ResultFormats.toFailed(error, (message) => {
     if (error._tag === "TooLarge") {
       const problem = `the whole command has ${error.sizeBytes} bytes, and ${error.limitBytes} are allowed`
-      return `not applied: ${problem}; split the longest statement, or raise --value-bytes-max on every server`
+      return `not applied: ${problem}; split the longest statement, because it exceeds --statement-bytes-max`
     }
     const position = positionOf(error)
     return position === undefined ? message : `not applied: line ${pieces[position]?.line}: ${detailOf(error)}`

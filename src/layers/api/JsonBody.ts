@@ -11,7 +11,7 @@ import { badRequest, type Request } from "./Responses.ts"
  * Refuses unknown properties, because a misspelled one may have been meant to make the change
  * harmless.
  */
-const decode = <A>(schema: Schema.Codec<A, unknown>, value: unknown): Effect.Effect<A, Errors.BadRequest> =>
+export const decode = <A>(schema: Schema.Codec<A, unknown>, value: unknown): Effect.Effect<A, Errors.BadRequest> =>
   Effect.mapError(Schema.decodeUnknownEffect(schema)(value, { onExcessProperty: "error" }), badRequest)
 
 /** Reads a short body. A missing one counts as `{}`. */

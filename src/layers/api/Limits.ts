@@ -23,3 +23,9 @@ export const successorMs = 1000
 
 /** The longest silence of a watch, as some proxies close a connection after 30 silent seconds. */
 export const watchHeartbeat = "15 seconds"
+
+/** The longest body with statements. Base64 takes a third more than the 32 MiB of values. */
+export const sqlBodyBytesMax = 48 << 20
+
+/** The most JSON values in such a body. Each takes up to 100 bytes of memory. */
+export const sqlValuesMax = 2_000_000

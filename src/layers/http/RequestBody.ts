@@ -32,11 +32,14 @@ const isChunked = (request: HttpServerRequest.HttpServerRequest): boolean =>
   request.headers["transfer-encoding"] !== undefined
 
 /** Reads the rest of the body and discards it. */
-export const drain = (request: HttpServerRequest.HttpServerRequest): Effect.Effect<void> => {
-  if (isWaiting(request) || (declaredBytes(request) ?? 0) > drainBytesMax) return Effect.void
+export const drain = (request: HttpServerRequest.HttpServerRequest): Effect.Effect<void> =>
+  drainUpTo(request, drainBytesMax)
+
+const drainUpTo = (request: HttpServerRequest.HttpServerRequest, bytesMax: number): Effect.Effect<void> => {
+  if (isWaiting(request) || (declaredBytes(request) ?? 0) > bytesMax) return Effect.void
   let bytes = 0
   return request.stream.pipe(
-    Stream.takeWhile((chunk) => (bytes += chunk.length) <= drainBytesMax),
+    Stream.takeWhile((chunk) => (bytes += chunk.length) <= bytesMax),
     Stream.runDrain,
     Effect.ignore
   )
@@ -49,23 +52,31 @@ export const drain = (request: HttpServerRequest.HttpServerRequest): Effect.Effe
  * In HTTP, a request with neither a length nor chunks has no body, whatever its client meant to
  * send: HTTP/1.0 clients and proxies lose lengths. This differs from an empty body, which has the
  * length 0.
+ *
+ * `pace` can delay a chunk, and discards it by returning false.
  */
-export const read = (request: HttpServerRequest.HttpServerRequest, limitBytes: number) =>
+export const read = (
+  request: HttpServerRequest.HttpServerRequest,
+  limitBytes: number,
+  pace?: (chunk: Uint8Array) => Effect.Effect<boolean>
+) =>
   Effect.gen(function*() {
+    const drainedMax = Math.max(drainBytesMax, 4 * limitBytes)
     const declared = declaredBytes(request)
     if (declared === undefined && !isChunked(request)) return { _tag: "NoLength" } as Body
     if (declared !== undefined && declared > limitBytes) {
-      yield* drain(request)
+      yield* drainUpTo(request, drainedMax)
       return { _tag: "TooLong" } as Body
     }
     const chunks = new ChunkBuffer()
     let size = 0
-    yield* request.stream.pipe(
+    const stream = pace === undefined ? request.stream : Stream.filterEffect(request.stream, pace)
+    yield* stream.pipe(
       Stream.takeWhile((chunk) => {
         size += chunk.length
         if (size <= limitBytes) chunks.push(chunk)
         else chunks.clear()
-        return size <= drainBytesMax
+        return size <= drainedMax
       }),
       Stream.runDrain
     )

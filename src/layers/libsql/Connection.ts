@@ -126,7 +126,7 @@ export class Connection {
         failed = { results: outcome._tag === "Stopped" ? outcome.results : [], error: fromFailure(outcome) }
         return { ...outcome, _tag: "Failed" }
       })
-    return Writes.send({ ...this.#access, run }, statements, options).pipe(
+    return Writes.send({ ...this.#access, run, hasOneCommand: true }, statements, options).pipe(
       Effect.map(({ results }) => afterBegin({ results: [...results, noResult] })),
       Effect.catchTag("DatabaseError", (cause): Running => {
         if (failed === undefined || cause.reason === "TimeLimit") return Effect.fail(cause)

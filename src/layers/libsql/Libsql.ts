@@ -10,10 +10,10 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import { tokenOf } from "../api/AccessControl.ts"
 import type { Answer, Request } from "../api/Responses.ts"
-import { bodyBytesMax, type Options as ApiOptions } from "../api/routes/Transactions.ts"
+import type { Options as ApiOptions } from "../api/routes/Transactions.ts"
+import * as SqlBodies from "../api/sql/SqlBodies.ts"
 import { list, object, respond } from "../api/store/SlicedJson.ts"
 import * as MemberRequests from "../http/MemberRequests.ts"
-import * as RequestBody from "../http/RequestBody.ts"
 import * as Access from "../sql/client/Access.ts"
 import { nameProblem } from "../sql/model/Limits.ts"
 import { TextCache } from "../sql/model/TextCache.ts"
@@ -43,14 +43,13 @@ export type Libsql = (
   isCursor: boolean
 ) => Effect.Effect<Answer, never, Scope.Scope>
 
-const readBody = Effect.fnUntraced(function*(request: Request, bytesMax: number, isCursor: boolean) {
-  const body = yield* Effect.orDie(RequestBody.read(request, bytesMax))
-  if (body._tag === "TooLong") {
-    return yield* problem("SQLITE_TOOBIG", `not applied: a request has at most ${bytesMax} bytes`)
+const readBody = Effect.fnUntraced(function*(request: Request, isCursor: boolean) {
+  const json = yield* SqlBodies.read(request)
+  if (json._tag !== "Read") {
+    const code = json._tag === "TooLarge" ? "SQLITE_TOOBIG" : json._tag === "NoRoom" ? "SQLITE_BUSY" : "PROTOCOL_ERROR"
+    return yield* problem(code, `not applied: ${json.problem}`)
   }
-  const bytes = body._tag === "Read" ? body.bytes : new Uint8Array()
-  const json = RequestBody.parseJson(bytes)
-  if ("problem" in json) return yield* problem("PROTOCOL_ERROR", `not applied: ${json.problem}`)
+  const { bytes } = json
   if (!isCursor) return { bytes, ...yield* Requests.decode(Requests.Pipeline, json.value, "body") }
   const { batch, baton } = yield* Requests.decode(Requests.Cursor, json.value, "body")
   return { bytes, baton, requests: [{ type: "batch", batch }] }
@@ -91,7 +90,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
       })
   })
   return Effect.fnUntraced(function*(request, database, isCursor) {
-    const body = yield* readBody(request, bodyBytesMax(options), isCursor)
+    const body = yield* readBody(request, isCursor)
     const invalid = nameProblem(database)
     const baton = parse(body.baton ?? undefined)
     if (invalid !== undefined) {

@@ -6,7 +6,7 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import { shown } from "../kv/Arguments.ts"
 import { flags } from "../kv/client/StoreArguments.ts"
-import { nameProblem, statementMsLongest } from "../sql/model/Limits.ts"
+import { nameProblem, statementBytes, statementMsLongest } from "../sql/model/Limits.ts"
 import { type DatabaseOptions, type Databases } from "../sql/model/Options.ts"
 import type { Described } from "../sql/server/Databases.ts"
 import { invalid } from "./ServerError.ts"
@@ -16,6 +16,7 @@ import { SettingNames } from "./SettingNames.ts"
 const optionNames: KnownOptions.Names<DatabaseOptions> = {
   migrations: true,
   bytesMax: true,
+  statementBytesMax: true,
   statementMsMax: true,
   transactionIdleMs: true,
   recordsChanges: true,
@@ -26,15 +27,15 @@ const optionNames: KnownOptions.Names<DatabaseOptions> = {
 const isPlainObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && Symbol.iterator in value === false && "then" in value === false
 
-const limitProblem = (name: string, value: unknown, max: number): string | undefined =>
-  value === undefined || (Number.isSafeInteger(value) && Number(value) >= 1 && Number(value) <= max)
+const limitProblem = (name: string, value: unknown, max: number, min = 1): string | undefined =>
+  value === undefined || (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max)
     ? undefined
-    : `${name}: expected a whole number from 1 to ${max}, but it is ${shown(value)}`
+    : `${name}: expected a whole number from ${min} to ${max}, but it is ${shown(value)}`
 
-const sizeProblem = (bytes: unknown): string | undefined =>
+const sizeProblem = (name: string, bytes: unknown, max: number, min?: number): string | undefined =>
   typeof bytes === "string"
-    ? `bytesMax: expected ${ByteSize.expected}, but it is ${shown(bytes)}`
-    : limitProblem("bytesMax", bytes, Number.MAX_SAFE_INTEGER)
+    ? `${name}: expected ${ByteSize.expected}, but it is ${shown(bytes)}`
+    : limitProblem(name, bytes, max, min)
 
 const migrationsProblem = (given: unknown): string | undefined => {
   if (given === undefined || (typeof given === "string" && given !== "")) return undefined
@@ -79,7 +80,13 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
   }
   const unknown = KnownOptions.problem(given, optionNames, `the database ${name}`)
   const problem = migrationsProblem(given.migrations)
-    ?? sizeProblem(ByteSize.normalized(given.bytesMax))
+    ?? sizeProblem("bytesMax", ByteSize.normalized(given.bytesMax), Number.MAX_SAFE_INTEGER)
+    ?? sizeProblem(
+      "statementBytesMax",
+      ByteSize.normalized(given.statementBytesMax),
+      statementBytes.max,
+      statementBytes.min
+    )
     ?? limitProblem("statementMsMax", given.statementMsMax, statementMsLongest)
     ?? limitProblem("transactionIdleMs", given.transactionIdleMs, statementMsLongest)
     ?? flags(given, ["recordsChanges"])
@@ -209,6 +216,8 @@ export const check = Effect.fnUntraced(function*(
         ...loaded,
         ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
         bytesMax: ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseBytesMax,
+        statementBytesMax: ByteSize.ofOption("statementBytesMax", options.statementBytesMax) ??
+          complete(values).statementBytesMax,
         statementMsMax: options.statementMsMax ?? statementMsMax,
         transactionIdleMs: options.transactionIdleMs ?? transactionIdleMs,
         recordsChanges: options.recordsChanges ?? recordsChanges

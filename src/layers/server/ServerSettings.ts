@@ -6,7 +6,7 @@ import * as Raft from "../../domain/Settings.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
-import { databaseDefaults, statementMsLongest } from "../sql/model/Limits.ts"
+import { databaseDefaults, statementBytes, statementMsLongest } from "../sql/model/Limits.ts"
 import { segmentBytesDefault, segmentBytesMax } from "../storage/Limits.ts"
 
 /** The type of a value. A list of words allows only these, and the first is the default. */
@@ -189,6 +189,14 @@ const server = {
     default: databaseDefaults.bytesMax,
     min: 1,
     meaning: "Maximum size of each SQL database; the leader refuses writes that may need more room"
+  },
+  statementBytesMax: {
+    flag: "statement-bytes-max",
+    type: "size",
+    default: statementBytes.max,
+    min: statementBytes.min,
+    max: statementBytes.max,
+    meaning: "Maximum size of a SQL statement or batch with its values, and of its result"
   },
   statementMsMax: {
     flag: "statement-ms-max",

@@ -7,6 +7,7 @@ import type { ProposeError } from "./ClientErrors.ts"
 import type { WriteTraffic } from "./ClientSession.ts"
 import { RequestBatcher } from "./RequestBatcher.ts"
 import type { Revise } from "./RequestKinds.ts"
+import { withShortPolls } from "./ShortPolls.ts"
 
 export type Propose = (command: Uint8Array, revise?: Revise) => Effect.Effect<Uint8Array, ProposeError>
 
@@ -52,7 +53,12 @@ export class Lanes {
         const traffic = this.#newTraffic()
         this.#all.push(traffic)
         if (this.#latest !== undefined) traffic.onStatus(...this.#latest)
-        const batcher = new RequestBatcher(parts, { ...traffic, isEager, isRunning })
+        const batcher = new RequestBatcher(parts, {
+          ...traffic,
+          send: withShortPolls(traffic.send),
+          isEager,
+          isRunning
+        })
         closings.push(Fiber.interrupt(fork(batcher.run)), batcher.close)
         return (command, revise) => batcher.ask(command, undefined, revise)
       }

@@ -28,6 +28,9 @@ export interface EarlyCommand {
   readonly answer: (ending: Ending) => void
 }
 
+/** The node asks for the sizes of commands above this length, and gives them less of its memory. */
+export const smallBytesMax = 1 << 20
+
 export interface EarlyWork {
   /** Returns the feature level that a command needs, or `undefined` if the log gets it as it is. */
   readonly levelFor: (command: Uint8Array) => number | undefined
@@ -35,6 +38,10 @@ export interface EarlyWork {
   readonly voided: (command: Uint8Array) => Uint8Array
   /** Rewords the reply to a command whose level is not in force, for clients that misread it. */
   readonly tooNew?: (command: Uint8Array, reply: Uint8Array) => Uint8Array
+  /** Returns the limit of a command, and the size of its part that the log gets as it is. */
+  readonly sizesOf?: (command: Uint8Array) => { readonly bytesMax: number; readonly loggedBytes: number } | undefined
+  /** Returns true if a command continues work for which other commands may be waiting. */
+  readonly isContinuation?: (command: Uint8Array) => boolean
   /** Runs a command that no session has an answer for. */
   readonly run: (command: EarlyCommand) => void
   /** Returns the work that prepares the followers for a planned transfer, if they need any. */

@@ -66,6 +66,14 @@ export const earlyWorkOf = (
         const [work, { request }] = find(command)
         return work?.tooNew?.(request, reply) ?? reply
       },
+      sizesOf: (command) => {
+        const [work, { request }] = find(command)
+        return work?.sizesOf?.(request)
+      },
+      isContinuation: (command) => {
+        const [work, { request }] = find(command)
+        return work?.isContinuation?.(request) === true
+      },
       run: (given) => {
         const [work, { name, request }] = find(given.command)
         const append: typeof given.append = (entry, onEnd) => given.append(NamedRequests.encode(name, entry), onEnd)

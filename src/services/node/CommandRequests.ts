@@ -18,13 +18,13 @@ import {
   Overloaded,
   type ProposeError,
   type SessionExpired,
-  Stopped,
-  TooLarge
+  Stopped
 } from "../RaftErrors.ts"
 import * as Reads from "../Reads.ts"
 import { currentTeam, type Team } from "../Teams.ts"
 import { gathered } from "./BatchAnswers.ts"
 import * as ByteArena from "./ByteArena.ts"
+import { refusalOfSize } from "./CommandSizes.ts"
 import * as EarlierAttempts from "./EarlierAttempts.ts"
 import type { EarlyCommands } from "./EarlyCommands.ts"
 import { isSettled } from "./Leadership.ts"
@@ -165,7 +165,8 @@ const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined
   const storeFull = refusalWhenStoreFull(parts)
   const commandRefusal = (command: Uint8Array, team: Team): Refusal | undefined => {
     if (isStopped()) return new Stopped()
-    if (command.length > bytesMax) return new TooLarge({ sizeBytes: command.length, limitBytes: bytesMax })
+    const tooLarge = refusalOfSize(command, bytesMax, parts.machine.early)
+    if (tooLarge !== undefined) return tooLarge
     return requests.isFullFor(team) ? new Overloaded() : full()
   }
   return (asked: Asked, team: Team): Reception => {
@@ -287,7 +288,7 @@ const registering = (parts: Parts, full: (fits?: boolean) => DiskFull | undefine
       return undefined
     }
     const isEarly = work?.levelFor(command) !== undefined
-    if (isEarly && sequenced !== undefined && early.join(sequenced, (exit) => resume(exit, at))) return undefined
+    if (isEarly && sequenced && early.join(sequenced, (exit) => resume(exit, at), command.length)) return undefined
     let reception: Reception
     try {
       reception = receptionOf(asked, team)

@@ -8,7 +8,7 @@ import * as Exit from "effect/Exit"
 import type { Sequenced } from "../../domain/Entry.ts"
 import * as Log from "../../domain/Log.ts"
 import { hasDiverged } from "../../domain/NodeState.ts"
-import type { EarlyWork, Ending, NodeAccess } from "../machine/EarlyWork.ts"
+import { type EarlyWork, type Ending, type NodeAccess, smallBytesMax } from "../machine/EarlyWork.ts"
 import * as Reply from "../machine/Reply.ts"
 import { commandIn } from "../machine/SchemaNotes.ts"
 import { Overloaded, type ProposeError, type SessionExpired, Stopped } from "../RaftErrors.ts"
@@ -23,13 +23,15 @@ import * as SessionContent from "./SessionContent.ts"
 
 /** The memory for commands and their kept answers. */
 const bytesMax = 128 << 20
+/** New large commands stop here, so that they leave room for small ones and for continuations. */
+const largeBytesMax = 64 << 20
 /** The cost of a command besides its bytes. */
 const overheadBytes = 1024
 
 /** A client that polls hears within twice this time that its command is still running. */
 const pollMs = 60
 
-/** Each poll sends the command again, so larger ones wait 1 ms longer for so many bytes. */
+/** Released clients poll with the whole command. A poll waits 1 ms longer for so many bytes. */
 const bytesPerMs = 2000
 const longerMsMax = 500
 
@@ -91,10 +93,11 @@ export class EarlyCommands {
   }
 
   /** Returns true if an earlier attempt is running. Its answer then goes to `caller` too. */
-  join(sequenced: Sequenced, caller: Caller): boolean {
+  join(sequenced: Sequenced, caller: Caller, pollBytes = 0): boolean {
     const key = keyOf(sequenced)
     const earlier = this.#inSessions.get(key)
     if (earlier === undefined) return false
+    if (earlier.waitMs < Infinity) earlier.waitMs = pollMs + Math.min(pollBytes / bytesPerMs, longerMsMax)
     if (earlier.kept !== undefined) {
       earlier.kept.forget()
       caller(Exit.succeed(earlier.kept.answer))
@@ -121,7 +124,8 @@ export class EarlyCommands {
   /** `release` frees the room that a quota has reserved for the command. */
   run(work: EarlyWork, { command, sequenced, span }: Asked, team: Team, caller: Caller, release?: () => void): void {
     const { now, requests } = this.#parts
-    if (!this.#shares.hasRoom(team, bytesMax - this.#bytes)) {
+    const isLarge = command.length > smallBytesMax && work.isContinuation?.(command) !== true
+    if (!this.#shares.hasRoom(team, (isLarge ? largeBytesMax : bytesMax) - this.#bytes)) {
       release?.()
       return caller(Exit.fail(requests.counts.refuse(new Overloaded())))
     }
@@ -140,7 +144,7 @@ export class EarlyCommands {
     }
     work.run({
       command,
-      allowPolling: () => void (one.waitMs = pollMs + Math.min(command.length / bytesPerMs, longerMsMax)),
+      allowPolling: () => void (one.waitMs = pollMs),
       isAwaited: () => now() - one.sinceMs < awaitedMs,
       append: (entry, onEnd) =>
         append(this.#parts, { command: entry, sequenced, span }, (ending) => {

@@ -55,7 +55,7 @@ describe("the routes of libSQL", { tags: "slow" }, () => {
       [url, { requests, baton: "a" }, /^400 .*not from Titan/],
       [url, { requests, baton: `${foreign} n1` }, /^400 .*STREAM_EXPIRED/],
       [url, { requests, baton: `${foreign} n9` }, /^400 .*STREAM_EXPIRED/],
-      [url, { requests, padding: " ".repeat(3 << 20) }, /^413 .*SQLITE_TOOBIG/],
+      [url, { requests, padding: " ".repeat(48 << 20) }, /^413 .*SQLITE_TOOBIG/],
       [url.replace("/shop", ""), { requests }, /^400 .*must end with \/v1\/sql\/NAME\/.*SQLITE_CANTOPEN/],
       [url.replace("/v1/sql", ""), { requests }, /^404 .*must end with \/v1\/sql\/NAME\//],
       [new URL(url).origin, { requests }, /^404 .*must end with \/v1\/sql\/NAME\//],

@@ -54,6 +54,7 @@ describe("the databases of a server", () => {
         bytesMax: 10 * 2 ** 30,
         statementMsMax: 700,
         transactionIdleMs: 30_000,
+        statementBytesMax: 32 << 20,
         recordsChanges: false
       }
       assert.deepStrictEqual(yield* databasesOf({}, env), { shop: limits, logs: limits })

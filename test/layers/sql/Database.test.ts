@@ -60,7 +60,7 @@ describe("a database", () => {
         ["(?)", [new Float32Array(2)], "pass its bytes"],
         ["(?)", [new ArrayBuffer(2)], "pass its bytes"],
         ["(slug('a'))", [], "give every server the function"],
-        ["(zeroblob(9e6))", [], "at most 8 MiB"],
+        ["(zeroblob(4e7))", [], "at most 32 MiB"],
         ["(?)", [2n ** 63n], "more than 64 bits"],
         ["(?)", 7, "must be a list"],
         ["($1)", [1], "write ? instead"],

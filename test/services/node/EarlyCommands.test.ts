@@ -77,6 +77,14 @@ describe("a command that runs before the log", () => {
       assert.isTrue(running[0]?.isAwaited())
     }))
 
+  it.effect("leaves room for small commands if it is large", () =>
+    Effect.gen(function*() {
+      const { ask, released, running } = yield* start
+      for (const sequence of [1, 2, 3]) ask(sequence, 32 << 20)
+      ask(4)
+      assert.deepEqual([running.length, released], [3, [3]])
+    }))
+
   it.effect("is refused while commands or kept answers fill the memory", () =>
     Effect.gen(function*() {
       const { ask, endings, released, running } = yield* start

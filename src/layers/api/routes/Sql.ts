@@ -2,15 +2,18 @@
 import * as Effect from "effect/Effect"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
 import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
+import { Overloaded } from "../../../services/RaftErrors.ts"
 import type * as RaftNode from "../../../services/RaftNode.ts"
 import { phrases } from "../../../services/ReleasedTexts.ts"
 import * as SqlAccess from "../../sql/client/Access.ts"
 import { conflict } from "../../sql/client/DatabaseError.ts"
 import * as Database from "../../sql/Database.ts"
-import { nameProblem } from "../../sql/model/Limits.ts"
+import { batchStatementsMax, nameProblem } from "../../sql/model/Limits.ts"
 import * as AccessControl from "../AccessControl.ts"
+import * as Conditions from "../Conditions.ts"
 import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
+import { sqlBodyBytesMax } from "../Limits.ts"
 import {
   bad,
   type Mode,
@@ -23,9 +26,10 @@ import {
 } from "../RequestOptions.ts"
 import type { Request } from "../Responses.ts"
 import { Body } from "../sql/SqlApi.ts"
+import * as SqlBodies from "../sql/SqlBodies.ts"
 import * as SqlJson from "../sql/SqlJson.ts"
 import * as SlicedJson from "../store/SlicedJson.ts"
-import { bodyBytesMax, type Options } from "./Transactions.ts"
+import type { Options } from "./Transactions.ts"
 
 export interface Asked {
   readonly request: Request
@@ -37,6 +41,22 @@ export interface Asked {
 type Results = Effect.Effect<ReadonlyArray<Database.Result>, Database.SqlFailure>
 
 const bodyForms = `This route takes {"sql":"select ?","values":[7]}, or {"statements":[…]} with such objects`
+
+const readBody = Effect.fnUntraced(function*(request: Request) {
+  const body = yield* SqlBodies.read(request)
+  yield* Conditions.refuseAll(request)
+  if (body._tag === "NoRoom") return yield* new Overloaded()
+  if (body._tag === "NoLength") return yield* new Errors.LengthRequired({ message: body.problem })
+  if (body._tag === "TooLarge") {
+    return yield* new Errors.TooLarge({ message: body.problem, limitBytes: sqlBodyBytesMax })
+  }
+  if (body._tag !== "Read") return yield* bad(body.problem)
+  const { statements } = Object(body.value)
+  if (Array.isArray(statements) && statements.length > batchStatementsMax) {
+    return yield* bad(`statements: a batch has at most ${batchStatementsMax}; send several batches`)
+  }
+  return yield* JsonBody.decode(Body, body.value)
+})
 
 const parseStatements = ({ sql, statements, values }: typeof Body.Type) => {
   const given = sql === undefined ? statements : [{ sql, values }]
@@ -74,20 +94,20 @@ const onlyReading = (node: Node, message: string): Target => {
 }
 
 /** Runs statements with one number of a session, which can't serve a second attempt. */
-const once = (target: Target): Target => {
+const once = (target: Target): Target & Pick<SqlAccess.Client, "hasOneCommand"> => {
   let isUsed = false
   const propose: Target["propose"] = (command) => {
     if (isUsed) return Effect.fail(conflict(1)) as Effect.Effect<never>
     isUsed = true
     return target.propose(command)
   }
-  return { ...target, propose }
+  return { ...target, propose, hasOneCommand: true }
 }
 
 const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Asked) {
   const { headers, params: { name }, query, request } = asked
   const body = yield* Effect.catchTag(
-    JsonBody.readLong(request, Body, bodyBytesMax(options)),
+    readBody(request),
     "BadRequest",
     ({ message }) => bad(`${message}. ${bodyForms}`)
   )
@@ -128,7 +148,7 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
     ? SqlJson.resultText(first, revision)
     : SlicedJson.object({ results: SlicedJson.list(results, (one) => SqlJson.resultText(one)), revision })
   return yield* SlicedJson.respond(text, staleness)
-})
+}, Effect.scoped)
 
 /** These errors hide their messages from a program's clients, but this caller needs them. */
 export const answer = (node: Node, options: Options, asked: Asked) =>

@@ -2,6 +2,7 @@
 import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import type * as Sql from "../../sql/Database.ts"
+import { valuesMax } from "../../sql/model/Limits.ts"
 import * as SlicedJson from "../store/SlicedJson.ts"
 
 /** Many parsers of JSON round larger numbers. */
@@ -49,6 +50,7 @@ export const parseValue = (json: unknown): Result.Result<Sql.Value | boolean, st
 /** Returns the values of a statement, or a problem that begins with its place in the JSON. */
 export const parseValues = (json: unknown = []): Result.Result<Sql.Values, string> => {
   if (typeof json !== "object" || json === null) return Result.fail("values: must be a list or an object")
+  if (Array.isArray(json) && json.length > valuesMax) return Result.fail(`values: a statement has at most ${valuesMax}`)
   const entries: Array<readonly [string, Sql.Value | boolean]> = []
   for (const [name, one] of Object.entries(json)) {
     const value = parseValue(one)

@@ -8,12 +8,12 @@ import * as LaneCommands from "../../../services/client/LaneCommands.ts"
 import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
-import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import { type SubscriptionFailed, TooLarge } from "../../../services/RaftErrors.ts"
 import { databaseReason } from "../../../services/ReleasedTexts.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type { Reading } from "../../kv/Arguments.ts"
 import { readWith } from "../../kv/client/StoreAccess.ts"
-import { machinePrefix, pagesLevel } from "../model/Limits.ts"
+import { machinePrefix, pagesLevel, statementBytes } from "../model/Limits.ts"
 import {
   encodeCommand,
   type Outcome,
@@ -44,6 +44,8 @@ export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale
   readonly status?: RaftClient["Service"]["status"]
   /** Makes the seeds of `random()` and `randomblob()`, so that tests repeat exactly. */
   readonly seeds?: (bytes: number) => Uint8Array
+  /** Lets a write with a large result fail, instead of sending further commands for it. */
+  readonly hasOneCommand?: boolean
   readonly ownDatabases?: ReadonlyMap<string, OwnDatabase>
 }
 
@@ -77,7 +79,7 @@ const explainUnreadable = (
     return Effect.fail(servers.length === 0 ? error : new Reply.Malformed({ message, reason: "TooNew", servers }))
   })
 
-export interface Access {
+export interface Access extends Pick<Client, "hasOneCommand"> {
   /** Returns the time and the seed for the statements of one transaction. */
   readonly circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">>
   readonly ask: (query: Query, reading?: Reading) => Effect.Effect<Outcome, SqlFailure>
@@ -136,8 +138,12 @@ const direct = (client: Client, name: string): Access => {
           ? new DatabaseError({ reason: "NoDatabase", message: error.message })
           : error
     )
-  const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
-    Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
+  const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> => {
+    const bytes = NamedRequests.encode(machine, queries.encode(query))
+    return bytes.length > statementBytes.max
+      ? Effect.fail(new TooLarge({ sizeBytes: bytes.length, limitBytes: statementBytes.max }))
+      : Effect.flatMap(readWith(client, bytes, reading), decode)
+  }
   const send = (given: Run, way: Way, store?: Uint8Array, revise?: Revise): Effect.Effect<Outcome, SqlFailure> =>
     Effect.flatMap(
       Effect.suspend(() => propose(given, way, store, revise)),
@@ -156,6 +162,7 @@ const direct = (client: Client, name: string): Access => {
     return way === "waiter" ? waiters.run(asked) : asked
   }
   return {
+    hasOneCommand: client.hasOneCommand === true,
     circumstances: Effect.withFiber((fiber) =>
       Effect.succeed({
         timeMs: Math.max(0, Math.floor(fiber.getRef(Clock.Clock).currentTimeMillisUnsafe())),

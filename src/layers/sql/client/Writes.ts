@@ -1,9 +1,11 @@
 /** Sends statements that write, as one transaction. The leader runs them once, before the log. */
 import * as Effect from "effect/Effect"
+import { databaseReason } from "../../../services/ReleasedTexts.ts"
 import { encodeWork, type Outcome, type Statement, type Work } from "../model/Messages.ts"
 import { changesRows, keywordOf } from "../model/SqlText.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { conflict, fromFailure, type SqlFailure } from "./DatabaseError.ts"
+import * as LargeResults from "./LargeResults.ts"
 import type { Result } from "./Service.ts"
 import { toResult } from "./Statements.ts"
 
@@ -26,10 +28,19 @@ export const send = (access: Access, statements: ReadonlyArray<Statement>, optio
   Effect.flatMap(access.circumstances, ({ seed, timeMs }) => {
     const isLong = options?.isMigration === true ||
       (statements.length === 1 && keywordOf(statements[0]?.sql ?? "") === "vacuum")
-    const run = { work: encodeWork({ timeMs, seed, statements, ...options }), skip: 0, ...(isLong && { isLong }) }
+    const work = { timeMs, seed, statements, ...options }
+    const run = { work: encodeWork(work), skip: 0, ...(isLong && { isLong }) }
     const way = options?.isMigration !== true && statements.every(hasNoRows) ? "grouped" : "shared"
+    const sendOnce = (): Effect.Effect<Outcome, SqlFailure> =>
+      Effect.flatMap(
+        access.run(run, way),
+        (outcome) =>
+          databaseReason(outcome) === "LargeCommit" && access.hasOneCommand !== true
+            ? LargeResults.write(access, work)
+            : Effect.succeed(outcome)
+      )
     const sendFor = (attempt: number): Sent =>
-      Effect.flatMap(access.run(run, way), (outcome) => {
+      Effect.flatMap(sendOnce(), (outcome) => {
         if (outcome._tag === "Done") return Effect.succeed(outcome)
         if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome, statements.length > 1))
         if (outcome._tag !== "Again") return unexpected(outcome)

@@ -1,7 +1,15 @@
 /** One connection to a SQLite file, which runs the statements of programs under the authorizer. */
 import { Buffer } from "node:buffer"
 import type { SQLInputValue, StatementSync } from "node:sqlite"
-import { answerBytesMax, rowsMax } from "../model/Limits.ts"
+import { phrases } from "../../../services/ReleasedTexts.ts"
+import {
+  answerBytesMax,
+  answerValuesMax,
+  definitionBytesMax,
+  rowsMax,
+  statementBytes,
+  valuesMax
+} from "../model/Limits.ts"
 import { noResult, type Statement, type StatementResult } from "../model/Messages.ts"
 import type { DatabaseSync } from "../model/Sqlite.ts"
 import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
@@ -29,10 +37,9 @@ export interface Prepared extends Readonly<Sightings> {
 export interface Budget {
   bytes: number
   readonly rows?: number
+  /** The number of values so far. */
+  values?: number
 }
-
-/** SQLite's own limit. Many more would overflow the stack. */
-const valuesMax = 32_766
 
 /** Returns the arguments with which Node runs a statement. */
 const argumentsOf = ({ isTyped, names, values, wholeReals = [] }: Statement): Array<SQLInputValue> => {
@@ -59,7 +66,13 @@ const sizeOf = (value: Value): number =>
   4 + (typeof value === "string" ? Buffer.byteLength(value) : value instanceof Uint8Array ? value.length : 0)
 
 export const tooMuch = (what: string): Refusal =>
-  new Refusal("Limit", `the result has more than ${what}; select fewer columns, or use where and limit for pages`)
+  new Refusal("Limit", `${phrases.largeResult} ${what}; select fewer columns, or use where and limit for pages`)
+
+const checkDefinition = (keyword: string, source: string): void => {
+  if ((keyword === "create" || keyword === "alter") && Buffer.byteLength(source) > definitionBytesMax) {
+    throw new Refusal("Limit", `a definition has at most ${definitionBytesMax} bytes; store data with insert`)
+  }
+}
 
 /** SQLite's codes for a statement that the authorizer has denied. */
 const deniedCodes: ReadonlySet<number> = new Set([1, 23])
@@ -77,7 +90,9 @@ const reserved = new RegExp(recorderName, "i")
  * buffer of about the same size makes it collect in time if a program has ever new texts.
  */
 const weigh = (compiled: StatementSync, sql: string): void =>
-  void Object.assign(compiled, { weight: Buffer.allocUnsafeSlow(4096 + 16 * sql.length) })
+  void Object.assign(compiled, {
+    weight: Buffer.allocUnsafeSlow(4096 + Math.min(16 * sql.length, 2 * statementBytes.max))
+  })
 
 /** A cached statement may keep values up to this total length. */
 const keptLengthMax = 4096
@@ -91,6 +106,9 @@ const lengthOf = (values: ReadonlyArray<Value>): number => {
 export class Connection {
   readonly database: DatabaseSync
   readonly authorizer: Authorizer
+  /** The largest result. */
+  readonly bytesMax: number
+  #rowBytesMax: number
   readonly #own = new Map<string, StatementSync>()
   readonly #prepared = new TextCache<Prepared>()
   readonly #facts = new Map<string, unknown>()
@@ -102,12 +120,21 @@ export class Connection {
     this.database = openWith(path, { readOnly: settings === undefined, timeout: busyMs }, additions)
     this.authorizer = authorizer
     this.database.enableDefensive(true)
-    this.database.limits.length = answerBytesMax
+    this.bytesMax = additions?.statementBytesMax ?? answerBytesMax
+    // A lower setting must not make stored rows unreadable.
+    this.#rowBytesMax = additions?.statementBytesMax === undefined ? answerBytesMax : statementBytes.max
+    this.database.limits.length = this.#rowBytesMax
     this.database.setAuthorizer(this.authorizer.authorize)
     if (settings !== undefined) {
       const first = `${settings}; create temp table ${countersTable} (id integer primary key)`
       withSchema(this.database, () => this.database.exec(first))
     }
+  }
+
+  /** Refuses rows that servers of level 4 can't read, or that would delay the server's thread. */
+  refuseLongRows(): void {
+    this.#rowBytesMax = answerBytesMax
+    this.database.limits.length = answerBytesMax
   }
 
   /** Returns one of Titan's own statements, which the authorizer doesn't check. */
@@ -191,6 +218,7 @@ export class Connection {
     this.authorizer.seen = new Sightings()
     const source = original.sourceSQL
     if (reserved.test(source)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
+    if (this.#rowBytesMax > answerBytesMax) checkDefinition(keyword, source)
     if (keyword === "select") seen.mayWrite = seen.callsOptimize
     this.authorizer.afterCompile?.(seen, keyword)
     const compiled = seen.isRecursive ? ThreadTimeLimit.interruptible(this.database, original, keyword) : original
@@ -260,7 +288,7 @@ export class Connection {
     } catch {
       return undefined
     } finally {
-      this.database.limits.length = answerBytesMax
+      this.database.limits.length = this.#rowBytesMax
     }
   }
 
@@ -275,6 +303,8 @@ export class Connection {
         for (const value of row) budget.bytes -= sizeOf(value)
         if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
         if (rows.push(row) > rowsLimit) throw tooMuch(`${rowsLimit} rows`)
+        budget.values = (budget.values ?? 0) + row.length
+        if (budget.values > answerValuesMax) throw tooMuch(`${answerValuesMax} values`)
       }
       if (statement.isFirst === true) {
         const row = compiled.get(...values)

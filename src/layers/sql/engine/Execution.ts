@@ -1,7 +1,7 @@
 /** Runs the statements of one transaction, which the caller begins and ends. */
 import { Buffer } from "node:buffer"
 import { digestOf } from "../model/Digests.ts"
-import { answerBytesMax, batchStatementsMax } from "../model/Limits.ts"
+import { batchStatementsMax } from "../model/Limits.ts"
 import { type Failure, noResult, type Seen, type Statement, type StatementResult } from "../model/Messages.ts"
 import { wholeRealsOf } from "../model/Rows.ts"
 import { fromStatement } from "../model/SqlText.ts"
@@ -86,7 +86,7 @@ export abstract class Execution {
     for (let rest = fromStatement(statement.sql); rest !== "";) {
       const text = rest.replace(createsSequence, "select 1;")
       const [prepared, after] = this.compile(statement, () => connection.prepareFirst(text))
-      this.#recorded(prepared, { sql: "", values: [] }, { bytes: answerBytesMax })
+      this.#recorded(prepared, { sql: "", values: [] }, { bytes: connection.bytesMax })
       rest = after
     }
     return noResult
@@ -100,7 +100,7 @@ export abstract class Execution {
       return ran.rows.length === 0 ? ran : { ...ran, ...wholeRealsOf(ran.rows) }
     }
     try {
-      const result = this.statement(statement, { bytes: answerBytesMax })
+      const result = this.statement(statement, { bytes: this.connection.bytesMax })
       return isAsSeen(seen, sql, result) ? { ...result, columns: [], rows: [] } : undefined
     } catch (error) {
       if (this.failure(error, 0).code !== seen.code) return undefined

@@ -1,5 +1,4 @@
 /** Answers reads from a connection that can't write. */
-import { answerBytesMax } from "../model/Limits.ts"
 import { type Outcome, replies, type Statement, type Work } from "../model/Messages.ts"
 import { wholeRealsOf } from "../model/Rows.ts"
 import { quoted } from "../model/SqlText.ts"
@@ -57,6 +56,7 @@ export class Reader {
   constructor({ additions, isInServer = false, nowMs, path }: Options) {
     this.#connection = new Connection(path, new Authorizer(false), undefined, additions)
     this.#isInServer = isInServer
+    if (isInServer) this.#connection.refuseLongRows()
     this.#nowMs = nowMs
     this.#seeded = nowMs && new SeededFunctions(this.#connection.database, true)
     // SQLite's temporary folder is a setting of the whole process, which may be the user's program.
@@ -112,7 +112,7 @@ export class Reader {
       }
       // Node needs less than half the time without an iterator.
       const asked = isSingle === true && isCurrent ? { ...statement, isFirst: true } : statement
-      const budget = this.#isInServer && !isBrief ? { ...briefRange } : { bytes: answerBytesMax }
+      const budget = this.#isInServer && !isBrief ? { ...briefRange } : { bytes: connection.bytesMax }
       const bytesMax = budget.bytes
       const rows = connection.rows(prepared, asked, budget)
       const isSmall = rows.length <= briefRange.rows && bytesMax - budget.bytes <= briefRange.bytes

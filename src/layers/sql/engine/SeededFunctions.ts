@@ -5,7 +5,6 @@
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"
 import type { SQLOutputValue, StatementSync } from "node:sqlite"
-import { answerBytesMax } from "../model/Limits.ts"
 import type { Work } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
 import { codeOf } from "../model/SqlText.ts"
@@ -36,9 +35,11 @@ export class SeededFunctions {
   readonly clockReaders = new Set<string>()
 
   readonly #hasTimeZone: boolean
+  readonly #blobBytesMax: number
 
   constructor(database: DatabaseSync, hasTimeZone: boolean) {
     this.#hasTimeZone = hasTimeZone
+    this.#blobBytesMax = database.limits.length
     const options = { varargs: true, useBigIntArguments: true }
     // Indexes and generated columns accept only functions with this flag.
     const pure = { ...options, deterministic: true }
@@ -64,7 +65,7 @@ export class SeededFunctions {
   }
 
   #random(size: number): Buffer {
-    if (size > answerBytesMax) throw new Refusal("Limit", `a blob has at most ${answerBytesMax} bytes`)
+    if (size > this.#blobBytesMax) throw new Refusal("Limit", `a blob has at most ${this.#blobBytesMax} bytes`)
     const outputLength = size >= 1 ? size : 1
     return createHash("shake256", { outputLength }).update(this.#work.seed).update(String(this.#draws++)).digest()
   }

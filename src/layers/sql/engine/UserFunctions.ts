@@ -8,6 +8,8 @@ import { Refusal } from "./Failures.ts"
 export type Returned = { readonly value: Value } | { readonly problem: string }
 
 export interface Additions {
+  /** The largest result. Without it, a connection has the limits of old logs. */
+  readonly statementBytesMax?: number
   /** Absolute paths. */
   readonly extensions: ReadonlyArray<string>
   readonly functions: ReadonlyArray<{ readonly name: string; readonly deterministic: boolean }>

@@ -8,7 +8,7 @@ import { dirname } from "node:path"
 import { pathToFileURL } from "node:url"
 import { bytes, count, flag, list, struct, type TypeOf, union } from "../../wire/Encoding.ts"
 import { GroupChanges, type Recorded, toPieces } from "../model/Changes.ts"
-import { answerBytesMax, resultBytesMax } from "../model/Limits.ts"
+import { resultBytesMax } from "../model/Limits.ts"
 import {
   codecOf,
   decodeWork,
@@ -132,6 +132,7 @@ export class Writer {
       pragma cache_size = -16384; pragma temp.journal_mode = memory; pragma schema_version`,
       additions
     )
+    if (!options.isPacked) connection.refuseLongRows()
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
     const packer = options.isPacked ? new ChangePacker() : undefined
     this.#differences = new PageDiff(path, size, freePages, committed, packer)
@@ -173,7 +174,7 @@ export class Writer {
   /** Runs statements in the open transaction, and then `finish` unless one has failed. */
   #execute(transaction: Transaction, work: Work, skip = 0, finish?: (resultBytes: number) => void): Executed {
     const beganMs = performance.now()
-    return transaction.run(work.statements.slice(skip), answerBytesMax, (resultBytes) => {
+    return transaction.run(work.statements.slice(skip), this.#parts.connection.bytesMax, (resultBytes) => {
       transaction.spentMs += performance.now() - beganMs
       if (transaction.mayWrite) this.#parts.room.check(work, transaction.spentMs < callMs)
       finish?.(resultBytes)

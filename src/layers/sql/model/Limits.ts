@@ -9,11 +9,23 @@ export const packingLevel = 5
 /** The most rows that one statement returns. */
 export const rowsMax = 100_000
 
-/** The most bytes that a read returns, and the longest text, blob or row. */
+/** The most values that one request returns. Numbers take more room than they count as bytes. */
+export const answerValuesMax = 2 << 20
+
+/** The range of `statementBytesMax`. Clients send no longer message. No row is longer either. */
+export const statementBytes = { min: 1 << 20, max: 32 << 20 } as const
+
+/** The longest row up to level 4, and the longest result in old logs or the server's own thread. */
 export const answerBytesMax = 8 << 20
 
-/** The most bytes that a write returns. Sessions keep them, in case the client asks again. */
+/** The most bytes that a commit returns. Sessions keep them, in case the client asks again. */
 export const resultBytesMax = 1 << 20
+
+/** The most values of a statement, as in SQLite. Many more would overflow the stack. */
+export const valuesMax = 32_766
+
+/** The longest `create` or `alter`, because one entry of the log must hold the name of a table. */
+export const definitionBytesMax = 4 << 20
 
 /** The most statements of a batch. */
 export const batchStatementsMax = 10_000

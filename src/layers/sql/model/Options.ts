@@ -28,6 +28,8 @@ export interface DatabaseOptions {
   readonly statementMsMax?: number | undefined
   /** A transaction loses the write lock after so many idle milliseconds. Default 30,000. */
   readonly transactionIdleMs?: number | undefined
+  /** The largest statement or batch, and the largest result. From 1 MiB to the default, 32 MiB. */
+  readonly statementBytesMax?: number | string | undefined
   /** Records changed rows, which watches need. `false` makes writes faster. Default `true`. */
   readonly recordsChanges?: boolean | undefined
   /**

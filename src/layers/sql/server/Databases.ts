@@ -21,6 +21,7 @@ export interface Described
 {
   readonly name: string
   readonly additions?: Additions
+  readonly statementBytesMax?: number
   readonly migrations: ReadonlyArray<Migration>
   /** The directory of the migrations, if it has none. */
   readonly emptyDirectory?: string

@@ -39,6 +39,7 @@ import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { removeCopy } from "./PageConversion.ts"
 import { Replica } from "./Replica.ts"
+import * as RequestLimits from "./RequestLimits.ts"
 import { SizeLimit } from "./SizeLimit.ts"
 import { SlowQueryTickets } from "./SlowQueryTickets.ts"
 import { Writes } from "./Writes.ts"
@@ -47,6 +48,7 @@ export interface Options
   extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "transactionIdleMs" | "recordsChanges">
 {
   readonly additions?: Additions | undefined
+  readonly statementBytesMax?: number | undefined
   /** The SQLite file. */
   readonly path: string
   /** Runs SQLite in this thread and without time limits, so that simulations repeat exactly. */
@@ -110,6 +112,8 @@ const answering = (
   }
   onLocalReads?.(LocalReads.make(replica, usage, counted))
   return PromptQueries.make((bytes, context) => {
+    const refusal = RequestLimits.refusalOfQuery(options, bytes)
+    if (refusal !== undefined) return Effect.succeed(usage.count(refusal, "reads"))
     const query = orUndefined(() => queries.decode(bytes))
     return query === undefined ? Effect.succeed(Reply.unreadable) : ask(query, context)
   })
@@ -153,7 +157,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
   const clock = yield* Clock.Clock
   const nowMs = isInThread ? () => clock.currentTimeMillisUnsafe() : undefined
-  const replica: Replica = new Replica({ path, isInThread, fork }, options.additions, nowMs)
+  const replica: Replica = new Replica({ path, isInThread, fork }, RequestLimits.additionsOf(options), nowMs)
   close = replica.close
   const usage = new SizeLimit(ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseDefaults.bytesMax)
   const { transactionIdleMs = databaseDefaults.transactionIdleMs } = options
@@ -178,7 +182,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
     query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads }),
     subscribe: subscribing(replica, writes, new Exports(replica, path), options),
-    early: writes,
+    early: Object.assign(writes, RequestLimits.ofCommands(options)),
     disk: diskUseOf(replica, writes),
     whileLeading: (leader) => writes.whileLeading(leader),
     attach: (node) => {

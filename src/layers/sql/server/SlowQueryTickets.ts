@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import { randomUUID } from "node:crypto"
+import { statementBytes } from "../model/Limits.ts"
 import { failed, replies } from "../model/Messages.ts"
 
 /** The time after which a statement gets a ticket, in milliseconds. */
@@ -17,6 +18,11 @@ const keptMs = 15_000
 
 const ticketsMax = 10_000
 
+/** The memory for answers that their clients have not fetched yet. */
+const unfetchedBytesMax = 128 << 20
+
+const noRoom = failed("Limit", "too many large results are waiting on this server; try again, and send fewer at once")
+
 const tooMany = failed(
   "Limit",
   `${ticketsMax} slow statements are waiting on this server; try again later, and send fewer at once`
@@ -26,18 +32,32 @@ const tooMany = failed(
 export const noTicket = replies.encode({ _tag: "NoTicket" })
 
 interface Ticket {
-  readonly fiber: Fiber.Fiber<Uint8Array>
+  fiber: Fiber.Fiber<Uint8Array>
   readonly expiry: NodeJS.Timeout
+  bytes: number
 }
 
 export class SlowQueryTickets {
   readonly #open = new Map<string, Ticket>()
+  #bytes = 0
 
   #end(ticket: string): void {
-    const { expiry, fiber } = this.#open.get(ticket) ?? {}
+    const { bytes = 0, expiry, fiber } = this.#open.get(ticket) ?? {}
+    this.#bytes -= bytes
     this.#open.delete(ticket)
     clearTimeout(expiry)
     fiber?.interruptUnsafe()
+  }
+
+  #count(ticket: string, bytes: number): void {
+    const found = this.#open.get(ticket)
+    if (found === undefined) return
+    if (this.#bytes + bytes > unfetchedBytesMax && bytes > statementBytes.min) {
+      found.fiber = Effect.runFork(Effect.succeed(noRoom))
+    } else {
+      found.bytes = bytes
+      this.#bytes += bytes
+    }
   }
 
   #issue(fiber: Fiber.Fiber<Uint8Array>): Uint8Array {
@@ -46,7 +66,8 @@ export class SlowQueryTickets {
       return tooMany
     }
     const ticket = randomUUID()
-    this.#open.set(ticket, { fiber, expiry: setTimeout(() => this.#end(ticket), keptMs).unref() })
+    this.#open.set(ticket, { fiber, bytes: 0, expiry: setTimeout(() => this.#end(ticket), keptMs).unref() })
+    fiber.addObserver((exit) => this.#count(ticket, Exit.isSuccess(exit) ? exit.value.length : 0))
     return replies.encode({ _tag: "Slow", ticket })
   }
 

@@ -57,7 +57,7 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
         [insert(), "shop", 400, "needs 1 value"],
         [["select 1"], "shop", 400, "This route takes"],
         [{ sql: "selec" }, "shop", 400, "syntax error"],
-        [insert("x".repeat(3 << 19)), "shop", 413, "bytes"],
+        [insert("x".repeat(33 << 20)), "shop", 413, "bytes"],
         [insert(1), "shop?consistency=stale", 400, "no read"],
         [{ statements: [insert(1)] }, "shop?consistency=stale", 400, "only for one statement"],
         [insert(1), "shop?dry-run=true", 400, "no such parameter"],
