@@ -244,6 +244,11 @@ describe("the state of a stream", { tags: "slow" }, () => {
     await stream.run(insert(1))
   })
 
+  it("a batch fails at its own statement after more results than an entry of the log holds", async () => {
+    const answer = await open().send(transaction([`${insert(1)} returning zeroblob(17e6)`, insert(1)]))
+    assert.deepStrictEqual(endingsOf(answer), ["ok", "ok", "SQLITE_CONSTRAINT", "skipped", "ok"])
+  })
+
   it("the names of columns and parameters count for the size of a response", async () => {
     const blobs = inserts(4).map(() => execute("select zeroblob(8.3e6)"))
     for (

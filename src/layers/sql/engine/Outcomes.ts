@@ -1,15 +1,19 @@
 /** Turns the writer's results into the outcomes that clients get. */
 import { digestOf } from "../model/Digests.ts"
+import { resultBytesMax } from "../model/Limits.ts"
 import {
   type Failure,
   isCatchable,
   type Outcome,
+  replies,
   type Statement,
   type StatementResult,
   type Work
 } from "../model/Messages.ts"
 import { keywordOf } from "../model/SqlText.ts"
+import { tooMuch } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
+import { toFailure } from "./Failures.ts"
 
 /** Returns the outcome of a transaction that has ended. The first `skip` statements ran earlier. */
 export const toOutcome = (executed: Executed, { keepsResults, statements }: Work, skip = 0): Outcome => {
@@ -21,6 +25,12 @@ export const toOutcome = (executed: Executed, { keepsResults, statements }: Work
   const kept = isKept ? results.filter((_, i) => statements[skip + i]?.seen === undefined) : []
   return kept.length === 0 ? { _tag: "Failed", ...failure } : { _tag: "Stopped", ...failure, results: kept }
 }
+
+/** The log gets the outcome of a failed commit too, so its results have the same limit. */
+export const forLog = (outcome: Outcome): Outcome =>
+  outcome._tag === "Stopped" && replies.encode(outcome).length > resultBytesMax
+    ? { _tag: "Failed", ...toFailure(tooMuch(`${resultBytesMax} bytes`), outcome.position) }
+    : outcome
 
 /** Returns true if the transaction stays open: the failure has changed nothing, and would recur. */
 export const goesOnAfter = (failure: Failure, { keepsResults, statements }: Work): boolean => {

@@ -28,7 +28,7 @@ import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
-import { goesOnAfter, toOutcome, withDigest } from "./Outcomes.ts"
+import { forLog, goesOnAfter, toOutcome, withDigest } from "./Outcomes.ts"
 import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
 import { budget, SpaceLimit } from "./SpaceLimit.ts"
@@ -229,7 +229,7 @@ export class Writer {
       changes = recorded
     })
     this.#end()
-    return { outcome: toOutcome(executed, work, skip), changes }
+    return { outcome: forLog(toOutcome(executed, work, skip)), changes }
   }
 
   #begin(work: Work, isLast: boolean): Transaction {
