@@ -8,6 +8,7 @@ import { digestOf } from "../model/Digests.ts"
 import { keptBytesMax, lockHoldMs, longHoldMs, reconnectMs } from "../model/Limits.ts"
 import {
   encodeWork,
+  isCatchable,
   type Outcome,
   type Run,
   type Seen,
@@ -16,7 +17,7 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
-import { keywordOf } from "../model/SqlText.ts"
+import { changesRows, keywordOf } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
@@ -96,7 +97,7 @@ export class OpenTransaction {
   /** True if the program has got results whose rows the log may never commit. */
   #isUnconfirmed = false
   /**
-   * Lets the first statements under the lock return without waiting for earlier commits. The caller
+   * Lets the first statements return without waiting for earlier commits. The caller
    * must end with `confirm`. It becomes false if the leader is too old.
    */
   acceptsTentative = false
@@ -172,7 +173,9 @@ export class OpenTransaction {
     const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
     // The client may vanish while it waits, so only its subscription makes a new lock last.
     const holdMs = this.#connection !== undefined && !this.#isHeld ? reconnectMs : this.#holdMs
-    const mayBeTentative = this.acceptsTentative && holdMs > 0 && to < shortSteps && (end?.statements.length ?? 0) > 0
+    // A transaction that only reads and has no lock would need a further request at its end.
+    const mayBeTentative = this.acceptsTentative && to < shortSteps
+      && end?.statements.some(({ sql }) => holdMs > 0 || changesRows(sql)) === true
     // Only a commit can have an effect, so the loss of another request costs just the turn.
     return Effect.catchTag(
       mayBeTentative ? this.#runTentative({ ...run, holdMs }, way) : this.#runFinal({ ...run, holdMs }, way, end),
@@ -222,8 +225,10 @@ export class OpenTransaction {
     const { failure, isHeld, isWrite, results, skipped = 0, turn } = outcome
     const count = sent - skipped
     this.#turn = turn
-    this.#ran = count
     this.#isHeld = isHeld
+    // The lock outlasts a request that was refused before it had any effect.
+    if (failure !== undefined && !isCatchable(failure)) return { _tag: "Failed", ...failure }
+    this.#ran = count
     this.#isWrite ||= isWrite
     if (isHeld) this.#holdMs ||= longHoldMs
     const succeeded = failure === undefined ? count : count - 1

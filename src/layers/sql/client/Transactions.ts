@@ -34,6 +34,7 @@ class Attempt {
   /** `begin` has no errors, so the first statement reports why it has got no lock. */
   #lockFailure: SqlFailure | undefined
   hasConflict = false
+  hasFailedToConfirm = false
 
   constructor(steps: OpenTransaction) {
     this.#steps = steps
@@ -57,7 +58,8 @@ class Attempt {
     return this.#order.run((turn) =>
       Effect.map(Effect.andThen(turn, () => this.#isOver ? Effect.undefined : this.#steps.confirm()), (outcome) => {
         // Only a failure of the statement itself proves that the earlier steps have run.
-        this.hasConflict ||= outcome?._tag === "Conflict" || (outcome?._tag === "Failed" && !isCatchable(outcome))
+        this.hasFailedToConfirm = outcome?._tag === "Conflict" || (outcome?._tag === "Failed" && !isCatchable(outcome))
+        this.hasConflict ||= this.hasFailedToConfirm
       })
     )
   }
@@ -202,17 +204,20 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   /** The share of recent first attempts with a conflict. Above a half, all hold the turn. */
   let contention = 0
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
+    // A replay may never have the same results, and must not hide the error of the function.
+    let hasFailedToConfirm = false
     for (let count = 1; count <= transactionAttemptsMax; count++) {
       // A function that is slow between its statements gets more time with each attempt.
       const holdMs = count === 1 && contention <= 0.5 ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
       const steps = yield* start(holdMs)
-      const isTentative = holdMs > 0 && --plainAttempts < 0
+      const isTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
       steps.acceptsTentative = isTentative
       const attempt = new Attempt(steps)
       const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
       // After an abort, a function with promises goes on, and its next call has to fail.
       const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
       if (isTentative && !steps.acceptsTentative) plainAttempts = plainAttemptsMax
+      hasFailedToConfirm ||= attempt.hasFailedToConfirm
       if (count === 1) {
         contention = holdMs === 0
           ? 0.9 * contention + 0.1 * Number(attempt.hasConflict)

@@ -41,7 +41,7 @@ const task = struct({ work: bytes }, {
   /** Continues the open transaction, after so many statements of `work`. */
   skip: count,
   /** Leaves the transaction open, and names this turn in the reply. */
-  open: struct({ turn: version, revision: count, isHeld: flag }),
+  open: struct({ turn: version, revision: count, isHeld: flag }, { outlastsRefusal: flag }),
   /** Takes the statements back, and replies as servers of level 3 do. */
   isRehearsal: flag,
   hasStorePart: flag,
@@ -188,6 +188,7 @@ export class Writer {
   }
 
   #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
+    const { effects } = transaction
     const executed = this.#execute(transaction, work, skip)
     if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) {
       return this.#abandon(executed, work, skip)
@@ -195,8 +196,11 @@ export class Writer {
     const { failure } = executed
     // The client of a stream is a server, whose heartbeats would wait for the hash of many rows.
     const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
+    const isUntouched = transaction.effects === effects && results.length === 0
+    const isSkipped = open.outlastsRefusal === true && isUntouched &&
+      ["Refused", "Limit"].includes(failure?.reason ?? "")
     // A program can catch the error of a statement, and go on.
-    if (failure !== undefined && !goesOnAfter(failure, work)) return this.#abandon(executed, work, skip)
+    if (failure !== undefined && !goesOnAfter(failure, work) && !isSkipped) return this.#abandon(executed, work, skip)
     const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
     const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
     const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }

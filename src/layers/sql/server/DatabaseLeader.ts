@@ -9,7 +9,7 @@ import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { diskFull } from "../engine/SpaceLimit.ts"
 import type { Answer, Task } from "../engine/Writer.ts"
-import { briefCallMsMax, failuresMax, migrationMsMax } from "../model/Limits.ts"
+import { briefCallMsMax, failuresMax, lockHoldMs, migrationMsMax } from "../model/Limits.ts"
 import { encodeWork, failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
 import { CommandChain } from "./CommandChain.ts"
@@ -199,11 +199,14 @@ export class DatabaseLeader {
     const { newVersion, replica } = this.#parts
     // Clients that have given up would otherwise hold one turn each, while further ones give up.
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
+    // Clients of level 4 would count a refused statement as one that has run.
+    const outlastsRefusal = holdMs === lockHoldMs && isContinued
     return {
       work,
       ...(isGroup && { groupMs: Math.ceil(this.#parts.statementMsMax / 2) }),
       ...(isContinued && { skip }),
-      ...(holdMs !== undefined && { open: { turn: newVersion(), revision: replica.revision, isHeld } }),
+      ...(holdMs !== undefined &&
+        { open: { turn: newVersion(), revision: replica.revision, isHeld, outlastsRefusal } }),
       ...(old === "Rehearsal" && { isRehearsal: true }),
       ...(store !== undefined && { hasStorePart: true })
     }

@@ -63,6 +63,20 @@ describe("begin", () => {
   )
 
   shopTest(
+    "keeps the lock after a refused statement",
+    Effect.fn(function*({ items, shop }) {
+      const tx = yield* shop.begin
+      yield* tx.get(unrepeatable, ["owner"])
+      const other = yield* Effect.forkChild(shop.run(order, ["other"]))
+      assert.propertyVal(yield* Effect.flip(tx.run("select total_changes()")), "reason", "Refused")
+      const { rollback } = yield* Effect.delay(tx.savepoint, 100)
+      yield* Effect.all([tx.run(order, ["undone"]), rollback, tx.commit, Fiber.join(other)])
+      assert.deepEqual(yield* items, ["owner", "other"])
+    }),
+    single
+  )
+
+  shopTest(
     "names the setting after the idle timeout",
     Effect.fn(function*({ items, shop }) {
       yield* Effect.forkChild(Effect.delay(shop.run(order, ["other"]), 100))
@@ -125,6 +139,16 @@ describe("a planned change of the leader", () => {
     })
   )
 })
+
+shopTest(
+  "a function without the lock writes before the previous commit ends",
+  Effect.fn(function*({ cluster, shop }) {
+    for (const disk of cluster.disks.values()) disk.syncDelayMs = 100
+    yield* Effect.forkChild(shop.run(order, ["previous"]))
+    assert.isBelow(yield* Effect.delay(shop.transaction((tx) => timeOf(tx.run(order, ["next"]))), 10), 50)
+  }),
+  single
+)
 
 describe("a function that holds the lock", () => {
   const count = (tx: Database.Transaction) => Effect.map(tx.all("select id from orders"), ({ length }) => length)
