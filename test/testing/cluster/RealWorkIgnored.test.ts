@@ -120,10 +120,10 @@ describe("the simulated clock doesn't wait for", { concurrent: false }, () => {
     assert.strictEqual(await result, "done")
   })
 
-  it("a time limit after an abandoned transaction has lost its turn", async () => {
+  it("a time limit after an abandoned transaction has lost its lock", async () => {
     await using titan = await serveInMemory({ size: 1, databases: { shop: {} } })
     await titan.database("shop").begin()
-    await titan.clock.advance("2s")
+    await titan.clock.advance("31s")
     using _ = timeLimit()
     void titan.queue("mails").work(() => 1)
     await titan.queue("mails").run(1, { delay: "10s" })

@@ -22,7 +22,7 @@ export const shopServer = (schema: string): ShopServer => {
   beforeAll(async () => {
     const directory = mkdtempSync(join(tmpdir(), "titan-drivers-"))
     const peers = { n1: `http://127.0.0.1:${await Effect.runPromise(Effect.scoped(freePorts(1)))}` }
-    const databases = { shop: { statementMsMax: 60_000 } }
+    const databases = { shop: { statementMsMax: 60_000, transactionIdleMs: 1500 } }
     const titan = await serve({
       id: "n1",
       peers,
