@@ -8,7 +8,6 @@ import { digestOf } from "../model/Digests.ts"
 import { keptBytesMax, lockHoldMs, longHoldMs, reconnectMs } from "../model/Limits.ts"
 import {
   encodeWork,
-  isCatchable,
   type Outcome,
   type Run,
   type Seen,
@@ -225,10 +224,8 @@ export class OpenTransaction {
     const { failure, isHeld, isWrite, results, skipped = 0, turn } = outcome
     const count = sent - skipped
     this.#turn = turn
-    this.#isHeld = isHeld
-    // The lock outlasts a request that was refused before it had any effect.
-    if (failure !== undefined && !isCatchable(failure)) return { _tag: "Failed", ...failure }
     this.#ran = count
+    this.#isHeld = isHeld
     this.#isWrite ||= isWrite
     if (isHeld) this.#holdMs ||= longHoldMs
     const succeeded = failure === undefined ? count : count - 1

@@ -95,7 +95,7 @@ class Attempt {
         const failure = outcome._tag === "Failed" ? outcome : outcome._tag === "Open" ? outcome.failure : undefined
         if (failure !== undefined) {
           // The program may go on, and then depends on this failure.
-          if (isCatchable(failure)) this.#steps.add(statement, { code: failure.code })
+          if (outcome._tag === "Open" || isCatchable(failure)) this.#steps.add(statement, { code: failure.code })
           return Effect.fail(fromFailure(failure))
         }
         const result = outcome._tag === "Open" || outcome._tag === "Done" ? outcome.results.at(-1) : undefined

@@ -90,8 +90,6 @@ export class Transaction extends Execution {
   mayWrite = false
   /** The time that its statements have taken. */
   spentMs = 0
-  /** The number of statements that have begun to run, other than queries. */
-  effects = 0
 
   constructor(parts: Parts, { isMigration = false, stream }: Work, isSingle: boolean) {
     const { connection } = parts
@@ -160,7 +158,6 @@ export class Transaction extends Execution {
     // Virtual tables keep options in memory after a rollback, until the schema is loaded again.
     this.mayChangeSchema ||= changingSchema.has(keyword) || (mayWrite && /\brank\b/i.test(prepared.compiled.sourceSQL))
     functions?.clockReaders.clear()
-    if (mayWrite || prepared.columns.length === 0) this.effects++
     const result = perform()
     this.#hasChanges ||= mayWrite && changingRows.has(keyword)
     if (functions !== undefined) checkClock(this.connection, prepared, functions.clockReaders)

@@ -188,7 +188,6 @@ export class Writer {
   }
 
   #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
-    const { effects } = transaction
     const executed = this.#execute(transaction, work, skip)
     if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) {
       return this.#abandon(executed, work, skip)
@@ -196,11 +195,9 @@ export class Writer {
     const { failure } = executed
     // The client of a stream is a server, whose heartbeats would wait for the hash of many rows.
     const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
-    const isUntouched = transaction.effects === effects && results.length === 0
-    const isSkipped = open.outlastsRefusal === true && isUntouched &&
-      ["Refused", "Limit"].includes(failure?.reason ?? "")
+    const asked = open.outlastsRefusal === true ? { ...work, keepsResults: true } : work
     // A program can catch the error of a statement, and go on.
-    if (failure !== undefined && !goesOnAfter(failure, work) && !isSkipped) return this.#abandon(executed, work, skip)
+    if (failure !== undefined && !goesOnAfter(failure, asked)) return this.#abandon(executed, work, skip)
     const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
     const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
     const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }

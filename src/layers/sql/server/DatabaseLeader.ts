@@ -199,8 +199,8 @@ export class DatabaseLeader {
     const { newVersion, replica } = this.#parts
     // Clients that have given up would otherwise hold one turn each, while further ones give up.
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
-    // Clients of level 4 would count a refused statement as one that has run.
-    const outlastsRefusal = holdMs === lockHoldMs && isContinued
+    // Clients of level 4 expect a refused statement to end their turn.
+    const outlastsRefusal = holdMs === lockHoldMs
     return {
       work,
       ...(isGroup && { groupMs: Math.ceil(this.#parts.statementMsMax / 2) }),
