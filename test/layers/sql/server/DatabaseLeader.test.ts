@@ -171,8 +171,9 @@ describe("after a refusal by the store", () => {
       assert.propertyVal(yield* Effect.flip(place("shop/a", Txn.exists("never"))), "reason", "Condition")
       assert.propertyVal(yield* Effect.flip(place("shop/b", isTrue, { lease: 7 })), "_tag", "LeaseNotFound")
       const both = yield* Effect.forEach(["shop/c", "shop/d"], (key) => Effect.result(place(key, isTrue)), together)
-      assert.deepEqual(both.map((one) => one._tag === "Failure" && one.failure._tag), [false, "DiskFull"])
-      assert.deepEqual([yield* items, (yield* store.range("shop/")).items.length], [["shop/c"], 1])
+      assert.sameMembers(both.map((one) => one._tag === "Failure" && one.failure._tag), [false, "DiskFull"])
+      const winner = both[0]?._tag === "Success" ? "shop/c" : "shop/d"
+      assert.deepEqual([yield* items, (yield* store.range("shop/")).items.length], [[winner], 1])
     }),
     withOptions({ quotas: ["shop/=4KiB"] })
   )
