@@ -57,6 +57,7 @@ export const databases: ReadonlyArray<Scenario> = [
   },
   {
     claim: "a statement has 32 MiB",
+    isLong: true,
     run: (titan) =>
       around(31, (count) => titan.database("shop").run("delete from notes where body = ?", [text(count * mib)])),
     expected: ["ok", "TooLarge"]

@@ -25,6 +25,7 @@ const readersOfOthers = [
   "layers/sql/engine/Importer.ts",
   "layers/sql/engine/MissingFunctions.ts",
   "layers/sql/server/MigrationGate.ts",
+  "promise/sql/Prisma.ts",
   "services/Obstacle.ts",
   "services/machine/Reply.ts"
 ]

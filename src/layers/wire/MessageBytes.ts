@@ -15,6 +15,9 @@ export const malformed = (problem: string): never => {
 
 const scratchBytes = 4 << 10
 
+/** A longer message keeps the memory that it nearly fills, as a copy would delay heartbeats. */
+const copiedBytesMax = 4 << 20
+
 /** Memory for the messages that are being written. Allocating it takes longer than writing most. */
 let scratch: Uint8Array | undefined = new Uint8Array(scratchBytes)
 
@@ -51,7 +54,7 @@ export class Output {
 
   #reserve(length: number): void {
     if (this.#at + length <= this.#bytes.length) return
-    const larger = new Uint8Array(Math.max(2 * this.#bytes.length, this.#at + length))
+    const larger = new Uint8Array(Math.max(2 * this.#bytes.length, this.#at + length + scratchBytes))
     larger.set(this.#bytes.subarray(0, this.#at))
     this.#bytes = larger
   }
@@ -84,6 +87,9 @@ export class Output {
 
   /** Returns the message in memory of its own. */
   done(): Uint8Array {
+    if (this.#at > copiedBytesMax && this.#bytes.length - this.#at <= scratchBytes) {
+      return this.#bytes.subarray(0, this.#at)
+    }
     const message = this.#bytes.slice(0, this.#at)
     if (this.#bytes.length <= 16 * scratchBytes) scratch = this.#bytes
     return message

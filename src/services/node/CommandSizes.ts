@@ -1,4 +1,4 @@
-/** Refuses commands by their size. Those that run before the log have the limit of their machine. */
+/** Refuses commands by their size. Those that run before the log have their own limit. */
 import { type EarlyWork, smallBytesMax } from "../machine/EarlyWork.ts"
 import { TooLarge } from "../RaftErrors.ts"
 

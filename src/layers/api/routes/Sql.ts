@@ -55,7 +55,7 @@ const readBody = Effect.fnUntraced(function*(request: Request) {
   if (Array.isArray(statements) && statements.length > batchStatementsMax) {
     return yield* bad(`statements: a batch has at most ${batchStatementsMax}; send several batches`)
   }
-  return yield* JsonBody.decode(Body, body.value)
+  return { ...yield* JsonBody.decode(Body, body.value), isLarge: body.bytes.length > SqlBodies.smallBytesMax }
 })
 
 const parseStatements = ({ sql, statements, values }: typeof Body.Type) => {
@@ -114,6 +114,8 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   const problem = nameProblem(name)
   if (problem !== undefined) return yield* bad(`name: ${problem}`)
   const statements = yield* parseStatements(body)
+  // Heartbeats pass between decoding the values and encoding the command.
+  if (body.isLarge) yield* Effect.sleep(1)
   const single = body.sql === undefined ? undefined : statements[0]
   if (single === undefined && (query.consistency ?? "linearizable") !== "linearizable") {
     return yield* bad("consistency: only for one statement, because the leader runs a batch")

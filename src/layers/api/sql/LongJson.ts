@@ -1,6 +1,6 @@
 /**
  * Parses JSON in slices, because one call for many megabytes takes longer than an election timeout.
- * This module takes long lists and objects apart, and `JSON.parse` gets their items.
+ * This module takes long lists, objects and strings apart, and `JSON.parse` gets the pieces.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -16,6 +16,7 @@ const colon = 0x3a
 const backslash = 0x5c
 const openList = 0x5b
 const closeList = 0x5d
+const letterU = 0x75
 const openObject = 0x7b
 const closeObject = 0x7d
 
@@ -87,6 +88,32 @@ class Parser {
     return name
   }
 
+  /** Returns the end of a piece of a string. It is never within an escape or a character. */
+  #endOfPiece(): number {
+    const bytes = this.#bytes
+    const limit = Math.min(bytes.length, this.#at + this.#sliceBytes)
+    let end = this.#at
+    while (end < limit && bytes[end] !== quote) end += bytes[end] !== backslash ? 1 : bytes[end + 1] === letterU ? 6 : 2
+    while (((bytes[end] ?? 0) & 0xc0) === 0x80) end++
+    return end
+  }
+
+  *#longString(): Steps<string> {
+    const pieces: Array<string> = []
+    this.#at++
+    while (this.#bytes[this.#at] !== quote) {
+      const end = this.#endOfPiece()
+      if (end >= this.#bytes.length) throw new SyntaxError("expected a quote")
+      pieces.push(JSON.parse(`"${utf8.decode(this.#bytes.subarray(this.#at, end))}"`))
+      this.#at = end
+      yield
+    }
+    this.#at++
+    const text = pieces.join("")
+    yield
+    return text
+  }
+
   *#value(depth: number): Steps<unknown> {
     if (this.#sinceYield >= this.#sliceBytes) {
       this.#sinceYield = 0
@@ -94,8 +121,9 @@ class Parser {
     }
     const first = this.#peek()
     const isList = first === openList
-    const short = this.#whole(isList || first === openObject ? this.#sliceBytes : Infinity)
+    const short = this.#whole(isList || first === openObject || first === quote ? this.#sliceBytes : Infinity)
     if (short !== undefined) return short
+    if (first === quote) return yield* this.#longString()
     if (depth > jsonDepthMax) throw new SyntaxError("nested too deeply")
     this.#at++
     const closing = isList ? closeList : closeObject

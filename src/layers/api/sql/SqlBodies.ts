@@ -1,4 +1,4 @@
-/** Reads the bodies of SQL requests. Large ones share a budget of memory, and wait for room in it. */
+/** Reads the bodies of SQL requests. Large ones share a budget of memory, and wait for room. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
@@ -8,12 +8,12 @@ import type { Request } from "../Responses.ts"
 import * as LongJson from "./LongJson.ts"
 
 /** Bodies up to this size need no room in the budget. */
-const smallBytesMax = 2 << 20
+export const smallBytesMax = 2 << 20
 
-/** All servers of a process share the budget, as they share its memory. */
+/** All servers of a process share the budget. */
 const budget = Semaphore.makeUnsafe(2 * sqlBodyBytesMax)
 
-/** The requests in the budget may be waiting for this request's transaction, so its wait must end. */
+/** The requests in the budget may be waiting for this one's transaction, so its wait must end. */
 const waitMsMax = 10_000
 
 export type Body =

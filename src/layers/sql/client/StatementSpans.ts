@@ -31,7 +31,7 @@ const ofBatch = (statements: ReadonlyArray<Statement>): Call => {
   return { operation: "BATCH", text: [...texts].join("; ").slice(0, charactersMax), batchSize: all.length }
 }
 
-/** Returns the end for the tracer. It has no message, because SQLite's messages can quote values. */
+/** Returns the end for the tracer. It has no message, because SQLite's can quote values. */
 const endOf = (span: Tracer.Span, exit: Exit.Exit<unknown, unknown>): Exit.Exit<void, string> => {
   const type = Spans.errorType(exit)
   if (type === undefined) return Exit.void

@@ -175,7 +175,8 @@ class Process {
       }
       const child = this.#child
       const isIdle = this.#sent === 0
-      this.#write(child, Buffer.concat(this.waiting.slice(this.#sent).map(({ call }) => toFrame(call))))
+      const frames = this.waiting.slice(this.#sent).map(({ call }) => toFrame(call))
+      this.#write(child, frames.length === 1 ? frames[0] as Buffer : Buffer.concat(frames))
       this.#sent = this.waiting.length
       if (isIdle) this.#watchFirst()
     })

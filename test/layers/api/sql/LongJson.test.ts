@@ -4,7 +4,8 @@ import { sqlValuesMax } from "../../../../src/layers/api/Limits.ts"
 import * as LongJson from "../../../../src/layers/api/sql/LongJson.ts"
 import { parseJson } from "../../../../src/layers/http/RequestBody.ts"
 
-const sample = String.raw` {"a" : [1, -2e3,null, [  ], {   }, "é\\", "\"],"], "__proto__":{"b":[true]},"c":1,"c":2} `
+const sample = String
+  .raw` {"a" : [1, -2e3,null, [  ], {   }, "€\ud83d\ude00 é\\", "\"],"], "__proto__":{"b":[true]},"c":1,"c":2} `
 
 it.live("parses like JSON.parse, after any change of one character", () =>
   Effect.gen(function*() {
