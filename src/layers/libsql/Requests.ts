@@ -1,6 +1,7 @@
 /** The requests of Hrana 2 and 3 as JSON. Clients may send further fields, which are ignored. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import { Buffer } from "node:buffer"
 import { describeSchemaError } from "../api/SchemaProblem.ts"
 import { type LibsqlError, problem } from "./Errors.ts"
 import { conditionDepthMax } from "./Limits.ts"
@@ -10,13 +11,25 @@ const maybe = <S extends Schema.Top>(schema: S) => Schema.optionalKey(Schema.Nul
 const typed = <const T extends string, F extends Schema.Struct.Fields>(type: T, fields: F) =>
   Schema.Struct({ type: Schema.Literal(type), ...fields })
 
+const pieceLength = 64 << 10
+
+/** Decodes long texts piece by piece, because the pattern alone would delay heartbeats. */
+const isBase64 = (text: string): boolean => {
+  let at = 0
+  for (; at + pieceLength + 2 < text.length; at += pieceLength) {
+    const piece = text.slice(at, at + pieceLength)
+    if (piece.endsWith("=") || Buffer.from(piece, "base64").toString("base64") !== piece) return false
+  }
+  return /^[A-Za-z\d+/]*={0,2}$/.test(text.slice(at))
+}
+
 const Value = Schema.Union([
   typed("null", {}),
   typed("integer", { value: Schema.String.check(Schema.isPattern(/^-?\d{1,19}$/)) }),
   // @effect-diagnostics-next-line schemaNumber:off
   typed("float", { value: Schema.Number }),
   typed("text", { value: Schema.String }),
-  typed("blob", { base64: maybe(Schema.String.check(Schema.isPattern(/^[A-Za-z\d+/]*={0,2}$/))) })
+  typed("blob", { base64: maybe(Schema.String.check(Schema.makeFilter(isBase64, { expected: "base64" }))) })
 ])
 export type Value = typeof Value.Type
 
