@@ -122,13 +122,18 @@ const killLeader = async (urls: ReadonlyArray<string>, leader: LocalCluster.Loca
   // The leader commits, but the reads after the commit keep it from answering.
   const unanswered = unsure.send(sequence(`commit; ${"select 1;".repeat(200_000)}`))
   for (let i = 0; i < 1000 && await open().rows("select v from other") === ""; i++);
-  await surviving.run("begin", "insert into other values (2)")
+  const reader = open()
+  await reader.run("begin", "select v from other")
 
-  await underLoad(followers, () => Effect.runPromise(leader.stop("SIGKILL")))
+  await underLoad(followers, async () => {
+    await surviving.run("begin", "insert into other values (2)")
+    await Effect.runPromise(leader.stop("SIGKILL"))
+  })
   assert.strictEqual(codeOf(await unanswered), "OUTCOME_UNKNOWN")
   assert.deepStrictEqual(await lost.codes(insert(-1), "commit"), ["STREAM_EXPIRED", "STREAM_EXPIRED"])
   await surviving.run("insert into other values (3)", "commit")
   assert.strictEqual(await open().rows("select v from other"), "1 2 3")
+  assert.strictEqual(await reader.rows("select v from other"), "1")
 }
 
 describe("libSQL's protocol at three servers", () => {

@@ -40,6 +40,14 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       }))
   }
 
+  test("reports the failure of a batch after large results at its statement", ({ open }) =>
+    Effect.gen(function*() {
+      const { steps } = transaction([insert(1), "select zeroblob(2e6)", insert(1)]).batch
+      const endings = yield* open().batch(steps as Array<Step>)
+      const codes = endings.map((one) => one instanceof LibsqlError ? one.code : "")
+      assert.deepStrictEqual(codes, ["", "", "", "SQLITE_CONSTRAINT", "", ""])
+    }))
+
   test("keeps the lock after a refused statement and after too large a read", ({ open }) =>
     Effect.gen(function*() {
       const stream = open()
