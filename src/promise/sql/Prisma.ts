@@ -2,7 +2,7 @@
  * Gives Prisma's adapter for libSQL the error codes that it has with a local file. This module
  * imports nothing.
  *
- * @since 0.2.0
+ * @since 0.3.0
  */
 
 /** libSQL's client drops extended result codes over HTTP, so only SQLite's words tell them. */
@@ -37,7 +37,7 @@ const addCodes = (client: object): object => {
  * a null, instead of `P2039`. Returns the same adapter.
  *
  * @category constructors
- * @since 0.2.0
+ * @since 0.3.0
  */
 export const withErrorCodes = <A extends { createClient(config: never): object }>(adapter: A): A => {
   if (typeof adapter?.createClient !== "function") {
