@@ -1,7 +1,7 @@
 /** One transaction of a stream. It reads a snapshot until it needs the write lock. */
 import * as Effect from "effect/Effect"
 import { type Access, unexpected } from "../sql/client/Access.ts"
-import { conflict, fromFailure, type SqlFailure } from "../sql/client/DatabaseError.ts"
+import { fromFailure, lostLock, type SqlFailure } from "../sql/client/DatabaseError.ts"
 import { OpenTransaction } from "../sql/client/OpenTransaction.ts"
 import { lockHoldMs } from "../sql/model/Limits.ts"
 import {
@@ -115,7 +115,7 @@ export class Transaction {
       // The results may be too large only together.
       return Effect.succeed(outcome.reason === "Limit" && results.length > 0 ? { results } : { results, error })
     }
-    if (outcome._tag !== "Open") return this.abort(conflict(1))
+    if (outcome._tag !== "Open") return this.abort(lostLock())
     const { failure, skipped = 0 } = outcome
     const count = given.length - skipped - Number(failure !== undefined)
     const results = outcome.results.slice(outcome.results.length - count)
@@ -205,7 +205,7 @@ export class Transaction {
     if (this.#steps?.needsCommit !== true) return done
     return Effect.flatMap(this.#steps.commit(undefined), (outcome): Running => {
       if (outcome._tag === "Done") return done
-      if (outcome._tag !== "Failed") return outcome._tag === "Conflict" ? conflict(1) : unexpected(outcome)
+      if (outcome._tag !== "Failed") return outcome._tag === "Conflict" ? lostLock() : unexpected(outcome)
       const error = fromFailure(outcome)
       return outcome.reason === "Constraint" ? Effect.succeed({ results: [], error }) : Effect.fail(error)
     })

@@ -226,7 +226,10 @@ export const make =
         const tx = await using((on) => on.begin, undefined)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
-        return { ...transaction, commit: () => settled().then(() => run(() => tx.commit, undefined)), rollback }
+        // Programs expect a failed commit to free the lock.
+        const abandon = (error: unknown): Promise<never> => rollback().then(() => Promise.reject(error))
+        const commit = (): Promise<void> => settled().then(() => run(() => tx.commit, undefined), abandon)
+        return { ...transaction, commit, rollback }
       }
     }
   }

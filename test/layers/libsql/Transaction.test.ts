@@ -40,6 +40,16 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       }))
   }
 
+  test("names the setting after the idle timeout", ({ open, shop }) =>
+    Effect.gen(function*() {
+      const stream = open()
+      yield* last(stream, "begin immediate", insert(1))
+      yield* shop.run(insert(2))
+      const { code, message } = yield* Effect.flip(execute(stream, "commit"))
+      assert.strictEqual(code, "SQLITE_BUSY")
+      assert.include(message, "transactionIdleMs")
+    }))
+
   test("reports the failure of a batch after large results at its statement", ({ open }) =>
     Effect.gen(function*() {
       const { steps } = transaction([insert(1), "select zeroblob(2e6)", insert(1)]).batch

@@ -87,6 +87,13 @@ describe("a transaction with promises", { tags: ["slow"] }, () => {
     assert.deepEqual(await stored(), [1])
   })
 
+  it("ends if a statement without await stops its commit", async () => {
+    const tx = await server.shop.begin()
+    void tx.run("insert into missing values (1)")
+    assert.include((await failure(tx.commit())).message, "missing")
+    assert.include((await failure(tx.run(insert, [1]))).message, "has ended")
+  })
+
   it("refuses a savepoint that a rollback has taken back", async () => {
     const tx = await server.shop.begin()
     const outer = await tx.savepoint()

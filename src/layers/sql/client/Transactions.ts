@@ -52,14 +52,23 @@ class Attempt {
     return failure === undefined ? this.#steps.run(statement) : Effect.fail(failure)
   }
 
+  #confirm(): Effect.Effect<void, SqlFailure> {
+    return Effect.map(this.#steps.confirm(), (outcome) => {
+      // Only a failure of the statement itself proves that the earlier steps have run.
+      this.hasFailedToConfirm = outcome._tag === "Conflict" || (outcome._tag === "Failed" && !isCatchable(outcome))
+      this.hasConflict ||= this.hasFailedToConfirm
+    })
+  }
+
   /** A function that ends without a commit may have decided so from tentative results. */
   confirm(): Effect.Effect<void, SqlFailure> {
-    if (!this.#steps.isUnconfirmed || this.hasConflict || this.#isOver) return Effect.void
+    const isNeeded = (): boolean => this.#steps.isUnconfirmed && !this.hasConflict
+    if (!isNeeded()) return Effect.void
     return this.#order.run((turn) =>
-      Effect.map(Effect.andThen(turn, () => this.#isOver ? Effect.undefined : this.#steps.confirm()), (outcome) => {
-        // Only a failure of the statement itself proves that the earlier steps have run.
-        this.hasFailedToConfirm = outcome?._tag === "Conflict" || (outcome?._tag === "Failed" && !isCatchable(outcome))
-        this.hasConflict ||= this.hasFailedToConfirm
+      Effect.andThen(turn, () => {
+        if (!isNeeded()) return Effect.void
+        // After the function's own rollback, nothing else would free the lock again.
+        return this.#isOver ? Effect.ensuring(this.#confirm(), this.#steps.release) : this.#confirm()
       })
     )
   }
@@ -145,11 +154,14 @@ class Attempt {
   #commit(store: Uint8Array | undefined): Effect.Effect<void, SqlFailure> {
     // The leader has confirmed all results at one moment, which is enough for reads.
     if (store === undefined && !this.#steps.needsCommit) return this.#steps.release
+    const wasUnconfirmed = this.#steps.isUnconfirmed
     return Effect.flatMap(this.#steps.commit(store), (outcome) => {
       if (outcome._tag === "Conflict") return this.#conflict()
       if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
-      if (outcome._tag === "StoreRefused") return storeRefusal(outcome.reply)
-      return outcome._tag === "Done" ? Effect.void : unexpected(outcome)
+      if (outcome._tag !== "StoreRefused") return outcome._tag === "Done" ? Effect.void : unexpected(outcome)
+      if (!wasUnconfirmed) return storeRefusal(outcome.reply)
+      // The leader checks conditions on the applied keys, which may be older than tentative rows.
+      return Effect.andThen(this.#confirm(), () => this.hasConflict ? this.#conflict() : this.#commit(store))
     })
   }
 

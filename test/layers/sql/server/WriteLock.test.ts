@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
+import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { lockHoldMs } from "../../../../src/layers/sql/model/Limits.ts"
 import { decodeCommand } from "../../../../src/layers/sql/model/Messages.ts"
@@ -150,10 +151,37 @@ shopTest(
   single
 )
 
+shopTest(
+  "a function's condition sees the keys that were committed with the rows it has seen",
+  Effect.fn(function*({ cluster, items, shop }) {
+    for (const disk of cluster.disks.values()) disk.syncDelayMs = 100
+    yield* Effect.forkChild(
+      shop.transaction((tx) => Effect.all([tx.run(order, ["new"]), tx.store(Txn.put("paid", ""))]))
+    )
+    yield* Effect.sleep(30)
+    yield* shop.transaction(Effect.fnUntraced(function*(tx) {
+      assert.propertyVal(yield* tx.run("update orders set item = 'sent'"), "changes", 1)
+      yield* tx.require(Txn.exists("paid"))
+    }))
+    assert.deepEqual(yield* items, ["sent"])
+  }),
+  single
+)
+
+shopTest(
+  "a function with random results reports its false condition",
+  Effect.fn(function*({ shop }) {
+    const refused = (sql: string) =>
+      Effect.flip(shop.transaction((tx) => Effect.andThen(tx.get(sql), tx.require(Txn.exists("missing")))))
+    assert.strictEqual((yield* refused("select random()")).message, (yield* refused("select 1")).message)
+  }),
+  single
+)
+
 describe("a function that holds the lock", () => {
   const count = (tx: Database.Transaction) => Effect.map(tx.all("select id from orders"), ({ length }) => length)
 
-  for (const end of ["returns", "fails"]) {
+  for (const end of ["returns", "fails", "rolls back", "fails a condition"]) {
     shopTest(
       `runs again if it ${end} after reading rows that the log loses`,
       Effect.fn(function*({ cluster, leader, shop }) {
@@ -164,7 +192,7 @@ describe("a function that holds the lock", () => {
         )
         // This opens the sessions, which needs a quorum.
         yield* save(shop, "first", 0)
-        const result = yield* Effect.result(shop.transaction(Effect.fnUntraced(function*(tx) {
+        const result = yield* Effect.result(shop.attempts(Effect.fnUntraced(function*(tx) {
           if (seen.length === 1) {
             yield* cluster.isolate(leader)
             yield* Effect.forkDetach(Effect.ignore(lostWrite.run(order, ["lost"])))
@@ -172,7 +200,9 @@ describe("a function that holds the lock", () => {
           }
           const rows = yield* count(tx)
           if (seen.push(rows) === 1) yield* Effect.andThen(shop.run(order, ["conflict"]), count(tx))
-          return end === "fails" ? yield* Effect.fail(rows) : rows
+          if (end === "fails") return yield* Effect.fail(rows)
+          if (end === "fails a condition" && rows === 3) yield* tx.require(Txn.exists("missing"))
+          return yield* Effect.as(end === "rolls back" ? tx.rollback : tx.commit, rows)
         })))
         assert.deepEqual(seen, [1, 3, 2])
         assert.propertyVal(result, end === "fails" ? "failure" : "success", 2)
