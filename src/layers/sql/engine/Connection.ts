@@ -68,6 +68,15 @@ const sizeOf = (value: Value): number =>
 export const tooMuch = (what: string): Refusal =>
   new Refusal("Limit", `${phrases.largeResult} ${what}; select fewer columns, or use where and limit for pages`)
 
+/** Takes the declared types of a result from the budget, because they can be as long as rows. */
+export const countTypes = (result: StatementResult, budget: Budget): StatementResult => {
+  if (result.types === undefined) return result
+  const bytesMax = budget.bytes
+  for (const type of result.types) budget.bytes -= Buffer.byteLength(type)
+  if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
+  return result
+}
+
 const checkDefinition = (keyword: string, source: string): void => {
   if ((keyword === "create" || keyword === "alter") && Buffer.byteLength(source) > definitionBytesMax) {
     throw new Refusal("Limit", `a definition has at most ${definitionBytesMax} bytes; store data with insert`)

@@ -12,7 +12,7 @@ import {
   totalChanges
 } from "./Authorizer.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
-import type { Budget, Connection, Prepared } from "./Connection.ts"
+import { type Budget, type Connection, countTypes, type Prepared } from "./Connection.ts"
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import { endImport, importUpload } from "./Importer.ts"
@@ -165,7 +165,7 @@ export class Transaction extends Execution {
   }
 
   protected override statement(statement: Statement, budget: Budget): StatementResult {
-    if (statement.upload === undefined) return super.statement(statement, budget)
+    if (statement.upload === undefined) return countTypes(super.statement(statement, budget), budget)
     if (!this.#isSingle || !this.#isMigration) throw new Refusal("Refused", "an import must be alone in a migration")
     this.mayChangeSchema = true
     return importUpload(this.connection, this.#parts.recorder, statement.upload)

@@ -42,3 +42,19 @@ shopTest("a caller with one number of a session gets the limit of a commit", ({ 
     const access = Access.make({ ...cluster.client, hasOneCommand: true }, "shop")
     assert.deepInclude(yield* Effect.flip(Writes.send(access, [large])), { reason: "Limit" })
   }))
+
+shopTest(
+  "declared types count as a part of the result, so they can't overfill an entry",
+  ({ cluster, shop }) =>
+    Effect.gen(function*() {
+      yield* shop.run(`create table typed (v ${"x".repeat(100_000)})`)
+      const typed = { sql: `insert into typed values (1) returning v${", v".repeat(11)}`, values: [], isTyped: true }
+      const access = Access.make(cluster.client, "shop")
+      assert.deepInclude(yield* Effect.flip(Writes.send({ ...access, hasOneCommand: true }, [typed])), {
+        reason: "Limit"
+      })
+      yield* Writes.send(access, [typed])
+      assert.deepStrictEqual(yield* shop.all("select v from typed"), [{ v: 1 }])
+    }),
+  { size: 1 }
+)
