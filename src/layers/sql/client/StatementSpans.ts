@@ -32,11 +32,13 @@ const ofBatch = (statements: ReadonlyArray<Statement>): Call => {
 }
 
 /** Returns the end for the tracer. It has no message, because SQLite's can quote values. */
-const endOf = (span: Tracer.Span, exit: Exit.Exit<unknown, unknown>): Exit.Exit<void, string> => {
+const endOf = (span: Tracer.Span, exit: Exit.Exit<unknown, unknown>, text?: string): Exit.Exit<void, string> => {
   const type = Spans.errorType(exit)
   if (type === undefined) return Exit.void
   const error = Option.getOrUndefined(Exit.findErrorOption(exit))
   span.attribute("error.type", type)
+  // Only success shows that double quotes hold names, and no values by mistake.
+  if (text !== undefined) span.attribute("db.query.text", text.replaceAll(/(?:"[^"]*"?)+/g, "?"))
   if (!(error instanceof DatabaseError)) return Exit.fail(type)
   if (error.code !== undefined) span.attribute("db.response.status_code", String(error.code))
   return Exit.fail(`${type}: ${error.reason}`)
@@ -58,7 +60,7 @@ const inSpan = <A, E, R>(
     Effect.makeSpan(`${operation} ${name}`, { kind: "client", attributes }),
     (span) => Effect.provideService(effect, Tracer.ParentSpan, span),
     (span, exit) =>
-      Effect.clockWith((clock) => Effect.sync(() => span.end(clock.currentTimeNanosUnsafe(), endOf(span, exit))))
+      Effect.clockWith((clock) => Effect.sync(() => span.end(clock.currentTimeNanosUnsafe(), endOf(span, exit, text))))
   )
 }
 

@@ -20,7 +20,8 @@ shopTest("statements have spans without values, literals, rows or messages", ({ 
         shop.batch([insert, insert]),
         shop.all(`select item as c1, 'it''s secret', x'0a', -1.5e-3, 0xff, ?1 from "orders" -- secret`, [1]),
         shop.transaction((tx) => tx.run(order, ["secret"])),
-        Effect.flip(shop.get("select json_extract('{}', ?)", ["secret"]))
+        Effect.flip(shop.get("select json_extract('{}', ?)", ["secret"])),
+        Effect.flip(shop.get(`select 1 from orders where item = "secret"`))
       ]),
       tracer
     )
@@ -30,7 +31,8 @@ shopTest("statements have spans without values, literals, rows or messages", ({ 
       ["SELECT shop", `select item as c1, ?, ?, -?, ?, ?1 from "orders"`],
       ["TRANSACTION shop", undefined],
       ["INSERT shop", order],
-      ["SELECT shop", "select json_extract(?, ?)"]
+      ["SELECT shop", "select json_extract(?, ?)"],
+      ["SELECT shop", "select ? from orders where item = ?"]
     ])
     assert.strictEqual(spans[0]?.attributes.get("db.operation.batch.size"), 2)
     assert.strictEqual(spans[3]?.traceId, spans[2]?.traceId)
