@@ -6,7 +6,7 @@ import { join } from "node:path"
 import type { DatabaseSync, DatabaseSyncOptions } from "node:sqlite"
 import type { Source } from "../../layers/sql/client/Imports.ts"
 import { codeOf as errorCodeOf, fullCode } from "../../layers/sql/engine/Failures.ts"
-import { blame, definitionsOf, probeOf, problemOf } from "../../layers/sql/engine/FileSchema.ts"
+import { blame, definitionsOf, hasTable, probeOf, problemOf } from "../../layers/sql/engine/FileSchema.ts"
 import { ignoreSchemaErrors } from "../../layers/sql/model/Sqlite.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import { controlOf, type Piece } from "../../layers/sql/model/StatementSplitter.ts"
@@ -110,7 +110,9 @@ class Loader {
     if (control !== undefined) return void (this.begunAt = control === "begin" ? line : undefined)
     const isTuning = keyword === "vacuum" ||
       (keyword === "pragma" && !/\b(?:writable_schema|user_version|application_id)\b/i.test(sql))
-    if (!isTuning) this.#database.exec(sql)
+    // A file keeps this table after its last table with `autoincrement` is dropped.
+    const clearsNothing = /^delete from "?sqlite_sequence\b/i.test(sql) && !hasTable(this.#database, "sqlite_sequence")
+    if (!isTuning && !clearsNothing) this.#database.exec(sql)
     this.statements++
   }
 

@@ -1,6 +1,6 @@
 /** Reads the definitions of a SQLite file. */
 import type { DatabaseSync } from "../model/Sqlite.ts"
-import { codeOf, nameLacksPrefix, quoted } from "../model/SqlText.ts"
+import { codeOf, nameLacksPrefix, quoted, wordAfter } from "../model/SqlText.ts"
 
 export interface Definition {
   readonly type: "table" | "index" | "view" | "trigger"
@@ -18,7 +18,7 @@ export const definitionsOf = (database: DatabaseSync): ReadonlyArray<Definition>
   ).all() as never
 
 export const moduleOf = ({ sql }: Pick<Definition, "sql">): string | undefined =>
-  /^create virtual table\s[^]*?\busing\s*["'`[]?(\w+)/i.exec(sql)?.[1]?.toLowerCase()
+  /^create virtual table\s/i.test(sql) ? wordAfter(sql, "using")?.toLowerCase() : undefined
 
 export const isFullText = (table: Pick<Definition, "sql">): boolean => /^fts[345]$/.test(moduleOf(table) ?? "")
 

@@ -6,7 +6,7 @@ import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { noResult, type Statement, type StatementResult } from "../model/Messages.ts"
 import { DatabaseSync, ignoreSchemaErrors } from "../model/Sqlite.ts"
-import { quoted } from "../model/SqlText.ts"
+import { codeOf as withoutTexts, quoted } from "../model/SqlText.ts"
 import { uploadFolder } from "../model/UploadMessages.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import type { Connection } from "./Connection.ts"
@@ -51,12 +51,14 @@ const naming = <A>({ name, type }: Definition, work: () => A): A => {
 }
 
 /**
- * SQLite keeps a view whose table or column was dropped, so exports can have one. It has failed in
- * the file too. Only the message tells this from a lack of the servers.
+ * SQLite keeps a definition whose table or column was dropped, so exports can have one. It has
+ * failed in the file too. Only the message tells this from a lack of the servers.
  */
-const isOutdated = ({ sql, type }: Definition, problem: string): boolean => {
-  const missing = /^no such (?:table|column): (?:\w+\.)?(\w+)$/.exec(problem)?.[1]
-  return type === "view" && missing !== undefined && !new RegExp(`\\b${missing}\\s*\\(`, "i").test(sql)
+const isOutdated = ({ sql }: Definition, problem: string): boolean => {
+  const missing = /^(?:no such (?:table|column): (?:\w+\.)?|table .+ has no column named )([^"]+)$/.exec(problem)?.[1]
+  // SQLite reports a missing table-valued function as a table.
+  const calls = sql.matchAll(/\b(?:(?:into|references)\s+\w+|(\w+)\s*\()/gi)
+  return missing !== undefined && Array.from(calls).every(([, name]) => name !== missing)
 }
 
 const isRelation = ({ type }: Definition): boolean => type === "table" || type === "view"
@@ -107,7 +109,7 @@ class Importer {
       this.#connection.prepareFirst(probeOf(this.#database, definition))
       // Foreign keys are off here, and on for all later writes.
       const parent = this.#connection.own(missingParent).get(definition.name)?.["table"]
-      if (parent !== undefined) throw new Error(`it refers to the missing table ${parent}`)
+      if (parent !== undefined) throw new Error(`no such table: ${parent}`)
       // Only a search loads the tokenizer.
       if (isFullText(definition)) this.#database.exec(`select 1 from main.${name} where ${name} match 'a' limit 1`)
     })
@@ -149,6 +151,9 @@ class Importer {
    * tables, so this works for every module, and for an index without content.
    */
   #addVirtual(tables: ReadonlyArray<Definition>): void {
+    // SQLite ignores a second statement in a definition, but a later dump would have it.
+    const forged = tables.find(({ sql }) => /;\s*\S/.test(withoutTexts(sql)))
+    if (forged !== undefined) throw unusable(`table ${forged.name}: its definition has several statements`)
     // The views check the names, and give the schema a new number.
     for (const one of tables) naming(one, () => this.#run(`create view ${quoted(one.name)} as select 1`))
     try {
@@ -219,7 +224,9 @@ class Importer {
       if (kept.includes(one) || !isOutdated(one, problem)) {
         throw unusable(blame(this.#database, one, () => this.#probe(one)))
       }
-      warnings.push(`the view ${one.name} fails, as it does in the file (${problem}); change or drop it`)
+      warnings.push(
+        `statements that use the ${one.type} ${one.name} can fail (${problem}); add what is missing, or change the schema`
+      )
     }
     return warnings.slice(0, warningsMax)
   }

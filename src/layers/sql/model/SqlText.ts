@@ -40,6 +40,12 @@ export const firstOf = (sql: string): string => {
 const wordOrParenthesis = new RegExp(String.raw`${inQuotes}|${comment}|([()]|[\w$:@\u0080-\uffff]+)`, "g")
 const afterWhere = /^(?:\)|group|having|order|limit|union|intersect|except)$/
 
+/** Returns the word after the first `keyword` that is outside of quotes and comments. */
+export const wordAfter = (sql: string, keyword: string): string | undefined => {
+  const found = Array.from(sql.matchAll(wordOrParenthesis)).find(([, word]) => word?.toLowerCase() === keyword)
+  return found && /\w+/.exec(fromStatement(sql.slice(found.index + keyword.length)))?.[0]
+}
+
 /** The place of a reader within one pair of parentheses. */
 type Place = "Elsewhere" | "InTable" | "InStep" | "InWhere"
 

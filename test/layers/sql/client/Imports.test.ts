@@ -77,7 +77,8 @@ describe("an import", () => {
         ["create view b as select * from generate_series(1, 2)", "view b: no such table"],
         [`create table b (v check (v <> "text"))`, "table b: no such column"],
         ["create table b (v default (mine(1)))", "table b: unknown function"],
-        ["create table b (v references gone)", "table b: it refers to the missing table gone"],
+        ["create table b (v references gone); insert into b values (1)", "a row of b refers to a missing row of gone"],
+        [trigger("insert", "* from generate_series(1, 2)"), ": trigger bad: no such table"],
         ["create index b on a (mine(v))", "mine"],
         ["create table _titanic (v)", "table _titanic: names that begin"],
         ["create virtual table pragma_b using fts5 (v)", "belong to SQLite"],
@@ -89,6 +90,11 @@ describe("an import", () => {
           `create virtual table b using fts5 (v, tokenize=porter); pragma writable_schema = on;
         update sqlite_schema set sql = replace(sql, 'porter', 'other')`,
           "table b: no such tokenizer"
+        ],
+        [
+          `create virtual table b using fts5 (v); pragma writable_schema = on;
+        update sqlite_schema set sql = sql || '; drop table a' where name = 'b'`,
+          "table b: its definition has several statements"
         ],
         ["create table orders (other)", "view items: no such column"]
       ]
@@ -102,10 +108,22 @@ describe("an import", () => {
   )
 
   shopTest(
-    "takes an empty database, and warns of a view that was outdated in the file",
+    "takes an empty database, and warns of definitions that were outdated in the file",
     Effect.fnUntraced(function*(given) {
       assert.deepStrictEqual(yield* load(given, "vacuum"), { tables: 0, rows: 0, warnings: [] })
-      assert.match((yield* load(given, "create view old as select * from gone")).warnings.join(), /^the view old fails/)
+      const script = `create view old as select * from "long gone"; create table child (v references gone);
+      create table a (v); create trigger noted after delete on a begin insert into gone (v) values (1); end;
+      create trigger added after update on a begin insert into child (w) values (1); end;
+      create virtual table "made using words" using fts5 (v)`
+      assert.deepStrictEqual(
+        (yield* load(given, script)).warnings.map((text) => /view \w+|(?:table|trigger) \w+/.exec(text)?.[0]),
+        [
+          "view old",
+          "table child",
+          "trigger noted",
+          "trigger added"
+        ]
+      )
     }),
     single
   )
