@@ -76,8 +76,8 @@ const addStandbys = Effect.fnUntraced(function*(home: string, url: string) {
     yield* serve(join(home, name), `cluster_name=${name}`)
   }
   const voters = run("psql", [url, "-Atc", "select count(*) from pg_stat_replication where sync_state = 'quorum'"])
-  const missing = () => new Missing({ message: "the standbys of PostgreSQL did not connect within 20 s" })
-  yield* Effect.retry(Effect.filterOrFail(voters, (count) => count === "2", missing), patiently)
+  const missing = new Missing({ message: "the standbys of PostgreSQL did not connect within 20 s" })
+  yield* Effect.retry(Effect.filterOrFail(voters, (count) => count === "2", () => missing), patiently)
 })
 
 /** Creates a database below `directory`, and starts its servers. */

@@ -80,14 +80,14 @@ describe.each(["remote", "embedded"])("the trace of a %s client", (way) => {
       yield* insert
       yield* Effect.all([insert, inSpan("a")(insert), inSpan("b")(insert)], together)
       // A client asks again while a statement is slow, so there may be further spans.
-      assert.includeMembers([...below("a")], written)
-      assert.include(below("b"), "titan.write")
+      assert.includeMembers([...below("a")], written.map((path) => `INSERT shop > ${path}`))
+      assert.include(below("b"), "INSERT shop > titan.write")
       const [first, second] = named("titan.write")
       assert.deepStrictEqual(second?.links.map(({ span }) => span.spanId), [first?.spanId])
       yield* inSpan("query")(shop.all("select * from t"))
-      assert.include(below("query"), "titan.read")
+      assert.include(below("query"), "SELECT shop > titan.read")
       yield* inSpan("transaction")(shop.transaction((tx) => tx.run("insert into t values (2)")))
-      assert.includeMembers([...below("transaction")], written)
+      assert.includeMembers([...below("transaction")], written.map((path) => `TRANSACTION shop > ${path}`))
     }), { tags: "slow" })
 })
 
