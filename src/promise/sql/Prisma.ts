@@ -36,6 +36,18 @@ const addCodes = (client: object): object => {
  * Makes a `PrismaLibSql` report `P2002` for a duplicate, `P2003` for a foreign key, and `P2011` for
  * a null, instead of `P2039`. Returns the same adapter.
  *
+ * **Example** (Wrapping the adapter)
+ *
+ * ```ts no-run
+ * import { withErrorCodes } from "titan-raft/prisma"
+ *
+ * // This stands for `new PrismaLibSql({ url })`.
+ * declare const libsql: { createClient(config: never): object }
+ *
+ * // Pass it on as `new PrismaClient({ adapter })`.
+ * export const adapter = withErrorCodes(libsql)
+ * ```
+ *
  * @category constructors
  * @since 0.3.0
  */
