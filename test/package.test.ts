@@ -72,7 +72,7 @@ describe("the package", () => {
       sourceAt("dist/layers/kv/KeyValueClient.d.ts", "export declare class ", "KeyValueClient"),
       /^KeyValueClient /
     )
-    assert.match(sourceAt("dist/promise/JobSteps.d.ts", "  readonly ", "sleep"), /^sleep: /)
+    assert.match(sourceAt("dist/promise/JobSteps.d.ts", "  readonly ", "step"), /^step: /)
     const client = packed.files.find((file) => /chunks\/client-.*\.js$/.test(file)) ?? ""
     assert.include(sourceAt(client, "\"titan/kv/", "Client\""), "\"titan/kv/Client\"")
   })
