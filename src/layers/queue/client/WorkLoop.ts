@@ -77,7 +77,14 @@ export interface RunningJob {
  * @category models
  * @since 0.2.0
  */
-export interface JobWithSteps extends RunningJob, Steps {}
+export interface JobWithSteps extends RunningJob, Steps {
+  /**
+   * Returns the steps for programs without Effect.
+   *
+   * @internal
+   */
+  readonly steps: () => JobSteps
+}
 
 /**
  * A running job with its steps and clean-ups, as `work` passes it.
@@ -91,12 +98,6 @@ export interface DurableJob extends JobWithSteps {
    * the last one first. It can't begin steps, and its errors are logged.
    */
   readonly defer: <R>(cleanUp: Effect.Effect<unknown, unknown, R>) => Effect.Effect<void, never, R>
-  /**
-   * Returns the steps for programs without Effect.
-   *
-   * @internal
-   */
-  readonly steps: () => JobSteps
   /**
    * Waits for the end of the job, in any worker.
    *
