@@ -75,6 +75,14 @@ const prepare = async (code: string, variables: Variables): Promise<void> => {
   }
 }
 
+/** The worker of the page has no steps, so `retryStep` gets the failed job of another queue. */
+const withFailedStep = async (variables: Variables): Promise<Variables> => {
+  const emails = variables.titan.queue("bounces")
+  void emails.work((_, job) => job.step("send", () => Promise.reject(new Error("no such address"))))
+  await emails.run({}, { id: "bounced", attempts: 1 }).catch(() => {})
+  return { ...variables, emails, id: "bounced" }
+}
+
 /** Reads the first value of an iterable. Watches need a change for that. */
 const readFirst = async (iterable: AsyncIterable<unknown>, { emails, shop, titan }: Variables): Promise<void> => {
   await Promise.all([
@@ -136,9 +144,8 @@ it.live(
             lasting.push(evaluate(code, variables))
             continue
           }
-          const result = await evaluate(code, variables).catch((error: unknown) =>
-            assert.fail(`${code}: ${String(error)}`)
-          )
+          const known = code.startsWith("emails.retryStep(") ? await withFailedStep(variables) : variables
+          const result = await evaluate(code, known).catch((error: unknown) => assert.fail(`${code}: ${String(error)}`))
           if (!code.includes("(")) assert.isDefined(result, code)
           if (fields.length > 0) assert.hasAllKeys(result, [...fields], code)
           if (Symbol.asyncIterator in Object(result)) await readFirst(result as AsyncIterable<unknown>, variables)
