@@ -148,6 +148,8 @@ it.live(
           const result = await evaluate(code, known).catch((error: unknown) => assert.fail(`${code}: ${String(error)}`))
           if (!code.includes("(")) assert.isDefined(result, code)
           if (fields.length > 0) assert.hasAllKeys(result, [...fields], code)
+          // It has the write lock, for which the next calls would wait.
+          if (code === "shop.begin()") await (result as Awaited<ReturnType<Database["begin"]>>).rollback()
           if (Symbol.asyncIterator in Object(result)) await readFirst(result as AsyncIterable<unknown>, variables)
           // Releases locks, leases and further clients.
           else await (result as Partial<AsyncDisposable> | undefined)?.[Symbol.asyncDispose]?.()
