@@ -51,7 +51,7 @@ export interface EarlyWork {
   readonly resume: (afterMs: number) => void
 }
 
-/** Runs the given waits at the same time. Returns `undefined` if there are none. */
+/** Runs the given waits at the same time. Returns `undefined` without any wait. */
 export const together = (
   waits: ReadonlyArray<Effect.Effect<unknown> | undefined>
 ): Effect.Effect<unknown> | undefined => {

@@ -53,7 +53,7 @@ export class JobRun {
     return this.#steps?.suspension
   }
 
-  /** Ends the steps, and then runs the clean-ups. Returns nothing if there are none. */
+  /** Ends the steps, and then runs the clean-ups. A run without either returns `undefined`. */
   end(exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore): Effect.Effect<void> | undefined {
     this.#phase = this.#steps === undefined ? "Over" : "EndingSteps"
     return this.#steps && Effect.flatMap(endSteps(this.#steps, exit, restore), () => {

@@ -32,5 +32,5 @@ export const isUpload = (encoded: Uint8Array): boolean => encoded[0] === kind
 export const uploadCommands = codecOf(kind, command)
 export const uploadReplies = codecOf(0, reply)
 
-/** Returns the folder with the uploads of a database, given its path or that of its writer. */
+/** Returns the folder with the uploads of a database, given its own or its writer's path. */
 export const uploadFolder = (path: string): string => `${path.replace(/-writer$/, "")}.uploads`
