@@ -175,16 +175,27 @@ const fillWindow = (
  * follower that misses earlier entries rejects the heartbeat (rule L7).
  */
 export const sendHeartbeats = (state: LeaderState, turn: Turn.Turn): LeaderState => {
-  for (const peer of followerIds(state)) {
-    const progress = state.role.progress.get(peer)
-    // The log knows no terms before its start. A follower that needs a snapshot only has to hear
-    // that there is a leader.
-    if (progress !== undefined) {
-      sendAppendEntries(state, peer, Math.max(progress.nextIndex, Log.firstIndex(state.log)), [], turn)
-    }
-  }
-  return { ...state, role: { ...state.role, announceMs: Infinity } }
+  for (const peer of followerIds(state)) sendHeartbeat(state, peer, turn)
+  return { ...state, role: { ...state.role, announceMs: Infinity, readTargets: undefined } }
 }
+
+export const sendHeartbeat = (state: LeaderState, peer: NodeId, turn: Turn.Turn): void => {
+  const progress = state.role.progress.get(peer)
+  if (progress === undefined) return
+  // The log knows no terms before its start. A follower that needs a snapshot only has to hear that
+  // there is a leader.
+  sendAppendEntries(state, peer, Math.max(progress.nextIndex, Log.firstIndex(state.log)), [], turn)
+}
+
+/**
+ * A leader that has nothing else to send tells its followers of a commit after this part of a
+ * heartbeat interval. Until then, a follower's clients don't see the change. Busy clients send the
+ * next command earlier, whose entry tells the followers without a further message.
+ */
+const announcementsPerHeartbeat = 25
+
+export const announcementDelayMs = ({ heartbeatIntervalMs }: LeaderState["settings"]): number =>
+  Math.ceil(heartbeatIntervalMs / announcementsPerHeartbeat)
 
 /** Sends the commit index to `to`, which holds everything up to there. */
 export const sendCommitIndex = (state: LeaderState, to: NodeId, turn: Turn.Turn): void => {

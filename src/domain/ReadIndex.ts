@@ -15,8 +15,8 @@ import type { LogIndex } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
 import type { NodeId } from "./NodeId.ts"
 import { isLeader, isRecovering, knownLeader, type LeaderState, type NodeState } from "./NodeState.ts"
-import * as Pipeline from "./Pipeline.ts"
 import * as Quorum from "./Quorum.ts"
+import * as ReadTargets from "./ReadTargets.ts"
 import type { Ask, PendingRead } from "./Role.ts"
 import * as Turn from "./Turn.ts"
 
@@ -62,7 +62,7 @@ const hasWaitingReads = ({ role }: LeaderState): boolean => role.waitingReads.le
  */
 const startRound = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   if (!hasWaitingReads(state)) return state
-  return confirmReads(Pipeline.sendHeartbeats(registerRound(state, turn), turn), turn)
+  return confirmReads(ReadTargets.sendRound(registerRound(state, turn), turn), turn)
 }
 
 /**
@@ -115,7 +115,8 @@ export const confirmReads = (state: LeaderState, turn: Turn.Turn): LeaderState =
     serve(state, read, turn)
   }
   const left = pendingReads.filter((read) => read.round > confirmed)
-  const next: LeaderState = { ...leased, role: { ...leased.role, pendingReads: left } }
+  const readTargets = ReadTargets.onConfirmed(state, turn.nowMs)
+  const next: LeaderState = { ...leased, role: { ...leased.role, pendingReads: left, readTargets } }
   return left.length === 0 ? startRound(next, turn) : next
 }
 

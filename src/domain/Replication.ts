@@ -266,20 +266,10 @@ export const advanceCommitIndex = (state: LeaderState, nowMs: number): LeaderSta
     role: {
       ...state.role,
       uncommittedBytes: state.role.uncommittedBytes - committedBytes,
-      announceMs: Math.min(state.role.announceMs, nowMs + announcementDelayMs(state.settings))
+      announceMs: Math.min(state.role.announceMs, nowMs + Pipeline.announcementDelayMs(state.settings))
     }
   }
 }
-
-/**
- * A leader that has nothing else to send tells its followers of a commit after this part of a
- * heartbeat interval. Until then, a follower's clients don't see the change. Busy clients send the
- * next command earlier, whose entry tells the followers without a further message.
- */
-const announcementsPerHeartbeat = 25
-
-export const announcementDelayMs = ({ heartbeatIntervalMs }: NodeState["settings"]): number =>
-  Math.ceil(heartbeatIntervalMs / announcementsPerHeartbeat)
 
 /** Returns the time since which a majority, this server included, has been heard. */
 export const quorumContactMs = (state: LeaderState, nowMs: number): number =>

@@ -69,6 +69,12 @@ export interface PendingRead {
   readonly readIndex: LogIndex
 }
 
+/** The followers that rounds of reads ask (`ReadTargets.ts`). */
+export type ReadTargets =
+  | { readonly _tag: "AskedAll"; readonly sentMs: number }
+  | { readonly _tag: "Chosen"; readonly followers: ReadonlyArray<NodeId> }
+  | { readonly _tag: "AskedSome"; readonly followers: ReadonlyArray<NodeId>; readonly lateMs: number }
+
 /**
  * The leader's state: the third box of the paper's Figure 2, and the state behind reads and limits.
  */
@@ -92,6 +98,8 @@ export interface Leader {
   /** Reads that arrived after the latest round was sent. They wait for the next round (rule R2). */
   readonly waitingReads: ReadonlyArray<RequestId>
   readonly waitingAsks: ReadonlyArray<Ask>
+  /** Absent if the next round asks all followers. */
+  readonly readTargets?: ReadTargets | undefined
   /**
    * Send times of the rounds that no majority has acknowledged yet, ascending. Kept only if leases
    * are enabled.

@@ -89,6 +89,7 @@ export const becomeLeader = (state: NodeState, turn: Turn.Turn): LeaderState => 
       readLeaseUntilMs: -Infinity,
       uncommittedBytes: 0,
       announceMs: Infinity,
+      readTargets: undefined,
       reconfiguring: [],
       catchUps: new Map(),
       transfer: undefined,

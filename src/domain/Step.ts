@@ -40,6 +40,7 @@ import {
 import * as Pipeline from "./Pipeline.ts"
 import * as Proposing from "./Proposing.ts"
 import * as ReadIndex from "./ReadIndex.ts"
+import * as ReadTargets from "./ReadTargets.ts"
 import * as Replication from "./Replication.ts"
 import { adoptTerm, becomeFollower, followLeader } from "./RoleChange.ts"
 import * as Settings from "./Settings.ts"
@@ -122,7 +123,9 @@ export const initial = (options: {
  * @since 0.1.0
  */
 export const nextDeadlineMs = (state: NodeState): number =>
-  isLeader(state) ? Math.min(state.deadlineMs, state.role.announceMs) : AdaptiveTimeouts.electionDeadlineMs(state)
+  isLeader(state)
+    ? Math.min(state.deadlineMs, state.role.announceMs, ReadTargets.deadlineMs(state))
+    : AdaptiveTimeouts.electionDeadlineMs(state)
 
 /**
  * Returns the next state of a server after `event`, which it handles at monotonic time `nowMs`, and

@@ -45,8 +45,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L7",
     bug: "a follower that receives a snapshot receives no heartbeats",
     file: "src/domain/Pipeline.ts",
-    find: "    if (progress !== undefined) {",
-    replace: `    if (progress !== undefined && progress._tag !== "Snapshot") {`,
+    find: "  // The log knows no terms before its start.",
+    replace: `  if (progress._tag === "Snapshot") return\n  //`,
     caughtBy: "tests",
     tests: [snapshots],
     property: /and no entries meanwhile, only heartbeats/

@@ -115,10 +115,10 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V9",
     bug: "sending a heartbeat counts as contact",
     file: "src/domain/Pipeline.ts",
-    find: "return { ...state, role: { ...state.role, announceMs: Infinity } }",
+    find: "return { ...state, role: { ...state.role, announceMs: Infinity, readTargets: undefined } }",
     replace:
       `const progress = [...state.role.progress].map(([id, known]) => [id, { ...known, lastContactMs: turn.nowMs }] as const)
-  return { ...state, role: { ...state.role, progress: new Map(progress), announceMs: Infinity } }`,
+  return { ...state, role: { ...state.role, progress: new Map(progress), announceMs: Infinity, readTargets: undefined } }`,
     caughtBy: "simulation",
     property: /^a leader steps down once it has heard no majority for an election timeout, and not before \(V9\)/
   },

@@ -157,6 +157,7 @@ const timelessRole = (role: Role): Role => {
   return {
     ...role,
     announceMs: Infinity,
+    readTargets: undefined,
     progress: byName(progress, (known) => ({ ...known, hasAnswered: true, lastContactMs: nowMs })),
     catchUps: byName(catchUps, () => ({ target: 0, round: 0, beganMs: nowMs, hasKeptUp: true, reportedMs: nowMs })),
     transfer: transfer === undefined ? undefined : { ...transfer, deadlineMs: nowMs + 1 }

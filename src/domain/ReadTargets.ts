@@ -1,0 +1,46 @@
+/**
+ * Chooses the followers that a round of reads asks. After a majority has confirmed a round
+ * quickly, the next round asks only that majority, and the others if it is late. Each heartbeat
+ * ends the choice, so that the fastest followers are found again.
+ *
+ * Safety does not depend on the choice, because a message that is not sent is like a lost one.
+ */
+import type { LeaderState } from "./NodeState.ts"
+import * as Pipeline from "./Pipeline.ts"
+import type { ReadTargets } from "./Role.ts"
+import type * as Turn from "./Turn.ts"
+
+const withTargets = (state: LeaderState, readTargets: ReadTargets): LeaderState => ({
+  ...state,
+  role: { ...state.role, readTargets }
+})
+
+/** Sends the round that has just been registered. */
+export const sendRound = (state: LeaderState, turn: Turn.Turn): LeaderState => {
+  const { announceMs, pendingReads, readTargets } = state.role
+  // A round also carries the commit index, for which watches and reads on followers wait.
+  const isForAll = announceMs !== Infinity || pendingReads.some(({ asks }) => asks.length > 0)
+  const lateMs = turn.nowMs + Pipeline.announcementDelayMs(state.settings)
+  if (isForAll || readTargets?._tag !== "Chosen") {
+    return withTargets(Pipeline.sendHeartbeats(state, turn), { _tag: "AskedAll", sentMs: turn.nowMs })
+  }
+  const { followers } = readTargets
+  for (const peer of followers) Pipeline.sendHeartbeat(state, peer, turn)
+  return withTargets(state, { _tag: "AskedSome", followers, lateMs })
+}
+
+/** Returns the targets after a majority has confirmed the latest round. */
+export const onConfirmed = (state: LeaderState, nowMs: number): ReadTargets | undefined => {
+  const { progress, readTargets, round } = state.role
+  if (readTargets?._tag === "AskedSome") return { _tag: "Chosen", followers: readTargets.followers }
+  if (readTargets?._tag !== "AskedAll") return undefined
+  const tookMs = nowMs - readTargets.sentMs
+  // On a clock that stands still, as in a test, a silent follower would never be late.
+  if (tookMs === 0 || tookMs >= Pipeline.announcementDelayMs(state.settings)) return undefined
+  const followers = Pipeline.followerIds(state).filter((id) => progress.get(id)?.ackedRound === round)
+  return { _tag: "Chosen", followers }
+}
+
+/** Returns when to ask all followers. */
+export const deadlineMs = ({ role: { readTargets } }: LeaderState): number =>
+  readTargets?._tag === "AskedSome" ? readTargets.lateMs : Infinity
