@@ -200,6 +200,7 @@ export const isEmptyWrite = (write: Write): boolean =>
  * most the first write installs a snapshot.
  */
 export const mergeWrites = (writes: ReadonlyArray<Write>): Write => {
+  if (writes.length === 1) return writes[0] as Write
   const withEntries = writes.filter((write) => write.entries.length > 0)
   const hardState = writes.findLast((write) => write.hardState !== undefined)?.hardState
   const install = writes[0]?.install

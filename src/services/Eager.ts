@@ -8,15 +8,15 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 
-type Operation = (...given: ReadonlyArray<never>) => Effect.Effect<unknown>
+type Operation = (...given: ReadonlyArray<never>) => Effect.Effect<unknown, unknown>
 
 const eagerForms = new WeakMap<object, unknown>()
 
 /** Returns an ordinary function for a service, whose effect calls `eager`. `of` finds it again. */
-export const lazy = <P extends ReadonlyArray<unknown>, A>(
-  eager: (...given: P) => Effect.Effect<A>
-): (...given: P) => Effect.Effect<A> => {
-  const ordinary = (...given: P): Effect.Effect<A> => Effect.suspend(() => eager(...given))
+export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
+  eager: (...given: P) => Effect.Effect<A, E>
+): (...given: P) => Effect.Effect<A, E> => {
+  const ordinary = (...given: P): Effect.Effect<A, E> => Effect.suspend(() => eager(...given))
   eagerForms.set(ordinary, eager)
   return ordinary
 }
@@ -31,6 +31,28 @@ export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(s
   return (eagerForms.get(service[name]) ?? inFiber) as S[K]
 }
 
+/** Returns true if eager work has succeeded. */
+const isDone = (begun: Effect.Effect<unknown, unknown>): boolean =>
+  begun === Exit.void || (Exit.isExit(begun) && begun._tag === "Success")
+
+/** Calls the eager function `next` once the work that has `begun` has succeeded. */
+export const andThen = <E>(
+  begun: Effect.Effect<unknown, E>,
+  next: () => Effect.Effect<void, E>
+): Effect.Effect<void, E> => isDone(begun) ? next() : Effect.flatMap(begun, next)
+
+/** Calls the eager function `work` for each item, when the work on the previous one has ended. */
+export const forEach = <A, E>(
+  items: Iterator<A, unknown>,
+  work: (item: A) => Effect.Effect<void, E>
+): Effect.Effect<void, E> => {
+  for (let next = items.next(); next.done !== true; next = items.next()) {
+    const begun = work(next.value)
+    if (!isDone(begun)) return Effect.flatMap(begun, () => forEach(items, work))
+  }
+  return Exit.void
+}
+
 /** An eager function that does the next piece of work, or returns `undefined` if there is none. */
 type Work<E> = () => Effect.Effect<unknown, E> | undefined
 
@@ -38,20 +60,11 @@ type Work<E> = () => Effect.Effect<unknown, E> | undefined
 const untilWaiting = <E>(work: Work<E>): Effect.Effect<unknown, E> | undefined => {
   try {
     let begun = work()
-    while (Exit.isExit(begun) && begun._tag === "Success") begun = work()
+    while (begun !== undefined && isDone(begun)) begun = work()
     return begun
   } catch (defect) {
     return Exit.die(defect)
   }
-}
-
-const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
-
-/** Binds `call` to the present async context, so that it never sees its caller's context. */
-const inPresentContext = (call: () => void): () => void => {
-  // The test kit takes resources with other names for waits in real time.
-  const resource = hooks && new hooks.AsyncResource("effect/Fiber")
-  return resource === undefined ? call : () => resource.runInAsyncScope(call)
 }
 
 /** Does pieces of work one after the other, and sleeps while there are none. */
@@ -68,12 +81,13 @@ export class Loop {
   run<E>(work: Work<E>): Effect.Effect<never, E> {
     const sleep = Effect.callback<unknown, E>((resume) => {
       let isInterrupted = false
-      const proceed: () => void = inPresentContext(() => {
+      const next: Work<E> = () => isInterrupted ? undefined : work()
+      const proceed = (): void => {
         this.#proceed = undefined
-        const rest = untilWaiting(() => isInterrupted ? undefined : work())
+        const rest = untilWaiting(next)
         if (rest !== undefined) resume(rest)
         else if (!isInterrupted) this.#proceed = proceed
-      })
+      }
       proceed()
       return Effect.sync(() => {
         isInterrupted = true
@@ -83,41 +97,3 @@ export class Loop {
     return Effect.forever(sleep, { disableYield: true })
   }
 }
-
-/** A queue whose loop takes all waiting items at once. */
-export interface Mailbox<A> {
-  /** Queues an item. The loop takes it in a later task of the scheduler, never in this call. */
-  readonly offer: (item: A) => void
-  /** Passes the waiting items to the eager function `handle`, whenever its last work has ended. */
-  readonly run: <E>(handle: (items: ReadonlyArray<A>) => Effect.Effect<void, E>) => Effect.Effect<never, E>
-  /** Drops the waiting items and all later ones. */
-  readonly close: () => void
-}
-
-export const mailbox = <A>(): Effect.Effect<Mailbox<A>> =>
-  Effect.withFiber(({ currentDispatcher }) => {
-    const loop = new Loop()
-    let items: Array<A> = []
-    let isDue = false
-    let isClosed = false
-    const onDue = (): void => {
-      isDue = true
-      loop.wake()
-    }
-    const takeAll = (): ReadonlyArray<A> => {
-      const taken = items
-      items = []
-      isDue = false
-      return taken
-    }
-    return Effect.succeed<Mailbox<A>>({
-      offer: (item) => {
-        if (!isClosed && items.push(item) === 1) currentDispatcher.scheduleTask(onDue, 0)
-      },
-      run: (handle) => loop.run(() => isDue && !isClosed ? handle(takeAll()) : undefined),
-      close: () => {
-        isClosed = true
-        items = []
-      }
-    })
-  })

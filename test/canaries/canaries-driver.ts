@@ -78,8 +78,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "D4",
     bug: "after merged writes, only the messages of the last one are sent",
     file: "src/services/node/Persister.ts",
-    find: "for (const job of group) yield* releaseAll(job.then)",
-    replace: "for (const job of group.slice(-1)) yield* releaseAll(job.then)",
+    find: "group.values()",
+    replace: "group.slice(-1).values()",
     caughtBy: "simulation",
     property: /^Liveness/
   },
@@ -119,8 +119,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "D5",
     bug: "messages that wait for writes are sent in the wrong order",
     file: "src/services/node/Persister.ts",
-    find: "for (const job of group) yield* releaseAll(job.then)",
-    replace: "for (const job of group.toReversed()) yield* releaseAll(job.then)",
+    find: "group.values()",
+    replace: "group.toReversed().values()",
     caughtBy: "tests",
     tests: [persister],
     property: /releases in order only after it/
@@ -141,11 +141,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "persist",
     bug: "the persist loop sends the waiting messages before it writes",
     file: "src/services/node/Persister.ts",
-    find: `      if (!isEmptyWrite(write)) yield* storage.persist(write)
-      writingSinceMs = Infinity
-      for (const job of group) yield* releaseAll(job.then)`,
-    replace: `      for (const job of group) yield* releaseAll(job.then)
-      if (!isEmptyWrite(write)) yield* storage.persist(write)`,
+    find: "Effect.suspend(() => storage.persist(write))",
+    replace: "Effect.andThen(releaseAll(group.flatMap((job) => job.then.splice(0))), () => storage.persist(write))",
     caughtBy: "simulation",
     property: /^a (?:vote|term|match) is durable/
   },
@@ -240,8 +237,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "callers",
     bug: "a node that has stopped completes its current turn",
     file: "src/services/node/TurnLoop.ts",
-    find: "if (isClosed) return yield* Effect.never",
-    replace: "void isClosed",
+    find: "isClosed ? Effect.never : interpret(command)",
+    replace: "interpret(command)",
     caughtBy: "tests",
     tests: ["test/services/node/TurnLoop.test.ts"],
     property: /ends where the node stops/
@@ -262,9 +259,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "turn",
     bug: "after a pause of the process, time advances before the waiting messages are handled",
     file: "src/services/node/TurnLoop.ts",
-    find: "for (const event of first) yield* take(event, nowMs, interpret)",
-    replace:
-      "if (isDue) yield* take(ticked, nowMs, interpret)\n    for (const event of first) yield* take(event, nowMs, interpret)",
+    find: "for (const event of first) yield event",
+    replace: "if (isDue) yield ticked\n    for (const event of first) yield event",
     caughtBy: "tests",
     tests: ["test/services/node/TurnLoop.test.ts"],
     property: /reports the time after the events that arrived/

@@ -344,8 +344,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "reads",
     bug: "a stale answer names an older index than its state has",
     file: "src/services/node/Applier.ts",
-    find: "yield* answerReads(parts, ready, last.index)",
-    replace: "yield* answerReads(parts, ready, last.index - 1)",
+    find: "yield* answerReads(parts, ready, last.index, beganMs)",
+    replace: "yield* answerReads(parts, ready, last.index - 1, beganMs)",
     caughtBy: "simulation",
     property: /^a stale answer matches the index that it names/
   },
@@ -354,8 +354,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "reads",
     bug: "a stale answer names a later index than its state has",
     file: "src/services/node/Applier.ts",
-    find: "yield* answerReads(parts, ready, last.index)",
-    replace: "yield* answerReads(parts, ready, last.index + 1)",
+    find: "yield* answerReads(parts, ready, last.index, beganMs)",
+    replace: "yield* answerReads(parts, ready, last.index + 1, beganMs)",
     caughtBy: "tests",
     tests: ["test/services/RaftNodeSnapshots.test.ts"],
     property: /is answered by any node at once, with what it has applied/

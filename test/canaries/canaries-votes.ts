@@ -82,8 +82,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V1",
     bug: "a failed write is ignored, and messages that waited for it are sent",
     file: "src/services/node/Persister.ts",
-    find: "yield* storage.persist(write)",
-    replace: "yield* Effect.ignore(storage.persist(write))",
+    find: "storage.persist(write)",
+    replace: "Effect.ignore(storage.persist(write))",
     caughtBy: "simulation",
     property: /^a (?:vote|term|match) is durable/
   },

@@ -1,23 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import { AsyncLocalStorage } from "node:async_hooks"
 import * as Eager from "../../src/services/Eager.ts"
-
-const settle = Effect.forEach(Array.from({ length: 10 }), () => Effect.yieldNow, { discard: true })
-
-/** Runs a mailbox, and records the items that each call of `handle` gets. */
-const running = Effect.fnUntraced(function*<E>(handle: (items: ReadonlyArray<number>) => Effect.Effect<void, E>) {
-  const mailbox = yield* Eager.mailbox<number>()
-  const taken: Array<ReadonlyArray<number>> = []
-  const run = mailbox.run((items) => {
-    taken.push(items)
-    return handle(items)
-  })
-  return { mailbox, taken, fiber: yield* Effect.forkChild(run, { startImmediately: true }) }
-})
 
 describe("a function of a service", () => {
   const counting = () => {
@@ -53,73 +38,7 @@ describe("a function of a service", () => {
     }))
 })
 
-describe("a mailbox", () => {
-  it.effect("hands over the items of one task together, after that task", () =>
-    Effect.gen(function*() {
-      const { mailbox, taken } = yield* running(() => Effect.void)
-      for (const item of [1, 2]) mailbox.offer(item)
-      assert.deepStrictEqual(taken, [])
-      yield* settle
-      assert.deepStrictEqual(taken, [[1, 2]])
-    }))
-
-  it.effect("keeps later items until the work on the earlier ones has ended", () =>
-    Effect.gen(function*() {
-      const done = yield* Deferred.make<void>()
-      const { mailbox, taken } = yield* running(() => Deferred.await(done))
-      for (const item of [1, 2, 3]) yield* Effect.andThen(Effect.sync(() => mailbox.offer(item)), settle)
-      assert.deepStrictEqual(taken, [[1]])
-      yield* Deferred.succeed(done, undefined)
-      yield* settle
-      assert.deepStrictEqual(taken, [[1], [2, 3]])
-    }))
-
-  it.effect("lets other fibers run while its work keeps offering items", () =>
-    Effect.gen(function*() {
-      const { mailbox, taken } = yield* running(([item = 0]): Effect.Effect<void> => {
-        if (item < 1000) mailbox.offer(item + 1)
-        return Effect.void
-      })
-      mailbox.offer(1)
-      yield* settle
-      assert.isAbove(taken.length, 1)
-      assert.isBelow(taken.length, 100)
-    }))
-
-  it.effect("ends with the failure of its work, or with what the work throws", () =>
-    Effect.gen(function*() {
-      const failing = yield* running(() => Effect.fail("failed"))
-      const throwing = yield* running(() => {
-        throw "thrown"
-      })
-      for (const { mailbox } of [failing, throwing]) mailbox.offer(1)
-      assert.strictEqual(yield* Effect.flip(Fiber.join(failing.fiber)), "failed")
-      assert.strictEqual(yield* Effect.catchDefect(Fiber.join(throwing.fiber), Effect.succeed), "thrown")
-    }))
-
-  it.effect("handles nothing once it is closed or interrupted, not even waiting items", () =>
-    Effect.gen(function*() {
-      const closed = yield* running(() => Effect.void)
-      const interrupted = yield* running(() => Effect.void)
-      for (const { mailbox } of [closed, interrupted]) mailbox.offer(1)
-      closed.mailbox.close()
-      interrupted.fiber.interruptUnsafe()
-      yield* settle
-      assert.deepStrictEqual([closed.taken, interrupted.taken], [[], []])
-    }))
-})
-
 describe("a loop", () => {
-  it.effect("does not work in the AsyncLocalStorage of the caller that wakes it", () =>
-    Effect.gen(function*() {
-      const loop = new Eager.Loop()
-      const storage = new AsyncLocalStorage<string>()
-      const seen = [] as Array<unknown>
-      yield* Effect.forkChild(loop.run(() => void seen.push(storage.getStore())), { startImmediately: true })
-      storage.run("caller", () => loop.wake())
-      assert.deepStrictEqual(seen, [undefined, undefined])
-    }))
-
   it.effect("does all waiting pieces of work when it wakes once", () =>
     Effect.gen(function*() {
       const loop = new Eager.Loop()

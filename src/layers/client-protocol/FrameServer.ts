@@ -108,6 +108,22 @@ class Calls {
   }
 }
 
+/** The connection of this process that has sent most recently. */
+let latest: symbol | undefined
+
+/**
+ * Returns a function that says, for each chunk of a connection, whether the previous one came from
+ * it too. A lone client then waits for nobody, and many clients still share a turn.
+ */
+const makeIsAlone = (): () => boolean => {
+  const own = Symbol()
+  return () => {
+    const isAlone = latest === own
+    latest = own
+    return isAlone
+  }
+}
+
 /** Serves a connection. Returns the socket on which its RPCs arrive. */
 export const serve = (
   options: Omit<Options, "writer">,
@@ -118,7 +134,11 @@ export const serve = (
   const { reader, writer } = FrameSocket.rpcs(
     socket,
     calls.receive,
-    { stream, onRead: (incomplete) => void WebSocketRoute.completedBytes.set(stream, stream.bytesRead - incomplete) }
+    {
+      stream,
+      isUrgent: makeIsAlone(),
+      onRead: (incomplete) => void WebSocketRoute.completedBytes.set(stream, stream.bytesRead - incomplete)
+    }
   )
   return Socket.make({
     writer,

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Socket from "effect/socket/Socket"
 import { Buffer } from "node:buffer"
 import type { Duplex } from "node:stream"
+import { afterEvent } from "../../services/Handoffs.ts"
 import * as Keepable from "../../support/Keepable.ts"
 import { forEachChunk } from "../http/StreamReads.ts"
 import * as WebSocketRoute from "../http/WebSocketRoute.ts"
@@ -29,11 +30,11 @@ export class FrameWriter {
   }
 
   write(frame: Buffer): void {
-    if (this.#frames.push(frame) === 1) process.nextTick(() => this.#flush())
+    if (this.#frames.push(frame) === 1 && !afterEvent(this.#flush)) process.nextTick(this.#flush)
     this.#bytes += frame.length
   }
 
-  #flush(): void {
+  readonly #flush = (): void => {
     const frames = this.#frames
     const bytes = this.#bytes
     this.#frames = []
@@ -68,6 +69,8 @@ interface SocketOptions {
   readonly stream?: Duplex
   /** The encoded answer to a probe, for clients, which send probes; and monotonic milliseconds. */
   readonly alive?: { readonly pong: Uint8Array; readonly now: () => number }
+  /** See `forEachChunk`. */
+  readonly isUrgent?: () => boolean
   /** Called after each read with the number of bytes that wait for the rest of their frame. */
   readonly onRead?: (incompleteBytes: number) => void
 }
@@ -146,7 +149,7 @@ export const rpcs = (
 ): Socket.Socket =>
   Socket.make({
     reader: Effect.map(reader, ({ pull, upgrade }) => {
-      const { stream } = options
+      const { isUrgent, stream } = options
       const sorter = new Sorter(receive, options)
       const pulled = Effect.map(pull, (chunks) => sorter.add(chunks))
       const read = (chunk: Uint8Array): Effect.Effect<void> | undefined => {
@@ -156,7 +159,7 @@ export const rpcs = (
       const search = Effect.whileLoop({
         while: () => !sorter.isReady,
         // While the stream is full, `pull` waits.
-        body: () => stream === undefined || sorter.isFull ? pulled : forEachChunk(stream, read, pulled),
+        body: () => stream === undefined || sorter.isFull ? pulled : forEachChunk(stream, read, pulled, isUrgent),
         step: () => {}
       })
       return { upgrade, pull: Effect.flatMap(search, () => sorter.take()) }

@@ -3,40 +3,69 @@
  * handling a short message.
  */
 import * as Effect from "effect/Effect"
+import { Socket } from "node:net"
 import type { Duplex } from "node:stream"
+import { asEvent } from "../../services/Handoffs.ts"
 
 const events = ["readable", "end", "close"]
 
 /**
+ * Takes the chunks of a socket before they enter its buffer, from which each would need two more
+ * ticks. Returns the function that ends this. The stream's `data` event would be nearly as fast,
+ * but Effect's socket prevents it by listening for `readable`.
+ */
+const intercept = (stream: Duplex, take: (chunk: Uint8Array) => void): () => void => {
+  // Other streams deliver their next chunk only after this one has been read from the buffer.
+  if (!(stream instanceof Socket)) return () => {}
+  const { push } = stream
+  stream.push = (chunk: unknown, encoding) => {
+    if (!(chunk instanceof Uint8Array) || stream.readableLength > 0) return push.call(stream, chunk, encoding)
+    take(chunk)
+    return true
+  }
+  return () => void (stream.push = push)
+}
+
+/**
  * Calls `handle` for each chunk of `stream`, now and whenever there are more. Once `handle` returns
- * an effect, runs that. At the end of the stream, runs `ended`.
+ * an effect, runs that. At the end of the stream, runs `ended`. While `isUrgent`, a node handles
+ * each chunk at once, and otherwise together with those of other connections.
  */
 export const forEachChunk = <A, E>(
   stream: Duplex,
   handle: (chunk: Uint8Array) => Effect.Effect<A, E> | undefined,
-  ended: Effect.Effect<A, E>
+  ended: Effect.Effect<A, E>,
+  isUrgent: () => boolean = () => false
 ): Effect.Effect<A, E> => {
-  const next = (): Effect.Effect<A, E> | undefined => {
+  const attempt = (chunk: Uint8Array): Effect.Effect<A, E> | undefined => {
     try {
-      for (let chunk = stream.read(); chunk !== null; chunk = stream.read()) {
-        const last = handle(chunk)
-        if (last !== undefined) return last
-      }
+      return handle(chunk)
     } catch (defect) {
       return Effect.die(defect)
+    }
+  }
+  const next = (): Effect.Effect<A, E> | undefined => {
+    for (let chunk = stream.read(); chunk !== null; chunk = stream.read()) {
+      const last = attempt(chunk)
+      if (last !== undefined) return last
     }
     return stream.readableEnded || stream.destroyed ? ended : undefined
   }
   return Effect.callback((resume) => {
+    const restore = intercept(stream, (chunk) => {
+      if (isUrgent()) asEvent(() => endWith(attempt(chunk)))
+      else endWith(attempt(chunk))
+    })
     const stop = (): void => {
+      restore()
       for (const event of events) stream.off(event, onEvent)
     }
-    const onEvent = (): void => {
-      const last = next()
+    const endWith = (last: Effect.Effect<A, E> | undefined): void => {
       if (last === undefined) return
       stop()
       resume(last)
     }
+    const onEvent = (): void => endWith(next())
     for (const event of events) stream.on(event, onEvent)
     onEvent()
     return Effect.sync(stop)

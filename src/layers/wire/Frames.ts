@@ -6,6 +6,7 @@
  * ```
  */
 import { Buffer } from "node:buffer"
+import { countBytes } from "./Buffers.ts"
 import { readU32 } from "./Bytes.ts"
 import { ChunkBuffer } from "./ChunkBuffer.ts"
 
@@ -34,8 +35,20 @@ export const encode = (
   ...body: ReadonlyArray<Uint8Array>
 ): readonly [Uint8Array, ...Array<Uint8Array>] => {
   const head = Buffer.allocUnsafe(headBytes)
-  writeHead(head, kind, body.reduce((size, { length }) => size + length, 0))
+  writeHead(head, kind, countBytes(body))
   return [head, ...body]
+}
+
+/** Returns a frame in one buffer. */
+export const encodeJoined = (kind: number, body: ReadonlyArray<Uint8Array>): Buffer => {
+  const frame = Buffer.allocUnsafe(headBytes + countBytes(body))
+  writeHead(frame, kind, frame.length - headBytes)
+  let at = headBytes
+  for (const piece of body) {
+    frame.set(piece, at)
+    at += piece.length
+  }
+  return frame
 }
 
 /** Returns the same bytes as a plain array. Views on a `Buffer` take longer to make. */

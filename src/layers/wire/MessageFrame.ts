@@ -19,7 +19,8 @@ import { Buffer } from "node:buffer"
 import type { AppendEntries } from "../../domain/Message.ts"
 import { type Codec, codec } from "../../services/StateMachine.ts"
 import type { PeerMessage } from "../../services/Transport.ts"
-import { countBytes, joined, toBuffer } from "./Buffers.ts"
+import { countBytes, joined } from "./Buffers.ts"
+import { readF64, readU32 } from "./Bytes.ts"
 import { encodeInPieces } from "./EntryCodec.ts"
 import { toWire, WireMessage } from "./MessageCodec.ts"
 
@@ -83,7 +84,7 @@ const encodeParts = (parts: ReadonlyArray<Part>): ReadonlyArray<Uint8Array> => {
       from = at
     }
   }
-  if (from < at) all.push(written.subarray(from, at))
+  if (from < at) all.push(from === 0 ? written : written.subarray(from, at))
   return all
 }
 
@@ -105,12 +106,10 @@ export const encode = (messages: ReadonlyArray<WireMessage>): Uint8Array => join
 /** Reads a frame from beginning to end. */
 class Reader {
   readonly #frame: Uint8Array
-  readonly #numbers: Buffer
   #at = 0
 
   constructor(frame: Uint8Array) {
     this.#frame = frame
-    this.#numbers = toBuffer(frame)
   }
 
   get isAtEnd(): boolean {
@@ -125,15 +124,15 @@ class Reader {
   }
 
   kind(): number {
-    return this.#numbers.readUInt8(this.#take(1))
+    return this.#frame[this.#take(1)] ?? 0
   }
 
   number(): number {
-    return this.#numbers.readDoubleBE(this.#take(8))
+    return readF64(this.#frame, this.#take(8))
   }
 
   bytes(): Uint8Array {
-    const length = this.#numbers.readUInt32BE(this.#take(4))
+    const length = readU32(this.#frame, this.#take(4))
     const at = this.#take(length)
     // Return a plain Uint8Array, even if the frame is a Buffer, because `slice` of a Buffer does
     // not copy.

@@ -13,6 +13,7 @@ import * as Log from "../../domain/Log.ts"
 import type * as Numbering from "../../domain/Numbering.ts"
 import { type Admitted, type Answer, type Saved, Sessions, trimEvery } from "../../domain/Session.ts"
 import * as Eager from "../Eager.ts"
+import type { Handoffs } from "../Handoffs.ts"
 import * as CommandLevels from "../machine/CommandLevels.ts"
 import { isFailure, unreadable } from "../machine/Reply.ts"
 import { refusing } from "../machine/StartupCheck.ts"
@@ -294,21 +295,19 @@ const asked = <A>(offer: (done: Deferred.Deferred<A>) => void): Effect.Effect<A>
 /** The tasks between two yields. Eager work never yields by itself, as a fiber does. */
 const tasksMax = 64
 
-/** Performs the tasks in order, and lets the reads among them wait. Returns the starting time. */
-const performAll = Effect.fnUntracedEager(function*(
+/** Performs the tasks in order, and lets the reads among them wait. Eager. */
+const performAll = (
   tasks: ReadonlyArray<Task>,
   waiting: WaitingReads,
-  perform: (task: Exclude<Task, Read>) => Effect.Effect<void, StorageError>,
-  now: () => number
-) {
-  const beganMs = now()
-  for (const [i, task] of tasks.entries()) {
-    if (i % tasksMax === tasksMax - 1) yield* Effect.yieldNow
+  perform: (task: Exclude<Task, Read>) => Effect.Effect<void, StorageError>
+): Effect.Effect<void, StorageError> => {
+  let count = 0
+  return Eager.forEach(tasks.values(), (task) => {
     if (task._tag === "Read") waiting.add(task)
-    else yield* perform(task)
-  }
-  return beganMs
-})
+    const begun = task._tag === "Read" ? Effect.void : perform(task)
+    return ++count % tasksMax === 0 ? Effect.andThen(begun, Effect.yieldNow) : begun
+  })
+}
 
 /** Returns the members of an applier that need none of its state. */
 const offering = (
@@ -323,10 +322,13 @@ const offering = (
   renumber: (renumbering) => asked((done) => tasks.offer({ _tag: "Renumber", renumbering, done }))
 })
 
-type Given = Omit<Parts, "sessions" | "long" | "turns"> & { readonly restored: Restored }
+type Given = Omit<Parts, "sessions" | "long" | "turns"> & {
+  readonly restored: Restored
+  readonly handoffs: Handoffs
+}
 
-export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<Applier> {
-  const tasks = yield* Eager.mailbox<Task>()
+export const make = (given: Given): Applier => {
+  const tasks = given.handoffs.mailbox<Task>()
   let { last, level, sessions } = given.restored
   const long = new LongQueries(() => tasks.offer({ _tag: "Query" }))
   const turns = new FairReads(given.now)
@@ -376,11 +378,11 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   }
 
   const round = Effect.fnUntracedEager(function*(taken: ReadonlyArray<Task>) {
-    const beganMs = yield* performAll(taken, waiting, perform, parts.now)
+    const beganMs = parts.now()
+    yield* performAll(taken, waiting, perform)
     if (stop.index <= last.index) yield* stop.visit(last.index)
-    turns.waitedSince(beganMs)
     const ready = waiting.takeReady(last.index)
-    if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index)
+    if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index, beganMs)
     if (!turns.isEmpty) tasks.offer({ _tag: "Query" })
     long.start(last.index)
   })
@@ -392,6 +394,6 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
     sessions: () => sessions,
     run: refusing(tasks.run(round))
   }
-})
+}
 
 const noBytes = new Uint8Array(0)

@@ -65,10 +65,10 @@ export const make = Effect.fnUntraced(function*(
   const clocks = new MachineClocks({ ...node, machine, levels, clock })
   const windows = new WritePacing({ ...node, requests, run })
   const comparisons = new Comparisons({ ...node, transport, hashing: machine.stateHashing })
-  const onTurn = (latest: NodeState.NodeState): void => {
+  const onTurn = (latest: NodeState.NodeState, nowMs: number): void => {
     transport.useGrace?.(latest.graceMs)
     leaderless.observe(latest)
-    progress.observe(latest, isCutOff(latest, leaderless))
+    progress.observe(latest, isCutOff(latest, leaderless), nowMs)
     leadership.observe(latest)
     subscriptions.observe()
     levels.observe(latest)

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { type Command, isEmptyWrite, mergeWrites, type Send, type Write } from "../../domain/Command.ts"
 import { sizeBytes } from "../../domain/Entry.ts"
 import * as Eager from "../Eager.ts"
+import type { Handoffs } from "../Handoffs.ts"
 import type { Storage, StorageError } from "../Storage.ts"
 
 /** Commands that may be executed only when a write, and all earlier ones, are durable. */
@@ -31,8 +32,8 @@ const onlyAnswer = ({ then, write }: Job): Send | undefined => {
 
 export interface Persister {
   /**
-   * Queues a write. An empty write is a barrier: if nothing else is queued or being written, it is
-   * released at once. It is eager (`Eager.ts`).
+   * Queues a write. An empty write is a barrier, which is released at once if it depends on no
+   * unfinished write. It is eager (`Eager.ts`).
    */
   readonly submit: (write: Write, then: ReadonlyArray<Released>) => Effect.Effect<void>
   /** Returns whether the disk has yet to finish something. */
@@ -56,6 +57,7 @@ const groupBytesMax = 32 << 20
  * because a write can hold only one, and before its entries.
  */
 const groupJobs = (jobs: ReadonlyArray<Job>): ReadonlyArray<ReadonlyArray<Job>> => {
+  if (jobs.length === 1) return [jobs]
   const groups: Array<Array<Job>> = []
   let bytes = Infinity
   for (const job of jobs) {
@@ -70,13 +72,19 @@ const groupJobs = (jobs: ReadonlyArray<Job>): ReadonlyArray<ReadonlyArray<Job>> 
   return groups
 }
 
-export const make = Effect.fnUntraced(function*(
+/** Returns true if `job` only appends entries after those that `command` applies. */
+const isBeyond = ({ then, write }: Job, command: Released): boolean =>
+  command._tag === "Apply" && write.hardState === undefined && write.install === undefined
+  && (write.entries[0]?.index ?? 0) > command.to && then.every(({ _tag }) => _tag === "Send")
+
+export const make = (
+  handoffs: Handoffs,
   storage: Storage["Service"],
   release: (command: Released) => Effect.Effect<void>,
   onIdle: () => void,
   now: () => number
-) {
-  const jobs = yield* Eager.mailbox<Job>()
+): Persister => {
+  const jobs = handoffs.mailbox<Job>()
   let outstanding = 0
   let writingSinceMs = Infinity
   /** The last job in the queue. */
@@ -93,12 +101,15 @@ export const make = Effect.fnUntraced(function*(
     return true
   }
 
-  const releaseAll = Effect.fnUntracedEager(function*(then: ReadonlyArray<Released>) {
-    for (const command of then) yield* release(command)
-  })
+  const releaseAll = (then: ReadonlyArray<Released>): Effect.Effect<void> => Eager.forEach(then.values(), release)
 
   const submit: Persister["submit"] = (write, then) => {
     if (outstanding === 0 && isEmptyWrite(write)) return releaseAll(then)
+    // A follower learns of a commit with the next entries, and applies it while the disk works.
+    const only = outstanding === 1 ? last : undefined
+    if (only !== undefined && isEmptyWrite(write) && then.every((command) => isBeyond(only, command))) {
+      return releaseAll(then)
+    }
     const job: Job = { write, then }
     if (supersedes(job)) return Effect.void
     outstanding++
@@ -107,27 +118,28 @@ export const make = Effect.fnUntraced(function*(
     return Effect.void
   }
 
-  const writeAll = Effect.fnUntraced(function*(taken: ReadonlyArray<Job>) {
-    for (const group of groupJobs(taken)) {
-      const write = mergeWrites(group.map((job) => job.write))
-      writingSinceMs = now()
-      if (!isEmptyWrite(write)) yield* storage.persist(write)
+  const writeGroup = (group: ReadonlyArray<Job>): Effect.Effect<void, StorageError> => {
+    const write = mergeWrites(group.map((job) => job.write))
+    writingSinceMs = now()
+    const written = isEmptyWrite(write) ? Effect.void : Effect.suspend(() => storage.persist(write))
+    return Eager.andThen(written, () => {
       writingSinceMs = Infinity
-      for (const job of group) yield* releaseAll(job.then)
-      // Only now may a barrier be released at once, because everything before it has been released.
-      outstanding -= group.length
-    }
-    if (outstanding === 0) onIdle()
-  })
+      return Eager.andThen(Eager.forEach(group.values(), (job) => releaseAll(job.then)), () => {
+        // Only now may a barrier be released at once, because everything before it has been.
+        outstanding -= group.length
+        if (outstanding === 0) onIdle()
+        return Effect.void
+      })
+    })
+  }
 
-  const persister: Persister = {
+  return {
     submit,
     isBusy: () => outstanding > 0,
     writingSinceMs: () => writingSinceMs,
     run: jobs.run((taken) => {
       last = undefined
-      return writeAll(taken)
+      return Eager.forEach(groupJobs(taken).values(), writeGroup)
     })
   }
-  return persister
-})
+}

@@ -117,8 +117,16 @@ const answerRounds = Effect.fnUntraced(function*(parts: Parts, index: LogIndex) 
   } while (parts.turns.isDue)
 })
 
-/** Answers all reads without a team, and at least one slice of each team's reads. Eager. */
-export const answerReads = (parts: Parts, reads: ReadonlyArray<Read>, index: LogIndex): Effect.Effect<void> => {
+/**
+ * Answers all reads without a team, and at least one slice of each team's reads. They have waited
+ * for other work since `sinceMs`. Eager.
+ */
+export const answerReads = (
+  parts: Parts,
+  reads: ReadonlyArray<Read>,
+  index: LogIndex,
+  sinceMs: number
+): Effect.Effect<void> => {
   const { requests, turns } = parts
   const withoutTeam: Array<ReadyRead> = []
   for (const read of reads) {
@@ -129,6 +137,7 @@ export const answerReads = (parts: Parts, reads: ReadonlyArray<Read>, index: Log
       else turns.add({ id, present, team })
     }
   }
+  if (!turns.isEmpty) turns.waitedSince(sinceMs)
   const answered = answerSlice(parts, withoutTeam, index, Infinity)
   return turns.isEmpty ? answered : Effect.andThen(answered, answerRounds(parts, index))
 }

@@ -30,6 +30,7 @@ import { isLeader, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import { diskStallMs } from "../../domain/Settings.ts"
 import * as Step from "../../domain/Step.ts"
 import * as Eager from "../Eager.ts"
+import type { Handoffs } from "../Handoffs.ts"
 import type { Stall, Work } from "../status/NodeStatus.ts"
 import * as Timer from "../Timer.ts"
 import { DelayMonitor } from "./DelayMonitor.ts"
@@ -82,7 +83,7 @@ class Held {
   #bytes = 0
 
   takeOpenings(state: NodeState): ReadonlyArray<Event> {
-    return isAwaitingBeginning(state) ? [] : this.openings.splice(0)
+    return this.openings.length === 0 || isAwaitingBeginning(state) ? [] : this.openings.splice(0)
   }
 
   get isEmpty(): boolean {
@@ -113,27 +114,28 @@ class Held {
  * for each kind of read. Proposals go to `held`. So do requests for sessions while the cluster
  * takes no entries yet.
  */
-const gather = (events: ReadonlyArray<Event>, held: Held, holdsOpenings: boolean) => {
+const gather = (events: ReadonlyArray<Event>, held: Held, state: NodeState) => {
   const first: Array<Event> = []
-  const reads = new Map<ReadBy, Array<RequestId>>()
+  const reads: Array<{ _tag: "Read"; requestIds: Array<RequestId>; by: ReadBy }> = []
   let isDue = false
   for (const event of events) {
     if (event._tag === "Propose") held.add(event.proposals)
     else if (event._tag === "Read") {
       const { by, requestIds } = event
-      const same = reads.get(by)
-      if (same === undefined) reads.set(by, [...requestIds])
-      else for (const id of requestIds) same.push(id)
+      const same = reads.find((read) => read.by === by)
+      if (same === undefined) reads.push({ _tag: "Read", requestIds: [...requestIds], by })
+      else for (const id of requestIds) same.requestIds.push(id)
     } else if (event._tag === "Ticked") isDue = true
-    else if (event._tag === "OpenSession" && holdsOpenings) held.openings.push(event)
+    else if (event._tag === "OpenSession" && isAwaitingBeginning(state)) held.openings.push(event)
     else first.push(event)
   }
-  for (const [by, requestIds] of reads) first.push({ _tag: "Read", requestIds, by })
+  for (const read of reads) first.push(read)
   return { first, isDue }
 }
 
 interface Options {
   readonly initial: NodeState
+  readonly handoffs: Handoffs
   readonly step: typeof Step.step
   /** Monotonic milliseconds. */
   readonly now: () => number
@@ -147,7 +149,8 @@ interface Options {
   readonly applyStall: (nowMs: number, stallMs: number) => Stall | undefined
   /** Returns whether the disk has room for the log. */
   readonly hasRoom: () => boolean
-  readonly onTurn: (state: NodeState) => void
+  /** Called after each turn that is not routine (`isRoutine`). */
+  readonly onTurn: (state: NodeState, nowMs: number) => void
 }
 
 const stalledWork: Readonly<Record<Work, string>> = {
@@ -157,20 +160,18 @@ const stalledWork: Readonly<Record<Work, string>> = {
 }
 
 /**
- * Returns a function that checks whether the state machine has stalled. It logs a stall when it
- * begins, and again whenever its duration has doubled.
+ * Returns a function that logs a stall of the state machine when it begins, and again whenever its
+ * duration has doubled.
  */
-const makeStallCheck = ({ applyStall }: Options) => {
+const makeStallLog = ({ id }: NodeState) => {
   let reported: Stall | undefined
-  return ({ graceMs, id, settings }: NodeState, nowMs: number): Effect.Effect<boolean> => {
-    const stall = applyStall(nowMs, diskStallMs(settings) + graceMs)
-    if (stall === undefined) return Effect.succeed(false)
+  return (stall: Stall): Effect.Effect<void> => {
     const isSame = reported?.work === stall.work && reported.from === stall.from && reported.ms <= stall.ms
-    if (isSame && stall.ms < 2 * (reported?.ms ?? 0)) return Effect.succeed(true)
+    if (isSame && stall.ms < 2 * (reported?.ms ?? 0)) return Effect.void
     reported = stall
     const text = `the state machine has stalled: this server cannot lead until it has ${stalledWork[stall.work]}`
     const fields = { node: id, from: stall.from, to: stall.to, ms: Math.round(stall.ms) }
-    return Effect.as(Effect.annotateLogs(Effect.logWarning(text), fields), true)
+    return Effect.annotateLogs(Effect.logWarning(text), fields)
   }
 }
 
@@ -182,6 +183,14 @@ const makeStallCheck = ({ applyStall }: Options) => {
 const isDiskStalled = ({ diskWritingSinceMs, hasRoom }: Options, state: NodeState, nowMs: number): boolean =>
   nowMs - diskWritingSinceMs() >= diskStallMs(state.settings) + state.graceMs
   && (hasRoom() || state.commitIndex > state.lastApplied)
+
+/**
+ * Returns true if a leader has only confirmed reads or counted answers in a turn. The observers
+ * need not see that before its next heartbeat.
+ */
+const isRoutine = (before: NodeState, events: ReadonlyArray<Event>, after: NodeState): boolean =>
+  before.log === after.log && before.commitIndex === after.commitIndex && isLeader(before) && isLeader(after)
+  && events.every(({ _tag }) => _tag === "Received" || _tag === "Read")
 
 /** Decides when the waiting proposals become a batch. */
 const makePacing = ({ isDiskBusy, requests }: Options, held: Held) => {
@@ -228,11 +237,39 @@ const makeTiming = (
   return { arm, delays, timer }
 }
 
-export const make = Effect.fnUntraced(function*(options: Options) {
+/**
+ * Returns a function that yields the events of a turn. It chooses each one after the previous one
+ * has changed `state`.
+ */
+const makeEventsOf = (
+  options: Options,
+  state: () => NodeState,
+  held: Held,
+  pacing: ReturnType<typeof makePacing>,
+  delays: DelayMonitor
+) =>
+  function*(events: ReadonlyArray<Event>, nowMs: number, isApplyStalled: boolean): Generator<Event, void> {
+    const { first, isDue } = gather(events, held, state())
+    for (const event of first) yield event
+    for (const event of held.takeOpenings(state())) yield event
+    // A leader ticks with every heartbeat, so this check runs often enough. It comes before the
+    // proposals, so that they are refused at once if leadership ends.
+    if (isDue && isLeader(state()) && isDiskStalled(options, state(), nowMs)) yield diskStalled
+    if (isApplyStalled) yield applyStalled
+    if (!held.isEmpty && pacing.mayPropose(state(), nowMs)) {
+      pacing.proposed(nowMs)
+      yield { _tag: "Propose", proposals: held.take() }
+    }
+    // Time comes last: after a pause, what arrived meanwhile may show that nothing is overdue.
+    if (isDue) yield ticked
+    delays.observe(state(), isDue, nowMs)
+  }
+
+export const make = (options: Options): TurnLoop => {
   const { now, onTurn, requests, step } = options
   const held = new Held()
-  const isApplyStalled = makeStallCheck(options)
-  const inbox = yield* Eager.mailbox<Event>()
+  const logStall = makeStallLog(options.initial)
+  const inbox = options.handoffs.mailbox<Event>()
   let state = options.initial
   const pacing = makePacing(options, held)
   let isClosed = false
@@ -243,42 +280,30 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     inbox.offer(event)
   }
   const { arm, delays, timer } = makeTiming(options, pacing.heldUntilMs, () => offer(ticked))
+  const eventsOf = makeEventsOf(options, () => state, held, pacing, delays)
 
-  const take = Effect.fnUntracedEager(function*(event: Event, nowMs: number, interpret: Interpret) {
-    const stepped = step(state, event, nowMs)
-    state = stepped.state
-    if (event._tag === "Propose") proposed -= event.proposals.length
-    for (const command of stepped.commands) {
-      // Callers have been told that nothing more is taken. That must hold even in the middle of a
-      // turn.
-      if (isClosed) return yield* Effect.never
-      yield* interpret(command)
-    }
-  })
-
-  const turn = Effect.fnUntracedEager(function*(events: ReadonlyArray<Event>, interpret: Interpret) {
-    const { first, isDue } = gather(events, held, isAwaitingBeginning(state))
+  const turn = (events: ReadonlyArray<Event>, interpret: Interpret): Effect.Effect<void> => {
+    const before = state
     const nowMs = now()
-    for (const event of delays.eventsFor(state, nowMs)) yield* take(event, nowMs, interpret)
-    for (const event of first) yield* take(event, nowMs, interpret)
-    for (const event of held.takeOpenings(state)) yield* take(event, nowMs, interpret)
-    // A leader has a turn with every heartbeat, so this check runs often enough. It comes before
-    // the proposals, so that they are refused at once if leadership ends.
-    if (isLeader(state) && isDiskStalled(options, state, nowMs)) yield* take(diskStalled, nowMs, interpret)
-    if (yield* isApplyStalled(state, nowMs)) yield* take(applyStalled, nowMs, interpret)
-    if (!held.isEmpty && pacing.mayPropose(state, nowMs)) {
-      pacing.proposed(nowMs)
-      yield* take({ _tag: "Propose", proposals: held.take() }, nowMs, interpret)
-    }
-    // Time comes last: after a pause, what arrived meanwhile may show that nothing is overdue.
-    if (isDue) yield* take(ticked, nowMs, interpret)
-    delays.observe(state, isDue, nowMs)
-    onTurn(state)
-    requests.expire(nowMs)
-    arm(state)
-  })
+    const news = delays.eventsFor(state, nowMs)
+    const stall = options.applyStall(nowMs, diskStallMs(state.settings) + delays.graceMs(nowMs))
+    const all = news.length === 0 ? events : [...news, ...events]
+    const taken = Eager.forEach(eventsOf(all, nowMs, stall !== undefined), (event) => {
+      const stepped = step(state, event, nowMs)
+      state = stepped.state
+      if (event._tag === "Propose") proposed -= event.proposals.length
+      // Callers have been told that nothing more is taken. That must hold even within a turn.
+      return Eager.forEach(stepped.commands.values(), (command) => isClosed ? Effect.never : interpret(command))
+    })
+    return Eager.andThen(taken, () => {
+      if (!isRoutine(before, all, state)) onTurn(state, nowMs)
+      requests.expire(nowMs)
+      arm(state)
+      return stall === undefined ? Effect.void : logStall(stall)
+    })
+  }
 
-  const loop: TurnLoop = {
+  return {
     offer,
     state: () => state,
     hasProposals: () => proposed > 0,
@@ -296,5 +321,4 @@ export const make = Effect.fnUntraced(function*(options: Options) {
       inbox.close()
     }
   }
-  return loop
-})
+}

@@ -99,10 +99,9 @@ export class LogProgress {
   }
 
   /** Call it after each turn. `isCutOff` means no leader for longer than an election takes. */
-  observe(state: NodeState, isCutOff: boolean): void {
+  observe(state: NodeState, isCutOff: boolean, nowMs = this.#parts.now()): void {
     if (isCutOff) this.#fallBehind()
     if (knownLeader(state) === undefined) return
-    const nowMs = this.#parts.now()
     const absentMs = nowMs - this.#ledMs
     this.#ledMs = nowMs
     // Elections and pauses of this process neither count in full nor end a standstill.

@@ -1,12 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import { Socket } from "node:net"
 import { Duplex } from "node:stream"
 import { forEachChunk } from "../../../src/layers/http/StreamReads.ts"
 
 /** Returns a stream, and a reader that collects its text until a chunk contains a full stop. */
-const reading = () => {
-  const stream = new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => done() })
+const reading = (stream = new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => done() })) => {
   const texts: Array<string> = []
   const read = forEachChunk(
     stream,
@@ -26,6 +26,20 @@ const turned = Effect.promise(() => new Promise<void>((resolve) => setImmediate(
 const forked = <A>(effect: Effect.Effect<A>) => Effect.forkChild(effect, { startImmediately: true })
 
 describe("the chunks of a stream", () => {
+  it.live("pass the buffer of a socket only while no reader waits", () =>
+    Effect.gen(function*() {
+      const { read, stream, texts } = reading(new Socket())
+      const first = yield* forked(read)
+      for (const text of ["a", "b.", "c"]) stream.push(Buffer.from(text))
+      assert.deepStrictEqual(texts, ["a", "b."])
+      assert.strictEqual(yield* Fiber.join(first), "stopped")
+      const second = yield* forked(read)
+      stream.push(Buffer.from("d"))
+      stream.push(null)
+      assert.strictEqual(yield* Fiber.join(second), "ended")
+      assert.deepStrictEqual(texts, ["a", "b.", "c", "d"])
+    }))
+
   it.live("are handled as they arrive, until one needs an effect; the next reader continues", () =>
     Effect.gen(function*() {
       const { read, stream, texts } = reading()

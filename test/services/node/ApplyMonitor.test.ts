@@ -217,7 +217,8 @@ describe("the log of a server whose state machine has stalled", () => {
       yield* proposed(cluster, "n1", "a")
       yield* TestClock.adjust("3 seconds")
       const at = `${lastApplied + 1}..${lastApplied + 1}`
-      assert.deepStrictEqual(lines, [`${at} 600`, `${at} 1200`, `${at} 2400`])
+      // The leader looks with each heartbeat: 5 ms after the command, and then every 50 ms.
+      assert.deepStrictEqual(lines, [`${at} 605`, `${at} 1255`, `${at} 2555`])
     }).pipe(Effect.provide(Logger.layer([logger])))
   })
 })

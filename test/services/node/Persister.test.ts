@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { emptyWrite, type Write } from "../../../src/domain/Command.ts"
 import { ofVoters } from "../../../src/domain/Configuration.ts"
 import { command, type Entry, sizeBytes } from "../../../src/domain/Entry.ts"
+import * as Handoffs from "../../../src/services/Handoffs.ts"
 import * as Persister from "../../../src/services/node/Persister.ts"
 import { noKnownDisks, Storage } from "../../../src/services/Storage.ts"
 
@@ -45,7 +46,8 @@ const started = Effect.gen(function*() {
     compact: notAsked,
     persist: (write) => Effect.andThen(Deferred.await(go), Effect.sync(() => void writes.push(write)))
   })
-  const persister = yield* Persister.make(
+  const persister = Persister.make(
+    yield* Handoffs.make,
     storage,
     (released_) =>
       Effect.sync(() => {
@@ -70,6 +72,29 @@ const installing = (index: number): Write => ({
 })
 
 describe("the persist loop", () => {
+  it.effect.each(
+    [
+      ["later entries", [writeOf(entry(5, 1))], [4]],
+      ["its own entry", [writeOf(entry(4, 1), entry(5, 1))], []],
+      ["its own entry, and then later ones", [writeOf(entry(4, 1)), writeOf(entry(5, 1))], []],
+      ["a new term", [{ ...writeOf(entry(5, 1)), hardState: { term: 2, votedFor: undefined } }], []],
+      ["a snapshot", [{ ...installing(4), entries: [entry(5, 1)] }], []]
+    ] as const
+  )(
+    "applies a commit early only if it is durable, beside a write of %s",
+    ([, writes, early]) =>
+      Effect.gen(function*() {
+        const { go, persister, released, settled } = yield* started
+        for (const write of writes) yield* persister.submit(write, [answer("n2", 1)])
+        yield* persister.submit(emptyWrite, [apply(4)])
+        yield* settled
+        assert.deepStrictEqual(released, [...early])
+        yield* Deferred.succeed(go, undefined)
+        yield* settled
+        assert.deepStrictEqual(released, [4])
+      })
+  )
+
   it.effect("reports when the current write began, from its beginning to its end", () =>
     Effect.gen(function*() {
       const { go, now, persister, settled } = yield* started

@@ -8,6 +8,7 @@ import * as TestClock from "effect/testing/TestClock"
 import type { Command } from "../../../src/domain/Command.ts"
 import { type Event, ticked } from "../../../src/domain/Event.ts"
 import type { step } from "../../../src/domain/Step.ts"
+import * as Handoffs from "../../../src/services/Handoffs.ts"
 import { PendingRequests } from "../../../src/services/node/PendingRequests.ts"
 import * as TurnLoop from "../../../src/services/node/TurnLoop.ts"
 import { leading } from "../../domain/Changes.ts"
@@ -34,7 +35,8 @@ const looping = Effect.fnUntraced(function*(commands: ReadonlyArray<Command>, in
   }
   const requests = new PendingRequests({ timeoutMs: 1000, waitingMax: 10, waitingBytesMax: 1000 })
   const clock = yield* Clock.Clock
-  const loop = yield* TurnLoop.make({
+  const loop = TurnLoop.make({
+    handoffs: yield* Handoffs.make,
     initial,
     step: taking,
     now: () => Number(clock.monotonicTimeNanosUnsafe()) / 1e6,
@@ -134,7 +136,7 @@ describe("proposals", () => {
 })
 
 describe("a disk that is at one write for two election timeouts", () => {
-  it.effect("is reported to a leader with every turn, before the waiting proposals, and to no other server", () =>
+  it.effect("is reported to a leader with every tick, before the waiting proposals, and to no other server", () =>
     Effect.gen(function*() {
       for (
         const [initial, expected] of [[leading().state("n1"), ["DiskStalled", "Propose"]], [node(), [
@@ -146,13 +148,17 @@ describe("a disk that is at one write for two election timeouts", () => {
         const clock = yield* Clock.Clock
         given.diskWritingSinceMs = Number(clock.monotonicTimeNanosUnsafe()) / 1e6
         yield* TestClock.adjust(599)
+        loop.offer({ _tag: "Ticked" })
+        yield* settle
+        yield* TestClock.adjust(1)
+        // After a pause of the process, a message may be handled before the end of the write.
         loop.offer(heard)
         yield* settle
-        assert.deepStrictEqual(seen.splice(0).map(({ _tag }) => _tag), ["Received"])
-        yield* TestClock.adjust(1)
+        assert.deepStrictEqual(seen.splice(0).map(({ _tag }) => _tag), ["Ticked", "Received"])
+        loop.offer({ _tag: "Ticked" })
         loop.offer(propose(1))
         yield* settle
-        assert.deepStrictEqual(seen.map(({ _tag }) => _tag), [...expected])
+        assert.deepStrictEqual(seen.map(({ _tag }) => _tag), [...expected, "Ticked"])
       }
     }))
 })
@@ -166,13 +172,14 @@ describe("a disk that is full", () => {
       given.hasRoom = false
       given.diskWritingSinceMs = Number(clock.monotonicTimeNanosUnsafe()) / 1e6
       yield* TestClock.adjust(60_000)
-      loop.offer(heard)
+      loop.offer({ _tag: "Ticked" })
       yield* settle
-      assert.deepStrictEqual(seen.splice(0).map(({ _tag }) => _tag), ["Received"])
+      assert.deepStrictEqual(seen.splice(0).map(({ _tag }) => _tag), ["Ticked"])
       given.commitIndex += 1
       loop.offer(heard)
+      loop.offer({ _tag: "Ticked" })
       yield* settle
-      assert.deepStrictEqual(seen.map(({ _tag }) => _tag), ["Received", "DiskStalled"])
+      assert.deepStrictEqual(seen.map(({ _tag }) => _tag), ["Received", "DiskStalled", "Ticked"])
     }))
 })
 

@@ -15,7 +15,7 @@
  */
 import * as Frames from "../../wire/Frames.ts"
 
-export { encode, type Frame, joinedBytesMax } from "../../wire/Frames.ts"
+export { encode, encodeJoined, type Frame, joinedBytesMax } from "../../wire/Frames.ts"
 
 /** The protocol name of the HTTP upgrade. */
 export const protocol = "titan-raft"

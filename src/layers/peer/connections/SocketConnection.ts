@@ -13,11 +13,12 @@ import * as Schema from "effect/Schema"
 import * as Socket from "effect/socket/Socket"
 import type { X509Certificate } from "node:crypto"
 import type { Duplex } from "node:stream"
+import * as Eager from "../../../services/Eager.ts"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import * as NodeHttpClient from "../../http/platform/NodeHttpClient.ts"
 import * as StreamReads from "../../http/StreamReads.ts"
 import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
-import { countBytes, joined } from "../../wire/Buffers.ts"
+import { countBytes } from "../../wire/Buffers.ts"
 import type { InboundPeers } from "./InboundPeers.ts"
 import { KeepAlive, watch } from "./KeepAlive.ts"
 import { agentOptions, type ConnectOptions, describe, parseAddress, type PeerConnection } from "./PeerConnection.ts"
@@ -81,14 +82,14 @@ class Arrived {
 
   /** Handles the frames of `stream` as they arrive, until one needs an effect, and runs that. */
   handleAll(stream: Duplex, handle: Handle, ended: Effect.Effect<void, unknown>): Effect.Effect<void, unknown> {
-    return StreamReads.forEachChunk(stream, (chunk) => this.add(chunk) ?? this.handle(handle), ended)
+    return StreamReads.forEachChunk(stream, (chunk) => this.add(chunk) ?? this.handle(handle), ended, () => true)
   }
 }
 
-const write = (writer: Socket.Writer, kind: number, body: ReadonlyArray<Uint8Array>) => {
-  const pieces = PeerFrames.encode(kind, ...body)
-  return countBytes(pieces) <= PeerFrames.joinedBytesMax ? writer.write(joined(pieces)) : writer.writeAll(pieces)
-}
+const write = (writer: Socket.Writer, kind: number, body: ReadonlyArray<Uint8Array>) =>
+  countBytes(body) <= PeerFrames.joinedBytesMax
+    ? writer.write(PeerFrames.encodeJoined(kind, body))
+    : writer.writeAll(PeerFrames.encode(kind, ...body))
 
 /**
  * Reads and writes frames on a connection for as long as the scope lasts, and no longer. Bytes that
@@ -150,10 +151,19 @@ const refusalOr = (frame: PeerFrames.Frame | undefined): Effect.Effect<never, un
 /** Opens the bare connection behind a URL. */
 const open = Effect.fnUntraced(function*(options: ConnectOptions) {
   const { httpUrl: url } = yield* parseAddress(options)
-  const client = yield* NodeHttpClient.make(agentOptions(options))
+  let stream: Duplex | undefined
+  const client = yield* NodeHttpClient.make(agentOptions(options), (opened) => void (stream = opened))
   const response = yield* client.execute(HttpClientRequest.upgrade(HttpClientRequest.get(url), PeerFrames.protocol))
-  return yield* response.upgrade
+  return { socket: yield* response.upgrade, stream }
 })
+
+/** Writes a short frame without a fiber, if nothing waits before it. Returns whether it did. */
+const writeAtOnce = (stream: Duplex | undefined, messages: ReadonlyArray<Uint8Array>): boolean => {
+  if (stream?.writable !== true || stream.writableLength > 0) return false
+  if (countBytes(messages) > PeerFrames.joinedBytesMax) return false
+  stream.write(PeerFrames.encodeJoined(kinds.messages, messages))
+  return true
+}
 
 /** Replaces the error of a closed socket with words for the log. */
 const ending = (cause: Cause.Cause<unknown>): Cause.Cause<unknown> => {
@@ -167,7 +177,7 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   const clock = yield* Clock.Clock
   const now = () => monotonicMs(clock)
   const broken = Deferred.makeUnsafe<never, unknown>()
-  const socket = yield* Effect.timeout(open(options), options.connectTimeoutMs)
+  const { socket, stream } = yield* Effect.timeout(open(options), options.connectTimeoutMs)
   const { first, forEach, send } = yield* framed(socket, WebSocketRoute.frameBytesMax)
   yield* send(kinds.hello, hellos.encode(options.hello))
   const answer = yield* first
@@ -203,7 +213,7 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
     welcome,
     broken,
     deliver: ask,
-    notify: (messages) => send(kinds.messages, ...messages)
+    notify: Eager.lazy((messages) => writeAtOnce(stream, messages) ? Effect.void : send(kinds.messages, ...messages))
   } satisfies PeerConnection
 }, (effect, options) => Effect.timeout(effect, options.connectTimeoutMs * 2))
 

@@ -17,6 +17,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { AppendEntries } from "../../../domain/Message.ts"
+import * as Eager from "../../../services/Eager.ts"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import { countBytes } from "../../wire/Buffers.ts"
 import * as MessageFrame from "../../wire/MessageFrame.ts"
@@ -50,8 +51,10 @@ export const sendAll = Effect.fnUntraced(
   function*(
     state: TransportState,
     outbox: Outbox.Outbox,
-    { broken, deliver, notify, welcome }: PeerConnection.PeerConnection
+    connection: PeerConnection.PeerConnection
   ) {
+    const { broken, deliver, welcome } = connection
+    const notify = Eager.of(connection, "notify")
     const clock = yield* Clock.Clock
     const window = new SendWindow(state.limits)
     const traffic = state.traffic.of(outbox.peer)

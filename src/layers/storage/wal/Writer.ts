@@ -16,6 +16,7 @@ import type * as Scope from "effect/Scope"
 import { Buffer } from "node:buffer"
 import type { HardState, Start } from "../../../domain/Command.ts"
 import type { Entry, EntryId } from "../../../domain/Entry.ts"
+import { asEvent } from "../../../services/Handoffs.ts"
 import { type Identity, type Space, StorageError } from "../../../services/Storage.ts"
 import { fullPauseMs } from "../Limits.ts"
 import { DiskSpace, type WhileFull } from "./DiskSpace.ts"
@@ -363,7 +364,7 @@ const makeWriteRecord = (
         advance(state, record, parts)
         const line = options.watch.wrote(record.bytes, beganMs, performance.now())
         const done = line === undefined ? outcome() : Effect.andThen(line, outcome())
-        resume(room.isMissing("Write") ? Effect.andThen(room.found("Write"), done) : done)
+        asEvent(() => resume(room.isMissing("Write") ? Effect.andThen(room.found("Write"), done) : done))
       })
     })
   return write

@@ -1,0 +1,125 @@
+/**
+ * Passes work between the loops of one node without a trip through the event loop. An event from a
+ * socket or the disk then takes one callback, from its arrival through `step` to the next write.
+ */
+import * as Effect from "effect/Effect"
+import type { SchedulerDispatcher } from "effect/Scheduler"
+import * as Eager from "./Eager.ts"
+
+type Task = () => void
+
+/** The tasks that follow the present call of `asEvent`. */
+let following: Array<Task> | undefined
+
+/**
+ * Calls `handle`, and then does the work that it has passed on. Only callbacks of Node's event loop
+ * may use it, because other callers may be in the middle of a change.
+ */
+export const asEvent = (handle: Task): void => {
+  if (following !== undefined) return handle()
+  const tasks = following = [handle]
+  let begun = 0
+  try {
+    while (begun < tasks.length) tasks[begun++]?.()
+  } finally {
+    following = undefined
+    // A program may survive an exception, and its nodes must not wait for ever then.
+    while (begun < tasks.length) queueMicrotask(tasks[begun++] as Task)
+  }
+}
+
+/** Runs `task` at the end of the present event. Returns false if there is none. */
+export const afterEvent = (task: Task): boolean => following?.push(task) !== undefined
+
+/** A queue whose loop takes all waiting items at once. */
+export interface Mailbox<A> {
+  /** Queues an item. The loop takes it after the present task or event, never in this call. */
+  readonly offer: (item: A) => void
+  /** Passes the waiting items to the eager function `handle`, whenever its last work has ended. */
+  readonly run: <E>(handle: (items: ReadonlyArray<A>) => Effect.Effect<void, E>) => Effect.Effect<never, E>
+  /** Drops the waiting items and all later ones. */
+  readonly close: () => void
+}
+
+/** The most loops that work in a row. A write needs four: turn, persist, apply and turn. */
+const handoffsMax = 6
+
+const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
+
+/** Binds `task` to the present async context, so that it never sees its caller's context. */
+const inPresentContext = (task: Task): Task => {
+  // The test kit takes resources with other names for waits in real time.
+  const resource = hooks && new hooks.AsyncResource("effect/Fiber")
+  return resource === undefined ? task : () => resource.runInAsyncScope(task)
+}
+
+/** The mailboxes of one node. */
+export class Handoffs {
+  readonly #dispatcher: SchedulerDispatcher
+  readonly #due: Array<Task> = []
+  /** True if `#runDue` is running or will run. */
+  #isPlanned = false
+  #running: Task | undefined
+  #handoffsLeft = 0
+  /** The latest event that has run these loops. Each does so once, so that it ends. */
+  #event: typeof following
+
+  constructor(dispatcher: SchedulerDispatcher) {
+    this.#dispatcher = dispatcher
+  }
+
+  readonly #runDue: Task = inPresentContext(() => {
+    this.#handoffsLeft = handoffsMax
+    try {
+      while (this.#due.length > 0 && this.#handoffsLeft-- > 0) {
+        this.#running = this.#due.shift()
+        this.#running?.()
+      }
+    } finally {
+      this.#running = undefined
+      this.#isPlanned = this.#due.length > 0
+      if (this.#isPlanned) this.#dispatcher.scheduleTask(this.#runDue, 0)
+    }
+  })
+
+  #add(task: Task): void {
+    this.#due.push(task)
+    // A loop gives itself work in order to let timers and connections go first.
+    if (task === this.#running) this.#handoffsLeft = 0
+    if (this.#isPlanned) return
+    this.#isPlanned = true
+    if (this.#event !== following && afterEvent(this.#runDue)) this.#event = following
+    else this.#dispatcher.scheduleTask(this.#runDue, 0)
+  }
+
+  mailbox<A>(): Mailbox<A> {
+    const loop = new Eager.Loop()
+    let items: Array<A> = []
+    let isDue = false
+    let isClosed = false
+    const onDue = (): void => {
+      isDue = true
+      loop.wake()
+    }
+    const takeAll = (): ReadonlyArray<A> => {
+      const taken = items
+      items = []
+      isDue = false
+      return taken
+    }
+    return {
+      offer: (item) => {
+        if (!isClosed && items.push(item) === 1) this.#add(onDue)
+      },
+      run: (handle) => loop.run(() => isDue && !isClosed ? handle(takeAll()) : undefined),
+      close: () => {
+        isClosed = true
+        items = []
+      }
+    }
+  }
+}
+
+export const make: Effect.Effect<Handoffs> = Effect.withFiber((fiber) =>
+  Effect.succeed(new Handoffs(fiber.currentDispatcher))
+)
