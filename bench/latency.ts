@@ -4,10 +4,10 @@
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import { connect } from "../src/promise.ts"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
 import * as Directory from "./directory.ts"
 import * as Minimal from "./minimal.ts"
+import * as SingleRequests from "./singleRequests.ts"
 import * as Table from "./table.ts"
 
 interface Options {
@@ -33,33 +33,12 @@ type Name = typeof rows[number]["name"]
 /** How long the first requests to new servers are measured. */
 const firstSeconds = 1
 
-const value = "x".repeat(100)
-
 /** Starts three servers with one key and one row, and returns the requests to them. */
 const startCluster = Effect.fnUntraced(function*({ nodeOptions }: Options) {
   const root = yield* Directory.make
   const cluster = yield* LocalCluster.make({ size: 3, root, nodeOptions, args: ["--database", "app"] })
   yield* Effect.orDie(cluster.leader)
-  const titan = yield* Effect.acquireRelease(
-    Effect.sync(() => connect({ endpoints: cluster.urls, deadlineMs: 30_000 })),
-    (client) => Effect.promise(() => client.close())
-  )
-  const database = titan.database("app")
-  const queue = titan.queue("jobs")
-  const requests: Record<Name, Request> = {
-    put: () => titan.put("key", value),
-    "add a job": () => queue.add(value),
-    "insert a row": () => database.run("insert into notes (text) values (?)", [value]),
-    "take and release a lock": () => titan.lock("lock", () => {}),
-    get: () => titan.get("key"),
-    "select a row": () => database.get("select text from notes where id = ?", [1])
-  }
-  yield* Effect.promise(async () => {
-    await database.run("create table notes (id integer primary key, text text)")
-    await requests["insert a row"]()
-    await requests.put()
-  })
-  return requests
+  return yield* SingleRequests.make(cluster.urls)
 })
 
 /** Repeats a request, and returns the time of each in microseconds. */

@@ -6,6 +6,7 @@
  *   (repeatable), and `--rate` for an open loop
  * - `latency`: the time of one request at a time, on warm and on new servers, beside `minimal`.
  *   `--seconds` is the warm-up of each request, and a round lasts a second
+ * - `calls`: the function calls of these requests in each process; `--json` lists them by file
  * - `snapshot`: the effect of a snapshot of 1,000,000 keys on a node under 20,000 puts/s
  * - `elections`: whether three servers that take such snapshots at the same time during puts hold
  *   elections
@@ -74,6 +75,7 @@ import { mkdirSync, writeFileSync } from "node:fs"
 import { cpus } from "node:os"
 import { parseArgs } from "node:util"
 import * as Busy from "./busy.ts"
+import * as Calls from "./calls.ts"
 import * as CatchUp from "./catchUp.ts"
 import * as Cluster from "./cluster.ts"
 import * as Coordination from "./coordination.ts"
@@ -183,6 +185,7 @@ const benches = {
     rate: flags.rate === undefined ? undefined : Number(flags.rate)
   }),
   coordination: Coordination.bench(options),
+  calls: Calls.bench,
   latency: Latency.bench(options),
   leases: Leases.bench(options),
   locks: Locks.bench(options),
