@@ -15,7 +15,7 @@
  * If the proposals reach `heldBytesMax`, they go to the core, which refuses them.
  */
 import * as Effect from "effect/Effect"
-import type { Command } from "../../domain/Command.ts"
+import { type Command, isEmptyWrite, type Send } from "../../domain/Command.ts"
 import * as Compaction from "../../domain/Compaction.ts"
 import {
   applyStalled,
@@ -192,6 +192,17 @@ const isRoutine = (before: NodeState, events: ReadonlyArray<Event>, after: NodeS
   before.log === after.log && before.commitIndex === after.commitIndex && isLeader(before) && isLeader(after)
   && events.every(({ _tag }) => _tag === "Received" || _tag === "Read")
 
+/**
+ * Returns true if a follower answers a heartbeat twice: at once, and with a higher index after
+ * earlier writes. With an idle disk, the second answer leaves at once too, and is enough.
+ */
+const answersTwice = ([first, second]: ReadonlyArray<Command>): boolean =>
+  first?._tag === "Send" && second?._tag === "Persist" && isEmptyWrite(second.write)
+  && isMatch(first) && second.then.some((later) => later.to === first.to && isMatch(later))
+
+const isMatch = ({ message }: Send): boolean =>
+  message._tag === "AppendEntriesResponse" && message.result._tag === "Matched"
+
 /** Decides when the waiting proposals become a batch. */
 const makePacing = ({ isDiskBusy, requests }: Options, held: Held) => {
   let proposedMs = -Infinity
@@ -292,8 +303,10 @@ export const make = (options: Options): TurnLoop => {
       const stepped = step(state, event, nowMs)
       state = stepped.state
       if (event._tag === "Propose") proposed -= event.proposals.length
+      const isRepeated = answersTwice(stepped.commands) && !options.isDiskBusy()
+      const commands = isRepeated ? stepped.commands.slice(1) : stepped.commands
       // Callers have been told that nothing more is taken. That must hold even within a turn.
-      return Eager.forEach(stepped.commands.values(), (command) => isClosed ? Effect.never : interpret(command))
+      return Eager.forEach(commands.values(), (command) => isClosed ? Effect.never : interpret(command))
     })
     return Eager.andThen(taken, () => {
       if (!isRoutine(before, all, state)) onTurn(state, nowMs)

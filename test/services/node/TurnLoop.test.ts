@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import type { Command } from "../../../src/domain/Command.ts"
 import { type Event, ticked } from "../../../src/domain/Event.ts"
-import type { step } from "../../../src/domain/Step.ts"
+import { step } from "../../../src/domain/Step.ts"
 import * as Handoffs from "../../../src/services/Handoffs.ts"
 import { PendingRequests } from "../../../src/services/node/PendingRequests.ts"
 import * as TurnLoop from "../../../src/services/node/TurnLoop.ts"
@@ -148,19 +148,45 @@ describe("a disk that is at one write for two election timeouts", () => {
         const clock = yield* Clock.Clock
         given.diskWritingSinceMs = Number(clock.monotonicTimeNanosUnsafe()) / 1e6
         yield* TestClock.adjust(599)
-        loop.offer({ _tag: "Ticked" })
+        loop.offer(ticked)
         yield* settle
         yield* TestClock.adjust(1)
         // After a pause of the process, a message may be handled before the end of the write.
         loop.offer(heard)
         yield* settle
         assert.deepStrictEqual(seen.splice(0).map(({ _tag }) => _tag), ["Ticked", "Received"])
-        loop.offer({ _tag: "Ticked" })
+        loop.offer(ticked)
         loop.offer(propose(1))
         yield* settle
         assert.deepStrictEqual(seen.map(({ _tag }) => _tag), [...expected, "Ticked"])
       }
     }))
+})
+
+describe("a heartbeat beyond the applied entries", () => {
+  it.effect.each([[false, ["Persist"]], [true, ["Send", "Persist"]]] as const)(
+    "gets an early answer only if the disk is busy: %j",
+    ([isDiskBusy, expected]) =>
+      Effect.gen(function*() {
+        const follower = node({ terms: [1] })
+        const prev = { term: 1, index: 1 }
+        const heartbeat = received("n2", {
+          _tag: "AppendEntries",
+          term: 1,
+          prev,
+          entries: [],
+          leaderCommit: 0,
+          round: 1
+        })
+        const { given, loop } = yield* looping(step(step(follower, heartbeat, 0).state, heartbeat, 0).commands)
+        const done: Array<string> = []
+        yield* Effect.forkChild(loop.run(({ _tag }) => Effect.sync(() => void done.push(_tag))))
+        given.isDiskBusy = isDiskBusy
+        loop.offer(heartbeat)
+        yield* settle
+        assert.deepStrictEqual(done, [...expected])
+      })
+  )
 })
 
 describe("a disk that is full", () => {
@@ -172,12 +198,12 @@ describe("a disk that is full", () => {
       given.hasRoom = false
       given.diskWritingSinceMs = Number(clock.monotonicTimeNanosUnsafe()) / 1e6
       yield* TestClock.adjust(60_000)
-      loop.offer({ _tag: "Ticked" })
+      loop.offer(ticked)
       yield* settle
       assert.deepStrictEqual(seen.splice(0).map(({ _tag }) => _tag), ["Ticked"])
       given.commitIndex += 1
       loop.offer(heard)
-      loop.offer({ _tag: "Ticked" })
+      loop.offer(ticked)
       yield* settle
       assert.deepStrictEqual(seen.map(({ _tag }) => _tag), ["Received", "DiskStalled", "Ticked"])
     }))
