@@ -4,6 +4,7 @@
  * Finalizers run one after the other. Without a cluster, their limits would add up until a service
  * manager kills the program. So the waits of one client that expire in a row share one limit.
  */
+import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 
@@ -26,19 +27,28 @@ export interface Client {
 
 const rows = new WeakMap<object, { readonly beganMs: number; readonly expiredMs: number }>()
 
+interface Deadline {
+  readonly duration: number
+  /** Notes that the wait has expired. */
+  readonly orElse: () => Effect.Effect<void>
+}
+
+/** Returns the deadline of a wait that begins now. */
+export const deadlineOf = ({ lease: client }: Client, limitMs: number, clock: Clock.Clock): Deadline => {
+  const nowMs = monotonicMs(clock)
+  const row = rows.get(client)
+  const isInRow = row !== undefined && nowMs - row.expiredMs <= gapMs && nowMs - row.beganMs < rowMsMax
+  const beganMs = isInRow ? row.beganMs : nowMs
+  return {
+    duration: Math.min(limitMs, Math.max(shortestMs, beganMs + Math.max(totalMs, limitMs) - nowMs)),
+    orElse: () => Effect.sync(() => void rows.set(client, { beganMs, expiredMs: monotonicMs(clock) }))
+  }
+}
+
 /** Runs `wait`, and interrupts it after `limitMs`, or earlier if other waits have just expired. */
 export const briefly = <E, R>(
-  { lease: client }: Client,
+  client: Client,
   wait: Effect.Effect<unknown, E, R>,
   limitMs: number = totalMs
 ): Effect.Effect<void, E, R> =>
-  Effect.clockWith((clock) => {
-    const nowMs = monotonicMs(clock)
-    const row = rows.get(client)
-    const isInRow = row !== undefined && nowMs - row.expiredMs <= gapMs && nowMs - row.beganMs < rowMsMax
-    const beganMs = isInRow ? row.beganMs : nowMs
-    return Effect.timeoutOrElse(Effect.asVoid(wait), {
-      duration: Math.min(limitMs, Math.max(shortestMs, beganMs + Math.max(totalMs, limitMs) - nowMs)),
-      orElse: () => Effect.sync(() => void rows.set(client, { beganMs, expiredMs: monotonicMs(clock) }))
-    })
-  })
+  Effect.clockWith((clock) => Effect.timeoutOrElse(Effect.asVoid(wait), deadlineOf(client, limitMs, clock)))
