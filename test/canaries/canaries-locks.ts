@@ -187,8 +187,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "locks",
     bug: "a wait without an answer lasts longer than its limit",
     file: "src/layers/coordination/WaitLimit.ts",
-    find: "return this.inTime(request).pipe(",
-    replace: "return request.pipe(",
+    find: "retrying(this.inTime(request),",
+    replace: "retrying(request,",
     ...lost,
     property: /does not prolong a wait that has a limit/
   },

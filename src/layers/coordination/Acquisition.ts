@@ -6,20 +6,20 @@ import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
-import { briefly } from "../kv/client/ShutdownDeadline.ts"
+import { deadlineOf } from "../kv/client/ShutdownDeadline.ts"
 import { needsNewLease } from "../kv/client/TransientErrors.ts"
 import type { Lease, Service } from "../kv/KeyValueClient.ts"
+import { raceFiber } from "./FiberRace.ts"
 import { type Held, hold } from "./HeldLock.ts"
 import { readyMsMax, releaseMsMax } from "./Limits.ts"
 import type { Request } from "./LockOptions.ts"
 import * as LockSpans from "./LockSpans.ts"
 import { enter, type SharedLease } from "./SharedLeases.ts"
-import { isNotReady, isPassing, pauses, type RequestError } from "./TransientFailures.ts"
+import { isNotReady, isPassing, type RequestError, retrying } from "./TransientFailures.ts"
 import { Patience } from "./WaitLimit.ts"
 import { awaitDeletion, Place, type View } from "./WaitQueue.ts"
 
@@ -28,10 +28,11 @@ export class PlaceLost extends Data.TaggedError("PlaceLost") {}
 
 /** Runs `effect` to its end, but waits for it only a limited time. */
 export const inBackground = (store: Service, effect: Effect.Effect<void>): Effect.Effect<void> =>
-  Effect.flatMap(
-    Effect.forkDetach(effect, { startImmediately: true }),
-    (fiber) => briefly(store, Fiber.await(fiber), releaseMsMax)
-  )
+  Effect.withFiber((fiber) => {
+    const running = Effect.runForkWith(fiber.context)(effect)
+    const { duration, orElse } = deadlineOf(store, releaseMsMax, fiber.getRef(Clock.Clock))
+    return raceFiber(Effect.flatMap(Effect.sleep(duration), orElse), running, () => Effect.void)
+  })
 
 /** A place that an attempt has taken. */
 export interface Taken {
@@ -63,14 +64,14 @@ export const take = Effect.fnUntraced(function*(
     // An operator has revoked it, for example, and the client has not renewed it since.
     Effect.tapError((error) => needsNewLease(error) ? shared.giveUp("Ended") : Effect.void)
   )
-  return { place: own, shared, lease, view: yield* whileLeased(lease, joined) }
+  return { place: own, shared, lease, view: yield* whileLeased(shared, joined) }
 })
 
 /** Fails with `PlaceLost` when the lease is lost. */
 export const whileLeased = <A, E, R>(
-  lease: Lease,
+  shared: SharedLease,
   effect: Effect.Effect<A, E, R>
-): Effect.Effect<A, E | PlaceLost, R> => Effect.raceFirst(effect, Effect.catch(lease.lost, () => new PlaceLost()))
+): Effect.Effect<A, E | PlaceLost, R> => shared.unlessLost(effect, () => Effect.fail(new PlaceLost()))
 
 /**
  * The number of attempts after the caller has waited long enough. A lost place says nothing about
@@ -100,11 +101,11 @@ export const repeated = Effect.fnUntraced(function*<A, E extends { readonly _tag
     if (patience.isOver) return false
     return isNotReady(error) ? patience.nowMs - patience.beganMs < readyMsMax : isPassing(error)
   }
-  const warned = Effect.tapError(
+  return yield* retrying(
     once,
+    canRetry,
     (error) => isPassing(error) && !patience.isOver ? patience.warn(error as RequestError) : Effect.void
   )
-  return yield* Effect.retry(warned, { while: canRetry, schedule: pauses })
 })
 
 /**
@@ -194,7 +195,7 @@ export const holdSeat = <E extends { readonly _tag: string }>(
       const { join, request: own, seat } = wayOf(patience)
       const taken = yield* take(own, patience, join)
       const { lease, shared } = taken
-      const { key, token } = yield* whileLeased(lease, Effect.tap(seat(taken), () => untilReliable(lease, graceMs)))
+      const { key, token } = yield* whileLeased(shared, Effect.tap(seat(taken), () => untilReliable(lease, graceMs)))
       const others = taken.place.others.map((one) => one.key)
       return yield* hold({ store, shared, lease, name, key, others, token, graceMs })
     })

@@ -112,7 +112,7 @@ export const wait = Effect.fnUntraced(function*(
       arrivals = [...before, { key: place.key, token: undefined }]
       return place.join(again.conditions, again.operations)
     })
-    const { lease, place, shared, view: { token } } = taken
+    const { place, shared, view: { token } } = taken
     // A program that wants to open the gate, but comes too late, leaves a key.
     shared.endWithUsers()
     if (token === undefined) {
@@ -123,7 +123,7 @@ export const wait = Effect.fnUntraced(function*(
     const arrival = { key: place.key, token }
     arrivals = [arrival]
     const passing = Effect.onInterrupt(gate.pass(taken, arrival), () => inBackground(store, gate.abandon(place.key)))
-    const result = yield* whileLeased(lease, passing)
+    const result = yield* whileLeased(shared, passing)
     if (result === "Late") return yield* timeout()
     return result === "Lost" ? yield* new PlaceLost() : result
   })

@@ -50,7 +50,8 @@ export const finishWithin = <A, E, R>(
 export const unlessRequested = <A, E, R>(
   requested: Effect.Effect<void>,
   wait: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> => Effect.raceFirst(wait, Effect.andThen(requested, Effect.interrupt))
+): Effect.Effect<A, E, R> =>
+  requested === Effect.never ? wait : Effect.raceFirst(wait, Effect.andThen(requested, Effect.interrupt))
 
 /** Returns the problem with the option `finishWithin`, if there is one. */
 export const finishWithinProblem = (given: unknown): string | undefined =>

@@ -16,6 +16,7 @@ import { refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import { type Lease, LockLost, type Service } from "../kv/KeyValueClient.ts"
 import * as FencedStore from "./FencedStore.ts"
+import { raceFiber } from "./FiberRace.ts"
 import { finishWithin, finishWithinProblem, unlessRequested } from "./GracefulStop.ts"
 import { lookMs, untilLeft } from "./LeaseEnd.ts"
 import type { Options, WorkOptions } from "./LockOptions.ts"
@@ -173,9 +174,8 @@ type Restore = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, 
 
 const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.Effect<A, E, R>, restore: Restore) {
   const working = yield* Effect.forkChild(restore(LockSpans.under(held, work)), { startImmediately: true })
-  const ended = Effect.asVoid(Fiber.await(working))
   const first: Effect.Effect<LockLost | void> = working.pollUnsafe() === undefined
-    ? Effect.raceFirst(ended, Effect.flip(held.lost))
+    ? raceFiber(Effect.flip(held.lost), working, () => Effect.void)
     : Effect.void
   const loss = yield* restore(first).pipe(
     Effect.onInterrupt(() => Fiber.interrupt(working))

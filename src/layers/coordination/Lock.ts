@@ -39,9 +39,8 @@ export type LockError = LockTimeout | LockLost | RequestError
 /** The name of a lock, or of several that are acquired and released together. */
 type Names = string | ReadonlyArray<string>
 
-const acquireKind = Effect.fnUntraced(function*(kind: Request.Kind, names: Names, options?: Request.Options) {
-  return yield* acquireFor(yield* Request.ofLocks(yield* KeyValueClient, names, kind, options))
-})
+const acquireKind = (kind: Request.Kind, names: Names, options?: Request.Options) =>
+  Effect.flatMap(KeyValueClient.use((store) => Request.ofLocks(store, names, kind, options)), acquireFor)
 
 /**
  * Waits for a lock, and holds it until the scope closes.

@@ -71,11 +71,13 @@ export interface Request {
   readonly conditions?: ReadonlyArray<Txn.Condition>
 }
 
+const encoder = new TextEncoder()
+
 export const nameProblem = (name: unknown): string | undefined => {
   if (typeof name !== "string") return `the name must be a string, but is ${Arguments.shown(name)}`
   if (name === "") return "the name must not be empty"
   if (!name.isWellFormed()) return "the name must be valid Unicode"
-  return new TextEncoder().encode(prefixOf("locks", name)).length <= nameBytesMax
+  return encoder.encode(prefixOf("locks", name)).length <= nameBytesMax
     ? undefined
     : `the name is too long: with its prefix it has more than ${nameBytesMax} bytes`
 }
@@ -149,13 +151,21 @@ export const make = (
   })
 
 /** Returns a request for one lock, or for several at once. */
-export const ofLocks = Effect.fnUntraced(function*(
+export const ofLocks = (
   store: Service,
   given: string | ReadonlyArray<string>,
   kind: Kind,
   options?: Options
+): Effect.Effect<Request, Malformed> =>
+  Array.isArray(given) ? ofSeveral(store, given, kind, options) : make(store, "locks", given as string, kind, options)
+
+const ofSeveral = Effect.fnUntraced(function*(
+  store: Service,
+  given: ReadonlyArray<string>,
+  kind: Kind,
+  options?: Options
 ): Effect.fn.Return<Request, Malformed> {
-  const names = typeof given === "object" && Array.isArray(given) ? [...new Set<string>(given)] : [given as string]
+  const names = [...new Set(given)]
   const [first, ...others] = yield* Effect.forEach(names, (name) => make(store, "locks", name, kind, options))
   if (first === undefined || names.length > namesMax) {
     return yield* malformed(`the list must have 1 to ${namesMax} names of locks, but has ${names.length}`)

@@ -12,10 +12,12 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import { setResting } from "../kv/client/Lease.ts"
 import { type Lease, LeaseLost, type Service } from "../kv/KeyValueClient.ts"
+import { raceFiber } from "./FiberRace.ts"
 
 type GrantError = Effect.Error<ReturnType<Service["lease"]>>
 
@@ -51,7 +53,8 @@ export class SharedLease {
   readonly #scope = Scope.makeUnsafe()
   readonly #granted = Deferred.makeUnsafe<Lease, GrantError>()
   readonly #givenUp = Deferred.makeUnsafe<LeaseLost["reason"]>()
-  readonly #keeping: Fiber.Fiber<never, unknown>
+  /** Ends when the lease is lost or given up. */
+  readonly #keeping: Fiber.Fiber<never, GrantError | LeaseLost>
   /** The latest request for the keys of the lease. */
   #keys: { readonly sinceMs: number; readonly read: Deferred.Deferred<ReadonlySet<unknown> | undefined> } | undefined
   /** Keys that forbid late requests, and when they were written. */
@@ -73,6 +76,7 @@ export class SharedLease {
     leases.open.set(ttlMs, this)
     const keeping = Scope.provide(store.lease({ ttl: ttlMs }), this.#scope).pipe(
       Effect.tap((lease) => Effect.sync(() => this.#lease = lease)),
+      Effect.map((lease) => this.#withGivingUp(lease)),
       Effect.onExit((exit) => Deferred.done(this.#granted, exit)),
       Effect.flatMap(({ lost }) => lost),
       // Others begin another lease from now on.
@@ -130,12 +134,26 @@ export class SharedLease {
 
   /** Waits until the lease is granted. */
   get granted(): Effect.Effect<Lease, GrantError> {
-    return Effect.map(Deferred.await(this.#granted), (lease) => {
-      const givenUp = Effect.flatMap(
-        Deferred.await(this.#givenUp),
-        (reason) => new LeaseLost({ lease: lease.id, reason })
-      )
-      return { ...lease, lost: Effect.raceFirst(lease.lost, givenUp) }
+    return Deferred.await(this.#granted)
+  }
+
+  /** Returns a lease that is also lost when a user gives it up. */
+  #withGivingUp(lease: Lease): Lease {
+    const givenUp = Effect.flatMap(
+      Deferred.await(this.#givenUp),
+      (reason) => new LeaseLost({ lease: lease.id, reason })
+    )
+    return { ...lease, lost: Effect.raceFirst(lease.lost, givenUp) }
+  }
+
+  /** Runs an effect of a user. At a loss of the lease, `instead` replaces it, as in `raceFiber`. */
+  unlessLost<A, E, R, B, E2>(
+    effect: Effect.Effect<A, E, R>,
+    instead: (reason: LeaseLost["reason"]) => Effect.Effect<B, E2> | undefined
+  ): Effect.Effect<A | B, E | E2, R> {
+    return raceFiber(effect, this.#keeping, (exit) => {
+      const error = Option.getOrUndefined(Exit.findErrorOption(exit))
+      return instead(error?._tag === "LeaseLost" ? error.reason : "NotRenewed")
     })
   }
 
@@ -206,13 +224,9 @@ const leasesOf = new WeakMap<Service, Leases>()
 
 /** Begins to use the client's lease with this time to live. Run `leave` at the end. */
 export const enter = (store: Service, ttlMs: number): Effect.Effect<SharedLease> =>
-  Effect.withFiber(({ context }) =>
-    Effect.gen(function*() {
-      const leases = leasesOf.get(store) ?? new Leases()
-      leasesOf.set(store, leases)
-      for (;;) {
-        const shared = leases.open.get(ttlMs) ?? new SharedLease(store, ttlMs, leases, context)
-        if (yield* shared.enter) return shared
-      }
-    })
-  )
+  Effect.withFiber(({ context }) => {
+    const leases = leasesOf.get(store) ?? new Leases()
+    leasesOf.set(store, leases)
+    const shared = leases.open.get(ttlMs) ?? new SharedLease(store, ttlMs, leases, context)
+    return Effect.flatMap(shared.enter, (hasEntered) => hasEntered ? Effect.succeed(shared) : enter(store, ttlMs))
+  })

@@ -27,11 +27,21 @@ export const isNotReady = (
 /** The pause before a request is sent again grows from 100 ms to 2 s. */
 export const pauses = Schedule.jittered(Backoff.growing({ firstMs: 100, longestMs: 2000 }))
 
+/**
+ * Repeats `attempt` after pauses while `canRetry` allows it. `onError` sees each failure first.
+ * Most attempts succeed at once, so the schedule begins only after a failure.
+ */
+export const retrying = <A, E, R>(
+  attempt: Effect.Effect<A, E, R>,
+  canRetry: (error: E) => boolean | Effect.Effect<boolean>,
+  onError: (error: E) => Effect.Effect<void> = () => Effect.void
+): Effect.Effect<A, E, R> =>
+  Effect.catchCause(attempt, (cause) => {
+    let attempts = 0
+    const next = Effect.suspend((): Effect.Effect<A, E, R> => attempts++ === 0 ? Effect.failCause(cause) : attempt)
+    return Effect.retry(Effect.tapError(next, onError), { while: canRetry, schedule: pauses })
+  })
+
 /** Repeats a request until the cluster has answered it. */
 export const untilAnswered = <A, E extends RequestError, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  // Most requests are answered at once, and need no schedule.
-  Effect.catchIf(request, isPassing, (error) => {
-    let attempts = 0
-    const attempt = Effect.suspend((): Effect.Effect<A, E, R> => attempts++ === 0 ? Effect.fail(error) : request)
-    return Effect.retry(attempt, { while: isPassing, schedule: pauses })
-  })
+  retrying(request, isPassing)

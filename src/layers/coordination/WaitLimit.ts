@@ -3,7 +3,7 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import { NoLeader } from "../../services/RaftClient.ts"
-import { isPassing, pauses } from "./TransientFailures.ts"
+import { isPassing, retrying } from "./TransientFailures.ts"
 
 /**
  * The time for which a request can outlast the wait, to find out how the wait has ended. The caller
@@ -45,7 +45,7 @@ export class Patience {
 
   /** True if the caller wants no more than what it can get at once. */
   get isOver(): boolean {
-    return this.leftMs <= 0
+    return this.#waitMs !== Infinity && this.leftMs <= 0
   }
 
   /** Runs `effect` no longer than the caller wants to wait, but for `leastMs` in any case. */
@@ -58,10 +58,10 @@ export class Patience {
 
   /** Ends a request without an answer soon after the caller has waited long enough. */
   inTime<A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NoLeader, R> {
+    // Callers that don't wait at all rely on the deadline of their client.
+    if (this.#waitMs === 0 || this.#waitMs === Infinity) return request
     return Effect.suspend((): Effect.Effect<A, E | NoLeader, R> => {
       const deadlineMs = Math.max(0, this.leftMs) + answerMs
-      // Callers that don't wait at all rely on the deadline of their client.
-      if (this.#waitMs === 0 || deadlineMs === Infinity) return request
       const late = new NoLeader({ deadlineMs: Math.ceil(this.#waitMs), attempts: [] })
       return Effect.timeoutOrElse(request, { duration: deadlineMs, orElse: () => Effect.fail(late) })
     })
@@ -72,10 +72,8 @@ export class Patience {
    * has waited long enough.
    */
   untilAnswered<A, E extends Failure, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NoLeader, R> {
-    return this.inTime(request).pipe(
-      Effect.tapError((error) => isPassing(error) && !this.isOver ? this.warn(error) : Effect.void),
-      Effect.retry({ while: (error) => isPassing(error) && !this.isOver, schedule: pauses })
-    )
+    const canRetry = (error: Failure): boolean => isPassing(error) && !this.isOver
+    return retrying(this.inTime(request), canRetry, (error) => canRetry(error) ? this.warn(error) : Effect.void)
   }
 
   /** Tells from time to time why the caller still waits. */

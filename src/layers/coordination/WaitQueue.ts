@@ -72,7 +72,6 @@ export class Place {
       .then(
         Txn.all(...queues.map((keys) => Txn.range(keys, { ...nearest, limit: 1 }))),
         Txn.put(this.key, label, { lease: this.#lease }),
-        Txn.get(this.key),
         ...this.others.map(({ key }) => Txn.put(key, label, { lease: this.#lease })),
         ...also
       )
@@ -84,14 +83,14 @@ export class Place {
         ({ outcome }) => Effect.sync(() => outcome === "not-applied" && this.#unanswered--)
       )
       return Effect.flatMap(answered, (done) => {
-        const own = done.succeeded ? done.results[2] : done.results[0]
         const { revision } = done
+        const token = done.succeeded ? revision : done.results[0]?.createRevision
         this.#unanswered--
-        this.#isWritten = own !== undefined
+        this.#isWritten = token !== undefined
         // An earlier attempt of this request has written the key.
-        if (!done.succeeded && own !== undefined) return this.look(own.createRevision)
+        if (!done.succeeded && token !== undefined) return this.look(token)
         const [before] = done.succeeded ? done.results[0].results.flatMap(({ items }) => items) : []
-        return Effect.succeed({ revision, token: own?.createRevision, before: before?.key })
+        return Effect.succeed({ revision, token, before: before?.key })
       })
     })
   }
@@ -163,11 +162,7 @@ export class Place {
         (error) => error._tag === "DiskFull",
         () => untilAnswered(store.txn(Txn.all(...removal)))
       )
-      const ended = Effect.flatMap(
-        Effect.flip(this.#lease.lost),
-        ({ reason }) => reason === "Ended" ? Effect.void : Effect.never
-      )
-      return Effect.raceFirst(removedFromFull, ended).pipe(
+      return this.#shared.unlessLost(removedFromFull, (reason) => reason === "Ended" ? Effect.void : undefined).pipe(
         Effect.catchTag("LeaseNotFound", () => Effect.void),
         Effect.asVoid
       )

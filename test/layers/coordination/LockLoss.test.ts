@@ -156,7 +156,11 @@ describe("an abandoned attempt", () => {
       // One server simulates long times faster.
       const cluster = yield* TestCluster.make({ size: 1, stateMachine: KeyValueStore.layer, seed: 1 })
       yield* TestClock.adjust("2 seconds")
-      const store = KeyValueClient.make(cluster.client)
+      // Answers take time, so each attempt is interrupted before its answer.
+      const store = KeyValueClient.make({
+        ...cluster.client,
+        propose: (command) => Effect.tap(cluster.client.propose(command), () => Effect.sleep(100))
+      })
       yield* Effect.forkChild(as(store)(Lock.withLock("other", () => Effect.never)))
       yield* TestClock.adjust("1 second")
       const counts: Array<number> = []

@@ -1,0 +1,34 @@
+/**
+ * Races an effect against a fiber that runs anyway. `Effect.raceFirst` would start a second fiber
+ * that only waits, and would have to interrupt it afterwards.
+ */
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+
+/**
+ * Runs `effect`. If `rival` ends first, interrupts `effect`, waits for its end, and goes on with
+ * the result of `instead`. If that is `undefined`, `effect` goes on. Never interrupts `rival`.
+ */
+export const raceFiber = <A, E, R, X, XE, B, E2>(
+  effect: Effect.Effect<A, E, R>,
+  rival: Fiber.Fiber<X, XE>,
+  instead: (exit: Exit.Exit<X, XE>) => Effect.Effect<B, E2> | undefined
+): Effect.Effect<A | B, E | E2, R> =>
+  Effect.contextWith<R, A | B, E | E2, never>((context) =>
+    Effect.callback((resume) => {
+      const running = Effect.runForkWith(context)(effect)
+      const immediate = running.pollUnsafe()
+      if (immediate !== undefined) return resume(immediate)
+      let replacement: Effect.Effect<B, E2> | undefined
+      const stopObserving = rival.addObserver((exit) => {
+        replacement = instead(exit)
+        if (replacement !== undefined) running.interruptUnsafe()
+      })
+      running.addObserver((exit) => {
+        stopObserving()
+        resume(replacement ?? exit)
+      })
+      return Fiber.interrupt(running)
+    })
+  )
