@@ -123,7 +123,7 @@ describe("the end of a job releases no lock", () => {
     assert.strictEqual(await holders(titan), 0)
   })
 
-  it("that others have taken in the context of its step", async () => {
+  it("that unrelated code has acquired in a finished step's async context", async () => {
     const { advance, jobs, titan } = await start()
     let inStep = AsyncLocalStorage.snapshot()
     void jobs.work(async (_, job) => {

@@ -2,9 +2,9 @@
  * Orders the jobs of one debounce key, from feature level 5 on. They form a *series*, which is
  * named by the common start of their ids. A newer job has a lower id.
  *
- * Every run begins in a dispatch, so `holdBack` alone keeps the order, whoever has let the job
- * wait. After each change of a series, the leader lets `settle` move the jobs that were held back.
- * These are below `blocked`, where clients of all versions find, count and remove them.
+ * Every run begins in a dispatch, so one check there, `holdBack`, keeps the order for all commands.
+ * After each change of a series, the leader lets `settle` move the jobs that were held back. These
+ * are below `blocked`, where clients of all versions find, count and remove them.
  */
 import { complete } from "./AttemptRules.ts"
 import { type JobHeader, keepMsOf } from "./Job.ts"
