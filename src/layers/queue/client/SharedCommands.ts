@@ -25,13 +25,15 @@ export const shared = <A>(
     }
     for (const [i, entry] of entries.entries()) entry.completeUnsafe(Exit.map(sent, (flags) => flags[i] === true))
   })
+  const sendInParts = (entries: ReadonlyArray<Request.Entry<Item<A>>>): Effect.Effect<void> => {
+    const parts = toCommands(entries, ({ request }) => bytesOf(request.item), ({ request }) => jobsOf(request.item))
+    return Effect.forEach(parts, sendAll, { concurrency: "unbounded", discard: true })
+  }
   let underWay = 0
   const resolver = RequestResolver.make<Item<A>>((entries) => {
     underWay++
-    const parts = toCommands(entries, ({ request }) => bytesOf(request.item), ({ request }) => jobsOf(request.item))
-    return Effect.forEach(parts, sendAll, { concurrency: "unbounded", discard: true }).pipe(
-      Effect.ensuring(Effect.sync(() => void underWay--))
-    )
+    const sent = entries.length === 1 ? sendAll(entries) : sendInParts(entries)
+    return Effect.ensuring(sent, Effect.sync(() => void underWay--))
   }).pipe(RequestResolver.setDelayEffect(Effect.suspend(() => underWay === 0 ? Effect.void : Effect.yieldNow)))
   const toRequest = Request.of<Item<A>>()
   return (item) => Effect.request(toRequest({ item }), resolver)

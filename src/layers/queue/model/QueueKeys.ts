@@ -66,8 +66,7 @@ export const placeAfter = (revision: number, next: number, priority: number = 0)
 /** Returns the place of a suspect. It is as long as the usual one, so that its key fits. */
 export const asSuspect = (place: string): string => `!${place.replace("-", "")}`
 
-/** Returns the keys of a queue. */
-export const keysOf = (name: string) => {
+const makeKeys = (name: string) => {
   const root = prefixOf("queues", name)
   return {
     name,
@@ -127,7 +126,15 @@ export const keysOf = (name: string) => {
   } as const
 }
 
-export type QueueKeys = ReturnType<typeof keysOf>
+export type QueueKeys = ReturnType<typeof makeKeys>
+
+let latestKeys: QueueKeys | undefined
+
+/** Returns the keys of a queue. Reuses the latest ones, because each command needs them twice. */
+export const keysOf = (name: string): QueueKeys => {
+  if (latestKeys === undefined || latestKeys.name !== name) latestKeys = makeKeys(name)
+  return latestKeys
+}
 
 /** The ids of debounced jobs begin with this. */
 export const debounced = (key: string): string => `debounce/${escape(key)}/`

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import { createHash } from "node:crypto"
-import { isPassing, pauses } from "../../../coordination/TransientFailures.ts"
+import { isPassing, retrying } from "../../../coordination/TransientFailures.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
 import { valueBytesMax } from "../../../kv/model/Limits.ts"
 import { roomMs } from "../../model/Limits.ts"
@@ -74,10 +74,7 @@ export class StepJournal {
     const passes = (error: RequestError) =>
       isFull(error) ? Effect.as(this.#lackRoom(error, fullMs ??= this.#queue.clock.elapsedMs), true) : isPassing(error)
     // The end of the attempt sets `isCompleted`. A transaction can fail with any value.
-    return Effect.retry(request, {
-      while: (error) => this.#job.isCompleted === undefined && passes(Object(error)),
-      schedule: pauses
-    })
+    return retrying(request, (error) => this.#job.isCompleted === undefined && passes(Object(error)))
   }
 
   /** After `roomMs`, a job gives its worker and turn to waiting ones, whose end makes room. */

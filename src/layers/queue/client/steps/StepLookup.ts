@@ -52,16 +52,17 @@ export const read = Effect.fnUntraced(
     const prefix = keys.stepsOf(id)
     const [newest, after] = newestOf(cached?.records)
     const ifHeld = isHeld === undefined ? Txn.if() : Txn.if(isHeld)
+    const ofCache = cached === undefined ? [] : [revisionOf(prefix + newest)]
     const first = yield* store.txn(
-      ifHeld.then(revisionOf(keys.job(id)), count(prefix), revisionOf(unreadKey(keys, id)), revisionOf(prefix + newest))
+      ifHeld.then(revisionOf(keys.job(id)), count(prefix), revisionOf(unreadKey(keys, id)), ...ofCache)
     )
     if (!first.succeeded) return undefined
-    const [{ items: [job] }, steps, { items: [marker] }, { items: [newestNow] }] = first.results
+    const [{ items: [job] }, steps, { items: [marker] }, newestNow] = first.results
     const since = job?.createRevision ?? 0
     const empty: StoredSteps = { since, news: marker?.revision ?? 0, records: new Map(), children: new Map() }
     if (steps.count === 0) return empty
     // A restored cluster can lack records, and another worker can have reopened failures.
-    const known = cached?.since === since && newestNow?.revision === after ? cached : undefined
+    const known = cached?.since === since && newestNow?.items[0]?.revision === after ? cached : undefined
     const fresh = known && (yield* store.range({ prefix }, { minRevision: after + 1, limit: listLimitMax }))
     const merged = known && fresh && merge(known.records, prefix, since, fresh.items)
     const markers = Number(marker !== undefined || fresh?.items.some(({ key }) => key === prefix + unread))
