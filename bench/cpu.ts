@@ -42,12 +42,14 @@ const childMs = (pid: number): number => {
   }
 }
 
+export const childrenOf = (pid: number): ReadonlyArray<number> =>
+  readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number)
+
 /** Returns the processor time of a process and of all its child processes, ended ones included. */
 export const familyMs = (pid: number): number => {
   const fields = statOf(pid)
-  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number)
   const endedMs = (Number(fields[13]) + Number(fields[14])) * tickMs
-  return cpuMs(pid) + endedMs + children.reduce((sum, child) => sum + childMs(child), 0)
+  return cpuMs(pid) + endedMs + childrenOf(pid).reduce((sum, child) => sum + childMs(child), 0)
 }
 
 /** Runs `effect`; returns its result and the processor time that each process used meanwhile. */

@@ -14,6 +14,8 @@
  *   while they write and restore 100 MB. `--titan DIRECTORY` measures another built checkout
  * - `store`: operations per second and bytes per key of the key-value store's state machine alone
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
+ * - `import`: the time of an import of a SQLite file, and the peak memory of each server. Options:
+ *   `--megabytes` (default 1000) and `--nodes`
  * - `restart`: the time until a node with a 100 MiB snapshot answers
  * - `start`: the processor time of an import and of a server's start, beside BullMQ and etcd, and
  *   the memory of an idle server
@@ -84,6 +86,7 @@ import * as Entities from "./entities.ts"
 import * as Failover from "./failover.ts"
 import * as Http from "./http.ts"
 import * as Idle from "./idle.ts"
+import * as Import from "./import.ts"
 import * as JobCommands from "./jobCommands.ts"
 import * as Latency from "./latency.ts"
 import * as Leases from "./leases.ts"
@@ -121,6 +124,7 @@ const parse = () =>
       seconds: { type: "string", default: "4" },
       rounds: { type: "string", default: "3" },
       nodes: { type: "string", default: "3" },
+      megabytes: { type: "string", default: "1000" },
       keys: { type: "string", default: "10000" },
       "value-bytes": { type: "string", default: "256" },
       "in-flight": { type: "string", multiple: true, default: ["1", "16", "64", "256", "1000"] },
@@ -144,7 +148,7 @@ const given = (): ReturnType<typeof parse> => {
 
 const { positionals, values: flags } = given()
 
-for (const name of ["seconds", "nodes", "keys", "value-bytes", "rate", "semi-space"] as const) {
+for (const name of ["seconds", "nodes", "megabytes", "keys", "value-bytes", "rate", "semi-space"] as const) {
   const value = flags[name]
   if (value !== undefined && !/^\d+(\.\d+)?$/.test(value)) refuse(`--${name} ${value}: expected a number`)
 }
@@ -195,6 +199,7 @@ const benches = {
   failover: Failover.bench(options),
   busy: Busy.bench(options),
   idle: Idle.bench(options),
+  import: Import.bench({ ...options, megabytes: Number(flags.megabytes), nodes: Number(flags.nodes) }),
   "catch-up": CatchUp.bench(options),
   http: Http.bench(options),
   snapshot: Snapshot.bench(options),
