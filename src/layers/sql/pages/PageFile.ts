@@ -9,7 +9,7 @@ import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, statSync } from "node:fs"
 import { orUndefined } from "../model/Messages.ts"
 import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
-import { applyPatch, checksumOf, newPage, type Patch, stampAt } from "./ChangedPages.ts"
+import { applyPatch, checksumOf, newPage, partPages, type Patch, stampAt, zeros } from "./ChangedPages.ts"
 import { type PageLedger, type Stamp, stampOf } from "./PageLedger.ts"
 import { Uint32List } from "./Uint32List.ts"
 import { readPage, readStampedPage, Wal, walBytes } from "./Wal.ts"
@@ -42,10 +42,10 @@ const damagedCodes: ReadonlySet<number> = new Set([11, 26])
 
 /** The pages of one moment. The WAL must not be emptied while they are read. */
 export interface View {
-  /** Returns a page, or `undefined` if the main file has it. */
-  readonly recent: (number: number) => Buffer | undefined
-  /** Returns the page at this position of the unfinished transaction. */
-  readonly staged: (position: number, number: number) => Buffer
+  /** Reads a page into `target`, unless the main file has it. */
+  readonly readRecent: (number: number, target: Buffer) => void
+  /** Reads the page at this position of the unfinished transaction into `target`. */
+  readonly readStaged: (position: number, number: number, target: Buffer) => void
   readonly close: () => void
 }
 
@@ -68,6 +68,8 @@ export class PageFile {
   /** The pages of the unfinished transaction: those in memory follow those in the last frames. */
   readonly #staged = new Map<number, Buffer>()
   #stagedFrames = 0
+  /** The memory of staged pages that the WAL has, for the next part. */
+  #spare: Array<Buffer> = []
   /** The stamp and the number of pages after the last commit, which `flush` may not have shown. */
   stamp: Stamp
   size: number
@@ -156,12 +158,18 @@ export class PageFile {
     return moved
   }
 
+  #copyToStage(page: Uint8Array): Buffer {
+    const copy = this.#spare.pop() ?? newPage()
+    copy.set(page)
+    return copy
+  }
+
   /** Patches pages for the unfinished transaction. With `isLast`, `commit` must follow at once. */
   stage(pages: Uint8Array, patches: ReadonlyArray<Patch>, ledger: PageLedger, isLast: boolean): void {
     for (const patch of patches) {
       const { isNew, number } = patch
-      const known = isNew ? newPage() : this.#dirty.get(number) ?? this.#clean.get(number) ?? this.read(number, ledger)
-      const page = isLast || isNew ? known : copied(known)
+      const known = isNew ? zeros : this.#dirty.get(number) ?? this.#clean.get(number) ?? this.read(number, ledger)
+      const page = isLast && !isNew ? known : this.#copyToStage(known)
       applyPatch(pages, patch, page)
       this.#staged.set(number, page)
     }
@@ -170,7 +178,7 @@ export class PageFile {
 
   /** Adds a whole page to the unfinished transaction. */
   stagePage(number: number, page: Uint8Array): void {
-    this.#staged.set(number, copied(page))
+    this.#staged.set(number, this.#copyToStage(page))
   }
 
   /** Moves the pages of the unfinished transaction from memory to the WAL, if that is possible. */
@@ -179,6 +187,7 @@ export class PageFile {
     this.#trying(() => {
       this.#wal.append(this.#staged)
       this.#stagedFrames += this.#staged.size
+      this.#spare = [...this.#spare, ...this.#staged.values()].slice(0, partPages)
       this.#staged.clear()
     })
   }
@@ -258,12 +267,14 @@ export class PageFile {
     // A read keeps a checkpoint that is on its way from copying later commits into the main file.
     const reader = orUndefined(() => openPlain(this.#path, { readOnly: true, timeout: busyMs }))
     orUndefined(() => reader?.exec("begin; pragma schema_version"))
+    const read = (known: Buffer | undefined, number: number, frame: number, target: Buffer): void => {
+      if (known !== undefined) target.set(known)
+      else if (frame > 0) readPage(this.descriptors, number, frame, target)
+    }
     return {
       close: () => reader?.isOpen === true ? reader.close() : undefined,
-      recent: (number) =>
-        dirty.get(number) ??
-          (frameOf.get(number) === 0 ? undefined : readPage(this.descriptors, number, frameOf.get(number))),
-      staged: (position, number) => staged.get(number) ?? readPage(this.descriptors, number, firstStaged + position)
+      readRecent: (number, target) => read(dirty.get(number), number, frameOf.get(number), target),
+      readStaged: (position, number, target) => read(staged.get(number), number, firstStaged + position, target)
     }
   }
 

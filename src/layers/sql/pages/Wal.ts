@@ -5,7 +5,7 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { endianness } from "node:os"
-import { newPage, pageBytes, unstamp, wordsOf } from "./ChangedPages.ts"
+import { newPage, pageBytes, partPages, unstamp, wordsOf } from "./ChangedPages.ts"
 import { Uint32List } from "./Uint32List.ts"
 
 export const walHeadBytes = 32
@@ -50,6 +50,13 @@ const sum = (words: Int32Array, [first, second]: Sum): Sum => {
 }
 
 const aligned = (length: number): Buffer => Buffer.from(new ArrayBuffer(length))
+
+/** All WALs share it, because new buffers for each part cause many full garbage collections. */
+const sharedFrames = Buffer.allocUnsafeSlow(partPages * frameBytes)
+
+/** Returns memory for so many frames, which is valid until the next call. */
+const roomFor = (frames: number): Buffer =>
+  frames <= partPages ? sharedFrames.subarray(0, frames * frameBytes) : Buffer.allocUnsafeSlow(frames * frameBytes)
 
 /** Continues the checksum with the frame that begins at byte `at`. */
 const sumFrame = (words: Int32Array, at: number, before: Sum): Sum => {
@@ -155,7 +162,7 @@ export class Wal {
   /** Writes frames that readers don't see yet. With `size`, the last one ends a transaction. */
   append(pages: ReadonlyMap<number, Uint8Array>, size = 0): void {
     if (this.frames === 0) this.#begin()
-    const frames = Buffer.allocUnsafeSlow(pages.size * frameBytes)
+    const frames = roomFor(pages.size)
     const words = wordsOf(frames)
     let at = 0
     let total = this.#sum

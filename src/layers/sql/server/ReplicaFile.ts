@@ -33,6 +33,8 @@ export const deletion = "one of its files was deleted"
 
 const deleted = Effect.die(new Damaged(deletion))
 
+const abandoned = "a large transaction was abandoned during this snapshot; the next one will succeed"
+
 const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageBytes, (i + 1) * pageBytes)
 
 export class ReplicaFile {
@@ -137,8 +139,8 @@ export class ReplicaFile {
     )
   ))
 
-  #readMain(first: number, count: number): Effect.Effect<Buffer> {
-    const slice = Buffer.alloc(count * pageBytes)
+  #readMain(first: number, count: number, room: Buffer): Effect.Effect<Buffer> {
+    const slice = room.subarray(0, count * pageBytes).fill(0)
     return Effect.map(this.#files.read(this.file.descriptors.main, slice, (first - 1) * pageBytes), () => {
       unstamp(first, slice)
       return slice
@@ -149,8 +151,9 @@ export class ReplicaFile {
   check(ledger: () => PageLedger, pause: Effect.Effect<void>): Effect.Effect<void> {
     if (this.file.isDeleted) return deleted
     this.file.renewIndex()
+    const room = Buffer.alloc(slicePages * pageBytes)
     const checkSlice = ([first, count]: readonly [number, number]): Effect.Effect<void> =>
-      Effect.map(this.#readMain(first, count), (slice) => {
+      Effect.map(this.#readMain(first, count, room), (slice) => {
         const now = ledger()
         for (let number = first; number < first + count && number <= now.size && !this.#isClosed; number++) {
           // A checkpoint may have changed the page since, so `read` decides.
@@ -183,14 +186,18 @@ export class ReplicaFile {
     })
   }
 
-  /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
+  /**
+   * Returns the present pages, and then the staged ones. The caller must hold this copy. Each slice
+   * is valid until the next one is pulled.
+   */
   pages(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Uint8Array> {
+    const room = Buffer.alloc(slicePages * pageBytes)
     const committed = Stream.mapEffect(
       Stream.fromIterable(slices(size, 1), { chunkSize: 1 }),
       ([first, count]) =>
-        Effect.map(this.#readMain(first, count), (slice) => {
+        Effect.map(this.#readMain(first, count, room), (slice) => {
           for (let i = 0; i < count; i++) {
-            view.recent(first + i)?.copy(slice, i * pageBytes)
+            view.readRecent(first + i, pageIn(slice, i))
             const isRight = !isShared || checksumOf(pageIn(slice, i)) === checksums.get(first + i)
             if (!isRight) throw new Damaged(`page ${first + i} has a wrong checksum`)
           }
@@ -200,11 +207,12 @@ export class ReplicaFile {
     const unfinished = Stream.mapEffect(
       Stream.fromIterable(slices(staged?.pages.length ?? 0, 0), { chunkSize: 1 }),
       ([first, count]) => {
-        const pages = Array.from({ length: count }, (_, i) => view.staged(first + i, staged?.pages.get(first + i) ?? 0))
-        const isRight = pages.every((page, i) => checksumOf(page) === staged?.checksums.get(first + i))
-        return isRight
-          ? Effect.as(Effect.yieldNow, Buffer.concat(pages))
-          : Effect.die(new Error("a large transaction was abandoned during this snapshot; the next one will succeed"))
+        for (let i = 0; i < count; i++) {
+          const page = pageIn(room, i)
+          view.readStaged(first + i, staged?.pages.get(first + i) ?? 0, page)
+          if (checksumOf(page) !== staged?.checksums.get(first + i)) return Effect.die(new Error(abandoned))
+        }
+        return Effect.as(Effect.yieldNow, room.subarray(0, count * pageBytes))
       }
     )
     // After a power loss, a file that is behind the snapshot would have to be rebuilt.
