@@ -1,6 +1,6 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
 import type { DatabaseSync, DatabaseSyncOptions, SQLOutputValue } from "node:sqlite"
-import { type Definition as FullDefinition, isFullText, moduleOf } from "../../layers/sql/engine/FileSchema.ts"
+import { contentOf, type Definition as FullDefinition, moduleOf } from "../../layers/sql/engine/FileSchema.ts"
 import { openWith } from "../../layers/sql/engine/UserFunctions.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
@@ -16,10 +16,6 @@ export const insertValues = 8000
 
 /** The modules whose tables only show other data. */
 const withoutRows = /^(?:fts5vocab|fts4aux|fts3tokenize|dbstat)$/
-
-/** Returns the table whose text a full-text table indexes without storing it, or "" for none. */
-const contentOf = (table: Definition): string | undefined =>
-  isFullText(table) ? /[(,]\s*content\s*=\s*["'`[]?([^\s,)"'`\]]*)/i.exec(table.sql)?.[1] : undefined
 
 /** Returns a sum whose depth stays within SQLite's limit. */
 const sumOf = (terms: ReadonlyArray<string>): string =>

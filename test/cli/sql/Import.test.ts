@@ -85,7 +85,7 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
           ["create table b (v references a); insert into b values (9)", "a row of b refers to a missing row of a"],
           [
             "create table b (k unique, v); insert into b values (1, zeroblob(40000000))",
-            "table b: string or blob too big"
+            "table b: string or blob too big (a row has at most 32 MiB; shorten"
           ],
           [`pragma writable_schema = on; insert into sqlite_schema values (${vectors})`, "needs the module vec0"],
           ["create index taken on a (id)", "index taken: there is already a table"]

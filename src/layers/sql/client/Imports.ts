@@ -81,7 +81,9 @@ const attempt = Effect.fnUntraced(
       { concurrency: piecesUnderWay, discard: true }
     )
     const statement = { sql: "", values: [], upload: { id, mayOverwrite } }
-    const { results } = yield* Writes.send(Access.make(client, name), [statement], { isMigration: true })
+    // The importer checks the foreign keys itself, and leaves out those of unrelated tables.
+    const options = { isMigration: true, isUnchecked: true }
+    const { results } = yield* Writes.send(Access.make(client, name), [statement], options)
     const [counts, ...warnings] = results[0]?.rows ?? []
     if (counts === undefined) return yield* new UploadLost()
     return { tables: Number(counts[0]), rows: Number(counts[1]), warnings: warnings.map(([text]) => String(text)) }

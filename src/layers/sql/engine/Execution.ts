@@ -8,7 +8,7 @@ import { fromStatement } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import { type Budget, type Connection, describe, type Prepared, typesOf } from "./Connection.ts"
-import { Refusal } from "./Failures.ts"
+import { missingRow, Refusal } from "./Failures.ts"
 
 /** After a failure, `results` has those of the statements before. */
 export type Executed =
@@ -113,7 +113,7 @@ export abstract class Execution {
   checkForeignKeys(): void {
     const broken = this.connection.own("select * from pragma_foreign_key_check limit 1").get()
     if (broken === undefined) return
-    throw new Refusal("Constraint", `a row of ${broken["table"]} refers to a missing row of ${broken["parent"]}`)
+    throw missingRow(broken["table"], broken["parent"])
   }
 
   /** Runs statements whose results may have `bytesMax` together. `finish` gets their size. */

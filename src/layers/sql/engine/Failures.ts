@@ -11,6 +11,9 @@ export class Refusal extends Error {
   }
 }
 
+export const missingRow = (table: unknown, parent: unknown): Refusal =>
+  new Refusal("Constraint", `a row of ${table} refers to a missing row of ${parent}`)
+
 /** Ends a whole call, as the end of a process does. See `ThreadTimeLimit.ts`. */
 export class TimeLimitReached extends Error {}
 

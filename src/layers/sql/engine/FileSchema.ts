@@ -22,6 +22,29 @@ export const moduleOf = ({ sql }: Pick<Definition, "sql">): string | undefined =
 
 export const isFullText = (table: Pick<Definition, "sql">): boolean => /^fts[345]$/.test(moduleOf(table) ?? "")
 
+/** SQLite ignores the case of ASCII letters in names. */
+export const folded = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())
+
+const anyName = String.raw`(?:'[^']*')+|(?:"[^"]*")+|(?:\x60[^\x60]*\x60)+|\[[^\]]*\]|[\w$\u0080-\uffff]+`
+const nameOrComment = new RegExp(String.raw`${anyName}|--.*|/\*[^]*?\*/`, "g")
+const contentOption = new RegExp(String.raw`[(,]\s*content\s*=\s*(${anyName}|)`, "i")
+
+const unquoted = (name: string): string => {
+  const quote = name.slice(-1)
+  return /^["'`[]/.test(name) ? name.slice(1, -1).replaceAll(quote + quote, quote) : name
+}
+
+/** Returns all words of a definition that may be names, in folded form. */
+export const namesIn = (sql: string): ReadonlySet<string> => new Set(folded(sql).match(nameOrComment)?.map(unquoted))
+
+/** Returns the table whose text a full-text table indexes without storing it, or "" for none. */
+export const contentOf = (table: Pick<Definition, "sql">): string | undefined => {
+  if (!isFullText(table)) return undefined
+  const code = table.sql.replace(nameOrComment, (found) => /^[-/]/.test(found) ? " " : found)
+  const name = contentOption.exec(code)?.[1]
+  return name && unquoted(name)
+}
+
 /** Returns the quoted names of the columns that statements can set. */
 export const columnsOf = (database: DatabaseSync, table: string): ReadonlyArray<string> =>
   database.prepare("select name from pragma_table_xinfo(?, 'main') where hidden = 0").all(table)

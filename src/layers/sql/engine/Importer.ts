@@ -4,17 +4,20 @@
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
+import { statementBytes } from "../model/Limits.ts"
 import { noResult, type Statement, type StatementResult } from "../model/Messages.ts"
 import { DatabaseSync, ignoreSchemaErrors } from "../model/Sqlite.ts"
 import { codeOf as withoutTexts, quoted } from "../model/SqlText.ts"
 import { uploadFolder } from "../model/UploadMessages.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import type { Connection } from "./Connection.ts"
-import { codeOf, Refusal, toFailure } from "./Failures.ts"
+import { indexesOver, lostTriggers } from "./ExternalContent.ts"
+import { codeOf, missingRow, Refusal, toFailure } from "./Failures.ts"
 import {
   blame,
   type Definition,
   definitionsOf,
+  folded,
   hasTable,
   isFullText,
   moduleOf,
@@ -29,6 +32,11 @@ type Upload = NonNullable<Statement["upload"]>
 
 /** SQLite's codes for a damaged file. */
 const damagedCodes: ReadonlySet<number> = new Set([11, 26])
+
+const tooBigCode = 18
+const rowAdvice = `a row has at most ${
+  statementBytes.max >> 20
+} MiB; shorten or delete longer ones in a copy of the file`
 
 const warningsMax = 20
 
@@ -46,15 +54,22 @@ const naming = <A>({ name, type }: Definition, work: () => A): A => {
   try {
     return work()
   } catch (error) {
-    throw unusable(`${type} ${name}: ${toFailure(error, 0).message}`)
+    const problem = `${type} ${name}: ${toFailure(error, 0).message}`
+    throw codeOf(error) === tooBigCode ? new Refusal("Refused", `${problem} (${rowAdvice})`) : unusable(problem)
   }
 }
+
+/** The parent's columns of a foreign key are missing or not unique. SQLite has no code for that. */
+const isMismatch = (problem = ""): boolean => problem.startsWith("foreign key mismatch")
+
+const keyCheckOf = (table: string): string => `pragma main.foreign_key_check(${quoted(table)})`
 
 /**
  * SQLite keeps a definition whose table or column was dropped, so exports can have one. It has
  * failed in the file too. Only the message tells this from a lack of the servers.
  */
 const isOutdated = ({ sql }: Definition, problem: string): boolean => {
+  if (isMismatch(problem)) return true
   const missing = /^(?:no such (?:table|column): (?:\w+\.)?|table .+ has no column named )([^"]+)$/.exec(problem)?.[1]
   // SQLite reports a missing table-valued function as a table.
   const calls = sql.matchAll(/\b(?:(?:into|references)\s+\w+|(\w+)\s*\()/gi)
@@ -62,7 +77,6 @@ const isOutdated = ({ sql }: Definition, problem: string): boolean => {
 }
 
 const isRelation = ({ type }: Definition): boolean => type === "table" || type === "view"
-const folded = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())
 
 class Importer {
   readonly #connection: Connection
@@ -70,6 +84,8 @@ class Importer {
   readonly #recorder: ChangeRecorder | undefined
   readonly #source: DatabaseSync
   readonly #definitions: ReadonlyArray<Definition>
+  /** The folded names of the file's tables and views. */
+  readonly #names: ReadonlySet<string>
   /** The number of rows of each ordinary table. */
   readonly #rows = new Map<string, number>()
 
@@ -80,6 +96,7 @@ class Importer {
     this.#source = source
     loadSchema(source)
     this.#definitions = definitionsOf(source)
+    this.#names = new Set(this.#definitions.filter(isRelation).map(({ name }) => folded(name)))
   }
 
   #ofType(type: Definition["type"]): ReadonlyArray<Definition> {
@@ -110,6 +127,7 @@ class Importer {
       // Foreign keys are off here, and on for all later writes.
       const parent = this.#connection.own(missingParent).get(definition.name)?.["table"]
       if (parent !== undefined) throw new Error(`no such table: ${parent}`)
+      if (definition.type === "table") this.#database.prepare(keyCheckOf(definition.name))
       // Only a search loads the tokenizer.
       if (isFullText(definition)) this.#database.exec(`select 1 from main.${name} where ${name} match 'a' limit 1`)
     })
@@ -130,9 +148,8 @@ class Importer {
   }
 
   /** Drops the tables and views that the file has too. Returns the others that have worked. */
-  #dropTaken(mayOverwrite: boolean): ReadonlyArray<Definition> {
-    const names = new Set(this.#definitions.filter(isRelation).map(({ name }) => folded(name)))
-    const present = definitionsOf(this.#database)
+  #dropTaken(present: ReadonlyArray<Definition>, mayOverwrite: boolean): ReadonlyArray<Definition> {
+    const names = this.#names
     const taken = present.filter((one) => isRelation(one) && names.has(folded(one.name)))
       // A virtual table takes its own tables along.
       .toSorted((a, b) => Number(moduleOf(a) === undefined) - Number(moduleOf(b) === undefined))
@@ -215,6 +232,37 @@ class Importer {
     }
   }
 
+  /** Rebuilds the kept full-text indexes of replaced tables. Returns the triggers that it restores. */
+  #renewIndexes(present: ReadonlyArray<Definition>, kept: ReadonlyArray<Definition>): ReadonlyArray<Definition> {
+    const indexes = indexesOver(this.#names, kept)
+    if (indexes.length === 0) return []
+    for (const one of indexes) {
+      const name = quoted(one.name)
+      naming(one, () => this.#run(`insert into main.${name} (${name}) values ('rebuild')`))
+    }
+    const dropped = present.filter(({ table }) => this.#names.has(folded(table)))
+    const triggers = lostTriggers(indexes, dropped, this.#definitions)
+    this.#changeSchema("create", () => {
+      for (const one of triggers) naming(one, () => this.#run(one.sql))
+    })
+    return triggers
+  }
+
+  /** Checks the rows of the tables that the file has, and of those that refer to them. */
+  #checkForeignKeys(): void {
+    const keys = this.#database.prepare(
+      `select name, "table" from main.sqlite_schema, pragma_foreign_key_list(name, 'main') where type = 'table'`
+    )
+    const affected = keys.all().filter(({ name, table }) =>
+      [name, table].some((one) => this.#names.has(folded(String(one))))
+    )
+    for (const table of new Set(affected.map(({ name }) => String(name)))) {
+      if (isMismatch(problemOf(() => this.#database.prepare(keyCheckOf(table))))) continue
+      const broken = this.#connection.own("select parent from pragma_foreign_key_check(?, 'main')").get(table)
+      if (broken !== undefined) throw missingRow(table, broken["parent"])
+    }
+  }
+
   /** Throws if a definition doesn't work. Returns warnings. */
   #probeAll(kept: ReadonlyArray<Definition>, shadows: ReadonlySet<unknown>): ReadonlyArray<string> {
     const warnings: Array<string> = []
@@ -238,14 +286,17 @@ class Importer {
 
   run(path: string, mayOverwrite: boolean): StatementResult {
     this.#checkModules()
-    const kept = this.#dropTaken(mayOverwrite)
+    const present = definitionsOf(this.#database)
+    const kept = this.#dropTaken(present, mayOverwrite)
     this.#changeSchema("create", () => this.#copyTables(path))
     this.#copyCounters()
+    const restored = this.#renewIndexes(present, kept)
     const listed = this.#database.prepare(
       "select name from pragma_table_list where schema = 'main' and type = 'shadow'"
     )
     const shadows = new Set(listed.all().map(({ name }) => name))
-    const warnings = this.#probeAll(kept, shadows)
+    const warnings = this.#probeAll([...kept, ...restored], shadows)
+    this.#checkForeignKeys()
     const tables = this.#ofType("table").filter(({ name }) => !shadows.has(name))
     const rows = tables.reduce((sum, one) => sum + this.#rowsOf(one), 0)
     return { ...noResult, rows: [[tables.length, rows], ...warnings.map((text) => [text])] }

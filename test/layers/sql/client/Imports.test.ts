@@ -129,6 +129,47 @@ describe("an import", () => {
   )
 
   shopTest(
+    "takes a foreign key without a unique parent, but breaks none that has worked",
+    Effect.fnUntraced(function*(given) {
+      const { warnings } = yield* load(given, "create table a (k); create table b (v references a (k))")
+      assert.match(warnings.join(), /table b can fail \(foreign key mismatch/)
+      assert.isEmpty((yield* load(given, "create table parent (k unique); insert into parent values (1)")).warnings)
+      yield* given.shop.run("create table child (v references PARENT (k))")
+      yield* given.shop.run("insert into child values (1)")
+      const refusalOf = (script: string) => Effect.map(Effect.flip(load(given, script, true)), ({ message }) => message)
+      assert.include(yield* refusalOf("create table parent (k)"), "table child: foreign key mismatch")
+      assert.include(yield* refusalOf("create table parent (k unique)"), "a row of child refers to a missing row")
+    }),
+    single
+  )
+
+  shopTest(
+    "keeps the full-text indexes of a replaced table up to date",
+    Effect.fnUntraced(function*(given) {
+      const { shop } = given
+      const notes = `create table "my notes" (id integer primary key, body)`
+      const trigger = (name: string): string =>
+        `create trigger ${name} after insert on "my notes" begin
+        insert into direct (rowid, body) values (new.id, new.body); end`
+      const found = (index: string) => shop.all(`select rowid from ${index} where ${index} match 'tea'`)
+      yield* shop.migrate(`${notes}; create view texts as select * from [My Notes];
+        create virtual table direct using fts5 (body, content='My notes');
+        create virtual table older using fts4 (body, content="my notes");
+        create virtual table viewed using fts5 (body, content=texts, content_rowid=id);
+        ${trigger("added")}; insert into "my notes" values (1, 'tea')`)
+      yield* load(given, `${notes}; insert into "my notes" values (1, 'milk'), (2, 'tea')`, true)
+      for (const index of ["direct", "older", "viewed"]) assert.deepStrictEqual(yield* found(index), [{ rowid: 2 }])
+      yield* shop.run(`insert into "my notes" values (3, 'tea')`)
+      assert.deepStrictEqual(yield* found("direct"), [{ rowid: 2 }, { rowid: 3 }])
+      yield* load(given, `${notes}; ${trigger("own")}`, true)
+      assert.deepStrictEqual(yield* shop.all("select name from sqlite_schema where type = 'trigger'"), [{
+        name: "own"
+      }])
+    }),
+    single
+  )
+
+  shopTest(
     "refuses a damaged file, and one beyond the limit of the database",
     Effect.fnUntraced(function*(given) {
       const file = yield* fileOf("create table a (v); insert into a values (1)")
