@@ -12,6 +12,9 @@ import type { Event } from "./LeaderState.ts"
 const pauseMs = 20
 const offersMax = 500
 
+/** So many parts of a large transaction share a round trip and a sync. */
+export const partsTogether = 4
+
 export class CommandChain {
   readonly #node: NodeAccess
   readonly #newVersion: () => Version
@@ -70,17 +73,31 @@ export class CommandChain {
     append(...this.#next(part, store, isForLevel3))
   }
 
-  /** Appends a part, and waits for it. So other commands and heartbeats pass between two parts. */
-  send(part: Uint8Array): Effect.Effect<void> {
+  /** Appends a command, and waits for its result. */
+  #offer(command: Uint8Array, count = 1): Effect.Effect<unknown, unknown> {
+    return Effect.catchIf(
+      this.#node.append(command),
+      ({ _tag }) => _tag === "Overloaded" && count < offersMax && !this.isBroken,
+      () => Effect.andThen(Effect.sleep(pauseMs), () => this.#offer(command, count + 1))
+    )
+  }
+
+  /** Appends parts together, and waits for them. So other commands pass between two calls. */
+  send(...parts: ReadonlyArray<Uint8Array>): Effect.Effect<void> {
     return Effect.suspend(() => {
-      const [command, onEnd] = this.#next(part)
-      const offer = (count: number): Effect.Effect<unknown, unknown> =>
-        Effect.catchIf(
-          this.#node.append(command),
-          ({ _tag }) => _tag === "Overloaded" && count < offersMax && !this.isBroken,
-          () => Effect.andThen(Effect.sleep(pauseMs), () => offer(count + 1))
-        )
-      return Effect.ensuring(Effect.ignore(offer(1)), Effect.sync(onEnd))
+      const all = parts.map((part) => {
+        const [command, onEnd] = this.#next(part)
+        return { command, onEnd, serial: this.#appended }
+      })
+      const sent = Effect.gen({ self: this }, function*() {
+        const offers = all.map(({ command }) => Effect.isSuccess(this.#offer(command)))
+        if ((yield* Effect.all(offers, { concurrency: "unbounded" })).includes(false)) return
+        // A crowded log can change their order. A part that came too early has changed nothing.
+        for (const [i, { command }] of all.slice(1).entries()) {
+          if (this.#applied === all[i]?.serial && !this.isBroken) yield* this.#offer(command)
+        }
+      })
+      return Effect.ensuring(Effect.ignore(sent), Effect.sync(() => all.forEach(({ onEnd }) => onEnd())))
     })
   }
 }

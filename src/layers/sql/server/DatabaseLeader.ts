@@ -12,7 +12,7 @@ import type { Answer, Task } from "../engine/Writer.ts"
 import { briefCallMsMax, failuresMax, lockHoldMs, migrationMsMax } from "../model/Limits.ts"
 import { encodeWork, failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
-import { CommandChain } from "./CommandChain.ts"
+import { CommandChain, partsTogether } from "./CommandChain.ts"
 import { Files } from "./Files.ts"
 import { LeaderEvents } from "./LeaderEvents.ts"
 import { type Batch, type FileFacts, isLocked, type Work } from "./LeaderState.ts"
@@ -184,10 +184,18 @@ export class DatabaseLeader {
   readonly #sendParts = Effect.fnUntraced(
     function*(this: DatabaseLeader, chain: CommandChain, request: Request, first: Committed) {
       let next: Omit<Committed, "_tag"> = first
-      while (next.hasMore && !chain.isBroken) {
+      const waiting: Array<Uint8Array> = []
+      const reading = Effect.gen({ self: this }, function*() {
+        while (next.hasMore && waiting.length < partsTogether) {
+          waiting.push(next.part)
+          next = yield* this.#writer.next
+        }
+      })
+      yield* reading
+      while (waiting.length > 0 && !chain.isBroken) {
         // A failure of the writer must not interrupt `send`, because that would break the chain.
-        const [, read] = yield* Effect.all([chain.send(next.part), Effect.exit(this.#writer.next)], { concurrency: 2 })
-        next = yield* read
+        const [, read] = yield* Effect.all([chain.send(...waiting.splice(0)), Effect.exit(reading)], { concurrency: 2 })
+        yield* read
       }
       if (chain.isBroken && ++request.failures >= failuresMax) this.events.send({ _tag: "GivenUp", count: 1 })
       return { ...first, ...next }

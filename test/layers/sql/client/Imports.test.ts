@@ -200,7 +200,7 @@ describe("an import", () => {
     single
   )
 
-  for (const [moment, delayMs] of [["the upload", 0], ["the transaction", 60]] as const) {
+  for (const [moment, delayMs] of [["the upload", 0], ["the transaction", 30]] as const) {
     shopTest(
       `takes effect once if the leader crashes during ${moment}`,
       Effect.fnUntraced(function*({ cluster, leader, shop }) {
