@@ -12,14 +12,15 @@ export const indexesOver = (names: ReadonlySet<string>, kept: ReadonlyArray<Defi
   return kept.filter((one) => changed.has(folded(contentOf(one) ?? "")))
 }
 
+const maintains = ({ sql, type }: Definition, index: Definition): boolean =>
+  type === "trigger" && namesIn(sql).has(folded(index.name))
+
 /** Returns the dropped triggers that have maintained `indexes`, unless the file has its own. */
 export const lostTriggers = (
   indexes: ReadonlyArray<Definition>,
   dropped: ReadonlyArray<Definition>,
   imported: ReadonlyArray<Definition>
 ): ReadonlyArray<Definition> => {
-  const maintains = ({ sql, type }: Definition, index: Definition): boolean =>
-    type === "trigger" && namesIn(sql).has(folded(index.name))
   const unmaintained = indexes.filter((index) => !imported.some((one) => maintains(one, index)))
   return dropped.filter((one) => unmaintained.some((index) => maintains(one, index)))
 }
