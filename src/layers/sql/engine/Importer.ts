@@ -232,7 +232,7 @@ class Importer {
     }
   }
 
-  /** Rebuilds the kept full-text indexes of replaced tables. Returns the triggers that it restores. */
+  /** Rebuilds the kept full-text indexes of replaced tables. Returns the restored triggers. */
   #renewIndexes(present: ReadonlyArray<Definition>, kept: ReadonlyArray<Definition>): ReadonlyArray<Definition> {
     const indexes = indexesOver(this.#names, kept)
     if (indexes.length === 0) return []
