@@ -32,8 +32,8 @@ const onlyAnswer = ({ then, write }: Job): Send | undefined => {
 
 export interface Persister {
   /**
-   * Queues a write. An empty write is a barrier, which is released at once if it depends on no
-   * unfinished write. It is eager (`Eager.ts`).
+   * Queues a write. An empty write is a barrier: if nothing else is queued or being written, it is
+   * released at once. It is eager (`Eager.ts`).
    */
   readonly submit: (write: Write, then: ReadonlyArray<Released>) => Effect.Effect<void>
   /** Returns whether the disk has yet to finish something. */
@@ -72,11 +72,6 @@ const groupJobs = (jobs: ReadonlyArray<Job>): ReadonlyArray<ReadonlyArray<Job>> 
   return groups
 }
 
-/** Returns true if `job` only appends entries after those that `command` applies. */
-const isBeyond = ({ then, write }: Job, command: Released): boolean =>
-  command._tag === "Apply" && write.hardState === undefined && write.install === undefined
-  && (write.entries[0]?.index ?? 0) > command.to && then.every(({ _tag }) => _tag === "Send")
-
 export const make = (
   handoffs: Handoffs,
   storage: Storage["Service"],
@@ -105,11 +100,6 @@ export const make = (
 
   const submit: Persister["submit"] = (write, then) => {
     if (outstanding === 0 && isEmptyWrite(write)) return releaseAll(then)
-    // A follower learns of a commit with the next entries, and applies it while the disk works.
-    const only = outstanding === 1 ? last : undefined
-    if (only !== undefined && isEmptyWrite(write) && then.every((command) => isBeyond(only, command))) {
-      return releaseAll(then)
-    }
     const job: Job = { write, then }
     if (supersedes(job)) return Effect.void
     outstanding++

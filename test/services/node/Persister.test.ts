@@ -72,29 +72,6 @@ const installing = (index: number): Write => ({
 })
 
 describe("the persist loop", () => {
-  it.effect.each(
-    [
-      ["later entries", [writeOf(entry(5, 1))], [4]],
-      ["its own entry", [writeOf(entry(4, 1), entry(5, 1))], []],
-      ["its own entry, and then later ones", [writeOf(entry(4, 1)), writeOf(entry(5, 1))], []],
-      ["a new term", [{ ...writeOf(entry(5, 1)), hardState: { term: 2, votedFor: undefined } }], []],
-      ["a snapshot", [{ ...installing(4), entries: [entry(5, 1)] }], []]
-    ] as const
-  )(
-    "applies a commit early only if it is durable, beside a write of %s",
-    ([, writes, early]) =>
-      Effect.gen(function*() {
-        const { go, persister, released, settled } = yield* started
-        for (const write of writes) yield* persister.submit(write, [answer("n2", 1)])
-        yield* persister.submit(emptyWrite, [apply(4)])
-        yield* settled
-        assert.deepStrictEqual(released, [...early])
-        yield* Deferred.succeed(go, undefined)
-        yield* settled
-        assert.deepStrictEqual(released, [4])
-      })
-  )
-
   it.effect("reports when the current write began, from its beginning to its end", () =>
     Effect.gen(function*() {
       const { go, now, persister, settled } = yield* started
