@@ -2,7 +2,7 @@
  * Tests for bare connections only. `TransportHttp.test.ts` tests what all transports have in
  * common.
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -108,6 +108,18 @@ const called = (
 }
 
 describe("a bare connection", () => {
+  it.live("turns off Nagle's algorithm once it is open, which Node 22 forgets with TLS", () =>
+    Effect.gen(function*() {
+      const n2 = yield* Effect.flatMap(cluster(), ({ start }) => start("n2"))
+      const ports: Array<number | undefined> = []
+      using _ = vi.spyOn(Net.Socket.prototype, "setNoDelay").mockImplementation(function(this: Net.Socket, isOn) {
+        if (isOn === true) ports.push(this.remotePort)
+        return this
+      })
+      yield* connect(n2.url)
+      assert.include(ports, Number(new URL(n2.url).port))
+    }))
+
   it.live("delivers batches in order, with and without an acknowledgement", () =>
     Effect.gen(function*() {
       const n2 = yield* Effect.flatMap(cluster(), ({ start }) => start("n2"))

@@ -12,6 +12,7 @@ import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import * as Schema from "effect/Schema"
 import * as Socket from "effect/socket/Socket"
 import type { X509Certificate } from "node:crypto"
+import * as Net from "node:net"
 import type { Duplex } from "node:stream"
 import * as Eager from "../../../services/Eager.ts"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
@@ -154,6 +155,8 @@ const open = Effect.fnUntraced(function*(options: ConnectOptions) {
   let stream: Duplex | undefined
   const client = yield* NodeHttpClient.make(agentOptions(options), (opened) => void (stream = opened))
   const response = yield* client.execute(HttpClientRequest.upgrade(HttpClientRequest.get(url), PeerFrames.protocol))
+  // With TLS, Node 22 leaves Nagle's algorithm on, which delays some messages by 40 ms.
+  if (stream instanceof Net.Socket) stream.setNoDelay(true)
   return { socket: yield* response.upgrade, stream }
 })
 
