@@ -123,11 +123,16 @@ export class SpaceLimit {
     this.#connection.database.exec(`pragma cache_size = ${isTight ? tightCachePages : this.#usualCache}`)
   }
 
+  /** True if neither the limit nor the end of the disk is near. */
+  get isAmple(): boolean {
+    return Math.min(this.#bytesMax - this.#differences.usedBytes, this.#roomBytes) > ampleBytes
+  }
+
   /** Throws if the open transaction doesn't fit. */
   check(work: Work, isQuick: boolean): void {
     const before = this.#differences
     const roomBytes = this.#bytesMax - before.usedBytes
-    if (isQuick && Math.min(roomBytes, this.#roomBytes) > ampleBytes) return
+    if (isQuick && this.isAmple) return
     const fileBytes = this.#pragma("page_count") * pageBytes
     const usedBytes = fileBytes - this.#pragma("freelist_count") * pageBytes
     const growth = usedBytes - before.usedBytes

@@ -85,19 +85,23 @@ export class Transaction extends Execution {
   /** True if the transaction consists of one statement. */
   readonly #isSingle: boolean
   readonly #stream: Work["stream"]
+  /** True if it is a savepoint. See `SharedCommit.ts`. */
+  readonly #sharesCommit: boolean
+  #isCommitted = false
   #usesTemporary = false
   #hasChanges = false
   mayWrite = false
   /** The time that its statements have taken. */
   spentMs = 0
 
-  constructor(parts: Parts, { isMigration = false, stream }: Work, isSingle: boolean) {
+  constructor(parts: Parts, { isMigration = false, stream }: Work, isSingle: boolean, sharesCommit = false) {
     const { connection } = parts
     if (isMigration) connection.database.exec("pragma foreign_keys = off")
-    connection.own("begin").run()
+    connection.own(sharesCommit ? "savepoint member" : "begin").run()
     super(connection, parts.recorder)
     this.#parts = parts
     this.#isSingle = isSingle
+    this.#sharesCommit = sharesCommit
     this.#stream = stream
     if (stream !== undefined && stream.lastInsertRowid !== 0) connection.setCounters(1, stream.lastInsertRowid)
     this.#isMigration = connection.authorizer.isMigration = isMigration
@@ -185,14 +189,20 @@ export class Transaction extends Execution {
   /** Throws if SQLite refuses the commit, as for a deferred foreign key. */
   commit({ isUnchecked }: Work): void {
     if (this.#isMigration && isUnchecked !== true) this.checkForeignKeys()
-    if (this.#usesTemporary) this.#dropTemporary()
-    this.connection.own("commit").run()
+    if (this.#usesTemporary && !this.#sharesCommit) this.#dropTemporary()
+    this.connection.own(this.#sharesCommit ? "release member" : "commit").run()
+    this.#isCommitted = true
+  }
+
+  #rollBack(): void {
+    this.connection.own(this.#sharesCommit ? "rollback to member" : "rollback").run()
+    if (this.#sharesCommit) this.connection.own("release member").run()
   }
 
   /** Takes back what is not committed, and leaves the connection as it was. */
   end(): void {
     const { connection } = this
-    if (connection.database.isTransaction) connection.own("rollback").run()
+    if (!this.#isCommitted && connection.database.isTransaction) this.#rollBack()
     connection.authorizer.isMigration = false
     if (this.#isMigration) endImport(connection)
     if (this.#isMigration) connection.database.exec("pragma foreign_keys = on")

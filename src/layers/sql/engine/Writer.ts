@@ -31,6 +31,7 @@ import { toFailure } from "./Failures.ts"
 import { forLog, goesOnAfter, toOutcome, withDigest } from "./Outcomes.ts"
 import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
+import { canShareCommit, inSharedCommit } from "./SharedCommit.ts"
 import { budget, SpaceLimit } from "./SpaceLimit.ts"
 import * as ThreadTimeLimit from "./ThreadTimeLimit.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
@@ -105,6 +106,11 @@ const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: rep
 interface Ended {
   readonly outcome: Outcome
   readonly changes: ReadonlyArray<Recorded> | undefined
+}
+
+interface EndedGroup {
+  readonly all: ReadonlyArray<Uint8Array>
+  readonly changes: GroupChanges
 }
 
 export class Writer {
@@ -233,29 +239,43 @@ export class Writer {
     return { outcome: forLog(toOutcome(executed, work, skip)), changes }
   }
 
-  #begin(work: Work, isLast: boolean): Transaction {
+  #begin(work: Work, isLast: boolean, sharesCommit = false): Transaction {
     this.#end()
     const [first, second] = work.statements
     const isSingle = isLast && second === undefined && first?.isScript !== true && first?.seen === undefined
-    this.#open = new Transaction(this.#parts, work, isSingle)
+    this.#open = new Transaction(this.#parts, work, isSingle, sharesCommit)
     this.#parts.functions?.begin(work)
     return this.#open
   }
 
-  /** Commits each write of a group by itself. The log then gets their pages together. */
-  #performGroup(works: ReadonlyArray<Uint8Array>, groupMs: number): Answer {
-    const endMs = this.#options.isTimed ? performance.now() + groupMs : Infinity
+  #commitEach(works: ReadonlyArray<Work>, endMs: number, sharesCommit: boolean): EndedGroup {
+    const { database } = this.#parts.connection
     const all: Array<Uint8Array> = []
     const changes = new GroupChanges()
-    for (const encoded of works) {
-      const work = decodeWork(encoded)
-      if (work === undefined || performance.now() > endMs) break
-      const { changes: own = [], outcome } = this.#commit(this.#begin(work, true), work)
+    for (const work of works) {
+      if (performance.now() > endMs || (sharesCommit && !database.isTransaction)) break
+      const { changes: own = [], outcome } = this.#commit(this.#begin(work, true, sharesCommit), work)
       changes.add(own)
       // Other failures may depend on the group, or make the write wait for migrations.
       const isFinal = !("reason" in outcome) || outcome.reason === "Constraint"
       all.push(isFinal ? replies.encode(outcome) : new Uint8Array())
     }
+    return { all, changes }
+  }
+
+  /** Each write of a group succeeds or fails by itself. The log gets their pages together. */
+  #performGroup(encoded: ReadonlyArray<Uint8Array>, groupMs: number): Answer {
+    const { connection, room } = this.#parts
+    const endMs = this.#options.isTimed ? performance.now() + groupMs : Infinity
+    const works: Array<Work> = []
+    for (const work of encoded.map(decodeWork)) {
+      if (work === undefined) break
+      works.push(work)
+    }
+    const shared = room.isAmple && canShareCommit(connection, works)
+      ? inSharedCommit(connection, () => this.#commitEach(works, endMs, true))
+      : undefined
+    const { all, changes } = shared ?? this.#commitEach(works, endMs, false)
     return this.#committed(changes.all, replies.encode({ _tag: "Several", revision: 0, replies: all }), true)
   }
 

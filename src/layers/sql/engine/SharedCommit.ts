@@ -1,0 +1,43 @@
+/**
+ * Lets the writes of a group share one commit of SQLite, which takes longer than a small write.
+ * Each write then runs in a savepoint.
+ */
+import type { Statement, Work } from "../model/Messages.ts"
+import { keywordOf } from "../model/SqlText.ts"
+import type { Connection } from "./Connection.ts"
+import { changingRows } from "./Execution.ts"
+import { codeOf, fullCode } from "./Failures.ts"
+
+/** Deferred foreign keys and virtual tables do work at the commit, which can fail. */
+const actsAtCommit = (connection: Connection): boolean =>
+  connection.perSchema(
+    "acts at commit",
+    () =>
+      connection.own("select sql from sqlite_schema where type = 'table'").all()
+        .some(({ sql }) => /\bdeferred\b|^create virtual\b/i.test(String(sql)))
+  )
+
+const isOnRows = ({ isScript, sql }: Statement): boolean => {
+  const keyword = keywordOf(sql)
+  return isScript !== true && (keyword === "select" || changingRows.has(keyword))
+}
+
+/** Returns true if a savepoint gives each write the result of a transaction of its own. */
+export const canShareCommit = (connection: Connection, works: ReadonlyArray<Work>): boolean =>
+  works.every(({ isMigration, statements }) => isMigration !== true && statements.every(isOnRows))
+  && !actsAtCommit(connection)
+
+/** Returns `undefined` if SQLite has taken all writes back, as for `or rollback` or a full disk. */
+export const inSharedCommit = <A>(connection: Connection, run: () => A): A | undefined => {
+  connection.own("begin").run()
+  try {
+    const result = run()
+    if (!connection.database.isTransaction) return undefined
+    connection.own("commit").run()
+    return result
+  } catch (error) {
+    if (connection.database.isTransaction) connection.own("rollback").run()
+    if (codeOf(error) === fullCode) return undefined
+    throw error
+  }
+}
