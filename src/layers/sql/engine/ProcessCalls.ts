@@ -53,13 +53,42 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
   }
 }
 
-/** Returns `length u32 · message`. */
-export const toFrame = (message: unknown): Buffer => {
-  const body = serialize(message)
-  const frame = Buffer.allocUnsafe(4 + body.length)
-  frame.writeUInt32BE(body.length)
-  body.copy(frame, 4)
+/** Each write is a call of `run` with bytes. Those and their answers skip V8's slow serializer. */
+const kinds = { serialized: 0, run: 1, bytes: 2 } as const
+
+/** A frame is `length u32 · kind u8 · ms f64 · body`. The length counts the bytes after it. */
+const kindAt = 4
+const msAt = 5
+const bodyAt = 13
+
+const frameOf = (kind: number, body: Uint8Array, ms = 0): Buffer => {
+  const frame = Buffer.allocUnsafe(bodyAt + body.length)
+  frame.writeUInt32BE(frame.length - kindAt)
+  frame[kindAt] = kind
+  frame.writeDoubleBE(ms, msAt)
+  frame.set(body, bodyAt)
   return frame
+}
+
+export const toFrame = (message: unknown): Buffer => frameOf(kinds.serialized, serialize(message))
+
+export const callToFrame = (call: Call): Buffer => {
+  const { canWait, method, values } = call
+  const isPlain = method === "run" && canWait === true && values.length === 1
+  return isPlain && values[0] instanceof Uint8Array ? frameOf(kinds.run, values[0]) : toFrame(call)
+}
+
+export const answerToFrame = (answer: Answer): Buffer =>
+  "value" in answer && answer.value instanceof Uint8Array
+    ? frameOf(kinds.bytes, answer.value, answer.ms)
+    : toFrame(answer)
+
+const fromFrame = (frame: Buffer): unknown => {
+  if (frame[kindAt] === kinds.serialized) return deserialize(frame.subarray(bodyAt))
+  const body = new Uint8Array(frame.buffer, frame.byteOffset + bodyAt, frame.length - bodyAt)
+  return frame[kindAt] === kinds.run
+    ? { method: "run", values: [body], canWait: true } satisfies Call
+    : { value: body, ms: frame.readDoubleBE(msAt) } satisfies Answer
 }
 
 /** Splits a stream into messages. */
@@ -78,7 +107,7 @@ export class Frames<A> {
     for (;;) {
       this.#needed = rest.length < 4 ? 4 : 4 + rest.readUInt32BE()
       if (rest.length < this.#needed) break
-      messages.push(deserialize(rest.subarray(4, this.#needed)))
+      messages.push(fromFrame(rest.subarray(0, this.#needed)) as A)
       rest = rest.subarray(this.#needed)
     }
     this.#pieces = rest.length === 0 ? [] : [rest]

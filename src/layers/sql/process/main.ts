@@ -5,7 +5,16 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { Worker } from "node:worker_threads"
-import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "../engine/ProcessCalls.ts"
+import {
+  type Answer,
+  answerToFrame,
+  type Call,
+  Frames,
+  holdUpMs,
+  passedOver,
+  perform,
+  toFrame
+} from "../engine/ProcessCalls.ts"
 import { type Additions, type Returned, withCall } from "../engine/UserFunctions.ts"
 import { Writer } from "../legacy/Writer.ts"
 import { addStatements, open, type Opened, type Opening, type Role } from "./ConnectionKinds.ts"
@@ -29,8 +38,7 @@ process.on("exit", () => process.kill(process.pid, "SIGKILL"))
 
 addStatements(Writer)
 
-const send = (pipe: number, message: unknown): void => {
-  const frame = toFrame(message)
+const send = (pipe: number, frame: Buffer): void => {
   for (let at = 0; at < frame.length;) at += writeSync(pipe, frame, at)
   // Each part of a large transaction leaves copies, and V8 would keep 64 MiB of them.
   if (frame.length > 64 << 10) globalThis.gc?.({ type: "minor" })
@@ -48,7 +56,7 @@ const receive = <A>(pipe: number, frames: Frames<A>): Array<A> => {
 const results = new Frames<Returned>()
 
 const callServer: Additions["call"] = (...request) => {
-  send(callbacks, request)
+  send(callbacks, toFrame(request))
   for (;;) for (const returned of receive(callbacks, results)) return returned
 }
 
@@ -68,7 +76,7 @@ for (;;) {
     else {
       const answer = message.canWait === true && spentMs > holdUpMs ? passedOver : timed(message)
       if (message.canWait === true) spentMs += answer.ms ?? 0
-      send(output, answer)
+      send(output, answerToFrame(answer))
       // Frees the rows that a large statement has passed to the recorder.
       if ((answer.ms ?? 0) > 500) globalThis.gc?.()
     }

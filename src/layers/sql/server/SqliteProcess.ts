@@ -5,9 +5,11 @@ import { Buffer } from "node:buffer"
 import { type ChildProcess, spawn } from "node:child_process"
 import { dirname } from "node:path"
 import type { Duplex, Readable, Writable } from "node:stream"
+import { asEvent } from "../../../services/Handoffs.ts"
 import {
   type Answer,
   type Call,
+  callToFrame,
   Frames,
   passedOver,
   perform,
@@ -117,7 +119,7 @@ class Process {
     for (const pipe of child.stdio ?? []) pipe?.on("error", () => {})
     const frames = new Frames<Answer>()
     ;(child.stdio?.[4] as Readable | undefined)?.on("data", (piece: Buffer) => {
-      if (child === this.#child) this.#receive(frames.add(piece))
+      if (child === this.#child) asEvent(() => this.#receive(frames.add(piece)))
     })
     answerCallbacks(child.stdio?.at(6) as Duplex | undefined, opening)
     child.stdin?.end(source)
@@ -175,7 +177,7 @@ class Process {
       }
       const child = this.#child
       const isIdle = this.#sent === 0
-      const frames = this.waiting.slice(this.#sent).map(({ call }) => toFrame(call))
+      const frames = this.waiting.slice(this.#sent).map(({ call }) => callToFrame(call))
       this.#write(child, frames.length === 1 ? frames[0] as Buffer : Buffer.concat(frames))
       this.#sent = this.waiting.length
       if (isIdle) this.#watchFirst()
