@@ -68,9 +68,15 @@ export class CommandChain {
     return [encodeCommand({ _tag: "Pages", base, serial, part, ...(isForLevel3 && { isForLevel3 }) }, store), onEnd]
   }
 
-  /** Appends the last part of a client's transaction. */
-  end(append: EarlyCommand["append"], part: Uint8Array, store: Uint8Array | undefined, isForLevel3: boolean): void {
-    append(...this.#next(part, store, isForLevel3))
+  /** Returns the function that appends the last part of a client's transaction. */
+  end(
+    append: EarlyCommand["append"],
+    part: Uint8Array,
+    store: Uint8Array | undefined,
+    isForLevel3: boolean
+  ): () => void {
+    const [command, onEnd] = this.#next(part, store, isForLevel3)
+    return () => append(command, onEnd)
   }
 
   /** Appends a command, and waits for its result. */

@@ -13,6 +13,7 @@ import { briefCallMsMax, failuresMax, lockHoldMs, migrationMsMax } from "../mode
 import { encodeWork, failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
 import { CommandChain, partsTogether } from "./CommandChain.ts"
+import { CommitBatching, hasSuccessor } from "./CommitBatching.ts"
 import { Files } from "./Files.ts"
 import { LeaderEvents } from "./LeaderEvents.ts"
 import { type Batch, type FileFacts, isLocked, type Work } from "./LeaderState.ts"
@@ -72,6 +73,7 @@ export class DatabaseLeader {
   readonly #files: Files
   readonly #makeHost: MakeHost
   readonly #writer: WriterFiles
+  readonly #commits: CommitBatching
   readonly events: LeaderEvents
   readonly room: WriterRoom
   #chain: CommandChain | undefined
@@ -85,6 +87,7 @@ export class DatabaseLeader {
     this.#files = new Files(path, isInThread, Effect.orDie)
     this.#makeHost = isInThread ? inThread : inProcess
     this.#writer = new WriterFiles(this.#files, this.#makeHost, given.replica.additions, now)
+    this.#commits = new CommitBatching(now)
     this.events = new LeaderEvents(given)
     this.room = new WriterRoom(given, this.#writer, this.events)
     this.#isSeeded = isInThread
@@ -116,6 +119,7 @@ export class DatabaseLeader {
   /** Waits for the commands on their way, and begins a chain at the applied state. */
   readonly #newChain: Effect.Effect<CommandChain> = Effect.gen({ self: this }, function*() {
     const { newVersion, node, replica } = this.#parts
+    this.#commits.flush()
     yield* this.#chain?.settled.await ?? Effect.void
     this.#chain?.break()
     this.#writer.abandon()
@@ -155,7 +159,10 @@ export class DatabaseLeader {
   /** Appends the last part of a transaction, whose result is the answer. */
   #append(chain: CommandChain, request: Request, part: Uint8Array, store?: Uint8Array): void {
     this.events.send({ _tag: "PassedOn" })
-    chain.end(request.append, part, store, request.old !== undefined)
+    const append = chain.end(request.append, part, store, request.old !== undefined)
+    this.#commits.add(append, hasSuccessor(this.events.state))
+    // A refusal by the store takes all later transactions with it, so it must come early.
+    if (store !== undefined) this.#commits.flush()
   }
 
   #retryAfter(wait: Effect.Effect<unknown>, request: Request): void {
@@ -191,6 +198,7 @@ export class DatabaseLeader {
           next = yield* this.#writer.next
         }
       })
+      this.#commits.flush()
       yield* reading
       while (waiting.length > 0 && !chain.isBroken) {
         // A failure of the writer must not interrupt `send`, because that would break the chain.
@@ -238,6 +246,7 @@ export class DatabaseLeader {
     const kept = isOpen ? { turn: open.turn, isHeld: answer.isHeld } : undefined
     const serial = chain.appended
     this.events.send({ _tag: "Replied", reply: { request, bytes: reply, serial, isCurrent, open: kept } })
+    if (this.events.state.replies.length > 0) this.#commits.flush()
   }
 
   /** Decides about the request that was running when the writer failed. The others run again. */
@@ -378,6 +387,8 @@ export class DatabaseLeader {
   run(onEnd: () => void): Effect.Effect<never> {
     const { fork, node, replica } = this.#parts
     if (!replica.hasPacking.isOpen()) fork(Effect.map(replica.hasPacking.await, () => this.#writer.wear()))
+    fork(this.events.timer.run)
+    fork(this.#commits.timer.run)
     replica.pages.observer = {
       onApplied: (version) => this.#chain?.onApplied(version),
       onLoss: () => {
@@ -389,6 +400,7 @@ export class DatabaseLeader {
     const step = Effect.catchCause(next, (cause) => this.#recover(cause))
     const end = Effect.suspend(() => {
       onEnd()
+      this.#commits.flush()
       replica.pages.observer = undefined
       this.events.send({ _tag: "TermEnded" })
       return this.#writer.stop

@@ -4,8 +4,10 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
+import { afterEvent } from "../../../services/Handoffs.ts"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import { NotLeader, Overloaded } from "../../../services/RaftErrors.ts"
+import * as Timer from "../../../services/Timer.ts"
 import type { Version } from "../model/Messages.ts"
 import { type Action, type Event, initial, type State, type Work } from "./LeaderState.ts"
 import { step } from "./LeaderStep.ts"
@@ -22,14 +24,21 @@ interface Parts {
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
 }
 
+const endOfEvent: Effect.Effect<void> = Effect.callback((resume) => {
+  if (!afterEvent(() => resume(Effect.void))) resume(Effect.yieldNow)
+})
+
 export class LeaderEvents {
   readonly #parts: Parts
   readonly #woken = Latch.makeUnsafe()
   readonly #observers = new Set<() => void>()
   #state: State
+  /** Ends `wait` at its deadline. */
+  readonly timer: Timer.Timer
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.timer = Timer.make(parts.now, () => this.wake())
     this.#state = initial(parts.transactionIdleMs)
   }
 
@@ -78,10 +87,9 @@ export class LeaderEvents {
   }
 
   wait(untilMs: number): Effect.Effect<void> {
-    const woken = this.#woken.await
-    const waited = untilMs === Infinity ? woken : Effect.timeoutOption(woken, Math.ceil(untilMs - this.#parts.now()))
+    this.timer.arm(untilMs)
     // The other requests of the same message then share the call of the writer.
-    return Effect.andThen(waited, Effect.yieldNow)
+    return Effect.andThen(this.#woken.await, endOfEvent)
   }
 
   /** Queues a request after `wait`. If the term ends first, the request is refused. */
