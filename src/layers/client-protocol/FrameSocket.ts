@@ -14,7 +14,10 @@ import { joined } from "../wire/Buffers.ts"
 import * as Frames from "../wire/Frames.ts"
 import { kinds } from "./ClientFrames.ts"
 
-/** Writes frames. Those from the same moment leave together, and wake the receiver once. */
+/** A frame of this size leaves at once, so that the receiver works while the next one is made. */
+const urgentBytesMin = 16 << 10
+
+/** Writes frames. Short ones from the same moment leave together, and wake the receiver once. */
 export class FrameWriter {
   readonly #stream: Duplex
   #frames: Array<Buffer> = []
@@ -32,6 +35,7 @@ export class FrameWriter {
   write(frame: Buffer): void {
     if (this.#frames.push(frame) === 1 && !afterEvent(this.#flush)) process.nextTick(this.#flush)
     this.#bytes += frame.length
+    if (frame.length >= urgentBytesMin) this.#flush()
   }
 
   readonly #flush = (): void => {
@@ -40,7 +44,7 @@ export class FrameWriter {
     this.#frames = []
     this.#bytes = 0
     const stream = this.#stream
-    if (stream.destroyed || stream.writableEnded) return
+    if (frames.length === 0 || stream.destroyed || stream.writableEnded) return
     if (frames.length === 1 || bytes <= Frames.joinedBytesMax) {
       const whole = joined(frames)
       const mustWait = stream.writableLength > 0

@@ -12,3 +12,14 @@ describe("a frame that waits for a slow reader", () => {
     assert.strictEqual((await written).buffer.byteLength, 100)
   })
 })
+
+describe("a long frame", () => {
+  it("leaves at once, behind the short ones that wait", async () => {
+    const sizes: Array<number> = []
+    const writer = new FrameWriter(new Duplex({ write: (chunk, _, done) => done(void sizes.push(chunk.length)) }))
+    for (const size of [1, 20_000, 2, 3]) writer.write(Buffer.alloc(size))
+    assert.deepStrictEqual(sizes, [20_001])
+    await new Promise((resolve) => process.nextTick(resolve))
+    assert.deepStrictEqual(sizes, [20_001, 5])
+  })
+})
