@@ -21,16 +21,23 @@ interface Pair {
   readonly kind: Kind
   readonly file: DatabaseSync
   readonly titan: Execute
+  /** SQLite ignores the pragma in a transaction, but Titan obeys it. */
+  lacksForeignKeys?: boolean
 }
 
 const schema = `
   create table parent (id integer primary key, name unique, amount default 0 check (amount < 4));
+  create table note (parent references parent deferrable initially deferred);
   create table child (id integer primary key autoincrement, parent references parent on delete cascade)`
 
 const below = (count: number): number => Math.floor(Math.random() * count)
 const oneOf = <A>(...all: ReadonlyArray<A>): A => all[below(all.length)] as A
 
-const contents = ["select id, name, amount from parent order by id", "select * from child order by id"]
+const contents = [
+  "select id, name, amount from parent order by id",
+  "select * from child order by id",
+  "select * from note"
+]
 
 const read = (): string => oneOf(...contents, `select count(*) from parent where name < ${below(12)}`)
 
@@ -43,11 +50,24 @@ const write = (): string =>
     `delete from parent where name % 4 = ${below(4)} returning id`
   )
 
-const draw = ({ file, kind }: Pair): string => {
+const resultBytesMax = 1_100_000
+
+const withoutForeignKeys = "pragma foreign_keys = off"
+
+/** Only Titan limits results. The file takes the lock for such a write, and changes nothing. */
+const tooLarge = `insert into parent (name) values (null) returning zeroblob(${resultBytesMax})`
+
+const drawRare = ({ kind }: Pair): string =>
+  oneOf("insert into note values (-1)", "delete from note", tooLarge, kind === "libSQL" ? withoutForeignKeys : tooLarge)
+
+const draw = (pair: Pair): string => {
+  const { file, kind } = pair
+  pair.lacksForeignKeys = pair.lacksForeignKeys === true && file.isTransaction
+  if (pair.lacksForeignKeys) return oneOf(read(), "insert into parent (name) values (null) returning id", "rollback")
   const savepoint = `${oneOf("savepoint", "savepoint", "release", "rollback to")} ${oneOf("a", "b")}`
   const failing = oneOf("selec", "select missing from parent", "insert into missing values (1)")
   if (file.isTransaction) {
-    return oneOf(read(), read(), write(), write(), savepoint, oneOf(failing, "rollback"), "commit")
+    return oneOf(read(), read(), write(), write(), drawRare(pair), savepoint, oneOf(failing, "rollback"), "commit")
   }
   if (kind === "Titan") return oneOf(read(), read(), write(), "begin immediate")
   const begin = `begin ${oneOf("", "deferred", "immediate", "exclusive", "transaction readonly")}`
@@ -61,8 +81,9 @@ const withClient = (shop: Service.Database): Execute => {
   return Effect.fnUntraced(function*(sql) {
     if (sql === "begin immediate") open = yield* shop.begin
     else if (open !== undefined && (sql === "commit" || sql === "rollback")) {
-      yield* open[sql]
+      const ended = open[sql]
       open = undefined
+      yield* ended
     } else return (yield* open?.all(sql) ?? shop.all(sql)).map((row) => Object.values(row))
     return []
   })
@@ -75,6 +96,10 @@ const outdated = "outdated"
 const onFile = (file: DatabaseSync, sql: string): string => {
   if (!file.isTransaction) file.exec(`pragma query_only = ${sql.endsWith("readonly")}`)
   try {
+    if (sql === tooLarge) {
+      file.exec("delete from parent where 0")
+      return "too large"
+    }
     return JSON.stringify(file.prepare(sql).all().map((row) => Object.values(row)))
   } catch (error) {
     const { errcode, message } = Object(error)
@@ -85,7 +110,8 @@ const onFile = (file: DatabaseSync, sql: string): string => {
 const onTitan = ({ titan }: Pair, sql: string): Effect.Effect<string> =>
   Effect.match(titan(sql), {
     onSuccess: (rows) => JSON.stringify(rows),
-    onFailure: ({ message }) => message.replace("not applied: ", "")
+    onFailure: ({ message }) =>
+      message.includes(`${resultBytesMax} bytes`) ? "too large" : message.replace("not applied: ", "")
   })
 
 const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWriter: () => boolean) {
@@ -99,6 +125,9 @@ const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWr
     )
   const step = Effect.fnUntraced(function*(pair: Pair, sql: string): Effect.fn.Return<void> {
     const expected = onFile(pair.file, sql)
+    pair.lacksForeignKeys ||= sql === withoutForeignKeys
+    // A failed `commit()` of Titan's client ends its transaction.
+    if (pair.kind === "Titan" && sql === "commit" && pair.file.isTransaction) pair.file.exec("rollback")
     history.push(`${pairs.indexOf(pair)}: ${sql} -> ${expected}`)
     // Titan may go on here, if the rows that the transaction has read are unchanged.
     if (expected === outdated) return yield* step(pair, "rollback")
@@ -117,12 +146,12 @@ const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWr
     const pair = oneOf(...pairs.filter((one) => one !== waiter?.pair))
     yield* step(pair, draw(pair))
   }
-  for (const pair of [...pairs, ...pairs]) if (pair.file.isTransaction) yield* step(pair, "commit")
+  for (const pair of [...pairs, ...pairs]) if (pair.file.isTransaction) yield* step(pair, "rollback")
   for (const pair of pairs) for (const sql of contents) yield* step(pair, sql)
 })
 
 const check = Effect.fnUntraced(function*(kinds: ReadonlyArray<Kind>) {
-  const { directory, open, shop } = yield* Simulated.start
+  const { directory, open, shop } = yield* Simulated.startWith({ statementBytesMax: resultBytesMax })
   const connect = Effect.acquireRelease(
     Effect.sync(() => new DatabaseSync(join(directory, "plain.db"))),
     (file) => Effect.sync(() => file.close())

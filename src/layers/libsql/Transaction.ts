@@ -51,6 +51,9 @@ const outdated = (): LibsqlError =>
 /** Stands for reads that can't be compared, so that no later leader repeats the transaction. */
 const unrepeatable: Statement = { sql: "select randomblob(16)", values: [] }
 
+/** Stands for a statement that runs again alone, because results may be too large only together. */
+const placeholder: Statement = { sql: "select 1", values: [] }
+
 const send = (steps: OpenTransaction, [first, ...others]: Statements): Effect.Effect<Outcome, SqlFailure> =>
   first === undefined ? steps.lock : steps.run(first, ...others)
 
@@ -121,6 +124,10 @@ export class Transaction {
     const results = outcome.results.slice(outcome.results.length - count)
     this.#addResults(steps, given, results)
     if (failure === undefined) return Effect.succeed({ results })
+    if (failure.reason === "Limit" && results.length > 0) {
+      steps.add(placeholder, {})
+      return Effect.succeed({ results })
+    }
     steps.add(given[count] as Statement, { code: failure.code })
     return Effect.succeed({ results, error: fromFailure(failure) })
   }
@@ -205,6 +212,9 @@ export class Transaction {
     if (this.#steps?.needsCommit !== true) return done
     return Effect.flatMap(this.#steps.commit(undefined), (outcome): Running => {
       if (outcome._tag === "Done") return done
+      if (outcome._tag === "Open" && outcome.failure !== undefined) {
+        return Effect.succeed({ results: [], error: fromFailure(outcome.failure) })
+      }
       if (outcome._tag !== "Failed") return outcome._tag === "Conflict" ? lostLock() : unexpected(outcome)
       const error = fromFailure(outcome)
       return outcome.reason === "Constraint" ? Effect.succeed({ results: [], error }) : Effect.fail(error)

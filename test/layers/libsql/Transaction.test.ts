@@ -71,6 +71,21 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
     }))
 
+  for (const sql of ["commit", `${insert(3)} returning zeroblob(1e8)`, "pragma foreign_keys = off"]) {
+    test(`keeps the lock and its temporary table after ${sql}`, ({ open, shop }) =>
+      Effect.gen(function*() {
+        yield* shop.migrate("create table note (t references t deferrable initially deferred)")
+        const stream = open()
+        yield* last(stream, "begin immediate", "create temp table own (v)", insert(1), "insert into note values (7)")
+        const other = yield* Effect.forkChild(last(open(), insert(2)))
+        yield* Effect.delay(last(stream, sql), 100)
+        yield* Effect.sleep(6000)
+        assert.strictEqual(yield* last(stream, "select * from own", "delete from note", "commit"), "")
+        yield* Fiber.join(other)
+        assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
+      }))
+  }
+
   test("reads its counters and its old schema without the writer", ({ open, sent, shop }) =>
     Effect.gen(function*() {
       const stream = open()

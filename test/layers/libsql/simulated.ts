@@ -14,11 +14,11 @@ import type { Lent } from "../../../src/layers/sql/server/ReadSnapshots.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import * as Titan from "../../cli/titan.ts"
 
-export const start = Effect.gen(function*() {
+export const startWith = Effect.fnUntraced(function*(options: Partial<Machine.Options>) {
   const directory = yield* Titan.directory
   let local: LocalDatabase | undefined
   const onOpen = (opened: LocalDatabase): void => void (local = opened)
-  const machine = Machine.layer({ path: join(directory, "shop.db"), isInThread: true, onOpen })
+  const machine = Machine.layer({ ...options, path: join(directory, "shop.db"), isInThread: true, onOpen })
   const stateMachine = Store.layerWithMachines({ "sql.shop": machine })
   const { client } = yield* TestCluster.make({ size: 1, seed: 1, stateMachine })
   const direct = Access.make(client, "shop")
@@ -38,6 +38,8 @@ export const start = Effect.gen(function*() {
   }
   return { directory, endSnapshots, open, sent, shop: Database.make(client, "shop") }
 })
+
+export const start = startWith({})
 
 export const execute = (stream: Stream, sql: string): Effect.Effect<StatementResult, LibsqlError> =>
   Effect.flatMap(

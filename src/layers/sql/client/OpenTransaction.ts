@@ -168,6 +168,9 @@ export class OpenTransaction {
       ...(!this.#isHeld && { skip: this.#ran }),
       ...(this.#revision !== undefined && { revision: this.#revision })
     }
+    if (end?._tag === "Commit" && this.#isHeld && this.#circumstances.keepsResults === true && from === to) {
+      return this.#access.run({ ...run, staysOpen: true }, "holder", end.store)
+    }
     if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "grouped", end.store)
     const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
     // The client may vanish while it waits, so only its subscription makes a new lock last.
@@ -309,7 +312,10 @@ export class OpenTransaction {
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#circumstances.isMigration === true) return Effect.void
     this.#circumstances = { ...this.#circumstances, isMigration: true }
-    return this.release
+    // A leader of level 4 can't begin again under the same lock.
+    if (!this.#isHeld || !this.#isRepeatable || this.#circumstances.keepsResults !== true) return this.release
+    this.#ran = 0
+    return Effect.void
   })
 
   /** Gives up the turn, without waiting for the leader. */

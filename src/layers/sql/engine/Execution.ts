@@ -51,10 +51,14 @@ export abstract class Execution {
     return prepare()
   }
 
+  protected rows(prepared: Prepared, statement: Statement, budget: Budget): StatementResult["rows"] {
+    return this.connection.rows(prepared, statement, budget)
+  }
+
   #perform(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
     const { connection } = this
     const { columns, compiled, keyword } = prepared
-    const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
+    const rows = columns.length === 0 ? [] : this.rows(prepared, statement, budget)
     if (keyword === "select") return { ...noResult, columns, rows }
     const counted = columns.length === 0
       ? connection.withValues(compiled, statement, (values) => compiled.run(...values), keyword === "pragma")

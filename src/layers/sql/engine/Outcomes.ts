@@ -10,10 +10,10 @@ import {
   type StatementResult,
   type Work
 } from "../model/Messages.ts"
-import { keywordOf } from "../model/SqlText.ts"
 import { tooMuch } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
+import type { Transaction } from "./Transaction.ts"
 
 /** Returns the outcome of a transaction that has ended. The first `skip` statements ran earlier. */
 export const toOutcome = (executed: Executed, { keepsResults, statements }: Work, skip = 0): Outcome => {
@@ -32,11 +32,10 @@ export const forLog = (outcome: Outcome): Outcome =>
     ? { _tag: "Failed", ...toFailure(tooMuch(`${resultBytesMax} bytes`), outcome.position) }
     : outcome
 
-/** Returns true if the transaction stays open: the failure has changed nothing, and would recur. */
-export const goesOnAfter = (failure: Failure, { keepsResults, statements }: Work): boolean => {
+/** Returns true if the transaction stays open: the failure has changed nothing. */
+export const goesOnAfter = (failure: Failure, { isUndone, undoesLargeResults }: Transaction): boolean => {
   if (isCatchable(failure)) return true
-  const isOneRead = statements.length === 1 && keywordOf(statements[0]?.sql ?? "") === "select"
-  return keepsResults === true && (failure.reason === "Refused" || (failure.reason === "Limit" && isOneRead))
+  return undoesLargeResults && (failure.reason === "Refused" || (failure.reason === "Limit" && isUndone))
 }
 
 /** Adds the hash of the rows, so that the client need not compute it. */

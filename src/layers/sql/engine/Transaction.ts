@@ -91,6 +91,10 @@ export class Transaction extends Execution {
   #usesTemporary = false
   #hasChanges = false
   mayWrite = false
+  /** Lets a write with too large a result fail without an effect. */
+  undoesLargeResults = false
+  /** True if the latest statement has reached a limit, and has had no effect. */
+  isUndone = false
   /** The time that its statements have taken. */
   spentMs = 0
 
@@ -108,6 +112,32 @@ export class Transaction extends Execution {
     // A migration commits even without a write, because its commit checks the foreign keys.
     this.mayWrite = isMigration
     parts.recorder?.begin(!isSingle)
+  }
+
+  get isMigration(): boolean {
+    return this.#isMigration
+  }
+
+  /** SQLite changes all rows before it returns the first, so only a savepoint takes them back. */
+  protected override rows(prepared: Prepared, statement: Statement, budget: Budget): StatementResult["rows"] {
+    if (!this.undoesLargeResults && statement.seen?.code === undefined) return super.rows(prepared, statement, budget)
+    const control = (action: string): void => {
+      if (prepared.mayWrite) this.#controlSavepoint(action)
+    }
+    control("savepoint")
+    try {
+      return super.rows(prepared, statement, budget)
+    } catch (error) {
+      this.isUndone = this.failure(error, 0).reason === "Limit"
+      if (this.isUndone) control("rollback to")
+      throw error
+    } finally {
+      control("release")
+    }
+  }
+
+  #controlSavepoint(action: string): void {
+    if (this.connection.database.isTransaction) this.connection.own(`${action} ${ownPrefix}`).run()
   }
 
   protected override isWrite({ mayWrite }: Prepared): boolean {
@@ -169,6 +199,7 @@ export class Transaction extends Execution {
   }
 
   protected override statement(statement: Statement, budget: Budget): StatementResult {
+    this.isUndone = false
     if (statement.upload === undefined) return countTypes(super.statement(statement, budget), budget)
     if (!this.#isSingle || !this.#isMigration) throw new Refusal("Refused", "an import must be alone in a migration")
     this.mayChangeSchema = true
@@ -189,14 +220,31 @@ export class Transaction extends Execution {
   /** Throws if SQLite refuses the commit, as for a deferred foreign key. */
   commit({ isUnchecked }: Work): void {
     if (this.#isMigration && isUnchecked !== true) this.checkForeignKeys()
-    if (this.#usesTemporary && !this.#sharesCommit) this.#dropTemporary()
-    this.connection.own(this.#sharesCommit ? "release member" : "commit").run()
+    if (this.#sharesCommit) this.connection.own("release member").run()
+    else this.#commitAlone()
     this.#isCommitted = true
   }
 
   #rollBack(): void {
     this.connection.own(this.#sharesCommit ? "rollback to member" : "rollback").run()
     if (this.#sharesCommit) this.connection.own("release member").run()
+  }
+
+  /** A commit that fails leaves the temporary tables, because the transaction may go on. */
+  #commitAlone(): void {
+    const { connection } = this
+    if (!this.#usesTemporary) return void connection.own("commit").run()
+    const wasDeferred = Number(connection.database.prepare("pragma defer_foreign_keys").get()?.["defer_foreign_keys"])
+    this.#controlSavepoint("savepoint")
+    try {
+      this.#dropTemporary()
+      connection.own("commit").run()
+    } catch (error) {
+      this.#controlSavepoint("rollback to")
+      this.#controlSavepoint("release")
+      if (wasDeferred === 0) connection.database.exec("pragma defer_foreign_keys = off")
+      throw error
+    }
   }
 
   /** Takes back what is not committed, and leaves the connection as it was. */

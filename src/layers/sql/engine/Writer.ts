@@ -42,7 +42,11 @@ const task = struct({ work: bytes }, {
   /** Continues the open transaction, after so many statements of `work`. */
   skip: count,
   /** Leaves the transaction open, and names this turn in the reply. */
-  open: struct({ turn: version, revision: count, isHeld: flag }, { outlastsRefusal: flag }),
+  open: struct({ turn: version, revision: count, isHeld: flag }, {
+    outlastsRefusal: flag,
+    /** Commits, and leaves the transaction open only if a constraint fails that. */
+    commits: flag
+  }),
   /** Takes the statements back, and replies as servers of level 3 do. */
   isRehearsal: flag,
   hasStorePart: flag,
@@ -194,6 +198,7 @@ export class Writer {
   }
 
   #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
+    transaction.undoesLargeResults = open.outlastsRefusal === true || work.keepsResults === true
     const executed = this.#execute(transaction, work, skip)
     if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) {
       return this.#abandon(executed, work, skip)
@@ -201,9 +206,8 @@ export class Writer {
     const { failure } = executed
     // The client of a stream is a server, whose heartbeats would wait for the hash of many rows.
     const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
-    const asked = open.outlastsRefusal === true ? { ...work, keepsResults: true } : work
     // A program can catch the error of a statement, and go on.
-    if (failure !== undefined && !goesOnAfter(failure, asked)) return this.#abandon(executed, work, skip)
+    if (failure !== undefined && !goesOnAfter(failure, transaction)) return this.#abandon(executed, work, skip)
     const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
     const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
     const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }
@@ -237,6 +241,22 @@ export class Writer {
     })
     this.#end()
     return { outcome: forLog(toOutcome(executed, work, skip)), changes }
+  }
+
+  /** The recorder ends after the commit, because the transaction goes on if that fails. */
+  #tryCommit(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>): Answer {
+    const { connection, recorder, room } = this.#parts
+    const executed = this.#execute(transaction, work, 0, () => transaction.commit(work))
+    if (executed._tag === "Conflict") return this.#abandon(executed, work)
+    const { failure } = executed
+    if (failure === undefined) {
+      const changes = room.fitting(recorder?.end() ?? [])
+      this.#end()
+      return this.#committed(changes, replies.encode({ _tag: "Done", revision: 0, results: [] }))
+    }
+    if (failure.reason !== "Constraint" || !connection.database.isTransaction) return this.#abandon(executed, work)
+    const reply = replies.encode({ _tag: "Open", ...open, results: [], isWrite: true, failure })
+    return { _tag: "Open", isHeld: true, reply }
   }
 
   #begin(work: Work, isLast: boolean, sharesCommit = false): Transaction {
@@ -289,8 +309,11 @@ export class Writer {
     if (work === undefined) return { _tag: "Unchanged", reply: unreadable }
     const isLast = open === undefined && !isRehearsal
     if (skip === undefined && isLast && isVacuum(work) && task.hasStorePart !== true) return this.#vacuum()
-    const transaction = skip === undefined ? this.#begin(work, isLast) : this.#open
+    // An owner that turns foreign keys off sends all its statements again, and keeps its lock.
+    const restarts = work.isMigration === true && this.#open?.isMigration === false
+    const transaction = skip === undefined || restarts ? this.#begin(work, isLast) : this.#open
     if (transaction === undefined) return unchanged({ _tag: "Again" })
+    if (open?.commits === true) return this.#tryCommit(transaction, work, open)
     if (open !== undefined) return this.#step(transaction, work, open, skip)
     if (isRehearsal) return this.#rehearse(transaction, work)
     const { changes, outcome } = this.#commit(transaction, work, task)

@@ -117,7 +117,9 @@ const run = struct({ work: bytes }, {
   /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
   isGroup: flag,
   /** `Open` may show rows that the log lacks, because a later request confirms them. */
-  isTentative: flag
+  isTentative: flag,
+  /** If a constraint fails this commit of the lock's owner, the reply is `Open`. */
+  staysOpen: flag
 })
 export type Run = TypeOf<typeof run>
 

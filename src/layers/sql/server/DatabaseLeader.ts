@@ -217,8 +217,11 @@ export class DatabaseLeader {
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     // Clients of level 4 expect a refused statement to end their turn.
     const outlastsRefusal = holdMs === lockHoldMs
+    // No copy of such a commit can run in a later turn, so its failure needs no entry.
+    const commits = request.run.staysOpen === true && hasOnlyNewStatements(request)
     return {
       work,
+      ...(commits && { open: { turn: newVersion(), revision: replica.revision, isHeld: true, commits } }),
       ...(isGroup && { groupMs: Math.ceil(this.#parts.statementMsMax / 2) }),
       ...(isContinued && { skip }),
       ...(holdMs !== undefined &&

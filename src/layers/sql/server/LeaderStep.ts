@@ -2,7 +2,7 @@
  * The rules of a database's leader, as a pure function. Each request ends once, only the owner of
  * the lock runs while it is held, and no final reply leaves before the log has the rows it shows.
  */
-import { failuresMax } from "../model/Limits.ts"
+import { failuresMax, lockHoldMs } from "../model/Limits.ts"
 import { isSame, type Version } from "../model/Messages.ts"
 import { phaseOf } from "./LeaderPhase.ts"
 import type { Action, Event, FileFacts, Reply, State, Step, Upkeep } from "./LeaderState.ts"
@@ -48,12 +48,13 @@ const rollBack = (state: State, request: Request): State => {
 
 const onArrived = (state: State, request: Request): Step => {
   const { lock } = state
-  const { holdMs, turn, work } = request.run
+  const { holdMs, staysOpen, turn, work } = request.run
   if (state.isRefusing) return to(state, { _tag: "Refuse", requests: [request], error: "Overloaded" })
   if (work.length === 0) return to(rollBack(state, request), { _tag: "Acknowledge", request }, wake)
   if (lock._tag === "Held" && lock.next === undefined) {
     if (continues(lock, request)) return to({ ...state, lock: { ...lock, next: request, idleSinceMs: Infinity } }, wake)
-    if (holdMs !== undefined && lock.answered !== undefined && isSame(lock.answered.turn, turn)) {
+    const mayBeOpen = holdMs !== undefined || staysOpen === true
+    if (mayBeOpen && lock.answered !== undefined && isSame(lock.answered.turn, turn)) {
       return to(state, { _tag: "Answer", request, bytes: lock.answered.reply })
     }
   }
@@ -137,7 +138,7 @@ const lockAfter = ({ lock }: State, { open, request }: Reply, nowMs: number): St
   if (open === undefined || (lock._tag === "Held" && lock.isReleased === true)) return free
   const { isHeld, turn } = open
   if (!isHeld) return { _tag: "Free", turn }
-  const renewed = { turn, holdMs: request.run.holdMs ?? 0, idleSinceMs: Infinity }
+  const renewed = { turn, holdMs: request.run.holdMs ?? lockHoldMs, idleSinceMs: Infinity }
   return lock._tag === "Held" ? { ...lock, ...renewed } : { _tag: "Held", owner: turn, sinceMs: nowMs, ...renewed }
 }
 
