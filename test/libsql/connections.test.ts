@@ -10,6 +10,7 @@ import * as Fiber from "effect/Fiber"
 import { join } from "node:path"
 import type { Stream } from "../../src/layers/libsql/Stream.ts"
 import type * as Service from "../../src/layers/sql/client/Service.ts"
+import { beginDeferred } from "../../src/layers/sql/client/Transactions.ts"
 import { DatabaseSync } from "../../src/layers/sql/model/Sqlite.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import * as Simulated from "../layers/libsql/simulated.ts"
@@ -23,6 +24,7 @@ interface Pair {
   readonly titan: Execute
   /** SQLite ignores the pragma in a transaction, but Titan obeys it. */
   lacksForeignKeys?: boolean
+  isReading?: boolean
 }
 
 const schema = `
@@ -66,10 +68,12 @@ const draw = (pair: Pair): string => {
   if (pair.lacksForeignKeys) return oneOf(read(), "insert into parent (name) values (null) returning id", "rollback")
   const savepoint = `${oneOf("savepoint", "savepoint", "release", "rollback to")} ${oneOf("a", "b")}`
   const failing = oneOf("selec", "select missing from parent", "insert into missing values (1)")
+  // Titan's client leaves all but reads to the writer, so these would take the lock.
+  if (kind === "Titan" && file.isTransaction && pair.isReading === true) return oneOf(read(), read(), write(), "commit")
   if (file.isTransaction) {
     return oneOf(read(), read(), write(), write(), drawRare(pair), savepoint, oneOf(failing, "rollback"), "commit")
   }
-  if (kind === "Titan") return oneOf(read(), read(), write(), "begin immediate")
+  if (kind === "Titan") return oneOf(read(), read(), write(), "begin immediate", "begin")
   const begin = `begin ${oneOf("", "deferred", "immediate", "exclusive", "transaction readonly")}`
   return oneOf(read(), write(), begin, begin, begin, oneOf(savepoint, failing, "commit"))
 }
@@ -80,6 +84,7 @@ const withClient = (shop: Service.Database): Execute => {
   let open: Service.OpenTransaction | undefined
   return Effect.fnUntraced(function*(sql) {
     if (sql === "begin immediate") open = yield* shop.begin
+    else if (sql === "begin") open = yield* beginDeferred(shop)
     else if (open !== undefined && (sql === "commit" || sql === "rollback")) {
       const ended = open[sql]
       open = undefined
@@ -125,6 +130,7 @@ const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWr
     )
   const step = Effect.fnUntraced(function*(pair: Pair, sql: string): Effect.fn.Return<void> {
     const expected = onFile(pair.file, sql)
+    if (expected !== locked && !sql.startsWith("select")) pair.isReading = sql === "begin"
     pair.lacksForeignKeys ||= sql === withoutForeignKeys
     // A failed `commit()` of Titan's client ends its transaction.
     if (pair.kind === "Titan" && sql === "commit" && pair.file.isTransaction) pair.file.exec("rollback")

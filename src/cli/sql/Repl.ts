@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Queue from "effect/Queue"
 import { createInterface } from "node:readline"
+import { beginDeferred } from "../../layers/sql/client/Transactions.ts"
 import type { Database, OpenTransaction } from "../../layers/sql/Database.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import * as StatementSplitter from "../../layers/sql/model/StatementSplitter.ts"
@@ -14,7 +15,7 @@ import * as ResultFormats from "./ResultFormats.ts"
 import type { Options } from "./Run.ts"
 
 const help = `End each statement with a semicolon. begin, commit and rollback make a transaction.
-Other writes go on while you type; if they change what it has read, it fails.
+It reads a snapshot. From its first write, or from begin immediate, other writes wait.
 .tables         list the tables and views
 .schema [NAME]  show how everything was created, or one table with its indexes and triggers
 .quit           leave, as does Ctrl-D
@@ -54,8 +55,12 @@ class Session {
       return Effect.flatMap(this.#execute(sql), (result) => ResultFormats.print(this.#options.format, [result]))
     }
     if (control === "begin") {
+      const takesLock = /immediate|exclusive/i.test(codeOf(sql))
       return transaction === undefined
-        ? Effect.map(this.#database.begin, (begun) => void (this.transaction = begun))
+        ? Effect.map(
+          takesLock ? this.#database.begin : beginDeferred(this.#database),
+          (begun) => void (this.transaction = begun)
+        )
         : Effect.fail(usageError("a transaction is open; end it with commit or rollback"))
     }
     if (transaction === undefined) return Effect.fail(usageError("no transaction is open"))

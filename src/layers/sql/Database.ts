@@ -12,7 +12,9 @@ import * as Arguments from "../kv/Arguments.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
 import * as Access from "./client/Access.ts"
 import { DatabaseError, fromFailure, invalidAt, type SqlFailure } from "./client/DatabaseError.ts"
+import * as OwnLockWarning from "./client/OwnLockWarning.ts"
 import type { Database, Result, Statement } from "./client/Service.ts"
+import * as SnapshotReads from "./client/SnapshotReads.ts"
 import * as Statements from "./client/Statements.ts"
 import * as StatementSpans from "./client/StatementSpans.ts"
 import * as Transactions from "./client/Transactions.ts"
@@ -71,14 +73,19 @@ const checkAll = (given: ReadonlyArray<Statement>): Effect.Effect<Array<Messages
   })
 
 const create = (client: Access.Client, name: string): Database => {
-  const { access, ...watches } = Watches.make(Access.make(client, name))
+  const { access, ...watches } = Watches.make(OwnLockWarning.add(Access.make(client, name), name))
   const write = Writes.make(access)
+  const batch: Writes.Write = (all) =>
+    Effect.flatMapEager(
+      SnapshotReads.batch(access, all),
+      (read) => read === undefined ? write(all) : Effect.succeed(read)
+    )
   return {
     name,
     ...single(access, write),
     ...watches,
     ...Transactions.make(access),
-    batch: (given) => Effect.flatMap(checkAll(given), (all) => all.length === 0 ? Effect.succeed([]) : write(all)),
+    batch: (given) => Effect.flatMap(checkAll(given), (all) => all.length === 0 ? Effect.succeed([]) : batch(all)),
     migrate: (sql, first = []) =>
       Effect.flatMap(
         checkAll([...first, { sql }]),

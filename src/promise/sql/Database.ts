@@ -5,6 +5,7 @@ import type * as ManagedRuntime from "effect/ManagedRuntime"
 import type { Reading } from "../../layers/kv/Arguments.ts"
 import { malformed, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
 import type * as Txn from "../../layers/kv/client/Txn.ts"
+import { beginDeferred } from "../../layers/sql/client/Transactions.ts"
 import * as Sql from "../../layers/sql/Database.ts"
 import { nameProblem } from "../../layers/sql/model/Limits.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
@@ -93,8 +94,11 @@ export interface Database extends Statements<Reading & Abortable> {
    * again, so it must have no other effects. If it throws, nothing is changed.
    */
   readonly transaction: <A>(body: (tx: Transaction) => Promise<A> | A, options?: Abortable) => Promise<A>
-  /** Waits for the write lock, and begins a transaction. It is not run again after a conflict. */
-  readonly begin: () => Promise<OpenTransaction>
+  /**
+   * Waits for the write lock, and begins a transaction. It is not run again after a conflict. With
+   * `deferred`, it reads a snapshot, and takes the lock at its first write. Disposal rolls back.
+   */
+  readonly begin: (options?: { readonly deferred?: boolean | undefined }) => Promise<OpenTransaction & AsyncDisposable>
   /**
    * Delivers the changed rows of a table in order, without gaps or repeats, beginning with the
    * writes after this call. It throws `Compacted` if changes would be missing.
@@ -222,14 +226,14 @@ export const make =
       },
       watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
         followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),
-      begin: async () => {
-        const tx = await using((on) => on.begin, undefined)
+      begin: async (options) => {
+        const tx = await using((on) => options?.deferred === true ? beginDeferred(on) : on.begin, undefined)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
         // Programs expect a failed commit to free the lock.
         const abandon = (error: unknown): Promise<never> => rollback().then(() => Promise.reject(error))
         const commit = (): Promise<void> => settled().then(() => run(() => tx.commit, undefined), abandon)
-        return { ...transaction, commit, rollback }
+        return { ...transaction, commit, rollback, [Symbol.asyncDispose]: rollback }
       }
     }
   }

@@ -67,10 +67,10 @@ class Connection implements Kysely.DatabaseConnection {
     yield await this.executeQuery<R>(query)
   }
 
-  async begin(): Promise<void> {
+  async begin({ accessMode }: Kysely.TransactionSettings): Promise<void> {
     if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
     this.open = this.lent === undefined
-      ? await this.config.database.begin()
+      ? await this.config.database.begin({ deferred: accessMode === "read only" })
       : { ...this.lent, commit: async () => {}, rollback: async () => {} }
     this.#savepoints = []
   }
@@ -98,7 +98,7 @@ class Connection implements Kysely.DatabaseConnection {
 const driverOf = (config: TitanDialectConfig): Kysely.Driver => ({
   init: async () => {},
   acquireConnection: async () => new Connection(config),
-  beginTransaction: (connection: Connection) => connection.begin(),
+  beginTransaction: (connection: Connection, settings) => connection.begin(settings),
   commitTransaction: async (connection: Connection) => {
     // After a failure, Kysely rolls back. Until then, no statement may run outside the transaction.
     await connection.open?.commit().catch(withAdvice)

@@ -63,7 +63,7 @@ export const followPromises = (promises: Promises, time: ProgramTime): Promises 
   close: (options) => time.follow(promises.close(options), { patienceMs: Infinity })
 })
 
-const followTransaction = (transaction: OpenTransaction, time: ProgramTime): OpenTransaction => {
+const followTransaction = <T extends OpenTransaction>(transaction: T, time: ProgramTime): T => {
   const followed = { ...transaction }
   let hasEnded = false
   const onAnswer = (): void => time.onStatement(transaction, hasEnded)
@@ -71,7 +71,7 @@ const followTransaction = (transaction: OpenTransaction, time: ProgramTime): Ope
     const method: unknown = Reflect.get(transaction, name)
     if (typeof method !== "function") continue
     Reflect.set(followed, name, (...given: ReadonlyArray<unknown>): unknown => {
-      hasEnded ||= name === "commit" || name === "rollback"
+      hasEnded ||= name === "commit" || name === "rollback" || name === Symbol.asyncDispose
       const answer: unknown = method(...given)
       if (hasEnded) onAnswer()
       // The promise's own `then` would hide a missing `await` from the transaction.

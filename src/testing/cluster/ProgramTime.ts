@@ -309,7 +309,12 @@ export class ProgramTime implements Pace {
   }
 
   onMoved(): void {
-    for (const [transaction, endMs] of this.#turns) if (endMs <= this.#time.nowMs) this.#turns.delete(transaction)
+    for (const [transaction, endMs] of this.#turns) {
+      if (endMs > this.#time.nowMs) continue
+      this.#turns.delete(transaction)
+      // Calls may wait behind several idle transactions, so that time doesn't count.
+      for (const [call, untilMs] of this.#awaited) this.#awaited.set(call, Math.max(untilMs, endMs + patienceMs))
+    }
     const ms = this.#time.clock.currentTimeMillisUnsafe() - this.#tickedMs
     this.#tickedMs += ms
     try {

@@ -116,7 +116,8 @@ export const messages = (lease: number) => {
       Read: ["read", { statement }],
       Rehearse: ["write", { work }],
       Fetch: ["read", { ticket: "t" }],
-      Revision: ["read", {}]
+      Revision: ["read", {}],
+      Reads: ["read", { statements: [statement], repeated: 0, keeps: "Never" }]
     }),
     ...encodeAll<Sql.Subscription>("subscription", toDatabase(Sql.subscriptions.encode), {
       Watch: ["read", { table: "t", from: 0 }],

@@ -193,3 +193,16 @@ describe("the Migrator of Kysely", { concurrent: false }, () => {
     assert.strictEqual(await left(open()), 15)
   })
 })
+
+it(
+  "a read-only transaction of Kysely keeps its snapshot during a write",
+  { concurrent: false, tags: "slow" },
+  async () => {
+    const db = open()
+    await db.transaction().setAccessMode("read only").execute(async (trx) => {
+      const before = await items(trx)
+      await order(db, "beside a report")
+      assert.deepEqual(await items(trx), before)
+    })
+  }
+)

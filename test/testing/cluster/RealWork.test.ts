@@ -137,6 +137,13 @@ describe("simulated time", { concurrent: false }, () => {
     assert.deepEqual(await shop.all("select n from stock"), [{ n: 109 }])
   })
 
+  it("lets a call wait behind several idle transactions", { tags: "slow" }, async () => {
+    await using titan = await serveInMemory({ size: 1, databases: { shop: {} } })
+    const all = await Promise.all(Array.from({ length: 4 }, () => titan.database("shop").begin()))
+    await Promise.all(all.map((tx) => tx[Symbol.asyncDispose]()))
+    assert.include(await all[3]?.get("select 1").then(String, String), "has ended")
+  })
+
   it("doesn't wait for idle sockets, intervals, time limits or synchronous calls", () => {
     const work = new RealWork()
     work.enable()

@@ -112,6 +112,13 @@ export const lostLock = (): DatabaseError =>
       + "run it again, and await no other write to this database within it"
   })
 
+export const outdated = (): DatabaseError =>
+  new DatabaseError({
+    reason: "Conflict",
+    message: "not applied: other writes changed what this transaction had read, before its first write "
+      + "or after it was idle for transactionIdleMs (--transaction-idle-ms); roll back, and run it again"
+  })
+
 export const conflict = (attempts: number): DatabaseError =>
   new DatabaseError({
     reason: "Conflict",

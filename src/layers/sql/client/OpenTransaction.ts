@@ -16,10 +16,11 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
-import { changesRows, keywordOf } from "../model/SqlText.ts"
+import { changesRows } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
+import { isRead, SnapshotReads } from "./SnapshotReads.ts"
 import { attemptsMax } from "./Writes.ts"
 
 /** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
@@ -92,6 +93,8 @@ export class OpenTransaction {
   #isWrite = false
   /** The requests of the present statement that have got no answer. */
   #losses = 0
+  /** Present until the first request to the writer. */
+  #reads: SnapshotReads | undefined
   #connection: LockConnection | undefined
   /** True if the program has got results whose rows the log may never commit. */
   #isUnconfirmed = false
@@ -108,6 +111,16 @@ export class OpenTransaction {
     this.#access = access
     this.#circumstances = circumstances
     this.#holdMs = holdMs
+    if (holdMs === 0) this.#reads = new SnapshotReads(access, false)
+  }
+
+  /** Lets a new transaction read one snapshot until its first write. */
+  useSnapshot(): void {
+    this.#reads = new SnapshotReads(this.#access, true)
+  }
+
+  get isReading(): boolean {
+    return this.#reads !== undefined
   }
 
   get isWrite(): boolean {
@@ -116,6 +129,7 @@ export class OpenTransaction {
 
   /** A statement that has failed may have ended the transaction, which only its commit reports. */
   get needsCommit(): boolean {
+    if (this.isReading) return false
     if (this.#isWrite || this.#isUnconfirmed) return true
     return this.#turn === undefined && this.#steps.some(({ seen }) => seen.code !== undefined)
   }
@@ -263,19 +277,48 @@ export class OpenTransaction {
       this.#isRepeatable = false
     }
     if (others.length > 0 || unrepeatable.test(statement.sql)) this.#holdMs ||= longHoldMs
-    const atWriter = this.#sendOrLose({ _tag: "Statements", statements: [statement, ...others] })
-    if (this.#holdMs > 0 || this.#steps.length > 0 || keywordOf(statement.sql) !== "select") return atWriter
-    // The first read needs no writer.
-    return Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {
-      if (outcome._tag !== "Done") return atWriter
-      this.#revision = outcome.revision
+    const end: End = { _tag: "Statements", statements: [statement, ...others] }
+    const reads = this.#reads
+    // Without a snapshot, the next read would repeat this one.
+    const mayRead = reads !== undefined && (reads.isEager || this.#holdMs === 0) && others.length === 0
+    if (!mayRead || !isRead(statement)) return this.#sendOrLose(end)
+    return Effect.flatMap(reads.read(this.#steps, statement), (outcome) => {
+      if (outcome === undefined) return this.#sendOrLose(end)
+      if (outcome._tag === "Done") this.#revision = outcome.revision
       return Effect.succeed(outcome)
     })
   }
 
+  /** Reads of the clock differ in each run, but are valid if nobody has written since. */
+  readonly #sendIfUnchanged = Effect.fnUntraced(function*(this: OpenTransaction, end: End, revision?: number) {
+    this.#steps = this.#steps.filter(({ statement }) => !isRead(statement))
+    const locked = yield* Effect.ensuring(
+      this.#send({ _tag: "Statements", statements: [] }),
+      Effect.sync(() => this.#isRepeatable = false)
+    )
+    if (locked._tag !== "Open") return conflict
+    const latest = yield* this.#access.ask({ _tag: "Revision" })
+    return latest._tag === "Done" && latest.revision === revision ? yield* this.#send(end) : conflict
+  })
+
+  #sendAfterSnapshot(end: End): Effect.Effect<Outcome, SqlFailure> {
+    if (!this.#steps.some(({ statement }) => unrepeatable.test(statement.sql))) return this.#send(end)
+    const revision = this.#revision
+    return Effect.flatMap(this.#send(end), (outcome) =>
+      outcome._tag === "Conflict"
+        ? Effect.andThen(this.release, this.#sendIfUnchanged(end, revision))
+        : Effect.succeed(outcome))
+  }
+
   /** After an error or an interruption, the leader may have run a statement that is no step. */
   #sendOrLose(end: End): Effect.Effect<Outcome, SqlFailure> {
-    return Effect.onError(this.#send(end), () => this.release)
+    const reads = this.#reads
+    this.#reads = undefined
+    const sent = Effect.onError(
+      reads?.isEager === true ? this.#sendAfterSnapshot(end) : this.#send(end),
+      () => this.release
+    )
+    return reads?.closeBefore(sent) ?? sent
   }
 
   commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {
@@ -322,6 +365,6 @@ export class OpenTransaction {
   readonly release: Effect.Effect<void> = Effect.suspend(() => {
     const turn = this.#isHeld ? this.#turn : undefined
     this.#lose()
-    return turn === undefined ? Effect.void : release(this.#access, turn)
+    return turn === undefined ? this.#reads?.closeBefore(Effect.void) ?? Effect.void : release(this.#access, turn)
   })
 }

@@ -2,6 +2,7 @@
  * Transactions. The first attempt of a short one holds no turn, because most touch different rows.
  * After a conflict it holds the turn from its first statement on. `begin` takes the write lock.
  */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Struct from "effect/Struct"
@@ -12,7 +13,7 @@ import { lockHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
 import { isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
-import { conflict, type DatabaseError, fromFailure, lostLock, type SqlFailure } from "./DatabaseError.ts"
+import { conflict, type DatabaseError, fromFailure, lostLock, outdated, type SqlFailure } from "./DatabaseError.ts"
 import { OpenTransaction } from "./OpenTransaction.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
@@ -44,6 +45,13 @@ class Attempt {
     this.#toConflict = lostLock
     this.#steps.tieToConnection()
     return Effect.catch(this.#steps.lock, (error) => Effect.sync(() => this.#lockFailure = error))
+  }
+
+  defer(): Effect.Effect<unknown> {
+    this.#toConflict = outdated
+    this.#steps.tieToConnection()
+    this.#steps.useSnapshot()
+    return Effect.void
   }
 
   #run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
@@ -209,6 +217,12 @@ const secondHoldMs = 500
 /** So many attempts ask for no tentative results after a leader of level 4 has refused them. */
 const plainAttemptsMax = 1000
 
+const IsDeferred = Context.Reference<boolean>("titan/sql/IsDeferred", { defaultValue: () => false })
+
+/** Like SQLite's plain `begin`, it reads a snapshot, and takes the lock at its first write. */
+export const beginDeferred = ({ begin }: Service.Database): Service.Database["begin"] =>
+  Effect.provideService(begin, IsDeferred, true)
+
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const start = (holdMs: number): Effect.Effect<OpenTransaction> =>
     Effect.map(access.circumstances, (given) => new OpenTransaction(access, given, holdMs))
@@ -218,10 +232,14 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     // A replay may never have the same results, and must not hide the error of the function.
     let hasFailedToConfirm = false
+    // A function that meets a conflict before its first write may never need the lock.
+    let attemptsWithoutLock = 1
     for (let count = 1; count <= transactionAttemptsMax; count++) {
       // A function that is slow between its statements gets more time with each attempt.
-      const holdMs = count === 1 && contention <= 0.5 ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
+      const takesNoLock = count === attemptsWithoutLock && contention <= 0.5
+      const holdMs = takesNoLock ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
       const steps = yield* start(holdMs)
+      if (takesNoLock && count > 1) steps.useSnapshot()
       const isTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
       steps.acceptsTentative = isTentative
       const attempt = new Attempt(steps)
@@ -230,7 +248,8 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
       const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
       if (isTentative && !steps.acceptsTentative) plainAttempts = plainAttemptsMax
       hasFailedToConfirm ||= attempt.hasFailedToConfirm
-      if (count === 1) {
+      if (count === 1 && attempt.hasConflict && steps.isReading) attemptsWithoutLock++
+      if (count === attemptsWithoutLock) {
         contention = holdMs === 0
           ? 0.9 * contention + 0.1 * Number(attempt.hasConflict)
           : 0.995 * contention
@@ -244,7 +263,8 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
     transaction: (body) => attempts((open) => Effect.tap(body(Struct.omit(open, ["commit", "rollback"])), open.commit)),
     begin: Effect.flatMap(start(lockHoldMs), (steps) => {
       const attempt = new Attempt(steps)
-      return Effect.as(attempt.lock(), toTransaction(attempt))
+      const begun = Effect.flatMap(IsDeferred, (isDeferred) => isDeferred ? attempt.defer() : attempt.lock())
+      return Effect.as(begun, toTransaction(attempt))
     })
   }
 }

@@ -140,7 +140,14 @@ const query = union({
   /** Asks for the outcome of a slow query. */
   Fetch: struct({ ticket: text }),
   /** Asks for the revision, without waiting for a process. */
-  Revision: struct({})
+  Revision: struct({}),
+  /**
+   * Reads from one state, which is `snapshot` or the latest. The first `repeated` statements have
+   * run before. `keeps` asks for a snapshot for later reads. The reply is `Read` or `Again`.
+   */
+  Reads: struct({ statements: list(statement), repeated: count, keeps: literals("Never", "IfTaken", "Always") }, {
+    snapshot: text
+  })
 })
 export type Query = TypeOf<typeof query>
 
@@ -220,7 +227,9 @@ const outcome = union({
   /** The replies to a group. A transaction whose reply is empty or missing has had no effect. */
   Several: struct({ revision: count, replies: list(bytes) }),
   /** Like `Failed`, with the results of the earlier statements that have no `seen`. */
-  Stopped: struct({ ...failureFields, results })
+  Stopped: struct({ ...failureFields, results }),
+  /** The replies to `Reads`, up to the first new statement that has failed. */
+  Read: struct({ revision: count, replies: list(bytes) }, { snapshot: text })
 })
 export type Outcome = TypeOf<typeof outcome>
 

@@ -38,6 +38,7 @@ import * as LocalDatabase from "./LocalDatabase.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { removeCopy } from "./PageConversion.ts"
+import { type Parts as ReadParts, ReadTransactions } from "./ReadTransactions.ts"
 import { Replica } from "./Replica.ts"
 import * as RequestLimits from "./RequestLimits.ts"
 import { SizeLimit } from "./SizeLimit.ts"
@@ -89,12 +90,14 @@ const answering = (
   tickets: SlowQueryTickets,
   usage: SizeLimit,
   health: DatabaseHealth,
-  options: Options
+  options: Options & Pick<ReadParts, "local" | "fork">
 ) => {
-  const { gate, onLocalReads, statementMsMax = databaseDefaults.statementMsMax } = options
+  const { fork, gate, local, onLocalReads, statementMsMax = databaseDefaults.statementMsMax } = options
   const read = reading(replica, writes, health, statementMsMax)
   const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.map(gate?.around(() => read(statement)) ?? read(statement), (reply) => usage.count(reply, "reads"))
+  const bytesMax = RequestLimits.limitOf(options)
+  const transactions = new ReadTransactions({ replica, local, read: counted, statementMsMax, bytesMax, fork })
   const ask = (query: Query, context: ReadContext | undefined): Effect.Effect<Uint8Array> => {
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (query._tag === "Revision") {
@@ -105,7 +108,11 @@ const answering = (
     if (reply !== undefined && gate?.concerns(reply) !== true) return Effect.succeed(usage.count(reply, "reads"))
     // A later state is as linearizable as the present one, because the caller is still waiting.
     return Effect.andThen(context?.leave ?? Effect.void, () => {
-      const answer = query._tag === "Read" ? counted(query.statement) : writes.rehearse(query.work)
+      const answer = query._tag === "Read"
+        ? counted(query.statement)
+        : query._tag === "Reads"
+        ? transactions.answer(query)
+        : writes.rehearse(query.work)
       // Real time decides about a ticket, so a test with one would not repeat.
       return options.isInThread === true ? answer : tickets.run(answer)
     })
@@ -177,10 +184,11 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const onLocalReads = (read: LocalReads.Read): void =>
     options.onLocalReads?.((statement, minIndex) => attached?.hasDiverged() ? undefined : read(statement, minIndex))
   const hasDiverged = (): boolean => attached?.hasDiverged() === true
-  options.onOpen?.(LocalDatabase.make({ replica, usage, gate, statementMsMax, transactionIdleMs, hasDiverged }))
+  const local = LocalDatabase.make({ replica, usage, gate, statementMsMax, transactionIdleMs, hasDiverged })
+  options.onOpen?.(local)
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
-    query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads }),
+    query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads, local, fork }),
     subscribe: subscribing(replica, writes, new Exports(replica, path), options),
     early: Object.assign(writes, RequestLimits.ofCommands(options)),
     disk: diskUseOf(replica, writes),

@@ -9,7 +9,7 @@ interface Options {
   readonly statementBytesMax?: number | undefined
 }
 
-const limitOf = ({ statementBytesMax = statementBytes.max }: Options): number => statementBytesMax
+export const limitOf = ({ statementBytesMax = statementBytes.max }: Options): number => statementBytesMax
 
 const none: Additions = { extensions: [], functions: [], call: (name) => ({ problem: `no such function: ${name}` }) }
 

@@ -199,7 +199,7 @@ describe("a function that holds the lock", () => {
             yield* Effect.sleep(10)
           }
           const rows = yield* count(tx)
-          if (seen.push(rows) === 1) yield* Effect.andThen(shop.run(order, ["conflict"]), count(tx))
+          if (seen.push(rows) === 1) yield* Effect.andThen(shop.run(order, ["conflict"]), tx.run(order, ["stale"]))
           if (end === "fails") return yield* Effect.fail(rows)
           if (end === "fails a condition" && rows === 3) yield* tx.require(Txn.exists("missing"))
           return yield* Effect.as(end === "rolls back" ? tx.rollback : tx.commit, rows)

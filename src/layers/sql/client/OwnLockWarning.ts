@@ -1,0 +1,51 @@
+/** Warns a program whose write waits for its own idle `begin`, because that looks like a hang. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { Access } from "./Access.ts"
+
+const idleMs = 2000
+
+const warning = (name: string): string =>
+  `a write to the database ${name} waits for a transaction of this program, which has the write lock and is idle. ` +
+  "Within begin(), write only with its tx, and end it with commit() or rollback(). " +
+  "Otherwise the write waits for transactionIdleMs (--transaction-idle-ms)"
+
+/** Warns once. Only `begin` subscribes to its lock, so the subscription shows when it has one. */
+export const add = (access: Access, name: string): Access => {
+  let hasWarned = false
+  let locks = 0
+  /** The requests of the lock's owner that have ended, and the requests that are under way. */
+  let ended = 0
+  const running = { owner: 0, others: 0 }
+  const observe = Effect.gen(function*() {
+    for (let before = ended; !hasWarned; before = ended) {
+      yield* Effect.sleep(idleMs)
+      if (hasWarned || ended !== before || running.owner > 0 || running.others === 0) continue
+      hasWarned = true
+      yield* Effect.logWarning(warning(name))
+    }
+  })
+  const whileLocked = Effect.andThen(
+    Effect.acquireRelease(Effect.sync(() => locks++), () => Effect.sync(() => locks--)),
+    Effect.forkScoped(observe)
+  )
+  return {
+    ...access,
+    run: (run, way, store) => {
+      if (hasWarned || (locks === 0 && way !== "waiter")) return access.run(run, way, store)
+      const sender = way === "holder" ? "owner" : "others"
+      const end = Effect.sync(() => {
+        running[sender]--
+        if (sender === "owner") ended++
+      })
+      return Effect.suspend(() => {
+        running[sender]++
+        return Effect.ensuring(access.run(run, way, store), end)
+      })
+    },
+    subscribe: (subscription, options) => {
+      const messages = access.subscribe(subscription, options)
+      return subscription._tag === "Lock" ? Stream.unwrap(Effect.as(whileLocked, messages)) : messages
+    }
+  }
+}
