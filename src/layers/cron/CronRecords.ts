@@ -70,9 +70,18 @@ const decoder = new TextDecoder()
 const jsonCodec = <T>(schema: Schema.Codec<T, unknown>) => {
   const json = Schema.fromJsonString(schema)
   const decode = Schema.decodeUnknownOption(json)
+  const encode = Schema.encodeSync(json)
+  /** A copy reads back what it has just written. */
+  let latest: { readonly text: string; readonly value: T } | undefined
   return {
-    encode: Schema.encodeSync(json),
-    decode: ({ value }: Pick<Entry, "value">): T | undefined => Option.getOrUndefined(decode(decoder.decode(value)))
+    encode: (value: T): string => {
+      latest = { text: encode(value), value }
+      return latest.text
+    },
+    decode: ({ value }: Pick<Entry, "value">): T | undefined => {
+      const text = decoder.decode(value)
+      return text === latest?.text ? latest.value : Option.getOrUndefined(decode(text))
+    }
   }
 }
 

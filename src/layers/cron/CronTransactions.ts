@@ -27,6 +27,8 @@ export class CronTransactions {
   readonly #store: Service
   readonly #view: CronView
   readonly #name: string
+  readonly #key: string
+  readonly #readAll: Txn.Operation<Txn.Page>
   readonly #policy: Decision.Policy
   readonly #label: string
 
@@ -41,16 +43,17 @@ export class CronTransactions {
     this.#store = store
     this.#view = view
     this.#name = options.name
+    this.#key = Records.jobKey(options.name)
+    this.#readAll = Txn.range({ prefix: this.#key })
     this.#policy = options
     this.#label = options.label
   }
 
   /** Returns false if the job has changed meanwhile. */
   readonly #change = (operations: ReadonlyArray<Txn.Operation<unknown>>): Effect.Effect<boolean, RequestError> => {
-    const key = Records.jobKey(this.#name)
-    const change = Txn.if(Txn.revision(key).is(this.#view.jobRevision)).then(...operations)
+    const change = Txn.if(Txn.revision(this.#key).is(this.#view.jobRevision)).then(...operations)
     return Effect.map(
-      untilAnswered(this.#store.txn(Txn.all(change, Txn.range({ prefix: key })))),
+      untilAnswered(this.#store.txn(Txn.all(change, this.#readAll))),
       ({ results: [changed, page], revision }) => {
         this.#view.replace(page?.items ?? [], revision)
         return changed?.succeeded === true
@@ -61,7 +64,7 @@ export class CronTransactions {
   #putJob(job: Records.Job) {
     const timeline = this.#view.timeline?.id
     const marked = { ...job, isListed: true, ...(timeline === undefined ? {} : { timeline }) }
-    return Txn.put(Records.jobKey(this.#name), Records.job.encode(marked))
+    return Txn.put(this.#key, Records.job.encode(marked))
   }
 
   #putRecord(record: Records.Record) {
@@ -116,7 +119,7 @@ export class CronTransactions {
     ])
     return Effect.map(change, () => {
       const entry = this.#view.run(run.at)
-      const isMine = entry !== undefined && new TextDecoder().decode(entry.value) === id
+      const isMine = entry !== undefined && entry.text() === id
       return isMine ? { ...run, id, key, token: entry.createRevision, record } : undefined
     })
   }

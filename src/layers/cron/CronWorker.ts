@@ -11,7 +11,6 @@ import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as RcRef from "effect/RcRef"
-import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as FailureLog from "../../services/FailureLog.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
@@ -84,6 +83,8 @@ class Worker<E, R> {
   /** True if no more runs may begin here. */
   #isStopping = false
   readonly #stopping = Latch.makeUnsafe()
+  /** Open while the stored schedule is not the one of this copy. */
+  readonly #hasOtherSchedule = Latch.makeUnsafe()
   #schedule: StoredSchedule
   #occurrences: Occurrences
 
@@ -134,6 +135,7 @@ class Worker<E, R> {
    */
   readonly reclaimSchedule = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     for (let looks = 0;;) {
+      if (looks === 0) yield* this.#hasOtherSchedule.await
       yield* looks === 0 ? TestHooks.of(this.#store).pausePolling(lookMs) : Effect.sleep(lookMs)
       looks = (yield* this.#isOrphaned()) ? looks + 1 : 0
       if (looks < orphanedLooksMax) continue
@@ -172,7 +174,10 @@ class Worker<E, R> {
     const pauseMs = Math.min(lookMs, waitMs)
     // Only further looks end the wait for clocks that were set back.
     const restMs = isFuture(situation.job.doneUntil, yield* Clock.currentTimeMillis) ? 0 : waitMs - pauseMs
-    yield* Effect.raceFirst(changed.await, TestHooks.of(this.#store).pause(pauseMs, () => restMs))
+    const pause = TestHooks.of(this.#store).pause(pauseMs, () => restMs)
+    const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()))
+    yield* changed.await
+    alarm.interruptUnsafe()
   })
 
   #decide(situation: Decision.Situation, nowMs: number): Decision.Decision {
@@ -180,6 +185,8 @@ class Worker<E, R> {
     if (!isSame(situation.job, this.#schedule)) {
       this.#schedule = situation.job
       this.#occurrences = new Occurrences(situation.job)
+      if (isSame(situation.job, this.#options.schedule)) this.#hasOtherSchedule.closeUnsafe()
+      else this.#hasOtherSchedule.openUnsafe()
     }
     return Decision.decide(situation, this.#occurrences, this.#options, nowMs)
   }
@@ -283,11 +290,12 @@ class Worker<E, R> {
         ? this.#changes.interrupt(started)
         : this.#changes.end(started, describeEnd(endedMs, result))
     })
-    const recorded = Effect.retry(close, {
-      // While the store is full, the run must not seem to be interrupted.
-      while: ({ _tag }) => _tag === "DiskFull",
-      schedule: Schedule.spaced(retryMs)
-    })
+    // While the store is full, the run must not seem to be interrupted.
+    const recorded: Effect.Effect<void, RequestError> = Effect.catchTag(
+      close,
+      "DiskFull",
+      () => Effect.delay(recorded, retryMs)
+    )
     const stopped = Effect.andThen(this.#stopping.await, Effect.tapError(lease.lost, () => Effect.sleep(stopMsMax)))
     const report = (loss?: { readonly message: string }): Effect.Effect<void> => {
       if (result === undefined) return Effect.logWarning(`${run()} was interrupted${loss ? `: ${loss.message}` : ""}`)

@@ -76,11 +76,10 @@ export class ClusterPicture {
         const call: Call = { fromMs: this.recorder.nowMs(), command }
         this.#calls.push(call)
         if (this.#calls.length >= 2 * callsMax) this.#calls = this.#calls.slice(-callsMax)
-        return Effect.onExit(request, (exit) =>
-          Effect.sync(() => {
-            call.toMs = this.recorder.nowMs()
-            call.exit = exit
-          }))
+        return Effect.onExitPrimitive(request, (exit): undefined => {
+          call.toMs = this.recorder.nowMs()
+          call.exit = exit
+        })
       })
     return {
       ...client,

@@ -6,6 +6,7 @@ import type { RaftClient } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"
+import { encodeKey } from "./KeyRange.ts"
 import { range } from "./Ranges.ts"
 import { readable } from "./ReadableValue.ts"
 import type { GetOptions, PutOptions, Service } from "./Service.ts"
@@ -42,24 +43,31 @@ export const make = (
 ): Pick<Service, "put" | "get" | "delete" | "list"> => {
   const keys = textKeys(client, store)
   return {
-    put: Effect.fnUntraced(function*(key, value, options = {}) {
-      yield* refuseIf(putProblem(key, value, options))
-      const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value
-      yield* refuseIf(Limits.valueProblem(bytes))
-      const result = yield* keys.change({ ...options, _tag: "Put", key, value: bytes })
-      return result._tag === "Written" ? { revision: result.revision } : yield* unchanged(key, result)
-    }),
-    get: Effect.fnUntraced(function*(key, options = {}) {
-      yield* refuseIf(getProblem(key, options))
-      if (options.revision !== undefined) {
-        const { items: [item] } = yield* range(store, { key }, options)
-        return item === undefined ? Option.none() : Option.some(item)
-      }
-      const answer = yield* readWith(keys, { _tag: "Get", key }, options)
-      if (answer._tag === "Missing") return Option.none()
-      if (answer._tag !== "Found") return yield* unexpected(answer)
-      return Option.some(readable({ value: answer.value, revision: answer.revision, version: answer.version }))
-    }),
+    put: (key, value, options = {}) =>
+      Effect.suspend((): ReturnType<Service["put"]> => {
+        const problem = putProblem(key, value, options)
+        if (problem !== undefined) return Effect.fail(malformed(problem))
+        const bytes = encodeKey(value)
+        const sizeProblem = Limits.valueProblem(bytes)
+        if (sizeProblem !== undefined) return Effect.fail(malformed(sizeProblem))
+        return Effect.flatMap(keys.change({ ...options, _tag: "Put", key, value: bytes }), (result) =>
+          result._tag === "Written" ? Effect.succeed({ revision: result.revision }) : unchanged(key, result))
+      }),
+    get: (key, options = {}) =>
+      Effect.suspend((): ReturnType<Service["get"]> => {
+        const problem = getProblem(key, options)
+        if (problem !== undefined) return Effect.fail(malformed(problem))
+        if (options.revision !== undefined) {
+          return Effect.map(range(store, { key }, options), ({ items }) => Option.fromUndefinedOr(items[0]))
+        }
+        return Effect.flatMap(readWith(keys, { _tag: "Get", key }, options), (answer) => {
+          if (answer._tag === "Missing") return Effect.succeedNone
+          if (answer._tag !== "Found") return unexpected(answer)
+          return Effect.succeedSome(
+            readable({ value: answer.value, revision: answer.revision, version: answer.version })
+          )
+        })
+      }),
     delete: Effect.fnUntraced(function*(key, condition = {}) {
       yield* refuseIf(deleteProblem(key, condition))
       const result = yield* keys.change({ _tag: "Delete", key, ...condition })

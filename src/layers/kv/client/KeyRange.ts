@@ -1,5 +1,6 @@
 /** Keys and ranges of keys as callers give them, and keys as callers get them. */
 import * as Keepable from "../../../support/Keepable.ts"
+import { writeAscii } from "../../wire/MessageBytes.ts"
 import type { Keys, KeyValue } from "../v2/Operations.ts"
 import { readable, type ReadableValue } from "./ReadableValue.ts"
 
@@ -56,6 +57,9 @@ export interface Entry extends ReadableValue {
   readonly lease: number
 }
 
+/** V8 keeps such short arrays on its heap, while a `TextEncoder` always allocates outside of it. */
+const heapBytesMax = 64
+
 const encoder = new TextEncoder()
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 
@@ -68,7 +72,12 @@ export const decodeKey = (key: Uint8Array): string => {
   }
 }
 
-export const encodeKey = (key: Key): Uint8Array => typeof key === "string" ? encoder.encode(key) : key
+export const encodeKey = (key: Key): Uint8Array => {
+  if (typeof key !== "string") return key
+  if (key.length > heapBytesMax) return encoder.encode(key)
+  const bytes = new Uint8Array(key.length)
+  return writeAscii(key, bytes, 0) ? bytes : encoder.encode(key)
+}
 
 /** A program may keep one entry of a large message. */
 export const toEntry = ({ createRevision, key, lease, revision, value, version }: KeyValue): Entry =>
@@ -89,7 +98,7 @@ const afterPrefix = (prefix: Uint8Array): Uint8Array => {
   const last = prefix.findLastIndex((byte) => byte !== 0xff)
   if (last === -1) return endOfAll
   // Copies the bytes: `slice` of a Buffer would share them with the caller.
-  const end = new Uint8Array(prefix.subarray(0, last + 1))
+  const end = new Uint8Array(prefix).slice(0, last + 1)
   end[last] = (end[last] ?? 0) + 1
   return end
 }

@@ -79,12 +79,15 @@ const optionProblem = (given: object, name: string, type: Option["type"]): strin
   return option === undefined ? undefined : checks[type](option, name)
 }
 
+/** The default for options, which needs no check. */
+export const noOptions: Readonly<Record<never, never>> = Object.freeze({})
+
 /** Returns a check of options. `what` is the subject of its messages, such as "a range". */
 export const checkOf = <O extends object>(table: Readonly<Record<keyof O & string, Option>>, what: string) => {
   const entries = Record.toEntries(table)
   const names = Record.map(table, () => true as const)
   return (given: O): string | undefined =>
-    options(given)
+    given === noOptions ? undefined : options(given)
       ?? entries.flatMap(([name, { type }]) => optionProblem(given, name, type) ?? [])[0]
       ?? KnownOptions.problem<object>(given, names, what)
 }

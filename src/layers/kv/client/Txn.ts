@@ -118,24 +118,47 @@ export interface Comparison<in T> {
  * Accepts only results of this module. An awaited `Txn.if(…)` gets functions as operations, because
  * it has a method `then`.
  */
-const checkOperations = (operations: ReadonlyArray<Operation<unknown>>): Checked<ReadonlyArray<Operations.Operation>> =>
-  Result.all(operations.map((given) =>
-    Result.isResult(given?.operation)
-      ? given.operation
-      : Result.fail(
+const checkOperations = (
+  operations: ReadonlyArray<Operation<unknown>>
+): Checked<ReadonlyArray<Operations.Operation>> => {
+  const valid: Array<Operations.Operation> = []
+  for (const given of operations) {
+    if (!Result.isResult(given?.operation)) {
+      return Result.fail(
         "then and else take operations, such as Txn.put(…); and a transaction needs them before it is awaited"
       )
-  ))
+    }
+    if (Result.isFailure(given.operation)) return Result.fail(given.operation.failure)
+    valid.push(given.operation.success)
+  }
+  return Result.succeed(valid)
+}
 
-const checkCompares = (conditions: ReadonlyArray<Condition>): Checked<ReadonlyArray<Operations.Compare>> =>
-  Result.map(
-    Result.all(conditions.map((given) =>
-      Result.isResult(given?.compare)
-        ? given.compare
-        : Result.fail("Txn.if takes conditions, such as Txn.revision(\"a\").is(7)")
-    )),
-    (compares) => compares.flat()
-  )
+const checkCompares = (conditions: ReadonlyArray<Condition>): Checked<ReadonlyArray<Operations.Compare>> => {
+  const valid: Array<Operations.Compare> = []
+  for (const given of conditions) {
+    if (!Result.isResult(given?.compare)) {
+      return Result.fail("Txn.if takes conditions, such as Txn.revision(\"a\").is(7)")
+    }
+    if (Result.isFailure(given.compare)) return given.compare
+    for (const compare of given.compare.success) valid.push(compare)
+  }
+  return Result.succeed(valid)
+}
+
+const checkTxn = (
+  conditions: ReadonlyArray<Condition>,
+  thenDo: ReadonlyArray<Operation<unknown>>,
+  elseDo: ReadonlyArray<Operation<unknown>>
+): Checked<Operations.Operation> => {
+  const compare = checkCompares(conditions)
+  if (Result.isFailure(compare)) return Result.fail(compare.failure)
+  const then = checkOperations(thenDo)
+  if (Result.isFailure(then)) return Result.fail(then.failure)
+  const otherwise = checkOperations(elseDo)
+  if (Result.isFailure(otherwise)) return Result.fail(otherwise.failure)
+  return Result.succeed({ _tag: "Txn", compare: compare.success, then: then.success, else: otherwise.success })
+}
 
 const unexpected = (result: Operations.OperationResult): never => {
   throw new Error(`the store answered ${result._tag} to another operation`)
@@ -155,10 +178,7 @@ const txn = <Then extends ReadonlyArray<Operation<unknown>>, Else extends Readon
   thenDo: Then,
   elseDo: Else
 ): Txn<Results<Then>, Results<Else>> => ({
-  operation: Result.map(
-    Result.all({ compare: checkCompares(conditions), then: checkOperations(thenDo), else: checkOperations(elseDo) }),
-    (parts) => ({ _tag: "Txn", ...parts })
-  ),
+  operation: checkTxn(conditions, thenDo, elseDo),
   resultOf: (result) => {
     if (result._tag !== "Ran") return unexpected(result)
     return result.succeeded
@@ -385,7 +405,7 @@ export const get = (key: Key): Operation<Entry | undefined> => ({
  * @category operations
  * @since 0.2.0
  */
-export const range = (keys: KeyRange, options: RangeOptions = {}): Operation<Page> => ({
+export const range = (keys: KeyRange, options: RangeOptions = Arguments.noOptions): Operation<Page> => ({
   operation: checked(rangeProblem(keys, options), () => {
     const { after, ...selection } = options
     const all = toKeys(keys)
@@ -444,7 +464,11 @@ const wrote = (result: Operations.OperationResult): Wrote =>
  * @category operations
  * @since 0.2.0
  */
-export const put = (key: Key, value: Uint8Array | string, options: PutOptions = {}): Operation<Wrote> => ({
+export const put = (
+  key: Key,
+  value: Uint8Array | string,
+  options: PutOptions = Arguments.noOptions
+): Operation<Wrote> => ({
   operation: checked(
     Arguments.byteKey(key) ?? Arguments.value(value) ?? checkPut(options) ?? Options.putConflict(options),
     () => ({ ...toPut(key, options), value: encodeKey(value) })
@@ -488,7 +512,7 @@ const checkDelete = Arguments.checkOf<{ readonly previous?: boolean }>(Options.d
  */
 const remove = (
   keys: Key | Exclude<KeyRange, string>,
-  options: { readonly previous?: boolean } = {}
+  options: { readonly previous?: boolean } = Arguments.noOptions
 ): Operation<Deleted> => ({
   operation: checked(
     Arguments.keyOrRange(keys) ?? checkDelete(options),

@@ -3,6 +3,7 @@
  * exactly once, in order.
  */
 import * as Effect from "effect/Effect"
+import type * as Pull from "effect/Pull"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as Backoff from "../../../services/Backoff.ts"
@@ -235,6 +236,24 @@ const toChange = (change: WatchFrames.Change, revision: number, position: string
     : { type: "delete", key: decodeKey(change.key), keyBytes: Keepable.bytes(change.key), revision, previous, position }
 }
 
+/** Passes on the items of each message one by one, and fails at a `Compacted`. */
+const unpacked =
+  (itemsOf: (message: Uint8Array) => ReadonlyArray<Changes | Compacted>) =>
+  <E>(messages: Stream.Stream<Uint8Array, E>): Stream.Stream<Changes, E | Compacted> =>
+    Stream.transformPull(messages, (pull) => {
+      let items: Array<Changes | Compacted> = []
+      const next = (): Pull.Pull<readonly [Changes], E | Compacted> => {
+        const item = items.pop()
+        if (item === undefined) return refill
+        return item instanceof Compacted ? Effect.fail(item) : Effect.succeed([item])
+      }
+      const refill = Effect.flatMap(pull, (received) => {
+        items = received.flatMap(itemsOf).toReversed()
+        return next()
+      })
+      return Effect.succeed(Effect.suspend(next))
+    })
+
 const canRetry = (error: WatchError): boolean => error._tag === "SubscriptionFailed" && error.canRetry
 
 /** The number of failures for each warning. */
@@ -315,12 +334,10 @@ export const revisions = (
     const start = new Start(client)
     return Stream.suspend(() => subscribe(client, cursor.connect(), atLeader)).pipe(
       Stream.concat(Stream.fail(serverEnded)),
-      Stream.map((message) => {
+      unpacked((message) => {
         start.accepted()
-        return WatchFrames.decode(message).flatMap((event) => cursor.accept(event) ?? [])
+        return WatchFrames.decode(message).map((event) => cursor.accept(event)).filter((item) => item !== undefined)
       }),
-      Stream.flattenIterable,
-      Stream.mapEffect((item) => item instanceof Compacted ? Effect.fail(item) : Effect.succeed(item)),
       Stream.tapError((error) => cursor.hasStarted || !canRetry(error) ? Effect.void : start.failed(error)),
       Stream.retry(($) =>
         $(Backoff.reconnecting).pipe(
