@@ -13,7 +13,7 @@ import {
   type Work
 } from "../sql/model/Messages.ts"
 import { changesRows, codeOf, keywordOf } from "../sql/model/SqlText.ts"
-import { type LibsqlError, problem } from "./Errors.ts"
+import { fromError, type LibsqlError, problem } from "./Errors.ts"
 import { keptBytesMax } from "./Limits.ts"
 import type { ReadPhase } from "./ReadPhase.ts"
 import { writes } from "./Statements.ts"
@@ -148,6 +148,16 @@ export class Transaction {
     return this.#steps = steps
   }
 
+  /** SQLite compiles a write first, so it reports a mistake even with an outdated snapshot. */
+  #refuseOutdated([first]: Statements): Running {
+    const compiled = first === undefined ? Effect.undefined : this.#reading.read({ ...first, isDescribed: true })
+    return Effect.flatMap(
+      compiled,
+      (outcome) =>
+        Effect.fail(outcome?._tag === "Failed" && isCatchable(outcome) ? fromError(fromFailure(outcome)) : outdated())
+    )
+  }
+
   readonly #lock = Effect.fnUntraced(function*(this: Transaction, given: Statements) {
     const { isCurrent, reads } = this.#reading
     if (reads !== undefined) {
@@ -157,11 +167,11 @@ export class Transaction {
       yield* this.#unlock
     }
     // Reads of the clock differ in each run, but are valid if nobody has written since.
-    if (!(yield* isCurrent)) return yield* outdated()
+    if (!(yield* isCurrent)) return yield* this.#refuseOutdated(given)
     const steps = this.#newSteps()
     const { error } = yield* this.#underLock(steps, [unrepeatable])
     if (error !== undefined) return yield* error
-    return (yield* isCurrent) ? yield* this.#underLock(steps, given) : yield* outdated()
+    return (yield* isCurrent) ? yield* this.#underLock(steps, given) : yield* this.#refuseOutdated(given)
   })
 
   /** Takes the lock, and runs statements. If the effect fails, it keeps its snapshot instead. */
