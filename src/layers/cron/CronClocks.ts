@@ -33,9 +33,11 @@ export class CronClocks {
   })
 }
 
+/** The time of this machine. Records have whole milliseconds, but a test's clock may not. */
+export const ownTimeMs: Effect.Effect<number> = Effect.map(Clock.currentTimeMillis, Math.floor)
+
 /** Returns the later one of two times: this machine's and the leader's. */
-export const laterMs = (lease: Lease): Effect.Effect<number> =>
-  Effect.zipWith(Clock.currentTimeMillis, lease.leaderTimeMs, Math.max)
+export const laterMs = (lease: Lease): Effect.Effect<number> => Effect.zipWith(ownTimeMs, lease.leaderTimeMs, Math.max)
 
 /** Returns true if a job can't have been done until this time, unless a clock was wrong. */
 export const isFuture = (doneUntil: number, nowMs: number): boolean => doneUntil - nowMs > stepMsMin

@@ -21,7 +21,7 @@ import { isPassing, type RequestError, untilAnswered } from "../coordination/Tra
 import { Patience } from "../coordination/WaitLimit.ts"
 import { briefly } from "../kv/client/ShutdownDeadline.ts"
 import { KeyValueClient, type Lease, type LeaseLost, type Service } from "../kv/KeyValueClient.ts"
-import { CronClocks, isFuture, laterMs } from "./CronClocks.ts"
+import { CronClocks, isFuture, laterMs, ownTimeMs } from "./CronClocks.ts"
 import * as Decision from "./CronDecision.ts"
 import { type Claimant, claimant } from "./CronLease.ts"
 import * as Records from "./CronRecords.ts"
@@ -166,14 +166,14 @@ class Worker<E, R> {
       return yield* Effect.scoped(this.#register())
     }
     this.#hasRegistered = true
-    let decision = this.#decide(situation, yield* Clock.currentTimeMillis)
+    let decision = this.#decide(situation, yield* ownTimeMs)
     if (decision._tag === "Start") decision = yield* this.#start()
-    else if (isFuture(situation.job.doneUntil, yield* Clock.currentTimeMillis)) yield* this.#setBack(situation.job)
+    else if (isFuture(situation.job.doneUntil, yield* ownTimeMs)) yield* this.#setBack(situation.job)
     if (decision._tag !== "Wait") return
     const waitMs = Math.ceil(decision.ms)
     const pauseMs = Math.min(lookMs, waitMs)
     // Only further looks end the wait for clocks that were set back.
-    const restMs = isFuture(situation.job.doneUntil, yield* Clock.currentTimeMillis) ? 0 : waitMs - pauseMs
+    const restMs = isFuture(situation.job.doneUntil, yield* ownTimeMs) ? 0 : waitMs - pauseMs
     const pause = TestHooks.of(this.#store).pause(pauseMs, () => restMs)
     const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()))
     yield* changed.await
@@ -196,7 +196,7 @@ class Worker<E, R> {
    * Otherwise, a machine whose clock is far ahead would start all runs too early.
    */
   readonly #now = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, lease: Lease) {
-    const ownMs = yield* Clock.currentTimeMillis
+    const ownMs = yield* ownTimeMs
     const leaderMs = yield* lease.leaderTimeMs
     const isAhead = ownMs - leaderMs > clockMsWarn
     if (isAhead && !this.#isAhead) {
