@@ -123,7 +123,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "locks",
     bug: "two copies of a program start the same scheduled run",
     file: "src/layers/cron/CronTransactions.ts",
-    find: "Txn.if(Txn.revision(key).is(this.#view.jobRevision))",
+    find: "Txn.if(Txn.revision(this.#key).is(this.#view.jobRevision))",
     replace: "Txn.if()",
     caughtBy: "tests",
     tests: ["test/layers/cron/CronJobFaults.test.ts"],

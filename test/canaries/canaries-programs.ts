@@ -52,7 +52,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "programs",
     bug: "a copy starts a run although the job has changed since it looked",
     file: "src/layers/cron/CronTransactions.ts",
-    find: "Txn.if(Txn.revision(key).is(this.#view.jobRevision))",
+    find: "Txn.if(Txn.revision(this.#key).is(this.#view.jobRevision))",
     replace: "Txn.if()",
     ...simulated("jobs"),
     property: /^a scheduled time starts once/

@@ -22,7 +22,7 @@ it.effect("every feature works in a program whose clock has fractions of a milli
         unknown,
         unknown
       >
-      return Effect.map(Effect.exit(Effect.timeoutOption(Effect.scoped(used), "1 minute")), (exit) => {
+      return Effect.map(Effect.exit(Effect.timeoutOption(Effect.scoped(used), "90 seconds")), (exit) => {
         if (exit._tag === "Failure" || notes === 0) problems.push(`${name}: ${exit}`)
       })
     }, { concurrency: "unbounded" })
