@@ -205,6 +205,8 @@ class Importer {
         )
       )
     }
+    // Lets other cores sort for an index while this one reads the table.
+    database.exec("pragma threads = 2")
     for (const one of this.#ofType("index")) naming(one, () => this.#run(one.sql))
     this.#addVirtual(this.#ofType("table").filter((one) => moduleOf(one) !== undefined))
     for (const one of [...this.#ofType("view"), ...this.#ofType("trigger")]) naming(one, () => this.#run(one.sql))
@@ -327,5 +329,6 @@ export const importUpload = (
 }
 
 export const endImport = ({ database }: Connection): void => {
+  database.exec("pragma threads = 0")
   if (database.location(attached) !== null) database.exec(`detach ${attached}`)
 }
