@@ -13,6 +13,7 @@ import { lockHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
 import { isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
+import { Contention } from "./Contention.ts"
 import { conflict, type DatabaseError, fromFailure, lostLock, outdated, type SqlFailure } from "./DatabaseError.ts"
 import { OpenTransaction } from "./OpenTransaction.ts"
 import type * as Service from "./Service.ts"
@@ -227,8 +228,7 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   const start = (holdMs: number): Effect.Effect<OpenTransaction> =>
     Effect.map(access.circumstances, (given) => new OpenTransaction(access, given, holdMs))
   let plainAttempts = 0
-  /** The share of recent first attempts with a conflict. Above a half, all hold the turn. */
-  let contention = 0
+  const contention = new Contention()
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     // A replay may never have the same results, and must not hide the error of the function.
     let hasFailedToConfirm = false
@@ -236,7 +236,7 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
     let attemptsWithoutLock = 1
     for (let count = 1; count <= transactionAttemptsMax; count++) {
       // A function that is slow between its statements gets more time with each attempt.
-      const takesNoLock = count === attemptsWithoutLock && contention <= 0.5
+      const takesNoLock = count === attemptsWithoutLock && !contention.needsLock()
       const holdMs = takesNoLock ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
       const steps = yield* start(holdMs)
       if (takesNoLock && count > 1) steps.useSnapshot()
@@ -249,11 +249,7 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
       if (isTentative && !steps.acceptsTentative) plainAttempts = plainAttemptsMax
       hasFailedToConfirm ||= attempt.hasFailedToConfirm
       if (count === 1 && attempt.hasConflict && steps.isReading) attemptsWithoutLock++
-      if (count === attemptsWithoutLock) {
-        contention = holdMs === 0
-          ? 0.9 * contention + 0.1 * Number(attempt.hasConflict)
-          : 0.995 * contention
-      }
+      else if (takesNoLock) contention.note(attempt.hasConflict)
       if (!attempt.hasConflict) return yield* exit
     }
     return yield* conflict(transactionAttemptsMax)
