@@ -28,7 +28,7 @@ export const asEvent = (handle: Task): void => {
   }
 }
 
-/** Runs `task` at the end of the present event. Returns false if there is none. */
+/** Runs `task` when `asEvent` ends. Returns false outside of `asEvent`. */
 export const afterEvent = (task: Task): boolean => following?.push(task) !== undefined
 
 /** A queue whose loop takes all waiting items at once. */

@@ -72,7 +72,8 @@ describe("the errors of a job", () => {
       )
       const [first, second] = job.errors?.map(({ at }) => at.getTime()) ?? []
       assert.strictEqual(second, job.at?.getTime())
-      assert.isAtLeast(Number(second) - Number(first), 1000)
+      // The pause begins at the failure, but `at` is the time of its report, which may have waited.
+      assert.closeTo(Number(second) - Number(first), 1000, 50)
       assert.deepStrictEqual(failure._tag === "JobFailed" && failure.errors, job.errors)
       assert.include(failure.message, "after 2 attempts: MailError: {\"code\":552}")
     }))
