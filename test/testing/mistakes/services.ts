@@ -188,7 +188,7 @@ export const mistakes = [
   mistake("a charge outside of its step", 1, /charged twice/, payments),
   mistake("an unknown outcome taken as not applied", 1, /refunded booking/, bookings),
   mistake("a stale read taken as fresh", 1, /revoked token/, logins),
-  mistake("a deposed leader that still writes", 2, /next number/, batches),
+  mistake("a deposed leader that still writes", 4, /next number/, batches),
   mistake("a select and an insert outside of a transaction", 1, /used twice/, invoices),
   mistake("two writes without a transaction", 1, /balance/, transfers),
   mistake("a nightly job that can't be repeated", 1, /paid twice/, payouts)
