@@ -27,9 +27,12 @@ const createFile = (path: string, rows: number): void => {
     create index byN on t (n)`)
 }
 
-/** Returns 0 for a process that has just ended. */
-const peakMegabytes = (pid: number): number => {
+const commandOf = (pid: number): string => readFileSync(`/proc/${pid}/cmdline`, "utf8")
+
+/** Returns 0 for a process that has just ended, or that is still a copy of its `parent`. */
+const peakMegabytes = (pid: number, parent?: number): number => {
   try {
+    if (parent !== undefined && commandOf(pid) === commandOf(parent)) return 0
     const kibibytes = Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0)
     return Math.round(kibibytes * 1024 / 1e6)
   } catch {
@@ -43,7 +46,7 @@ const observe = Effect.fnUntraced(function*(node: LocalCluster.LocalNode) {
   const beforeMs = Cpu.familyMs(pid)
   let sqliteMegabytes = 0
   const sample = Effect.sync(() => {
-    sqliteMegabytes = Math.max(sqliteMegabytes, ...Cpu.childrenOf(pid).map(peakMegabytes))
+    sqliteMegabytes = Math.max(sqliteMegabytes, ...Cpu.childrenOf(pid).map((child) => peakMegabytes(child, pid)))
   })
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(sample, Effect.sleep(200))))
   return () => ({
