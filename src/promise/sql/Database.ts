@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import type * as ManagedRuntime from "effect/ManagedRuntime"
 import type { Reading } from "../../layers/kv/Arguments.ts"
 import { malformed, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
+import { checkOf } from "../../layers/kv/client/StoreArguments.ts"
 import type * as Txn from "../../layers/kv/client/Txn.ts"
 import { beginDeferred } from "../../layers/sql/client/Transactions.ts"
 import * as Sql from "../../layers/sql/Database.ts"
@@ -198,6 +199,8 @@ const running = <A>(run: Run, body: (tx: Transaction) => Promise<A> | A) => (tx:
     return result
   })
 
+const checkBegin = checkOf<{ readonly deferred?: unknown }>({ deferred: { type: "flag" } }, "begin")
+
 /** Returns a function that makes clients of databases. `run` must use the same `runtime`. */
 export const make =
   ({ followStarted, run }: Promises, runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>) =>
@@ -226,8 +229,9 @@ export const make =
       },
       watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
         followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),
-      begin: async (options) => {
-        const tx = await using((on) => options?.deferred === true ? beginDeferred(on) : on.begin, undefined)
+      begin: async (options = {}) => {
+        const begin = (on: Sql.Database) => options.deferred === true ? beginDeferred(on) : on.begin
+        const tx = await using((on) => Effect.andThen(refuseIf(checkBegin(options)), () => begin(on)), undefined)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
         // Programs expect a failed commit to free the lock.

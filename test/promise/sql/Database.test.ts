@@ -79,6 +79,11 @@ describe("a transaction with promises", { tags: ["slow"] }, () => {
     assert.include(late.message, "has ended")
   })
 
+  it.each([[{ defered: true }], [{ deferred: "true" }], ["deferred"]])("refuses the options %j", async (options) => {
+    const begun = server.shop.begin(options as never).then((tx) => tx.rollback())
+    assert.include((await failure(begun)).message, "deferred")
+  })
+
   it("answers a second commit like the first", async () => {
     const tx = await server.shop.begin()
     await tx.run(insert, [1])

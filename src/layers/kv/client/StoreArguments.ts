@@ -83,7 +83,10 @@ const optionProblem = (given: object, name: string, type: Option["type"]): strin
 export const noOptions: Readonly<Record<never, never>> = Object.freeze({})
 
 /** Returns a check of options. `what` is the subject of its messages, such as "a range". */
-export const checkOf = <O extends object>(table: Readonly<Record<keyof O & string, Option>>, what: string) => {
+export const checkOf = <O extends object>(
+  table: Readonly<Record<keyof O & string, Pick<Option, "type">>>,
+  what: string
+) => {
   const entries = Record.toEntries(table)
   const names = Record.map(table, () => true as const)
   return (given: O): string | undefined =>

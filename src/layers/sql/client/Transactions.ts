@@ -20,7 +20,7 @@ import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
 import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
 
-const ended = "this transaction has ended; await all its statements before its function returns"
+const ended = "this transaction has ended; await all its statements before its commit, or before its function returns"
 
 const takenBack = "a rollback to an earlier savepoint has taken back this one; create it again"
 
