@@ -47,7 +47,7 @@ const handoffsMax = 6
 const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
 
 /** Binds `task` to the present async context, so that it never sees its caller's context. */
-const inPresentContext = (task: Task): Task => {
+export const inPresentContext = (task: Task): Task => {
   // The test kit takes resources with other names for waits in real time.
   const resource = hooks && new hooks.AsyncResource("effect/Fiber")
   return resource === undefined ? task : () => resource.runInAsyncScope(task)
