@@ -175,7 +175,7 @@ class Worker<E, R> {
     // Only further looks end the wait for clocks that were set back.
     const restMs = isFuture(situation.job.doneUntil, yield* ownTimeMs) ? 0 : waitMs - pauseMs
     const pause = TestHooks.of(this.#store).pause(pauseMs, () => restMs)
-    const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()))
+    const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()), { startImmediately: true })
     yield* changed.await
     alarm.interruptUnsafe()
   })
