@@ -99,7 +99,9 @@ export interface Database extends Statements<Reading & Abortable> {
    * Waits for the write lock, and begins a transaction. It is not run again after a conflict. With
    * `deferred`, it reads a snapshot, and takes the lock at its first write. Disposal rolls back.
    */
-  readonly begin: (options?: { readonly deferred?: boolean | undefined }) => Promise<OpenTransaction & AsyncDisposable>
+  readonly begin: (
+    options?: { readonly deferred?: boolean | undefined } & Abortable
+  ) => Promise<OpenTransaction & AsyncDisposable>
   /**
    * Delivers the changed rows of a table in order, without gaps or repeats, beginning with the
    * writes after this call. It throws `Compacted` if changes would be missing.
@@ -229,9 +231,10 @@ export const make =
       },
       watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
         followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),
-      begin: async (options = {}) => {
-        const begin = (on: Sql.Database) => options.deferred === true ? beginDeferred(on) : on.begin
-        const tx = await using((on) => Effect.andThen(refuseIf(checkBegin(options)), () => begin(on)), undefined)
+      begin: async (options) => {
+        OutsideWrites.note(name)
+        const begun = Effect.flatMap(database, (on) => options?.deferred === true ? beginDeferred(on) : on.begin)
+        const tx = await run((others) => Effect.andThen(refuseIf(checkBegin(others ?? {})), begun), options)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
         // Programs expect a failed commit to free the lock.

@@ -84,6 +84,14 @@ describe("a transaction with promises", { tags: ["slow"] }, () => {
     assert.include((await failure(begun)).message, "deferred")
   })
 
+  it("stops waiting for the lock at its signal", async () => {
+    const first = await server.shop.begin()
+    assert.strictEqual((await failure(server.shop.begin({ signal: AbortSignal.timeout(20) }))).name, "TimeoutError")
+    await first.rollback()
+    await server.shop.run(insert, [1])
+    assert.deepEqual(await stored(), [1])
+  })
+
   it("answers a second commit like the first", async () => {
     const tx = await server.shop.begin()
     await tx.run(insert, [1])
