@@ -1,6 +1,7 @@
 /** The requests of a `RequestBatcher`, and the rules that differ between their kinds. */
 import type * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
 import type * as Tracer from "effect/Tracer"
 import type { Lost } from "./ClientErrors.ts"
 import type { Failure } from "./ClientRoute.ts"
@@ -72,4 +73,17 @@ export interface Traffic<E, P, F extends Failure> {
   /** Returns the error at the deadline. `unanswered` says why no server has answered. */
   readonly onExpired: (item: Item<E, P>, unanswered: () => E) => E
   readonly onSettled: (item: Item<E, P>) => void
+}
+
+/** A batch in flight. */
+export interface Batch<E, P> {
+  readonly url: string
+  readonly items: ReadonlyArray<Item<E, P>>
+  readonly connection: Connection
+  /** The limit of attempts at this server when the batch was sent. */
+  readonly limitMs: number
+  readonly waitMs: number
+  readonly lateAtMs: number
+  /** Sends the batch. */
+  fiber: Fiber.Fiber<void> | undefined
 }
