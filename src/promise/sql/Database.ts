@@ -234,7 +234,7 @@ export const make =
       begin: async (options) => {
         OutsideWrites.note(name)
         const begun = Effect.flatMap(database, (on) => options?.deferred === true ? beginDeferred(on) : on.begin)
-        const tx = await run((others) => Effect.andThen(refuseIf(checkBegin(others ?? {})), begun), options)
+        const tx = await run((_, others) => Effect.andThen(refuseIf(checkBegin(others ?? {})), begun), options)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
         // Programs expect a failed commit to free the lock.
