@@ -240,9 +240,10 @@ export class Transaction extends Execution {
       this.#dropTemporary()
       connection.own("commit").run()
     } catch (error) {
+      // This pragma clears SQLite's count of violations, which only the rollback restores.
+      if (wasDeferred === 0) connection.database.exec("pragma defer_foreign_keys = off")
       this.#controlSavepoint("rollback to")
       this.#controlSavepoint("release")
-      if (wasDeferred === 0) connection.database.exec("pragma defer_foreign_keys = off")
       throw error
     }
   }
