@@ -86,6 +86,15 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       }))
   }
 
+  test("fails each commit that breaks a foreign key, also with a temporary table", ({ open, shop }) =>
+    Effect.gen(function*() {
+      yield* shop.migrate("create table note (t references t deferrable initially deferred)")
+      const stream = open()
+      yield* last(stream, "begin immediate", "create temp table own (v)", "insert into note values (7)")
+      for (let i = 0; i < 3; i++) assert.strictEqual(yield* last(stream, "commit"), "SQLITE_CONSTRAINT")
+      assert.strictEqual(yield* last(stream, "rollback", "select count(*) from note"), "0")
+    }))
+
   test("reads its counters and its old schema without the writer", ({ open, sent, shop }) =>
     Effect.gen(function*() {
       const stream = open()
