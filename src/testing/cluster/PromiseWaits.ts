@@ -21,6 +21,12 @@ export class PromiseWaits {
   #resumingId: number | undefined
   /** The callback that has last started a fiber that is no fork. */
   #startingId: number | undefined
+  readonly #isFollowed: (fiber: AnyFiber) => boolean
+
+  /** `isFollowed` returns false once a fiber has left the cluster's layer, where no wait ends. */
+  constructor(isFollowed: (fiber: AnyFiber) => boolean) {
+    this.#isFollowed = isFollowed
+  }
 
   begin(fiber: AnyFiber): void {
     this.#waits.set(fiber, { asyncId: executionAsyncId(), later: [], siblings: [] })
@@ -63,7 +69,7 @@ export class PromiseWaits {
     let isHeld = false
     let isLate = false
     for (const [fiber, wait] of this.#waits) {
-      if (!isRunning(fiber)) this.#waits.delete(fiber)
+      if (!isRunning(fiber) || !this.#isFollowed(fiber)) this.#waits.delete(fiber)
       else if (wait.later.some(isRunning)) delete wait.sinceMs
       else if (RealTime.nowMs() - (wait.sinceMs ??= RealTime.nowMs()) < realWaitMsMax) isHeld = true
       else isLate = this.#waits.delete(fiber)

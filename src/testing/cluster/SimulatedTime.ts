@@ -114,7 +114,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   #latest: AnyFiber | undefined
   /** Tells for each fiber whether it is one of the test, which nothing in here has started. */
   readonly #isOfTest = new WeakMap<AnyFiber, boolean>()
-  readonly #promised = new PromiseWaits()
+  readonly #promised = new PromiseWaits((fiber) => fiber.getRef(WatchingClock) === this)
   readonly work: RealWork = new RealWork({
     onBegun: (type) => this.#onBegun(type),
     claim: () => this.pace?.claim(),

@@ -47,6 +47,12 @@ describe("the simulated clock doesn't wait for", { concurrent: false }, () => {
       yield* Effect.race(Effect.promise(() => new Promise(() => {})), TestClock.adjust("1 hour"))
     }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
 
+  it.effect("a promise that the last statement of a test makes and doesn't await", () =>
+    Effect.gen(function*() {
+      yield* TestClock.adjust("1 second")
+      void Promise.resolve("done").then(String)
+    }).pipe(Effect.provide(TestCluster.layer({ size: 1 }))))
+
   it.effect("a time limit around whileTimePasses", () =>
     Effect.gen(function*() {
       yield* TestCluster.make({ size: 1, seed: 1 })
