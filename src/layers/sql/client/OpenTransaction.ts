@@ -20,7 +20,7 @@ import { changesRows } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
-import { isRead, SnapshotReads } from "./SnapshotReads.ts"
+import { isQuery, isSetting, SnapshotReads } from "./SnapshotReads.ts"
 import { attemptsMax } from "./Writes.ts"
 
 /** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
@@ -62,6 +62,8 @@ export const sizeOf = ({ sql, values }: Statement): number =>
   )
 
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
+
+const noStatements: End = { _tag: "Statements", statements: [] }
 
 const conflict: Outcome = { _tag: "Conflict" }
 const again: Outcome = { _tag: "Again" }
@@ -280,8 +282,8 @@ export class OpenTransaction {
     const end: End = { _tag: "Statements", statements: [statement, ...others] }
     const reads = this.#reads
     // Without a snapshot, the next read would repeat this one.
-    const mayRead = reads !== undefined && (reads.isEager || this.#holdMs === 0) && others.length === 0
-    if (!mayRead || !isRead(statement)) return this.#sendOrLose(end)
+    const mayRead = reads !== undefined && (reads.isEager || (this.#holdMs === 0 && isQuery(statement)))
+    if (!mayRead || others.length > 0) return this.#sendOrLose(end)
     return Effect.flatMap(reads.read(this.#steps, statement), (outcome) => {
       if (outcome === undefined) return this.#sendOrLose(end)
       if (outcome._tag === "Done") this.#revision = outcome.revision
@@ -289,33 +291,33 @@ export class OpenTransaction {
     })
   }
 
-  /** Reads of the clock differ in each run, but are valid if nobody has written since. */
-  readonly #sendIfUnchanged = Effect.fnUntraced(function*(this: OpenTransaction, end: End, revision?: number) {
-    this.#steps = this.#steps.filter(({ statement }) => !isRead(statement))
-    const locked = yield* Effect.ensuring(
-      this.#send({ _tag: "Statements", statements: [] }),
-      Effect.sync(() => this.#isRepeatable = false)
-    )
-    if (locked._tag !== "Open") return conflict
-    const latest = yield* this.#access.ask({ _tag: "Revision" })
-    return latest._tag === "Done" && latest.revision === revision ? yield* this.#send(end) : conflict
+  /**
+   * Reads can differ in each run, for example by the clock or by a view with `random()`. They are
+   * still valid if nobody has written since.
+   */
+  readonly #sendIfCurrent = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
+    yield* this.release
+    if (!(yield* reads.isCurrent)) return conflict
+    this.#steps = this.#steps.filter(isSetting)
+    this.#holdMs ||= longHoldMs
+    const locked = yield* Effect.ensuring(this.#send(noStatements), Effect.sync(() => this.#isRepeatable = false))
+    return locked._tag === "Open" && (yield* reads.isCurrent) ? yield* this.#send(end) : conflict
   })
 
-  #sendAfterSnapshot(end: End): Effect.Effect<Outcome, SqlFailure> {
-    if (!this.#steps.some(({ statement }) => unrepeatable.test(statement.sql))) return this.#send(end)
-    const revision = this.#revision
-    return Effect.flatMap(this.#send(end), (outcome) =>
-      outcome._tag === "Conflict"
-        ? Effect.andThen(this.release, this.#sendIfUnchanged(end, revision))
-        : Effect.succeed(outcome))
-  }
+  readonly #sendAfterSnapshot = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
+    // The conflict of a commit enters the log, and would then look like another's write.
+    const first = end._tag === "Commit" && this.#holdMs > 0 && this.#steps.length > 0 ? noStatements : end
+    const outcome = yield* this.#send(first)
+    if (outcome._tag === "Conflict" && first._tag !== "Commit") return yield* this.#sendIfCurrent(end, reads)
+    return first !== end && outcome._tag === "Open" ? yield* this.#send(end) : outcome
+  })
 
   /** After an error or an interruption, the leader may have run a statement that is no step. */
   #sendOrLose(end: End): Effect.Effect<Outcome, SqlFailure> {
     const reads = this.#reads
     this.#reads = undefined
     const sent = Effect.onError(
-      reads?.isEager === true ? this.#sendAfterSnapshot(end) : this.#send(end),
+      reads?.isEager === true ? this.#sendAfterSnapshot(end, reads) : this.#send(end),
       () => this.release
     )
     return reads?.closeBefore(sent) ?? sent
@@ -333,7 +335,7 @@ export class OpenTransaction {
 
   /** Waits until the log has all rows that the steps have seen, or returns `Conflict`. */
   confirm(): Effect.Effect<Outcome, SqlFailure> {
-    return this.#sendOrLose({ _tag: "Statements", statements: [] })
+    return this.#sendOrLose(noStatements)
   }
 
   /**

@@ -23,9 +23,13 @@ interface Step {
 /** Each statement is a call of a process, so the writer is much faster with more. */
 const statementsMax = 1000
 
-/** Only the writer knows whether the counters have a value. */
-export const isRead = ({ sql }: Statement): boolean =>
-  /^(?:select|with|values)$/.test(keywordOf(sql)) && !/(?:changes|last_insert_rowid)\W*\(/i.test(sql)
+/** Spares a request to readers for statements that seldom read. SQLite tells if it writes. */
+export const isQuery = ({ sql }: Statement): boolean => /^(?:select|with|values)$/.test(keywordOf(sql))
+
+/** Returns true for a step before the first write that later steps need, such as a savepoint. */
+export const isSetting = ({ seen }: Step): boolean => seen.digest === undefined && seen.code === undefined
+
+const conflict: Outcome = { _tag: "Conflict" }
 
 const ask = (access: Access, reads: Reads): Reading<Extract<Outcome, { readonly _tag: "Read" }>> =>
   reads.statements.length > statementsMax ? Effect.undefined : access.ask({ _tag: "Reads", ...reads }).pipe(
@@ -33,19 +37,20 @@ const ask = (access: Access, reads: Reads): Reading<Extract<Outcome, { readonly 
     Effect.catchTag(["Malformed", "TooLarge"], () => Effect.undefined)
   )
 
-/** The writer allows some statements that a reader refuses. */
+/** The writer allows some statements that a shared reader refuses. */
 const isFinal = (outcome: Outcome | undefined): boolean =>
   outcome?._tag === "Done" || (outcome?._tag === "Failed" && outcome.reason !== "Refused")
 
 const isAsSeen = ({ seen, statement }: Step, outcome: Outcome | undefined): boolean => {
   if (outcome?._tag === "Failed") return isCatchable(outcome) && outcome.code === seen.code
   const result = outcome?._tag === "Done" ? outcome.results[0] : undefined
-  if (result === undefined || seen.digest === undefined) return false
+  if (result === undefined || seen.code !== undefined) return false
+  if (seen.digest === undefined) return true
   return Buffer.compare(seen.digest, result.digest ?? digestOf(statement.sql, result.rows)) === 0
 }
 
 export const batch = (access: Access, statements: ReadonlyArray<Statement>): Reading<ReadonlyArray<Result>> => {
-  if (access.hasOneCommand === true || !statements.every(isRead)) return Effect.undefined
+  if (access.hasOneCommand === true || !statements.every(isQuery)) return Effect.undefined
   return Effect.flatMap(ask(access, { statements, repeated: 0, keeps: "Never" }), (read) => {
     const outcomes = read?.replies.map(replies.decode) ?? []
     const last = outcomes.at(-1)
@@ -60,36 +65,61 @@ export const batch = (access: Access, statements: ReadonlyArray<Statement>): Rea
 
 export class SnapshotReads {
   readonly #access: Access
-  /** Takes a snapshot at the first read. Otherwise a write between the first reads can conflict. */
+  /**
+   * Gives every statement to a snapshot, until SQLite finds a write. Otherwise only queries go to
+   * readers, and a write between the first ones can conflict.
+   */
   readonly isEager: boolean
   #snapshot: string | undefined
+  /** The revision at which all reads have their results. Absent until one looks at the database. */
+  #revision: number | undefined
 
   constructor(access: Access, isEager: boolean) {
     this.#access = access
     this.isEager = isEager
   }
 
-  /** Without a snapshot, the earlier reads run again, and other results are a `Conflict`. */
-  read(steps: ReadonlyArray<Step>, statement: Statement): Reading<Outcome> {
-    if (steps.length === 0 && !this.isEager) {
-      return Effect.map(this.#access.ask({ _tag: "Read", statement }), (one) => isFinal(one) ? one : undefined)
-    }
-    const snapshot = this.#snapshot
-    const earlier = snapshot === undefined ? steps.filter((step) => isRead(step.statement)) : []
-    const asked = ask(this.#access, {
-      statements: [...earlier.map((step) => step.statement), statement],
-      repeated: earlier.length,
-      keeps: this.isEager ? "Always" : "IfTaken",
-      ...(snapshot !== undefined && { snapshot })
-    })
-    return Effect.flatMap(asked, (read): Reading<Outcome> => {
-      this.#snapshot = read?.snapshot
-      if (read === undefined) return snapshot === undefined ? Effect.undefined : this.read(steps, statement)
-      const outcomes = read.replies.map(replies.decode)
-      if (!earlier.every((step, i) => isAsSeen(step, outcomes[i]))) return Effect.succeed({ _tag: "Conflict" })
-      return Effect.succeed(isFinal(outcomes.at(-1)) ? outcomes.at(-1) : undefined)
-    })
+  /** Returns true if no write can have changed what the transaction has read. */
+  readonly isCurrent: Effect.Effect<boolean, SqlFailure> = Effect.suspend(() =>
+    this.#revision === undefined ? Effect.succeed(true) : Effect.map(
+      this.#access.ask({ _tag: "Revision" }),
+      (latest) => latest._tag === "Done" && latest.revision === this.#revision
+    )
+  )
+
+  /** Returns the steps that must run again before the next statement. */
+  #toRepeat(steps: ReadonlyArray<Step>): ReadonlyArray<Step> {
+    if (this.#snapshot !== undefined) return []
+    if (!this.isEager) return steps.filter((step) => isQuery(step.statement))
+    return this.#revision === undefined ? steps.filter(isSetting) : steps
   }
+
+  /** Without a snapshot, the earlier reads run again, and changed results are a `Conflict`. */
+  readonly read: (steps: ReadonlyArray<Step>, statement: Statement) => Reading<Outcome> = Effect.fnUntraced(
+    function*(this: SnapshotReads, steps: ReadonlyArray<Step>, statement: Statement) {
+      if (steps.length === 0 && !this.isEager) {
+        const outcome = yield* this.#access.ask({ _tag: "Read", statement })
+        return isFinal(outcome) ? outcome : undefined
+      }
+      const snapshot = this.#snapshot
+      const earlier = this.#toRepeat(steps)
+      const read = yield* ask(this.#access, {
+        statements: [...earlier.map((step) => step.statement), statement],
+        repeated: earlier.length,
+        keeps: this.isEager ? "Always" : "IfTaken",
+        ...(snapshot !== undefined && { snapshot })
+      })
+      this.#snapshot = read?.snapshot
+      if (read === undefined) return snapshot === undefined ? undefined : yield* this.read(steps, statement)
+      const outcomes = read.replies.map(replies.decode)
+      const isSame = earlier.every((step, i) => isAsSeen(step, outcomes[i]))
+      if (!isSame && !(this.isEager && (yield* this.isCurrent))) return conflict
+      if (read.isUnused !== true) this.#revision = read.revision
+      const last = outcomes.at(-1)
+      // A snapshot refuses only what the writer refuses too.
+      return isFinal(last) || (this.isEager && last?._tag === "Failed") ? last : undefined
+    }
+  )
 
   /** Ends the snapshot, without waiting for its server. */
   closeBefore<A, E>(next: Effect.Effect<A, E>): Effect.Effect<A, E> {

@@ -114,16 +114,17 @@ export class Authorizer {
   observe: ((action: number, first: string, context: string | null) => void) | undefined
   /** Can refuse a statement that SQLite has compiled. */
   afterCompile: ((seen: Sightings, keyword: string) => void) | undefined
-  readonly #isWriter: boolean
+  /** True if the connection serves one transaction, whose end takes its settings back. */
+  isInTransaction: boolean
 
   constructor(isWriter: boolean) {
-    this.#isWriter = isWriter
+    this.isInTransaction = isWriter
   }
 
   #pragma(name: string, argument: string | null, isTemporary: boolean): string | undefined {
     const isStored = argument !== null && /^(?:user_version|application_id)$/.test(name)
     this.seen.mayWrite ||= isStored || /^(?:optimize|incremental_vacuum)$/.test(name)
-    if (name === "defer_foreign_keys" && !this.#isWriter) this.seen.mayWrite ||= argument !== null
+    if (name === "defer_foreign_keys" && !this.isInTransaction) this.seen.mayWrite ||= argument !== null
     const isOfDatabase = pragmasOfDatabase.has(name) && !(isStored && isTemporary)
     if (argument === null || isOfDatabase || name === "journal_mode") return undefined
     if (formatPragmas.has(name)) {
@@ -171,7 +172,7 @@ export class Authorizer {
         return this.#pragma(first?.toLowerCase() ?? "", second, database === "temp")
       case constants.SQLITE_SAVEPOINT:
         // The connection would stay in that transaction, and never see a later write.
-        return this.#isWriter ? undefined : "a savepoint is possible only in a transaction or batch"
+        return this.isInTransaction ? undefined : "a savepoint is possible only in a transaction or batch"
       case constants.SQLITE_FUNCTION:
         return this.#function(second?.toLowerCase() ?? "")
       case constants.SQLITE_UPDATE:

@@ -52,6 +52,9 @@ export class Reader {
   readonly #nowMs: Options["nowMs"]
   #reads = 0
   #counters: Counters | undefined
+  #replacesCounters = false
+  /** True if a statement has looked at the file since `beginSnapshot`. */
+  hasReadFile = false
 
   constructor({ additions, isInServer = false, nowMs, path }: Options) {
     this.#connection = new Connection(path, new Authorizer(false), undefined, additions)
@@ -105,11 +108,12 @@ export class Reader {
       if (prepared.mayWrite && (prepared.keyword === "pragma" || prepared.keyword === "select")) {
         return [{ _tag: "IsWrite" }, false]
       }
-      const { isBrief, isRange = false, isSingle, isWrite } = connection.costOf(prepared)
+      const { isBrief, isRange = false, isSingle, isWrite, readsFile = false } = connection.costOf(prepared)
       if (isWrite) return [{ _tag: "IsWrite" }, false]
-      if (prepared.readsCounter && this.#counters === undefined) {
+      if (prepared.readsCounter && prepared.keyword !== "explain" && this.#counters === undefined) {
         throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
       }
+      this.hasReadFile ||= readsFile
       // Node needs less than half the time without an iterator.
       const asked = isSingle === true && isCurrent ? { ...statement, isFirst: true } : statement
       const budget = this.#isInServer && !isBrief ? { ...briefRange } : { bytes: connection.bytesMax }
@@ -152,14 +156,20 @@ export class Reader {
     })
   }
 
-  /** Keeps the present state of the file for all further reads, and returns its `Head.schema`. */
-  beginSnapshot(counters: Counters): number {
-    const { database } = this.#connection
-    if (this.#counters === undefined) {
+  /**
+   * Keeps the present state of the file for all further reads, and returns its `Head.schema`. Only
+   * a libSQL stream has `counters`. It leaves savepoints and settings to the writer.
+   */
+  beginSnapshot(counters: Counters | undefined): number {
+    const { authorizer, database } = this.#connection
+    if (!this.#replacesCounters) {
       database.function("changes", () => toBound(this.#counters?.changes ?? 0))
       database.function("last_insert_rowid", () => toBound(this.#counters?.lastInsertRowid ?? 0))
     }
+    this.#replacesCounters = true
     this.#counters = counters
+    this.hasReadFile = false
+    authorizer.isInTransaction = counters === undefined
     database.exec("begin")
     return Number(this.#connection.own("pragma schema_version").get()?.["schema_version"])
   }

@@ -15,7 +15,7 @@ export class SnapshotReaders {
     this.#options = options
   }
 
-  begin(id: number, counters: Counters): void {
+  begin(id: number, counters?: Counters): void {
     const reader = this.#spare.pop() ?? new Reader(this.#options)
     try {
       this.#open.set(id, { reader, schema: reader.beginSnapshot(counters) })
@@ -33,6 +33,11 @@ export class SnapshotReaders {
     if (outcome._tag !== "Done") return replies.encode(outcome)
     const results = outcome.results.map((one) => ({ ...one, digest: digestOf(statement.sql, one.rows) }))
     return replies.encode({ ...outcome, results })
+  }
+
+  /** Returns true if no statement has looked at the file. */
+  isUnused(id: number): boolean {
+    return this.#open.get(id)?.reader.hasReadFile === false
   }
 
   end(id: number): void {

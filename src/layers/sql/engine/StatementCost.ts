@@ -20,6 +20,8 @@ export interface Cost {
   readonly isBrief: boolean
   /** The statement may never end. */
   readonly isRecursive: boolean
+  /** The statement looks at the file, so it begins the snapshot of a transaction. */
+  readonly readsFile?: boolean
   /** The statement returns at most one row. */
   readonly isSingle?: boolean
   /** Each pass of the statement's only loop returns a row, so it is brief if its rows are few. */
@@ -123,5 +125,7 @@ export const costOf = (program: Program, isRecursive: boolean, sequenceRoot: num
   const repeats = program.some(({ opcode }) => loopEnds.has(opcode) || /^(?:Yield|Gosub|RowSetRead)$/.test(opcode))
   const isSingle = brief && !repeats && program.filter(({ opcode }) => opcode === "ResultRow").length === 1
   const range = !isWrite && !isRecursive && isRange(program)
-  return { isWrite, isBrief: brief, isRecursive, isSingle, isRange: range, limit: range ? limitOf(program) : undefined }
+  const readsFile = program.some(({ opcode }) => opcode === "Transaction")
+  const limit = range ? limitOf(program) : undefined
+  return { isWrite, isBrief: brief, isRecursive, readsFile, isSingle, isRange: range, limit }
 }

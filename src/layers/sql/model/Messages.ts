@@ -229,7 +229,11 @@ const outcome = union({
   /** Like `Failed`, with the results of the earlier statements that have no `seen`. */
   Stopped: struct({ ...failureFields, results }),
   /** The replies to `Reads`, up to the first new statement that has failed. */
-  Read: struct({ revision: count, replies: list(bytes) }, { snapshot: text })
+  Read: struct({ revision: count, replies: list(bytes) }, {
+    snapshot: text,
+    /** No statement has looked at the database, so the transaction has no state to keep yet. */
+    isUnused: flag
+  })
 })
 export type Outcome = TypeOf<typeof outcome>
 

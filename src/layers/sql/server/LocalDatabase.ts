@@ -8,7 +8,7 @@ import type { SizeLimit } from "./SizeLimit.ts"
 
 export interface LocalDatabase {
   /** Takes a snapshot with at least `revision`. The caller must have checked the right to read. */
-  readonly snapshot: (revision: number, counters: Counters) => Effect.Effect<Lent>
+  readonly snapshot: (revision: number, counters?: Counters, isExtra?: boolean) => Effect.Effect<Lent>
   /** Returns true if every leader understands `Work.keepsResults`. */
   readonly keepsResults: () => boolean
   readonly transactionIdleMs: number
@@ -32,7 +32,7 @@ export const make = (
 ): LocalDatabase => ({
   transactionIdleMs,
   keepsResults: () => replica.hasPacking.isOpen(),
-  snapshot: Effect.fnUntraced(function*(revision, counters): Effect.fn.Return<Lent> {
+  snapshot: Effect.fnUntraced(function*(revision, counters, isExtra): Effect.fn.Return<Lent> {
     yield* gate?.settled ?? Effect.void
     yield* replica.open
     for (let waitedMs = 0; replica.revision < revision || replica.show() === undefined; waitedMs += pollMs) {
@@ -40,7 +40,7 @@ export const make = (
       yield* Effect.sleep(pollMs)
     }
     if (hasDiverged()) return "NoFile"
-    const lent = yield* replica.snapshots.open(replica.revision, counters, statementMsMax)
+    const lent = yield* replica.snapshots.open(replica.revision, counters, statementMsMax, isExtra)
     replica.pages.rebuildIfDeleted()
     if (typeof lent === "string") return lent
     return {

@@ -16,6 +16,8 @@ export interface Snapshot {
   readonly revision: number
   /** Returns the reply, or `undefined` if the snapshot has ended. */
   readonly read: (statement: Statement) => Effect.Effect<Uint8Array | undefined>
+  /** Returns true if no statement has looked at the file. */
+  readonly isUnused: Effect.Effect<boolean>
   readonly close: Effect.Effect<void>
 }
 
@@ -70,11 +72,14 @@ export class ReadSnapshots {
     return Effect.retry(this.#checkpoints.around(counted), { while: ({ isPassedOver }) => isPassedOver === true })
   }
 
-  /** Takes a snapshot of the file, which must show `revision`. `limitMs` applies to each read. */
-  open(revision: number, counters: Counters, limitMs: number): Effect.Effect<Lent> {
+  /**
+   * Takes a snapshot of the file, which must show `revision`. `limitMs` applies to each read. With
+   * `isExtra`, the caller limits the number of snapshots.
+   */
+  open(revision: number, counters: Counters | undefined, limitMs: number, isExtra = false): Effect.Effect<Lent> {
     const { fork } = this.#parts
     const count = this.#processes.reduce((sum, { snapshots }) => sum + snapshots.size, 0)
-    if (count >= snapshotLimits.count) return Effect.succeed("TooMany")
+    if (count >= snapshotLimits.count && !isExtra) return Effect.succeed("TooMany")
     const process = this.#processes.reduce((a, b) =>
       (b.calls - a.calls || b.snapshots.size - a.snapshots.size) < 0 ? b : a
     )
@@ -92,9 +97,13 @@ export class ReadSnapshots {
         this.#call(process, id, host.call("read", [id, statement, revision], { limitMs })),
         ({ isTimeout }) => Effect.as(close, isTimeout === true ? timeLimit(limitMs) : undefined)
       )
+    const isUnused = Effect.match(this.#call(process, id, host.call("isUnused", [id], { limitMs: briefCallMsMax })), {
+      onSuccess: (answer) => answer === true,
+      onFailure: () => false
+    })
     return this.#call(process, id, host.call("begin", [id, counters], { limitMs: briefCallMsMax })).pipe(
       Effect.onError(() => close),
-      Effect.match({ onSuccess: (): Lent => ({ revision, read, close }), onFailure: (): Lent => "NoFile" })
+      Effect.match({ onSuccess: (): Lent => ({ revision, read, isUnused, close }), onFailure: (): Lent => "NoFile" })
     )
   }
 }

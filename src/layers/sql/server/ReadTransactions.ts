@@ -5,12 +5,14 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import * as Semaphore from "effect/Semaphore"
 import { randomUUID } from "node:crypto"
 import { understood } from "../../../services/machine/Reply.ts"
+import { slowReadsMax } from "../model/Limits.ts"
 import { doneKind, type Query, replies, type Statement, timeLimit } from "../model/Messages.ts"
 import type { LocalDatabase } from "./LocalDatabase.ts"
 import { again } from "./PageReplica.ts"
-import type { Snapshot } from "./ReadSnapshots.ts"
+import type { Lent, Snapshot } from "./ReadSnapshots.ts"
 import type { Replica } from "./Replica.ts"
 
 type Reads = Extract<Query, { readonly _tag: "Reads" }>
@@ -29,14 +31,14 @@ export interface Parts {
 /** More statements get a snapshot at once. */
 const fewStatements = 4
 
-const noCounters = { changes: 0, lastInsertRowid: 0 }
-
-const toReply = (revision: number, all: Replies, snapshot?: string): Uint8Array =>
-  all === undefined ? again : replies.encode({ _tag: "Read", revision, replies: all, ...(snapshot && { snapshot }) })
+const toReply = (revision: number, all: Replies, state?: { snapshot: string } | { isUnused: true }): Uint8Array =>
+  all === undefined ? again : replies.encode({ _tag: "Read", revision, replies: all, ...state })
 
 export class ReadTransactions {
   readonly #parts: Parts
   readonly #kept = new Map<string, { readonly snapshot: Snapshot; readonly expiry: Fiber.Fiber<unknown> }>()
+  /** Limits the snapshots beyond `snapshotLimits.count`. Each lasts for one request. */
+  readonly #extras = Semaphore.makeUnsafe(slowReadsMax)
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -58,7 +60,7 @@ export class ReadTransactions {
       if (i === repeated + 1) endMs = nowMs + statementMsMax
       const reply = nowMs > endMs ? timeLimit(statementMsMax) : yield* read(statement, i < repeated)
       bytes += reply?.length ?? 0
-      if (reply === undefined || reply[0] !== understood || bytes > bytesMax) return undefined
+      if (reply === undefined || reply[0] !== understood || (i > 0 && bytes > bytesMax)) return undefined
       all.push(reply)
       if (i >= repeated && reply[1] !== doneKind) break
     }
@@ -92,6 +94,22 @@ export class ReadTransactions {
     this.#kept.set(id, { snapshot, expiry: fork(Effect.delay(end, local.transactionIdleMs)) })
   }
 
+  readonly #answerFrom = Effect.fnUntraced(
+    function*(this: ReadTransactions, snapshot: Lent | undefined, query: Reads, mayKeep: boolean) {
+      if (typeof snapshot !== "object") return again
+      const { close, read, revision } = snapshot
+      const all = yield* Effect.onError(this.#readAll(query, read), () => close)
+      const mayBeUnused = query.keeps === "Always" && query.snapshot === undefined
+      if (mayBeUnused && (yield* Effect.onError(snapshot.isUnused, () => close))) {
+        return yield* Effect.as(close, toReply(revision, all, { isUnused: true }))
+      }
+      if (all === undefined || !mayKeep) return yield* Effect.as(close, toReply(revision, all))
+      const id = query.snapshot ?? randomUUID()
+      this.#keep(id, snapshot)
+      return toReply(revision, all, { snapshot: id })
+    }
+  )
+
   readonly answer = Effect.fnUntraced(function*(this: ReadTransactions, query: Reads): Effect.fn.Return<Uint8Array> {
     const { local, replica } = this.#parts
     // A file that statements make can be ahead of its revision.
@@ -102,12 +120,11 @@ export class ReadTransactions {
       const all = yield* this.#withoutSnapshot(query, revision)
       if (all !== undefined) return toReply(revision, all)
     }
-    const snapshot = known === undefined ? yield* local.snapshot(revision, noCounters) : this.#take(known)
-    if (typeof snapshot !== "object") return again
-    const all = yield* Effect.onError(this.#readAll(query, snapshot.read), () => snapshot.close)
-    if (all === undefined || keeps === "Never") return yield* Effect.as(snapshot.close, toReply(snapshot.revision, all))
-    const id = known ?? randomUUID()
-    this.#keep(id, snapshot)
-    return toReply(snapshot.revision, all, id)
+    const lent = known === undefined ? yield* local.snapshot(revision) : this.#take(known)
+    if (lent !== "TooMany") return yield* this.#answerFrom(lent, query, keeps !== "Never")
+    // The client repeats its reads in each request, which delays no write.
+    return yield* this.#extras.withPermit(
+      Effect.flatMap(local.snapshot(revision, undefined, true), (extra) => this.#answerFrom(extra, query, false))
+    )
   })
 }

@@ -1,7 +1,9 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { beginDeferred } from "../../../../src/layers/sql/client/Transactions.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
+import { snapshotLimits } from "../../../../src/layers/sql/model/Limits.ts"
 import { queries } from "../../../../src/layers/sql/model/Messages.ts"
 import * as NamedRequests from "../../../../src/services/machine/NamedRequests.ts"
 import * as Reply from "../../../../src/services/machine/Reply.ts"
@@ -45,7 +47,7 @@ describe("reads without the lock", { tags: "slow" }, () => {
     Effect.fn(function*({ items, shop }) {
       const first = yield* beginDeferred(shop)
       const second = yield* beginDeferred(shop)
-      for (const tx of [first, second]) yield* tx.get("select random()")
+      for (const tx of [first, second]) yield* tx.get("select random(), count(*) from orders")
       const { rollback } = yield* first.savepoint
       yield* Effect.all([first.run(order, ["undone"]), rollback, first.run(order, ["first"]), first.commit])
       assert.propertyVal(yield* Effect.flip(second.run(order, ["second"])), "reason", "Conflict")
@@ -80,5 +82,87 @@ describe("reads without the lock", { tags: "slow" }, () => {
       assert.strictEqual(yield* count(yield* beginDeferred(shop)), 0)
     }),
     single
+  )
+})
+
+const atOnce = <A, E>(effect: Effect.Effect<A, E>) => Effect.timeout(effect, 500)
+
+describe("a deferred transaction", { tags: "slow" }, () => {
+  shopTest(
+    "needs no lock for a statement that writes nothing",
+    Effect.fn(function*({ items, shop }) {
+      const owner = yield* shop.begin
+      const tx = yield* beginDeferred(shop)
+      const first = (text: string) => Effect.map(atOnce(tx.execute(text)), ({ rows }) => rows[0]?.[0])
+      assert.strictEqual(yield* first("pragma user_version"), 0)
+      assert.strictEqual(yield* first("select 'changes (all)'"), "changes (all)")
+      assert.strictEqual(yield* first("explain select changes()"), 0)
+      assert.strictEqual(yield* first("explain delete from orders"), 0)
+      for (const text of ["pragma defer_foreign_keys = on", "savepoint a"]) assert.isUndefined(yield* first(text))
+      for (const text of ["selec", "insert into missing values (1)", "release b"]) {
+        assert.propertyVal(yield* Effect.flip(first(text)), "reason", "Statement")
+      }
+      for (const text of ["select changes()", "pragma foreign_keys = off", "commit"]) {
+        assert.propertyVal(yield* Effect.flip(first(text)), "reason", "Refused")
+      }
+      yield* owner.rollback
+      yield* Effect.all([tx.run(order, ["undone"]), tx.run("rollback to a"), tx.run(order, ["kept"])])
+      assert.deepEqual([yield* first("pragma defer_foreign_keys"), yield* first("select changes()")], [1, 1])
+      yield* tx.commit
+      assert.deepEqual(yield* items, ["kept"])
+    }),
+    single
+  )
+
+  shopTest(
+    "begins its snapshot with the first statement that reads the database",
+    Effect.fn(function*({ items, shop }) {
+      const reader = yield* beginDeferred(shop)
+      const writer = yield* beginDeferred(shop)
+      for (const tx of [reader, writer]) {
+        yield* Effect.all([tx.run("savepoint a"), tx.get("select random()"), Effect.flip(tx.get("selec"))])
+      }
+      yield* atOnce(shop.run(order, ["first"]))
+      assert.strictEqual(yield* count(reader), 1)
+      yield* Effect.all([writer.run(order, ["second"]), writer.run("release a"), writer.commit])
+      yield* reader.run("release a")
+      assert.deepEqual([yield* count(reader), yield* items], [1, ["first", "second"]])
+    }),
+    single
+  )
+
+  shopTest(
+    "beyond the limit of snapshots delays no write, and sees one state",
+    Effect.fn(function*({ shop }) {
+      const first = yield* beginDeferred(shop)
+      yield* count(first)
+      const another = Effect.delay(Effect.flatMap(beginDeferred(shop), count), 1)
+      yield* Effect.replicateEffect(another, snapshotLimits.count - 1)
+      const last = yield* beginDeferred(shop)
+      assert.strictEqual(yield* count(last), 0)
+      yield* atOnce(shop.run("create table other (v)"))
+      assert.strictEqual(yield* count(last), 0)
+      yield* atOnce(shop.run(order, ["other"]))
+      assert.propertyVal(yield* Effect.flip(count(last)), "reason", "Conflict")
+      assert.strictEqual(yield* count(first), 0)
+    }),
+    single
+  )
+
+  shopTest(
+    "has no conflict after a view with random results, if nobody else has written",
+    Effect.fn(function*({ items, shop, store }) {
+      yield* shop.run("create view lottery as select random(), count(*) from orders")
+      const afterView = Effect.tap(beginDeferred(shop), (tx) => tx.get("select * from lottery"))
+      const writer = yield* afterView
+      yield* Effect.all([writer.run(order, ["won"]), writer.commit])
+      const idle = yield* afterView
+      assert.strictEqual(yield* Effect.delay(count(idle), 400), 1)
+      const withKey = yield* afterView
+      yield* Effect.all([withKey.store(Txn.put("winner", "me")), withKey.commit])
+      assert.deepEqual(yield* items, ["won"])
+      assert.isDefined(yield* store.get("winner"))
+    }),
+    { ...single, databases: { shop: { transactionIdleMs: 300 } } }
   )
 })
