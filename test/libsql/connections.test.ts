@@ -24,7 +24,6 @@ interface Pair {
   readonly titan: Execute
   /** SQLite ignores the pragma in a transaction, but Titan obeys it. */
   lacksForeignKeys?: boolean
-  isReading?: boolean
 }
 
 const schema = `
@@ -41,7 +40,10 @@ const contents = [
   "select * from note"
 ]
 
-const read = (): string => oneOf(...contents, `select count(*) from parent where name < ${below(12)}`)
+const unusualReads = ["pragma user_version", "pragma table_info(note)", "select 'changes (', count(*) from note"]
+
+const read = (): string =>
+  oneOf(...contents, `select count(*) from parent where name < ${below(12)}`, oneOf(...unusualReads))
 
 const write = (): string =>
   oneOf(
@@ -59,8 +61,10 @@ const withoutForeignKeys = "pragma foreign_keys = off"
 /** Only Titan limits results. The file takes the lock for such a write, and changes nothing. */
 const tooLarge = `insert into parent (name) values (null) returning zeroblob(${resultBytesMax})`
 
-const drawRare = ({ kind }: Pair): string =>
-  oneOf("insert into note values (-1)", "delete from note", tooLarge, kind === "libSQL" ? withoutForeignKeys : tooLarge)
+const rare = ["insert into note values (-1)", "delete from note", tooLarge, tooLarge, withoutForeignKeys]
+
+/** Titan's client refuses the pragma, and must keep the transaction as SQLite does. */
+const refusedPragma = /^foreign keys are always on.*/
 
 const draw = (pair: Pair): string => {
   const { file, kind } = pair
@@ -68,10 +72,8 @@ const draw = (pair: Pair): string => {
   if (pair.lacksForeignKeys) return oneOf(read(), "insert into parent (name) values (null) returning id", "rollback")
   const savepoint = `${oneOf("savepoint", "savepoint", "release", "rollback to")} ${oneOf("a", "b")}`
   const failing = oneOf("selec", "select missing from parent", "insert into missing values (1)")
-  // Titan's client leaves all but reads to the writer, so these would take the lock.
-  if (kind === "Titan" && file.isTransaction && pair.isReading === true) return oneOf(read(), read(), write(), "commit")
   if (file.isTransaction) {
-    return oneOf(read(), read(), write(), write(), drawRare(pair), savepoint, oneOf(failing, "rollback"), "commit")
+    return oneOf(read(), read(), write(), write(), oneOf(...rare), savepoint, oneOf(failing, "rollback"), "commit")
   }
   if (kind === "Titan") return oneOf(read(), read(), write(), "begin immediate", "begin")
   const begin = `begin ${oneOf("", "deferred", "immediate", "exclusive", "transaction readonly")}`
@@ -116,7 +118,9 @@ const onTitan = ({ titan }: Pair, sql: string): Effect.Effect<string> =>
   Effect.match(titan(sql), {
     onSuccess: (rows) => JSON.stringify(rows),
     onFailure: ({ message }) =>
-      message.includes(`${resultBytesMax} bytes`) ? "too large" : message.replace("not applied: ", "")
+      message.includes(`${resultBytesMax} bytes`)
+        ? "too large"
+        : message.replace("not applied: ", "").replace(refusedPragma, "[]")
   })
 
 const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWriter: () => boolean) {
@@ -130,21 +134,21 @@ const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWr
     )
   const step = Effect.fnUntraced(function*(pair: Pair, sql: string): Effect.fn.Return<void> {
     const expected = onFile(pair.file, sql)
-    if (expected !== locked && !sql.startsWith("select")) pair.isReading = sql === "begin"
-    pair.lacksForeignKeys ||= sql === withoutForeignKeys
+    pair.lacksForeignKeys ||= sql === withoutForeignKeys && pair.kind === "libSQL"
     // A failed `commit()` of Titan's client ends its transaction.
     if (pair.kind === "Titan" && sql === "commit" && pair.file.isTransaction) pair.file.exec("rollback")
     history.push(`${pairs.indexOf(pair)}: ${sql} -> ${expected}`)
     // Titan may go on here, if the rows that the transaction has read are unchanged.
     if (expected === outdated) return yield* step(pair, "rollback")
-    // Titan compiles a write only under the lock, so its mistake is reported later.
-    if (sql.includes("into missing") && hasWriter()) return
+    // A stream compiles a write only under the lock, so its mistake is reported later.
+    if (sql.includes("into missing") && pair.kind === "libSQL" && hasWriter()) return
     if (expected !== locked) yield* compare(onTitan(pair, sql), expected)
     else if (waiter === undefined && !pair.file.isTransaction) {
       waiter = { pair, sql, fiber: yield* Effect.forkChild(onTitan(pair, sql)) }
       yield* Effect.sleep((below(3) === 0 && pausesMs.pop()) || 10)
     }
-    if (waiter === undefined || hasWriter()) return
+    if (waiter === undefined) return
+    if (hasWriter()) return assert.isUndefined(waiter.fiber.pollUnsafe(), history.slice(-25).join("\n"))
     yield* compare(Fiber.join(waiter.fiber), onFile(waiter.pair.file, waiter.sql))
     waiter = undefined
   })

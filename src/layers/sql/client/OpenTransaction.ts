@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import { digestOf } from "../model/Digests.ts"
-import { keptBytesMax, lockHoldMs, longHoldMs, reconnectMs } from "../model/Limits.ts"
+import { firstLockHoldMs, keptBytesMax, lockHoldMs, longHoldMs } from "../model/Limits.ts"
 import {
   encodeWork,
   type Outcome,
@@ -190,7 +190,7 @@ export class OpenTransaction {
     if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "grouped", end.store)
     const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
     // The client may vanish while it waits, so only its subscription makes a new lock last.
-    const holdMs = this.#connection !== undefined && !this.#isHeld ? reconnectMs : this.#holdMs
+    const holdMs = this.#connection !== undefined && !this.#isHeld ? firstLockHoldMs : this.#holdMs
     // A transaction that only reads and has no lock would need a further request at its end.
     const mayBeTentative = this.acceptsTentative && to < shortSteps
       && end?.statements.some(({ sql }) => holdMs > 0 || changesRows(sql)) === true

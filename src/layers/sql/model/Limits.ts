@@ -79,6 +79,9 @@ export const reconnectMs = 1000
 /** This `holdMs` asks for the write lock. A leader of level 4 grants its longest turn instead. */
 export const lockHoldMs = 2 ** 31 - 1
 
+/** This `holdMs` asks for the write lock too, which lasts only once its owner has subscribed. */
+export const firstLockHoldMs = reconnectMs + 1
+
 /** The most small writes in one command. More would leave the writer idle during their commit. */
 export const groupWritesMax = 32
 

@@ -9,7 +9,7 @@ import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { diskFull } from "../engine/SpaceLimit.ts"
 import type { Answer, Task } from "../engine/Writer.ts"
-import { briefCallMsMax, failuresMax, lockHoldMs, migrationMsMax } from "../model/Limits.ts"
+import { briefCallMsMax, failuresMax, firstLockHoldMs, lockHoldMs, migrationMsMax } from "../model/Limits.ts"
 import { encodeWork, failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
 import { CommandChain, partsTogether } from "./CommandChain.ts"
@@ -216,7 +216,7 @@ export class DatabaseLeader {
     // Clients that have given up would otherwise hold one turn each, while further ones give up.
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     // Clients of level 4 expect a refused statement to end their turn.
-    const outlastsRefusal = holdMs === lockHoldMs
+    const outlastsRefusal = holdMs === lockHoldMs || holdMs === firstLockHoldMs
     // No copy of such a commit can run in a later turn, so its failure needs no entry.
     const commits = request.run.staysOpen === true && hasOnlyNewStatements(request)
     return {

@@ -1,5 +1,6 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { beginDeferred } from "../../../../src/layers/sql/client/Transactions.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
@@ -164,5 +165,18 @@ describe("a deferred transaction", { tags: "slow" }, () => {
       assert.isDefined(yield* store.get("winner"))
     }),
     { ...single, databases: { shop: { transactionIdleMs: 300 } } }
+  )
+
+  shopTest(
+    "keeps the lock if its first write returns too much",
+    Effect.fn(function*({ items, shop }) {
+      const tx = yield* beginDeferred(shop)
+      yield* count(tx)
+      assert.propertyVal(yield* Effect.flip(tx.all(`${order} returning zeroblob(2e6)`, ["large"])), "reason", "Limit")
+      const other = yield* Effect.forkChild(shop.run(order, ["other"]))
+      yield* Effect.all([Effect.delay(tx.run(order, ["own"]), 3000), tx.commit, Fiber.join(other)])
+      assert.deepEqual(yield* items, ["own", "other"])
+    }),
+    { ...single, databases: { shop: { statementBytesMax: "1MiB" } } }
   )
 })
