@@ -124,7 +124,7 @@ export class Transaction {
     const results = outcome.results.slice(outcome.results.length - count)
     this.#addResults(steps, given, results)
     if (failure === undefined) return Effect.succeed({ results })
-    if (failure.reason === "Limit" && results.length > 0) {
+    if (failure.reason === "Limit" && failure.code === 0 && results.length > 0) {
       steps.add(placeholder, {})
       return Effect.succeed({ results })
     }
@@ -135,7 +135,7 @@ export class Transaction {
   #underLock(steps: OpenTransaction, given: Statements): Effect.Effect<Ran> {
     return Effect.matchEffect(send(steps, given), {
       onSuccess: (outcome) => this.#note(steps, given, outcome),
-      onFailure: (error) => this.abort(error)
+      onFailure: (error) => error._tag === "TooLarge" ? Effect.succeed({ results: [], error }) : this.abort(error)
     })
   }
 
@@ -207,10 +207,11 @@ export class Transaction {
     })
   }
 
-  /** Goes on without foreign keys, unless one may have acted already. */
+  /** Goes on without foreign keys, unless one may have acted, or the steps can't run again. */
   migrate(): Running {
     const steps = this.#steps
     if (this.#isReadOnly || this.#mayCascade || this.#circumstances.isMigration === true) return done
+    if (steps?.canRunAgain === false) return done
     this.#circumstances = { ...this.#circumstances, isMigration: true }
     if (steps === undefined) return done
     const relocked = Effect.andThen(steps.migrate, () => this.#underLock(steps, []))

@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import { LibsqlError } from "../../../src/layers/libsql/Errors.ts"
 import type { Step } from "../../../src/layers/libsql/Requests.ts"
 import type { Stream } from "../../../src/layers/libsql/Stream.ts"
-import { snapshotLimits } from "../../../src/layers/sql/model/Limits.ts"
+import { snapshotLimits, statementBytes } from "../../../src/layers/sql/model/Limits.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { insert, transaction } from "./hrana.ts"
 import { execute, start } from "./simulated.ts"
@@ -71,7 +71,9 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
     }))
 
-  for (const sql of ["commit", `${insert(3)} returning zeroblob(1e8)`, "pragma foreign_keys = off"]) {
+  const tooLarge = [`${insert(3)} returning zeroblob(1e8)`, "insert into t (v) values (zeroblob(1e8))"]
+
+  for (const sql of ["commit", ...tooLarge, "pragma foreign_keys = off"]) {
     test(`keeps the lock and its temporary table after ${sql}`, ({ open, shop }) =>
       Effect.gen(function*() {
         yield* shop.migrate("create table note (t references t deferrable initially deferred)")
@@ -85,6 +87,23 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
         assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
       }))
   }
+
+  test("ignores pragma foreign_keys = off as SQLite does, if its statements can't run again", ({ open }) =>
+    Effect.gen(function*() {
+      for (const sql of ["select random()", `insert into t (v) values ('${"x".repeat(5e6)}')`]) {
+        const all = ["begin immediate", sql, count, "pragma foreign_keys = off", "commit"]
+        assert.strictEqual(yield* last(open(), ...all), "")
+      }
+      assert.strictEqual(yield* last(open(), count), "1")
+    }))
+
+  test("goes on after too large a statement", ({ open }) =>
+    Effect.gen(function*() {
+      const stream = open()
+      yield* last(stream, "begin immediate", insert(1))
+      assert.strictEqual(yield* last(stream, `select '${"x".repeat(statementBytes.max)}'`), "SQLITE_TOOBIG")
+      assert.strictEqual(yield* last(stream, "commit", count), "1")
+    }))
 
   test("fails each commit that breaks a foreign key, also with a temporary table", ({ open, shop }) =>
     Effect.gen(function*() {

@@ -3,6 +3,7 @@
  * leader has taken it back, all statements go there again, with the results that the program has
  * seen. The transaction goes on only if they are the same, so it is serializable either way.
  */
+import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { digestOf } from "../model/Digests.ts"
 import { firstLockHoldMs, keptBytesMax, lockHoldMs, longHoldMs } from "../model/Limits.ts"
@@ -62,6 +63,9 @@ export const sizeOf = ({ sql, values }: Statement): number =>
   )
 
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
+
+const isTooLarge = (reason: Cause.Reason<SqlFailure>): boolean =>
+  reason._tag === "Fail" && reason.error._tag === "TooLarge"
 
 const noStatements: End = { _tag: "Statements", statements: [] }
 
@@ -127,6 +131,13 @@ export class OpenTransaction {
 
   get isWrite(): boolean {
     return this.#isWrite
+  }
+
+  /** False if a second run of the steps is impossible, or would probably have other results. */
+  get canRunAgain(): boolean {
+    const differs = ({ seen, statement }: Step): boolean =>
+      seen.digest !== undefined && unrepeatable.test(statement.sql)
+    return this.#isRepeatable && !this.#steps.some(differs)
   }
 
   /** A statement that has failed may have ended the transaction, which only its commit reports. */
@@ -318,7 +329,8 @@ export class OpenTransaction {
     this.#reads = undefined
     const sent = Effect.onError(
       reads?.isEager === true ? this.#sendAfterSnapshot(end, reads) : this.#send(end),
-      () => this.release
+      // No server has run a request that is too large.
+      (cause) => end._tag === "Statements" && cause.reasons.every(isTooLarge) ? Effect.void : this.release
     )
     return reads?.closeBefore(sent) ?? sent
   }
@@ -358,7 +370,7 @@ export class OpenTransaction {
     if (this.#circumstances.isMigration === true) return Effect.void
     this.#circumstances = { ...this.#circumstances, isMigration: true }
     // A leader of level 4 can't begin again under the same lock.
-    if (!this.#isHeld || !this.#isRepeatable || this.#circumstances.keepsResults !== true) return this.release
+    if (!this.#isHeld || this.#circumstances.keepsResults !== true) return this.release
     this.#ran = 0
     return Effect.void
   })

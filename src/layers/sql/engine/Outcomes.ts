@@ -32,10 +32,12 @@ export const forLog = (outcome: Outcome): Outcome =>
     ? { _tag: "Failed", ...toFailure(tooMuch(`${resultBytesMax} bytes`), outcome.position) }
     : outcome
 
-/** Returns true if the transaction stays open: the failure has changed nothing. */
+/** Returns true if the transaction stays open, because only the statement has failed. */
 export const goesOnAfter = (failure: Failure, { isUndone, undoesLargeResults }: Transaction): boolean => {
   if (isCatchable(failure)) return true
-  return undoesLargeResults && (failure.reason === "Refused" || (failure.reason === "Limit" && isUndone))
+  // A limit with a code is SQLite's own, and ends only the statement.
+  const endsStatement = failure.reason === "Limit" && (isUndone || failure.code !== 0)
+  return undoesLargeResults && (failure.reason === "Refused" || endsStatement)
 }
 
 /** Adds the hash of the rows, so that the client need not compute it. */

@@ -179,4 +179,19 @@ describe("a deferred transaction", { tags: "slow" }, () => {
     }),
     { ...single, databases: { shop: { statementBytesMax: "1MiB" } } }
   )
+
+  for (const [what, item] of [["value", "zeroblob(1e8)"], ["statement", `'${"x".repeat(2e6)}'`]]) {
+    shopTest(
+      `keeps the lock after too large a ${what}`,
+      Effect.fn(function*({ items, shop }) {
+        const tx = yield* beginDeferred(shop)
+        yield* tx.get(`${order} returning id`, ["own"])
+        const other = yield* Effect.forkChild(shop.run(order, ["other"]))
+        yield* Effect.flip(tx.run(`insert into orders (item) values (${item})`))
+        yield* Effect.all([Effect.delay(tx.commit, 3000), Fiber.join(other)])
+        assert.deepEqual(yield* items, ["own", "other"])
+      }),
+      { ...single, databases: { shop: { statementBytesMax: "1MiB" } } }
+    )
+  }
 })
