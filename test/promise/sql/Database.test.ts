@@ -56,6 +56,15 @@ describe("a transaction with promises", { tags: ["slow"] }, () => {
     assert.deepEqual(await stored(), [1])
   })
 
+  it("begins a deferred snapshot at the first read of the database, without the lock", async () => {
+    await using tx = await server.shop.begin({ deferred: true })
+    await tx.run("savepoint a")
+    await server.shop.run(insert, [1])
+    assert.deepEqual(await tx.all("select v from t"), [{ v: 1 }])
+    await server.shop.run(insert, [2])
+    assert.deepEqual(await tx.all("select v from t"), [{ v: 1 }])
+  })
+
   it("stores the bytes that a buffer had at each call", async () => {
     await server.shop.transaction(async (tx) => {
       const buffer = Buffer.alloc(1)

@@ -62,6 +62,8 @@ export const sizeOf = ({ sql, values }: Statement): number =>
     64 + sql.length
   )
 
+const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefined && unrepeatable.test(statement.sql)
+
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
 
 const isTooLarge = (reason: Cause.Reason<SqlFailure>): boolean =>
@@ -135,9 +137,7 @@ export class OpenTransaction {
 
   /** False if a second run of the steps is impossible, or would probably have other results. */
   get canRunAgain(): boolean {
-    const differs = ({ seen, statement }: Step): boolean =>
-      seen.digest !== undefined && unrepeatable.test(statement.sql)
-    return this.#isRepeatable && !this.#steps.some(differs)
+    return this.#isRepeatable && !this.#steps.some(mayDiffer)
   }
 
   /** A statement that has failed may have ended the transaction, which only its commit reports. */
