@@ -27,6 +27,20 @@ const nearest = { sortBy: "createRevision", descending: true, keysOnly: true } a
 export const areMissing = (keys: KeyRange): Txn.Condition =>
   Txn.version(typeof keys === "string" ? { prefix: keys } : keys).is(0)
 
+const readLast = (queue: string) => Txn.range(queue, { ...nearest, limit: 1 })
+
+const firstKey = ({ items }: Txn.Page): string | undefined => items[0]?.key
+
+/** Reads the last key of the first queue that has one. One queue needs no nested transaction. */
+const lastIn = (queue: string, others: ReadonlyArray<string>): Txn.Operation<string | undefined> => {
+  if (others.length === 0) {
+    const { operation, resultOf } = readLast(queue)
+    return { operation, resultOf: (result) => firstKey(resultOf(result)) }
+  }
+  const { operation, resultOf } = Txn.all(readLast(queue), ...others.map(readLast))
+  return { operation, resultOf: (result) => resultOf(result).results.map(firstKey).find((key) => key !== undefined) }
+}
+
 export class Place {
   readonly #request: Request
   readonly #shared: SharedLease
@@ -66,11 +80,11 @@ export class Place {
   ): Effect.Effect<View, RequestError> {
     const { label, rivals, store, waitMs } = this.#request
     const conditions = [...this.#request.conditions ?? [], ...others]
-    const queues = [rivals, ...this.others.map((one) => one.rivals)]
-    const free = waitMs === 0 ? queues.map(areMissing) : []
+    const otherQueues = this.others.map((one) => one.rivals)
+    const free = waitMs === 0 ? [rivals, ...otherQueues].map(areMissing) : []
     const txn = Txn.if(Txn.isMissing(this.key), Txn.isMissing(this.#abandoned), ...conditions, ...free)
       .then(
-        Txn.all(...queues.map((keys) => Txn.range(keys, { ...nearest, limit: 1 }))),
+        lastIn(rivals, otherQueues),
         Txn.put(this.key, label, { lease: this.#lease }),
         ...this.others.map(({ key }) => Txn.put(key, label, { lease: this.#lease })),
         ...also
@@ -89,8 +103,7 @@ export class Place {
         this.#isWritten = token !== undefined
         // An earlier attempt of this request has written the key.
         if (!done.succeeded && token !== undefined) return this.look(token)
-        const [before] = done.succeeded ? done.results[0].results.flatMap(({ items }) => items) : []
-        return Effect.succeed({ revision, token, before: before?.key })
+        return Effect.succeed({ revision, token, before: done.succeeded ? done.results[0] : undefined })
       })
     })
   }
