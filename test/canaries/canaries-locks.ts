@@ -50,8 +50,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "locks",
     bug: "the late request of an abandoned attempt leaves a key that nobody deletes",
     file: place,
-    find: "const forbid = this.#unanswered > 0",
-    replace: "const forbid = this.#unanswered < 0",
+    find: "const removed = this.#unanswered > 0",
+    replace: "const removed = this.#unanswered < 0",
     ...lost,
     property: /if its request arrives late/
   },

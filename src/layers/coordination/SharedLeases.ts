@@ -177,7 +177,7 @@ export class SharedLease {
    * Ends one use, and deletes its keys with `deleteKeys`. If that is impossible, all users have to
    * give up the lease. The last user ends a lease that can't rest, which also deletes its keys.
    */
-  leaveAfter(deleteKeys: Effect.Effect<void, unknown>): Effect.Effect<void> {
+  leaveAfter(deleteKeys: Effect.Effect<unknown, unknown>): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (this.#users === 1 && !this.#canRest) return this.#leaveNow()
       const deleted = Effect.catch(deleteKeys, () => this.giveUp("NotRenewed"))

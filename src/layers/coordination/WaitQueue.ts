@@ -2,6 +2,7 @@
  * A place in a queue: a key whose `createRevision` is its number in the order of arrival. Every
  * attempt has a key of its own, and deletes it at the end until that is confirmed.
  */
+import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Txn from "../kv/client/Txn.ts"
@@ -160,26 +161,36 @@ export class Place {
    * Deletes the key until that is confirmed or the lease has ended. If the request to write it may
    * still arrive, another key forbids that. A lease that was not renewed can go on after an outage.
    */
-  get remove(): Effect.Effect<void, RequestError> {
-    const { store } = this.#request
+  get remove(): Effect.Effect<unknown, RequestError> {
     return Effect.clockWith((clock) => {
       if (!this.#isWritten && this.#unanswered === 0) return Effect.void
-      const moved = this.#movedTo === undefined ? [] : [Txn.delete(this.#movedTo)]
-      const removal = [this.key, ...this.others.map(({ key }) => key)].map((key) => Txn.delete(key)).concat(moved)
-      const former = this.#unanswered > 0 ? this.#shared.forbid(this.#abandoned, clock) : []
-      const forbid = this.#unanswered > 0 ? [Txn.put(this.#abandoned, "", { lease: this.#lease })] : []
-      const removed = untilAnswered(store.txn(Txn.all(...removal, ...forbid, ...former.map((key) => Txn.delete(key)))))
-      const removedFromFull = Effect.catchIf(
-        removed,
-        // A full store also refuses the late request.
-        (error) => error._tag === "DiskFull",
-        () => untilAnswered(store.txn(Txn.all(...removal)))
-      )
-      return this.#shared.unlessLost(removedFromFull, (reason) => reason === "Ended" ? Effect.void : undefined).pipe(
-        Effect.catchTag("LeaseNotFound", () => Effect.void),
-        Effect.asVoid
-      )
+      const removed = this.#unanswered > 0 ? this.#deleteAndForbid(clock) : this.#delete()
+      return this.#shared.unlessLost(removed, (reason) => reason === "Ended" ? Effect.void : undefined)
     })
+  }
+
+  get #deletions(): ReadonlyArray<Txn.Operation<unknown>> {
+    const moved = this.#movedTo === undefined ? [] : [this.#movedTo]
+    return [this.key, ...this.others.map(({ key }) => key), ...moved].map((key) => Txn.delete(key))
+  }
+
+  /** A single key needs no transaction, which costs the client and each server more work. */
+  #delete(): Effect.Effect<unknown, RequestError> {
+    const { store } = this.#request
+    // `store.delete` would be slower, because Schema encodes it.
+    return this.others.length === 0 && this.#movedTo === undefined
+      ? untilAnswered(store.deleteRange({ key: this.key }))
+      : untilAnswered(store.txn(Txn.all(...this.#deletions)))
+  }
+
+  #deleteAndForbid(clock: Clock.Clock): Effect.Effect<unknown, RequestError> {
+    const forbid = Txn.put(this.#abandoned, "", { lease: this.#lease })
+    const former = this.#shared.forbid(this.#abandoned, clock).map((key) => Txn.delete(key))
+    return untilAnswered(this.#request.store.txn(Txn.all(...this.#deletions, forbid, ...former))).pipe(
+      // A full store also refuses the late request.
+      Effect.catchTag("DiskFull", () => this.#delete()),
+      Effect.catchTag("LeaseNotFound", () => Effect.void)
+    )
   }
 }
 
