@@ -46,12 +46,16 @@ export interface Taken {
 /** Writes the key of a place. */
 export type Join = (place: Place) => Effect.Effect<View, RequestError>
 
-/** Takes a place, and leaves it when the scope closes. */
-export const take = Effect.fnUntraced(function*(
+/**
+ * Takes a place, and leaves it when the scope closes. `next` goes on from there. Both fail with
+ * `PlaceLost` when the lease is lost.
+ */
+export const take = Effect.fnUntraced(function*<A, E>(
   request: Request,
   patience: Patience,
-  join: Join = (place) => place.join()
-): Effect.fn.Return<Taken, PlaceLost | RequestError, Scope.Scope> {
+  join: Join,
+  next: (taken: Taken) => Effect.Effect<A, E>
+): Effect.fn.Return<A, E | PlaceLost | RequestError, Scope.Scope> {
   let place: Place | undefined
   const shared = yield* Effect.acquireRelease(
     enter(request.store, request.ttlMs),
@@ -64,7 +68,7 @@ export const take = Effect.fnUntraced(function*(
     // An operator has revoked it, for example, and the client has not renewed it since.
     Effect.tapError((error) => needsNewLease(error) ? shared.giveUp("Ended") : Effect.void)
   )
-  return { place: own, shared, lease, view: yield* whileLeased(shared, joined) }
+  return yield* whileLeased(shared, Effect.flatMap(joined, (view) => next({ place: own, shared, lease, view })))
 })
 
 /** Fails with `PlaceLost` when the lease is lost. */
@@ -183,28 +187,33 @@ export interface Way<out E> {
   readonly seat: (taken: Taken) => Effect.Effect<Seat, E | LockTimeout | PlaceLost | RequestError>
 }
 
+/** Waits for the seat, and until its holder can rely on the lease. */
+const awaitSeat = Effect.fnUntraced(function*<E>({ request, seat }: Way<E>, taken: Taken) {
+  const { graceMs, name, store } = request
+  const { lease, place, shared } = taken
+  const { key, token } = yield* seat(taken)
+  yield* untilReliable(lease, graceMs)
+  return { store, shared, lease, name, key, others: place.others.map((one) => one.key), token, graceMs }
+})
+
+const joinQueue: Join = (place) => place.join()
+
 /** Holds what an attempt gets, until the scope closes. */
 export const holdSeat = <E extends { readonly _tag: string }>(
   request: Request,
   wayOf: (patience: Patience) => Way<E>
-): Effect.Effect<Held, E | LockTimeout | RequestError, Scope.Scope> =>
-  repeated<Held, E | LockTimeout>(
-    request,
-    Effect.fnUntraced(function*(patience) {
-      const { graceMs, name, store } = request
-      const { join, request: own, seat } = wayOf(patience)
-      const taken = yield* take(own, patience, join)
-      const { lease, shared } = taken
-      const { key, token } = yield* whileLeased(shared, Effect.tap(seat(taken), () => untilReliable(lease, graceMs)))
-      const others = taken.place.others.map((one) => one.key)
-      return yield* hold({ store, shared, lease, name, key, others, token, graceMs })
-    })
-  ).pipe(
+): Effect.Effect<Held, E | LockTimeout | RequestError, Scope.Scope> => {
+  const attempt = (patience: Patience) => {
+    const way = wayOf(patience)
+    return Effect.flatMap(take(way.request, patience, way.join ?? joinQueue, (taken) => awaitSeat(way, taken)), hold)
+  }
+  return repeated<Held, E | LockTimeout>(request, attempt).pipe(
     Effect.mapError((error): E | LockTimeout | RequestError =>
       error instanceof PlaceLost ? makeTimeout(request) : error
     ),
     (acquired) => LockSpans.tracing(request, acquired)
   )
+}
 
 /** Waits for the lock, and holds it until the scope closes. */
 export const acquire = (request: Request): Effect.Effect<Held, LockTimeout | RequestError, Scope.Scope> =>

@@ -15,7 +15,7 @@ import { OutcomeUnknown } from "../../services/RaftErrors.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/ReservedPrefixes.ts"
-import { inBackground, PlaceLost, repeated, take, whileLeased } from "./Acquisition.ts"
+import { inBackground, type Join, PlaceLost, repeated, take, whileLeased } from "./Acquisition.ts"
 import { checkSize, sizeConditions, type SizeMismatch, sizeProblem } from "./AgreedSize.ts"
 import { type Arrival, type End, Gate } from "./BarrierGate.ts"
 import { partiesMax } from "./Limits.ts"
@@ -108,10 +108,11 @@ export const wait = Effect.fnUntraced(function*(
     const again = yield* gate.returnOf(arrivals)
     if (typeof again === "string") return again
     const before = arrivals
-    const taken = yield* take(request, patience, (place) => {
+    const join: Join = (place) => {
       arrivals = [...before, { key: place.key, token: undefined }]
       return place.join(again.conditions, again.operations)
-    })
+    }
+    const taken = yield* take(request, patience, join, Effect.succeed)
     const { place, shared, view: { token } } = taken
     // A program that wants to open the gate, but comes too late, leaves a key.
     shared.endWithUsers()
