@@ -5,6 +5,27 @@
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import { Trigger } from "./Trigger.ts"
+
+/** A fiber or a `Trigger`. */
+type Rival<A, E> = Pick<Fiber.Fiber<A, E>, "addObserver">
+
+/** Waits until `fiber` has ended, and fails if `failure` does before. Never interrupts `fiber`. */
+export const awaitUnless = <E>(
+  fiber: Fiber.Fiber<unknown, unknown>,
+  failure: Effect.Effect<never, E>
+): Effect.Effect<void, E> => {
+  const trigger = Trigger.of(failure)
+  if (trigger === undefined) return raceFiber(failure, fiber, () => Effect.void)
+  return Effect.callback((resume) => {
+    const stopObserving = trigger.addObserver(resume)
+    fiber.addObserver(() => {
+      stopObserving()
+      resume(Effect.void)
+    })
+    return Effect.sync(stopObserving)
+  })
+}
 
 /**
  * Runs `effect`. If `rival` ends first, interrupts `effect`, waits for its end, and goes on with
@@ -12,7 +33,7 @@ import * as Fiber from "effect/Fiber"
  */
 export const raceFiber = <A, E, R, X, XE, B, E2>(
   effect: Effect.Effect<A, E, R>,
-  rival: Fiber.Fiber<X, XE>,
+  rival: Rival<X, XE>,
   instead: (exit: Exit.Exit<X, XE>) => Effect.Effect<B, E2> | undefined
 ): Effect.Effect<A | B, E | E2, R> =>
   Effect.contextWith<R, A | B, E | E2, never>((context) =>

@@ -5,7 +5,6 @@
  * the loss is announced a grace period earlier.
  */
 import * as Cause from "effect/Cause"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -16,13 +15,14 @@ import { refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import { type Lease, LockLost, type Service } from "../kv/KeyValueClient.ts"
 import * as FencedStore from "./FencedStore.ts"
-import { raceFiber } from "./FiberRace.ts"
+import { awaitUnless } from "./FiberRace.ts"
 import { finishWithin, finishWithinProblem, unlessRequested } from "./GracefulStop.ts"
 import { lookMs, untilLeft } from "./LeaseEnd.ts"
 import type { Options, WorkOptions } from "./LockOptions.ts"
 import * as LockSpans from "./LockSpans.ts"
 import type { SharedLease } from "./SharedLeases.ts"
 import { untilAnswered } from "./TransientFailures.ts"
+import { Trigger } from "./Trigger.ts"
 import { awaitDeletion } from "./WaitQueue.ts"
 
 /**
@@ -124,7 +124,7 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
   const { key, lease, name, store, token } = options
   const keys = [key, ...options.others ?? []]
   const isHeld = Txn.every(...keys.map((one) => Txn.createRevision(one).is(token)))
-  const lost = yield* Deferred.make<never, LockLost>()
+  const lost = new Trigger<never, LockLost>()
   let isDeleted = false
   const fail: FencedStore.Fence["fail"] = (outcome, isMissing) =>
     Effect.flatMap(lease.isRefused, (isRefused) => {
@@ -134,7 +134,7 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     })
   yield* Effect.forkScoped(Effect.flatMap(untilLost(options, keys), (reason) => {
     isDeleted = reason === "Deleted"
-    return Deferred.into(fail("unknown"), lost)
+    return Effect.map(Effect.exit(fail("unknown")), (exit) => lost.fire(exit))
   }))
   yield* Effect.addFinalizer(() => Effect.sync(() => isDeleted = true))
   const { holding } = TestHooks.of(store)
@@ -146,7 +146,7 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     key,
     isHeld,
     store: FencedStore.make(store, { isHeld, remainingMs, fail }),
-    lost: Deferred.await(lost),
+    lost: lost.await,
     remainingMs
   }
 })
@@ -175,7 +175,7 @@ type Restore = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, 
 const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.Effect<A, E, R>, restore: Restore) {
   const working = yield* Effect.forkChild(restore(LockSpans.under(held, work)), { startImmediately: true })
   const first: Effect.Effect<LockLost | void> = working.pollUnsafe() === undefined
-    ? raceFiber(Effect.flip(held.lost), working, () => Effect.void)
+    ? Effect.catch(awaitUnless(working, held.lost), Effect.succeed)
     : Effect.void
   const loss = yield* restore(first).pipe(
     Effect.onInterrupt(() => Fiber.interrupt(working))

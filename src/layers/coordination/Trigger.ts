@@ -1,0 +1,39 @@
+/**
+ * An event that happens at most once, and that callbacks can observe. A race against a `Deferred`
+ * needs a fiber that only waits, and has to interrupt it afterwards.
+ */
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+
+const source = Symbol("titan/Trigger")
+
+export class Trigger<A, E = never> {
+  readonly #observers = new Set<(exit: Exit.Exit<A, E>) => void>()
+  #exit: Exit.Exit<A, E> | undefined
+
+  /** Waits for the event. */
+  readonly await: Effect.Effect<A, E> = Object.assign(
+    Effect.callback<A, E>((resume) => Effect.sync(this.addObserver(resume))),
+    { [source]: this }
+  )
+
+  /** Returns the trigger whose `await` is this effect, if there is one. */
+  static of<A, E>(effect: Effect.Effect<A, E>): Trigger<A, E> | undefined {
+    return Reflect.get(effect, source)
+  }
+
+  /** Calls `observer` at the event, or at once after it. Returns a function that cancels that. */
+  addObserver(observer: (exit: Exit.Exit<A, E>) => void): () => void {
+    if (this.#exit === undefined) this.#observers.add(observer)
+    else observer(this.#exit)
+    return () => void this.#observers.delete(observer)
+  }
+
+  /** Only the first call has an effect. */
+  fire(exit: Exit.Exit<A, E>): void {
+    if (this.#exit !== undefined) return
+    this.#exit = exit
+    for (const observer of this.#observers) observer(exit)
+    this.#observers.clear()
+  }
+}
