@@ -5,6 +5,7 @@
  * the loss is announced a grace period earlier.
  */
 import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -13,7 +14,7 @@ import type { Malformed } from "../../services/StateMachine.ts"
 import * as TestHooks from "../../services/TestHooks.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
-import { type Lease, LockLost, type Service } from "../kv/KeyValueClient.ts"
+import { type Lease, type LeaseLost, LockLost, type Service } from "../kv/KeyValueClient.ts"
 import * as FencedStore from "./FencedStore.ts"
 import { awaitUnless } from "./FiberRace.ts"
 import { finishWithin, finishWithinProblem, unlessRequested } from "./GracefulStop.ts"
@@ -57,11 +58,8 @@ export interface Held {
   readonly remainingMs: Effect.Effect<number>
 }
 
-/** Locks that are held for a shorter time need no watch. */
+/** Locks that are held for a shorter time need one timer, and no watch or race. */
 const watchAfterMs = 500
-
-/** Locks that are held for a shorter time need no fibers that wait for their loss. */
-const briefMs = 1
 
 /**
  * Each watch costs about a millisecond of processor time to start. With more locks on a lease, one
@@ -95,7 +93,6 @@ const untilSuspicious = Effect.fnUntraced(function*({ key, lease, shared, store 
 /** Ends when somebody has deleted the key. */
 const untilDeleted = Effect.fnUntraced(function*(options: HoldOptions) {
   const { key, store, token } = options
-  yield* Effect.sleep(watchAfterMs - briefMs)
   for (let from = token + 1;;) {
     yield* untilSuspicious(options, from)
     const { items: [found], revision } = yield* untilAnswered(store.range({ key }))
@@ -104,20 +101,28 @@ const untilDeleted = Effect.fnUntraced(function*(options: HoldOptions) {
   }
 })
 
-/** Ends when the work must end. */
+/** Ends when a key is deleted, or when the lease has only the grace period left. */
 const untilLost = Effect.fnUntraced(function*(options: HoldOptions, keys: ReadonlyArray<string>) {
   const { graceMs, lease, store } = options
-  if ((yield* lease.remainingMs) - graceMs > briefMs) yield* Effect.sleep(briefMs)
-  const ended = Effect.map(
-    Effect.flip(lease.lost),
-    ({ reason }) => reason === "Ended" ? "Deleted" as const : "NotRenewed" as const
-  )
+  const quietMs = Math.min(watchAfterMs, Math.floor((yield* lease.remainingMs) - graceMs))
+  if (quietMs > 0) yield* Effect.sleep(quietMs)
   // Without an answer about the key, the lease decides. A closed client answers with an
   // interruption, which would otherwise end the whole race, and leave the work unguarded.
   const deleted = keys.map((one) => Effect.catchCause(untilDeleted({ ...options, key: one }), () => Effect.never))
   const onlyGraceLeft = Effect.as(untilLeft(store, lease.remainingMs, graceMs), "NotRenewed" as const)
-  return yield* Effect.raceAllFirst([ended, onlyGraceLeft, ...deleted])
+  return yield* Effect.raceAllFirst([onlyGraceLeft, ...deleted])
 })
+
+/** Calls `observer` when the lease is lost. Returns a function that cancels that. */
+const onLeaseLoss = (
+  { lease, shared }: HoldOptions,
+  context: Context.Context<never>,
+  observer: (reason: LeaseLost["reason"]) => void
+): () => void => {
+  if (shared !== undefined) return shared.onLoss(observer)
+  const waiting = Effect.runForkWith(context)(Effect.map(Effect.flip(lease.lost), ({ reason }) => observer(reason)))
+  return () => waiting.interruptUnsafe()
+}
 
 /** Returns the lock to its holder, and watches over it until the scope closes. */
 export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn.Return<Held, never, Scope.Scope> {
@@ -132,11 +137,26 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
       const refused = reason === "NotRenewed" && isRefused ? { isRefused: true } : {}
       return new LockLost({ name, token, reason, ...refused, outcome })
     })
-  yield* Effect.forkScoped(Effect.flatMap(untilLost(options, keys), (reason) => {
+  const context = yield* Effect.context<Scope.Scope>()
+  const scope = Context.get(context, Scope.Scope)
+  let isAnnounced = false
+  const announce = (reason: "Deleted" | "NotRenewed"): void => {
+    if (isAnnounced) return
+    isAnnounced = true
     isDeleted = reason === "Deleted"
-    return Effect.map(Effect.exit(fail("unknown")), (exit) => lost.fire(exit))
-  }))
-  yield* Effect.addFinalizer(() => Effect.sync(() => isDeleted = true))
+    Effect.runForkWith(context)(fail("unknown")).addObserver((exit) => lost.fire(exit))
+  }
+  const guard = yield* Effect.forkIn(Effect.map(untilLost(options, keys), announce), scope)
+  // A lost lock needs no watch.
+  lost.addObserver(() => guard.interruptUnsafe())
+  const stopObserving = onLeaseLoss(options, context, (reason) => announce(reason === "Ended" ? "Deleted" : reason))
+  yield* Scope.addFinalizer(
+    scope,
+    Effect.sync(() => {
+      stopObserving()
+      isDeleted = true
+    })
+  )
   const { holding } = TestHooks.of(store)
   if (holding !== undefined) yield* holding({ key, name, ttlMs: lease.ttlMs })
   const remainingMs = Effect.suspend(() => isDeleted ? Effect.succeed(0) : lease.remainingMs)

@@ -30,6 +30,11 @@ const formerMax = 10
 /** The number of times to live for which a client remembers that a lease has ended. */
 const endedMax = 16
 
+const reasonOf = (exit: Exit.Exit<never, GrantError | LeaseLost>): LeaseLost["reason"] => {
+  const error = Option.getOrUndefined(Exit.findErrorOption(exit))
+  return error?._tag === "LeaseLost" ? error.reason : "NotRenewed"
+}
+
 /** The leases of one client. */
 class Leases {
   /** The leases that accept new users, by their time to live. */
@@ -151,10 +156,12 @@ export class SharedLease {
     effect: Effect.Effect<A, E, R>,
     instead: (reason: LeaseLost["reason"]) => Effect.Effect<B, E2> | undefined
   ): Effect.Effect<A | B, E | E2, R> {
-    return raceFiber(effect, this.#keeping, (exit) => {
-      const error = Option.getOrUndefined(Exit.findErrorOption(exit))
-      return instead(error?._tag === "LeaseLost" ? error.reason : "NotRenewed")
-    })
+    return raceFiber(effect, this.#keeping, (exit) => instead(reasonOf(exit)))
+  }
+
+  /** Calls `observer` when the lease is lost. Returns a function that cancels that. */
+  onLoss(observer: (reason: LeaseLost["reason"]) => void): () => void {
+    return this.#keeping.addObserver((exit) => observer(reasonOf(exit)))
   }
 
   /**
