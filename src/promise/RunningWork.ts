@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
+import { Trigger } from "../layers/coordination/Trigger.ts"
 import { Closed, forCaller } from "./Errors.ts"
 import * as JobLocks from "./JobLocks.ts"
 
@@ -28,7 +29,7 @@ export class RunningWork {
   readonly #closing = new AbortController()
   readonly #stopping = new AbortController()
   readonly #ending = new AbortController()
-  readonly #stopRequest = Deferred.makeUnsafe<void>()
+  readonly #stopRequest = new Trigger<void>()
   readonly #abandoned = Deferred.makeUnsafe<void>()
   /** Knows the code that work runs. It may begin more work, which it needs to finish. */
   readonly #inside = new AsyncLocalStorage<true>()
@@ -56,7 +57,7 @@ export class RunningWork {
   ): Promise<A> {
     const isInner = this.#inside.getStore() === true
     if (this.closing.aborted && !isInner) throw forCaller(new Closed({ outcome: "not-applied" }))
-    const request = isInner && work.isLasting !== true ? Effect.never : Deferred.await(this.#stopRequest)
+    const request = isInner && work.isLasting !== true ? Effect.never : this.#stopRequest.await
     const controller = new AbortController()
     const onAbort = () => {
       // A worker that a leader has begun with its signal still lets its running jobs finish.
@@ -82,7 +83,7 @@ export class RunningWork {
   acceptNoMore(): void {
     this.#closing.abort(new Closed({ outcome: "not-applied" }))
     this.#stopping.abort(new Closed({ outcome: "unknown" }))
-    Deferred.doneUnsafe(this.#stopRequest, Exit.void)
+    this.#stopRequest.fire(Exit.void)
   }
 
   /** Waits for the end of all work for at most `limitMs`, and reports work that takes long. */

@@ -15,6 +15,8 @@ import * as Fiber from "effect/Fiber"
 import * as Durations from "../../services/Durations.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
 import * as Arguments from "../kv/Arguments.ts"
+import { raceFiber } from "./FiberRace.ts"
+import { Trigger } from "./Trigger.ts"
 
 const withoutRequest = Effect.provideService(StopRequest, Effect.never)
 
@@ -50,8 +52,13 @@ export const finishWithin = <A, E, R>(
 export const unlessRequested = <A, E, R>(
   requested: Effect.Effect<void>,
   wait: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> =>
-  requested === Effect.never ? wait : Effect.raceFirst(wait, Effect.andThen(requested, Effect.interrupt))
+): Effect.Effect<A, E, R> => {
+  if (requested === Effect.never) return wait
+  const trigger = Trigger.of(requested)
+  return trigger === undefined
+    ? Effect.raceFirst(wait, Effect.andThen(requested, Effect.interrupt))
+    : raceFiber(wait, trigger, () => Effect.interrupt)
+}
 
 /** Returns the problem with the option `finishWithin`, if there is one. */
 export const finishWithinProblem = (given: unknown): string | undefined =>
