@@ -89,6 +89,8 @@ export const parseTimes = ({ grace, ttl = ttlSecondsDefault * 1000, wait = Infin
   return { ttlMs, waitMs: Arguments.toMs(wait), graceMs }
 }
 
+const defaultTimes = parseTimes({})
+
 const optionNames: KnownOptions.Names<Options> = { ttl: true, wait: true, grace: true, label: true }
 
 const nouns: Partial<Record<Area, string>> = {
@@ -139,15 +141,16 @@ export const make = (
   area: Area,
   name: string,
   kind: Kind,
-  options: Options = {}
+  options?: Options
 ): Effect.Effect<Request, Malformed> =>
   Effect.suspend(() => {
-    const problem = requestProblem(area, name, options)
+    const problem = options === undefined ? nameProblem(name) : requestProblem(area, name, options)
     if (problem !== undefined) return Effect.fail(malformed(problem))
     const all = prefixOf(area, name)
     const prefixes = { prefix: `${all}${kind}/`, rivals: kind === "read" ? `${all}write/` : all }
     const noun = nouns[area] ?? area
-    return Effect.succeed({ store, noun, name, label: options.label ?? "", ...parseTimes(options), ...prefixes })
+    const times = options === undefined ? defaultTimes : parseTimes(options)
+    return Effect.succeed({ store, noun, name, label: options?.label ?? "", ...times, ...prefixes })
   })
 
 /** Returns a request for one lock, or for several at once. */
