@@ -28,7 +28,10 @@ const quietMs = 1000
 export class RunningWork {
   readonly #closing = new AbortController()
   readonly #stopping = new AbortController()
-  readonly #ending = new AbortController()
+  /** The controllers of running work. */
+  readonly #controllers = new Set<AbortController>()
+  /** The reason with which all work was aborted. */
+  #endedBy: Closed | undefined
   readonly #stopRequest = new Trigger<void>()
   readonly #abandoned = Deferred.makeUnsafe<void>()
   /** Knows the code that work runs. It may begin more work, which it needs to finish. */
@@ -64,10 +67,11 @@ export class RunningWork {
       const isStopRequest = work.isLasting === true && given?.reason === this.stopping.reason
       if (!isStopRequest) controller.abort(given?.reason)
     }
+    if (this.#endedBy !== undefined) controller.abort(this.#endedBy)
     if (given?.aborted === true) onAbort()
     given?.addEventListener("abort", onAbort)
-    const signal = AbortSignal.any([this.#ending.signal, controller.signal])
-    const enter = (): Promise<A> => this.#inside.run(true, () => begin(signal, request))
+    this.#controllers.add(controller)
+    const enter = (): Promise<A> => this.#inside.run(true, () => begin(controller.signal, request))
     const ended = work.isLasting === true
       ? JobLocks.lasting(enter)
       : work.isLock === true
@@ -76,6 +80,7 @@ export class RunningWork {
     this.#running.set(ended, work)
     return JobLocks.unlessStranded(ended.finally(() => {
       this.#running.delete(ended)
+      this.#controllers.delete(controller)
       given?.removeEventListener("abort", onAbort)
     }))
   }
@@ -100,7 +105,8 @@ export class RunningWork {
   }
 
   abort(): void {
-    this.#ending.abort(new Closed({ outcome: "unknown" }))
+    this.#endedBy ??= new Closed({ outcome: "unknown" })
+    for (const controller of this.#controllers) controller.abort(this.#endedBy)
   }
 
   abandon(): void {
