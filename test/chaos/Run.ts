@@ -135,9 +135,19 @@ const progressing = (parts: Report.Progress, { print }: Options): NodeJS.Timeout
     parts.cluster.look().then(({ leader }) => print(Report.progress(parts, leader?.id)), () => {})
   }, progressEveryMs)
 
+/**
+ * Waits for the first lease, so that the faults meet one. On a busy machine, all later grants can
+ * miss their client's deadline.
+ */
+const untilLeased = async (recording: Recording): Promise<void> => {
+  if (await until(() => recording.leases.length > 0, startMsMax)) return
+  recording.violate(`Leases: none was granted within ${startMsMax} ms, before any fault`)
+}
+
 /** Runs the phase with faults, then a calm phase, then stops new requests. */
 const unrest = async (world: World, nemesis: Nemesis, plan: Plan.Plan, options: Options, end: () => void) => {
   const asking = clients(world, options.seed)
+  await untilLeased(world.recording)
   const planned = nemesis.run(plan)
   await sleep(options.faultyMs)
   await nemesis.stop()
