@@ -123,7 +123,7 @@ describe("the end of a job releases no lock", () => {
     assert.strictEqual(await holders(titan), 0)
   })
 
-  it("that unrelated code has acquired in a finished step's async context", async () => {
+  it("that other code holds, even if that code runs in the async context of a finished step", async () => {
     const { advance, jobs, titan } = await start()
     let inStep = AsyncLocalStorage.snapshot()
     void jobs.work(async (_, job) => {
