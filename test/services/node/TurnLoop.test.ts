@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import type { Command } from "../../../src/domain/Command.ts"
 import { type Event, ticked } from "../../../src/domain/Event.ts"
+import type { NodeState } from "../../../src/domain/NodeState.ts"
 import { step } from "../../../src/domain/Step.ts"
 import * as Handoffs from "../../../src/services/Handoffs.ts"
 import { PendingRequests } from "../../../src/services/node/PendingRequests.ts"
@@ -27,11 +28,14 @@ const looping = Effect.fnUntraced(function*(commands: ReadonlyArray<Command>, in
     commitIndex: initial.commitIndex,
     diskWritingSinceMs: Infinity,
     isApplyStalled: false,
-    hasRoom: true
+    hasRoom: true,
+    /** Changes that the steps make to the state. */
+    changes: {} as Partial<NodeState>
   }
+  const observed: Array<NodeState> = []
   const taking: typeof step = (before, event) => {
     seen.push(event)
-    return { state: { ...before, commitIndex: given.commitIndex }, commands }
+    return { state: { ...before, commitIndex: given.commitIndex, ...given.changes }, commands }
   }
   const requests = new PendingRequests({ timeoutMs: 1000, waitingMax: 10, waitingBytesMax: 1000 })
   const clock = yield* Clock.Clock
@@ -45,11 +49,11 @@ const looping = Effect.fnUntraced(function*(commands: ReadonlyArray<Command>, in
     diskWritingSinceMs: () => given.diskWritingSinceMs,
     applyStall: () => given.isApplyStalled ? { work: "Apply" as const, from: 1, to: 2, ms: 600 } : undefined,
     hasRoom: () => given.hasRoom,
-    onTurn: () => {}
+    onTurn: (state) => void observed.push(state)
   })
   const proposed = () =>
     seen.flatMap((event) => event._tag === "Propose" ? [event.proposals.map(({ requestId }) => requestId)] : [])
-  return { given, loop, proposed, requests, seen }
+  return { given, loop, observed, proposed, requests, seen }
 })
 
 const propose = (requestId: number, bytes = 1): Event => ({
@@ -251,4 +255,45 @@ describe("a turn", () => {
       yield* Effect.yieldNow
       assert.strictEqual(done, 1)
     }))
+})
+
+describe("the observers", () => {
+  const cluster = leading()
+  const leader = { ...cluster.state("n1"), deadlineMs: Infinity }
+  const follower = { ...cluster.state("n2"), deadlineMs: Infinity, log: leader.log, commitIndex: leader.commitIndex }
+  const read: Event = { _tag: "Read", requestIds: [1], by: "Round" }
+
+  /** Returns how often the observers are called in one turn with these events. */
+  const callsIn = Effect.fnUntraced(function*(
+    initial: NodeState,
+    events: ReadonlyArray<Event>,
+    changes: Partial<NodeState> = {}
+  ) {
+    const { given, loop, observed, seen } = yield* looping([], initial)
+    given.changes = changes
+    for (const event of events) loop.offer(event)
+    yield* Effect.forkChild(loop.run(() => Effect.void), { startImmediately: true })
+    yield* TestClock.adjust(0)
+    assert.includeDeepMembers(seen, [...events])
+    return observed.length
+  })
+
+  it.effect("skip a turn in which a leader only confirms reads or counts answers", () =>
+    Effect.gen(function*() {
+      for (const events of [[read], [heard], [heard, read]]) assert.strictEqual(yield* callsIn(leader, events), 0)
+    }))
+
+  const turns: Record<string, Parameters<typeof callsIn>> = {
+    "a leader commits": [leader, [heard], { commitIndex: leader.commitIndex + 1 }],
+    "a leader's log changes": [leader, [heard], { log: node().log }],
+    "a leader steps down": [leader, [heard], follower],
+    "a server becomes the leader": [follower, [heard], leader],
+    "a leader's timer fires beside a read": [leader, [read, ticked]],
+    "a follower gets a message": [follower, [heard]]
+  }
+
+  it.effect.each(Object.entries(turns))(
+    "see a turn in which %s",
+    ([, turn]) => Effect.map(callsIn(...turn), (calls) => assert.strictEqual(calls, 1))
+  )
 })
