@@ -2,6 +2,7 @@
  * Runs of a job that end while the store accepts no record of it.
  */
 import { assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as CronJob from "../../../src/layers/cron/CronJob.ts"
@@ -9,9 +10,10 @@ import * as CronRun from "../../../src/layers/cron/CronRun.ts"
 import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import { StopRequest } from "../../../src/services/StopRequest.ts"
+import * as TestHooks from "../../../src/services/TestHooks.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { attributesOf, recording } from "../../fixtures/spans.ts"
-import { as, cuttable } from "../coordination/programs.ts"
+import { as, cuttable, startProcess } from "../coordination/programs.ts"
 
 const { whileTimePasses } = TestCluster
 
@@ -146,5 +148,29 @@ describe("a run in a program with a tracer", () => {
         "titan.run.starts": 1,
         "error.type": "TimeLimitExceeded"
       })
+    }))
+})
+
+describe("a program that is blocked just after it has planned the pause before a run", () => {
+  it.effect("starts the run on time", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 1, stateMachine: KeyValueStore.layer, seed: 1 })
+      const { process, run } = yield* startProcess()
+      const pause: TestHooks.TestHooks["pause"] = (ms, restMs) => {
+        // The running fiber goes on, but every task that it schedules has to wait.
+        if (restMs?.() === 0 && process.nowMs < 5000) process.pause()
+        return Effect.sleep(ms)
+      }
+      const store = TestHooks.attach({ ...KeyValueClient.make(cluster.client) }, { ...TestHooks.none, pause })
+      const starts: Array<number> = []
+      const work = () => Effect.map(Clock.currentTimeMillis, (nowMs) => void starts.push(nowMs))
+      yield* run(as(store)(CronJob.run("report", "*/5 * * * * *", work)))
+      yield* TestClock.adjust(4990)
+      const wasBlocked = process.isPaused
+      process.resume()
+      yield* TestClock.adjust("2 seconds")
+      assert.isTrue(wasBlocked)
+      assert.lengthOf(starts, 1)
+      assert.closeTo(starts[0] ?? 0, 5000, 100)
     }))
 })
