@@ -25,3 +25,18 @@ it.effect("names the work that close waits for after a second, and the work that
   }))
 
 it.effect("logs nothing without running work", () => new RunningWork().finish(30_000, assert.fail))
+
+it("aborts running work and later work, but keeps nothing of work that has ended", async () => {
+  const workload = new RunningWork()
+  const signals: Array<AbortSignal> = []
+  const run = (result: Promise<void>) =>
+    workload.run({ kind: "lock", name: "report" }, undefined, (signal) => {
+      signals.push(signal)
+      return result
+    })
+  await run(Promise.resolve())
+  void run(new Promise(() => {}))
+  workload.abort()
+  await run(Promise.resolve())
+  assert.deepStrictEqual(signals.map(({ reason }) => reason?._tag), [undefined, "Closed", "Closed"])
+})

@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { finishWithin, finishWithinProblem, unlessRequested } from "../../../src/layers/coordination/GracefulStop.ts"
+import { Trigger } from "../../../src/layers/coordination/Trigger.ts"
 import { StopRequest } from "../../../src/services/StopRequest.ts"
 
 /** Writes down how work that takes ten seconds ends. */
@@ -39,6 +40,18 @@ describe("interrupted work", () => {
 })
 
 describe("a request to stop", () => {
+  it.effect("interrupts the wait and its caller, if it comes from a trigger", () =>
+    Effect.gen(function*() {
+      const log: Array<string> = []
+      const request = new Trigger<void>()
+      const waiting = yield* Effect.forkChild(unlessRequested(request.await, Effect.asVoid(tenSeconds(log))))
+      yield* TestClock.adjust("1 second")
+      request.fire(Exit.void)
+      yield* TestClock.adjust(0)
+      assert.deepStrictEqual(log, ["interrupted"])
+      assert.isTrue(Exit.hasInterrupts(waiting.pollUnsafe() ?? Exit.void))
+    }))
+
   it.effect("ends the wait for work, but not what running work waits for", () =>
     Effect.gen(function*() {
       const request = yield* Deferred.make<void>()

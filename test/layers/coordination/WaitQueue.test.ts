@@ -1,16 +1,40 @@
-/** Programs that hold several locks at once. */
+/** The requests of a lock, and programs that hold several locks at once. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import { prefixOf } from "../../../src/layers/kv/ReservedPrefixes.ts"
+import { codecs } from "../../../src/layers/kv/v2/Messages.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { randomBelow } from "../../domain/Given.ts"
 import { as, outcomeOf, started } from "./programs.ts"
 
 const { whileTimePasses } = TestCluster
+
+describe("a single lock", () => {
+  it.effect("is taken with one flat transaction, and released with none", () =>
+    Effect.gen(function*() {
+      const { cluster } = yield* started
+      const writes: Array<ReadonlyArray<string>> = []
+      const propose = (bytes: Uint8Array) => {
+        const outer = codecs.command.decode(bytes)
+        const command = outer._tag === "InTimeline" ? outer.command : outer
+        if (command._tag === "Write") {
+          const { operation } = command
+          writes.push([operation, ...operation._tag === "Txn" ? operation.then : []].map(({ _tag }) => _tag))
+        }
+        return cluster.client.propose(bytes)
+      }
+      const store = KeyValueClient.make({ ...cluster.client, propose })
+      // The first lock ends with its lease.
+      for (let i = 0; i < 2; i++) yield* whileTimePasses(as(store)(Lock.withLock("a", () => Effect.void)))
+      assert.deepStrictEqual(writes.slice(1), [["Txn", "Get", "Put"], ["Delete"]])
+      assert.isEmpty((yield* whileTimePasses(as(store)(Lock.list("a")))).holders)
+    }))
+})
 
 describe("several locks", () => {
   it.effect("are held together, and never block each other for ever, whatever order they are given in", () =>
