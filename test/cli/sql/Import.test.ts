@@ -82,7 +82,6 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       for (
         const [i, [script, message]] of [
           ["create table taken (v)", "has the table Taken already"],
-          ["create table b (v references a); insert into b values (9)", "a row of b refers to a missing row of a"],
           [
             "create table b (k unique, v); insert into b values (1, zeroblob(40000000))",
             "table b: string or blob too big (a row has at most 32 MiB; shorten"

@@ -81,7 +81,7 @@ const attempt = Effect.fnUntraced(
       { concurrency: piecesUnderWay, discard: true }
     )
     const statement = { sql: "", values: [], upload: { id, mayOverwrite } }
-    // The importer checks the foreign keys itself, and leaves out those of unrelated tables.
+    // The importer checks the foreign keys itself, and only warns of the file's violations.
     const options = { isMigration: true, isUnchecked: true }
     const { results } = yield* Writes.send(Access.make(client, name), [statement], options)
     const [counts, ...warnings] = results[0]?.rows ?? []

@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
+import { counted } from "../../../services/text/Wording.ts"
 import { statementBytes } from "../model/Limits.ts"
 import { noResult, type Statement, type StatementResult } from "../model/Messages.ts"
 import { DatabaseSync, ignoreSchemaErrors } from "../model/Sqlite.ts"
@@ -12,7 +13,7 @@ import { uploadFolder } from "../model/UploadMessages.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import type { Connection } from "./Connection.ts"
 import { indexesOver, lostTriggers } from "./ExternalContent.ts"
-import { codeOf, missingRow, Refusal, toFailure } from "./Failures.ts"
+import { codeOf, Refusal, toFailure } from "./Failures.ts"
 import {
   blame,
   type Definition,
@@ -25,6 +26,7 @@ import {
   probeOf,
   problemOf
 } from "./FileSchema.ts"
+import { findViolations, isMismatch, refuseAdded, type Violation, type Violations } from "./ForeignKeys.ts"
 import { loadSchema } from "./MissingFunctions.ts"
 import { attached, copyAttached, copyConverted } from "./RowCopy.ts"
 
@@ -59,8 +61,10 @@ const naming = <A>({ name, type }: Definition, work: () => A): A => {
   }
 }
 
-/** The parent's columns of a foreign key are missing or not unique. SQLite has no code for that. */
-const isMismatch = (problem = ""): boolean => problem.startsWith("foreign key mismatch")
+const describeViolation = ({ parent, rows, table }: Violation): string =>
+  `the table ${table} has ${
+    counted(rows, "reference")
+  } to missing rows of ${parent}; pragma foreign_key_check lists them`
 
 const keyCheckOf = (table: string): string => `pragma main.foreign_key_check(${quoted(table)})`
 
@@ -250,19 +254,9 @@ class Importer {
     return triggers
   }
 
-  /** Checks the rows of the tables that the file has, and of those that refer to them. */
-  #checkForeignKeys(): void {
-    const keys = this.#database.prepare(
-      `select name, "table" from main.sqlite_schema, pragma_foreign_key_list(name, 'main') where type = 'table'`
-    )
-    const affected = keys.all().filter(({ name, table }) =>
-      [name, table].some((one) => this.#names.has(folded(String(one))))
-    )
-    for (const table of new Set(affected.map(({ name }) => String(name)))) {
-      if (isMismatch(problemOf(() => this.#database.prepare(keyCheckOf(table))))) continue
-      const broken = this.#connection.own("select parent from pragma_foreign_key_check(?, 'main')").get(table)
-      if (broken !== undefined) throw missingRow(table, broken["parent"])
-    }
+  /** Checks the tables that stay, and refer to those of the file. */
+  #keptViolations(): Violations {
+    return findViolations(this.#connection, (table, parent) => !this.#names.has(table) && this.#names.has(parent))
   }
 
   /** Throws if a definition doesn't work. Returns warnings. */
@@ -289,6 +283,7 @@ class Importer {
   run(path: string, mayOverwrite: boolean): StatementResult {
     this.#checkModules()
     const present = definitionsOf(this.#database)
+    const violations = this.#keptViolations()
     const kept = this.#dropTaken(present, mayOverwrite)
     this.#changeSchema("create", () => this.#copyTables(path))
     this.#copyCounters()
@@ -297,8 +292,11 @@ class Importer {
       "select name from pragma_table_list where schema = 'main' and type = 'shadow'"
     )
     const shadows = new Set(listed.all().map(({ name }) => name))
-    const warnings = this.#probeAll([...kept, ...restored], shadows)
-    this.#checkForeignKeys()
+    const outdated = this.#probeAll([...kept, ...restored], shadows)
+    // `#probeAll` has refused the mismatches of tables that have worked.
+    refuseAdded(violations, { ...this.#keptViolations(), mismatches: violations.mismatches })
+    const violated = findViolations(this.#connection, (table) => this.#names.has(table)).counted
+    const warnings = [...outdated, ...violated.map(describeViolation)]
     const tables = this.#ofType("table").filter(({ name }) => !shadows.has(name))
     const rows = tables.reduce((sum, one) => sum + this.#rowsOf(one), 0)
     return { ...noResult, rows: [[tables.length, rows], ...warnings.map((text) => [text])] }

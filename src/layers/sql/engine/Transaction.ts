@@ -15,6 +15,7 @@ import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import { type Budget, type Connection, countTypes, type Prepared } from "./Connection.ts"
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
+import { findViolations, noViolations, refuseAdded, type Violations } from "./ForeignKeys.ts"
 import { endImport, importUpload } from "./Importer.ts"
 import { checkClock, type SeededFunctions } from "./SeededFunctions.ts"
 import type { SpaceLimit } from "./SpaceLimit.ts"
@@ -49,6 +50,12 @@ const checkReferringRows = (connection: Connection, table: string): void => {
     const advice = `empty ${name} first, or send pragma foreign_keys = off on the same stream, before begin`
     throw new Refusal("Refused", `dropping ${table} would delete or change rows of ${name}; ${advice}`)
   }
+}
+
+/** The last step of `RowImport.ts` answers for the rows of the earlier steps too. */
+const endsRowImport = (statements: Work["statements"]): boolean => {
+  const last = statements.at(-1)
+  return last?.sql === "select 1" && last.isScript !== true && last.seen === undefined
 }
 
 /** The authorizer doesn't see the functions in the default of a column. */
@@ -87,6 +94,10 @@ export class Transaction extends Execution {
   readonly #stream: Work["stream"]
   /** True if it is a savepoint. See `SharedCommit.ts`. */
   readonly #sharesCommit: boolean
+  /** True for a migration whose commit checks the foreign keys. */
+  readonly #checksKeys: boolean
+  /** The violations before the first statement. */
+  #violations: Violations | undefined
   #isCommitted = false
   #usesTemporary = false
   #hasChanges = false
@@ -98,7 +109,8 @@ export class Transaction extends Execution {
   /** The time that its statements have taken. */
   spentMs = 0
 
-  constructor(parts: Parts, { isMigration = false, stream }: Work, isSingle: boolean, sharesCommit = false) {
+  constructor(parts: Parts, work: Work, isSingle: boolean, sharesCommit = false) {
+    const { isMigration = false, isUnchecked = false, stream } = work
     const { connection } = parts
     if (isMigration) connection.database.exec("pragma foreign_keys = off")
     connection.own(sharesCommit ? "savepoint member" : "begin").run()
@@ -107,6 +119,7 @@ export class Transaction extends Execution {
     this.#isSingle = isSingle
     this.#sharesCommit = sharesCommit
     this.#stream = stream
+    this.#checksKeys = isMigration && !isUnchecked
     if (stream !== undefined && stream.lastInsertRowid !== 0) connection.setCounters(1, stream.lastInsertRowid)
     this.#isMigration = connection.authorizer.isMigration = isMigration
     // A migration commits even without a write, because its commit checks the foreign keys.
@@ -200,6 +213,7 @@ export class Transaction extends Execution {
 
   protected override statement(statement: Statement, budget: Budget): StatementResult {
     this.isUndone = false
+    if (this.#checksKeys) this.#violations ??= findViolations(this.connection)
     if (statement.upload === undefined) return countTypes(super.statement(statement, budget), budget)
     if (!this.#isSingle || !this.#isMigration) throw new Refusal("Refused", "an import must be alone in a migration")
     this.mayChangeSchema = true
@@ -218,8 +232,11 @@ export class Transaction extends Execution {
   }
 
   /** Throws if SQLite refuses the commit, as for a deferred foreign key. */
-  commit({ isUnchecked }: Work): void {
-    if (this.#isMigration && isUnchecked !== true) this.checkForeignKeys()
+  commit({ isUnchecked, statements }: Work): void {
+    if (this.#isMigration && isUnchecked !== true) {
+      const before = endsRowImport(statements) ? undefined : this.#violations
+      refuseAdded(before ?? noViolations, findViolations(this.connection))
+    }
     if (this.#sharesCommit) this.connection.own("release member").run()
     else this.#commitAlone()
     this.#isCommitted = true

@@ -38,6 +38,63 @@ const namesOf = ({ shop }: Shop) =>
 
 const large = "create table big (v); insert into big values (printf('%.2000000c', 'x'))"
 
+const orphans = `create table parent (k primary key); insert into parent values (1);
+  create table child (v references parent, note); insert into child (v) values (1), (8), (9)`
+
+describe("an import with violated foreign keys", () => {
+  shopTest(
+    "names the tables, and later writes end as on the file",
+    Effect.fnUntraced(function*(given) {
+      const script = `${orphans}; create table late (v references parent deferrable initially deferred);
+        insert into late values (7)`
+      assert.deepStrictEqual((yield* load(given, script)).warnings, [
+        "the table child has 2 references to missing rows of parent; pragma foreign_key_check lists them",
+        "the table late has 1 reference to missing rows of parent; pragma foreign_key_check lists them"
+      ])
+      using plain = new DatabaseSync(":memory:", { enableForeignKeyConstraints: false })
+      plain.exec(`${script}; pragma foreign_keys = on`)
+      const writes = [
+        "update child set note = 'kept'",
+        "insert into child (v) values (8)",
+        "update child set v = 6 where v = 8",
+        "insert into late values (1)",
+        "insert into late values (7)",
+        "delete from parent",
+        "insert into parent values (8)",
+        "delete from child where v = 9"
+      ]
+      for (const sql of writes) {
+        const isApplied = yield* Effect.isSuccess(Effect.try(() => plain.exec(sql)))
+        assert.strictEqual(yield* Effect.isSuccess(given.shop.run(sql)), isApplied, sql)
+      }
+      for (const sql of ["select * from child", "pragma foreign_key_check"]) {
+        assert.deepEqual(yield* given.shop.all(sql), plain.prepare(sql).all())
+      }
+    }),
+    single
+  )
+
+  shopTest(
+    "lets migrations and imports keep the violations, but add none",
+    Effect.fnUntraced(function*(given) {
+      const { shop } = given
+      yield* load(given, `${orphans}; create table loose (v references child (note))`)
+      yield* shop.migrate("create table other (v references parent)")
+      yield* load(given, "create table parent (k primary key); insert into parent values (1)", true)
+      yield* shop.migrate(`create table next (v references parent, note); insert into next select * from child;
+        drop table child; alter table next rename to child`)
+      yield* shop.migrate("alter table child rename to kid; alter table parent rename to elder")
+      const cases = [
+        ["delete from elder", "a row of kid refers to a missing row of elder"],
+        ["delete from kid where v = 9; insert into other values (9)", "a row of other refers"],
+        ["create table wrong (v references kid (note))", "foreign key mismatch"]
+      ] as const
+      for (const [script, message] of cases) assert.include((yield* Effect.flip(shop.migrate(script))).message, message)
+    }),
+    single
+  )
+})
+
 describe("an import", () => {
   for (const format of ["page_size = 512", "page_size = 65536", "auto_vacuum = full", "encoding = 'UTF-16be'"]) {
     shopTest(
@@ -77,7 +134,6 @@ describe("an import", () => {
         ["create view b as select * from generate_series(1, 2)", "view b: no such table"],
         [`create table b (v check (v <> "text"))`, "table b: no such column"],
         ["create table b (v default (mine(1)))", "table b: unknown function"],
-        ["create table b (v references gone); insert into b values (1)", "a row of b refers to a missing row of gone"],
         [trigger("insert", "* from generate_series(1, 2)"), ": trigger bad: no such table"],
         ["create index b on a (mine(v))", "mine"],
         ["create table _titanic (v)", "table _titanic: names that begin"],
