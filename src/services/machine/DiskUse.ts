@@ -16,6 +16,8 @@ export interface Footprint {
   readonly looseBytes: number
   /** True during a large transaction, whose parts a snapshot would have to copy too. */
   readonly isChanging: boolean
+  /** True until a large transaction has left the working files, which a snapshot would delay. */
+  readonly isSettling?: boolean
 }
 
 /** `historyBytes` is the history for watches that a machine may keep when room is short. */

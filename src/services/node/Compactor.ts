@@ -12,9 +12,11 @@ import * as Bootstrap from "../../domain/Bootstrap.ts"
 import type { Command } from "../../domain/Command.ts"
 import type { EntryId } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
+import * as Log from "../../domain/Log.ts"
 import { configurationAt, isRecovering, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import * as Histogram from "../Histogram.ts"
+import type { Footprint } from "../machine/DiskUse.ts"
 import { SnapshotPostponed } from "../machine/SnapshotPostponed.ts"
 import type { Counts } from "../Measures.ts"
 import { SnapshotFailed } from "../RaftErrors.ts"
@@ -77,7 +79,34 @@ interface Parts {
   readonly counts: Counts
   /** Called when the state is copied. Its result gets the size of the snapshot. */
   readonly onCapture?: () => (sizeBytes: number) => void
+  readonly footprint?: () => Pick<Footprint, "isChanging" | "isSettling">
 }
+
+/** A snapshot waits for a large transaction only if the log has at least this size. */
+const largeLogBytes = 8 << 20
+
+/**
+ * It waits until this share of the log is full. The leader pauses the transaction at three
+ * quarters, and the followers should have begun their snapshots by then.
+ */
+const deferredShare = 11 / 16
+
+const pollMs = 20
+
+/**
+ * Delays a due snapshot during a large transaction, because each one copies all its parts so far.
+ * Any other job ends the delay.
+ */
+const defer = Effect.fnUntraced(function*({ footprint, state }: Parts, jobs: Queue.Queue<Job>) {
+  if (state().log.bytes < largeLogBytes || footprint?.().isChanging !== true) return
+  const mayWait = (): boolean => {
+    const { log, settings } = state()
+    const { isChanging, isSettling = false } = footprint()
+    const hasRoom = log.bytes < deferredShare * settings.logBytesMax && 2 * Log.length(log) < settings.logEntriesMax
+    return (isChanging || isSettling) && hasRoom && Queue.sizeUnsafe(jobs) === 0
+  }
+  while (mayWait()) yield* Effect.sleep(pollMs)
+})
 
 const reports = {
   StorageError: "no room for a snapshot, so the log keeps growing: free some disk space",
@@ -223,7 +252,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     switch (job._tag) {
       case "TakeSnapshot":
         return Effect.catch(
-          job.standsFor === undefined ? take(false) : prepare(parts, job.standsFor),
+          job.standsFor === undefined ? Effect.andThen(defer(parts, jobs), take(false)) : prepare(parts, job.standsFor),
           handleFailure(parts)
         )
       case "Take":

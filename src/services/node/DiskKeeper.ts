@@ -78,7 +78,7 @@ export class DiskKeeper implements DiskAccess {
 
   /** Call it when the state is copied, and its result with the size of that snapshot. */
   readonly onCapture = (): (sizeBytes: number) => void => {
-    const reportedBytes = this.#footprint().snapshotBytes - this.#otherBytes
+    const reportedBytes = this.footprint().snapshotBytes - this.#otherBytes
     return (sizeBytes) => void (this.#otherBytes = Math.max(0, sizeBytes - reportedBytes))
   }
 
@@ -87,7 +87,7 @@ export class DiskKeeper implements DiskAccess {
     return this.#space === undefined ? Infinity : DiskPlan.keptBytesOf(this.#space, this.#latestBytes) / users
   }
 
-  #footprint(): Footprint {
+  footprint(): Footprint {
     const historyBytes = this.#historyBytes()
     let sum: Footprint = { snapshotBytes: this.#otherBytes, reserveBytes: 0, looseBytes: 0, isChanging: false }
     for (const user of this.#parts.use?.users ?? []) sum = DiskPlan.add(sum, user.footprint(historyBytes))
@@ -114,14 +114,14 @@ export class DiskKeeper implements DiskAccess {
     this.#woken.openUnsafe()
     if (costBytes <= plan.roomBytes) return "Later"
     this.#requested ??= Deferred.makeUnsafe()
-    if (costBytes <= plan.roomBytes + plan.gainBytes + this.#footprint().looseBytes) return "Later"
+    if (costBytes <= plan.roomBytes + plan.gainBytes + this.footprint().looseBytes) return "Later"
     this.onRefused()
     return "Full"
   }
 
   readonly budget = (): Budget | undefined => {
     if (this.#space === undefined) return undefined
-    const { heldBytes, reserveBytes } = DiskPlan.make(this.#space, this.#footprint(), this.#latestBytes)
+    const { heldBytes, reserveBytes } = DiskPlan.make(this.#space, this.footprint(), this.#latestBytes)
     return {
       heldBytes: heldBytes + this.#parts.waitingBytes(),
       reserveBytes,
@@ -152,7 +152,7 @@ export class DiskKeeper implements DiskAccess {
       if (space === undefined) return this.#plan
       this.#space = space
       this.#latestBytes = this.#parts.latestBytes()
-      this.#plan = DiskPlan.make(space, this.#footprint(), this.#latestBytes)
+      this.#plan = DiskPlan.make(space, this.footprint(), this.#latestBytes)
       this.#leftBytes = this.#plan.roomBytes - copies * this.#parts.waitingBytes()
       return this.#plan
     })
@@ -161,7 +161,7 @@ export class DiskKeeper implements DiskAccess {
   /** Making room begins while as much is left as it makes, so that writes go on meanwhile. */
   #isDue({ gainBytes, marginBytes, roomBytes }: DiskPlan.Plan): boolean {
     const { lastApplied, now } = this.#parts
-    const { isChanging, looseBytes } = this.#footprint()
+    const { isChanging, looseBytes } = this.footprint()
     if (lastApplied() !== this.#progress.index) this.#progress = { atMs: now(), index: lastApplied() }
     // A large transaction has checked its room, so it may end first, unless it stands still.
     if (isChanging && now() < this.#progress.atMs + pauseMsMax) return false
@@ -178,7 +178,7 @@ export class DiskKeeper implements DiskAccess {
 
   #maySnapshot({ freeBytes }: Space, { gainBytes, marginBytes }: DiskPlan.Plan): boolean {
     if (gainBytes === 0 && !this.#mayHaveShrunk(marginBytes)) return false
-    if (gainBytes > 0 && freeBytes > this.#footprint().snapshotBytes) return true
+    if (gainBytes > 0 && freeBytes > this.footprint().snapshotBytes) return true
     if (this.#parts.now() < this.#doubtedAtMs + doubtfulMs) return false
     this.#doubtedAtMs = this.#parts.now()
     return true
@@ -201,7 +201,7 @@ export class DiskKeeper implements DiskAccess {
     const wasFull = this.#isFull
     // Writes during the attempt may have left more to reclaim.
     const isQuiet = this.#parts.lastApplied() === this.#reclaimed.index
-    const bestBytes = roomBytes + (isQuiet ? 0 : gainBytes + this.#footprint().looseBytes)
+    const bestBytes = roomBytes + (isQuiet ? 0 : gainBytes + this.footprint().looseBytes)
     this.#isFull = wasFull ? roomBytes < 1.25 * marginBytes : hasTried && bestBytes < marginBytes
     this.#isOverdrawn = (hasTried || this.#isOverdrawn) && roomBytes + reserveBytes < marginBytes
     const refused = this.#refusedAt

@@ -35,7 +35,8 @@ export const add = (a: Footprint, b: Footprint): Footprint => ({
   snapshotBytes: a.snapshotBytes + b.snapshotBytes,
   reserveBytes: a.reserveBytes + b.reserveBytes,
   looseBytes: a.looseBytes + b.looseBytes,
-  isChanging: a.isChanging || b.isChanging
+  isChanging: a.isChanging || b.isChanging,
+  isSettling: a.isSettling === true || b.isSettling === true
 })
 
 /** `latestBytes` is the size of the snapshot on the disk. */

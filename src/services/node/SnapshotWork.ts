@@ -52,7 +52,8 @@ export const make = Effect.fnUntraced(function*({ applier, now, requests, use, .
     ...shared,
     applier,
     counts,
-    onCapture: disk.onCapture
+    onCapture: disk.onCapture,
+    footprint: () => disk.footprint()
   })
   const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
   const receiver = yield* SnapshotReceiver.make({ ...shared, counts })

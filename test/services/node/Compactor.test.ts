@@ -40,8 +40,10 @@ const compacting = Effect.gen(function*() {
   let released = 0
   let state: NodeState = node({ terms: repeat(1, 12), configuration })
   let onCapture = (): void => {}
+  const machine = { isChanging: false, isSettling: false }
   const compactor = yield* Compactor.make({
     storage,
+    footprint: () => machine,
     applier: {
       capture: Effect.sync(() => {
         onCapture()
@@ -63,6 +65,8 @@ const compacting = Effect.gen(function*() {
     storage,
     applied: (index: number) => void (last = idOf(1, index)),
     released: () => released,
+    machine,
+    fillLog: (mebibytes: number) => void (state = { ...state, log: { ...state.log, bytes: mebibytes << 20 } }),
     failWith: (error: Error) => void (defect = error),
     /** Lets a leader's snapshot replace the log while the state is being captured. */
     replacedBy: (at: EntryId) =>
@@ -163,5 +167,49 @@ describe("the compact loop", () => {
       const exit = renewed.pollUnsafe()
       assert.strictEqual(exit?._tag, "Success")
       assert.strictEqual((yield* readLatest(storage))?.text, "state at 5")
+    }))
+})
+
+describe("a snapshot that is due during a large transaction", () => {
+  const due = Effect.fnUntraced(function*(mebibytes: number) {
+    const given = yield* compacting
+    given.machine.isChanging = true
+    given.fillLog(mebibytes)
+    given.compactor.offer({ _tag: "TakeSnapshot" })
+    const takenSoon = Effect.map(TestClock.adjust(1000), given.taken)
+    return { ...given, takenSoon }
+  })
+
+  it.effect("waits for the end of the transaction, and for its checkpoint", () =>
+    Effect.gen(function*() {
+      const { machine, takenSoon } = yield* due(64)
+      assert.deepStrictEqual(yield* takenSoon, [])
+      Object.assign(machine, { isChanging: false, isSettling: true })
+      assert.deepStrictEqual(yield* takenSoon, [])
+      machine.isSettling = false
+      assert.deepStrictEqual(yield* takenSoon, [5])
+    }))
+
+  it.effect("begins before the log is three quarters full", () =>
+    Effect.gen(function*() {
+      const { fillLog, takenSoon } = yield* due(351)
+      assert.deepStrictEqual(yield* takenSoon, [])
+      fillLog(352)
+      assert.deepStrictEqual(yield* takenSoon, [5])
+    }))
+
+  it.effect("does not hold up a caller that asks for one", () =>
+    Effect.gen(function*() {
+      const { compactor, takenSoon } = yield* due(64)
+      assert.deepStrictEqual(yield* takenSoon, [])
+      const asked = yield* Effect.forkChild(compactor.take)
+      assert.deepStrictEqual(yield* takenSoon, [5])
+      assert.strictEqual(asked.pollUnsafe()?._tag, "Success")
+    }))
+
+  it.effect("begins at once if the log is small", () =>
+    Effect.gen(function*() {
+      const { takenSoon } = yield* due(1)
+      assert.deepStrictEqual(yield* takenSoon, [5])
     }))
 })

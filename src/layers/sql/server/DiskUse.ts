@@ -16,7 +16,8 @@ const footprintOf = ({ pages: { copy, history, ledger }, statements }: Replica, 
     reserveBytes: reserveOf(usedBytes, fileBytes),
     // The history is in its file, and the node holds room for it in two snapshots.
     looseBytes: 3 * history.excessOver(historyBytes) + (copy?.file.walBytes ?? 0),
-    isChanging: staged !== undefined
+    isChanging: staged !== undefined,
+    isSettling: copy?.isWalLong === true
   }
 }
 
