@@ -15,8 +15,8 @@ export const malformed = (problem: string): never => {
 
 const scratchBytes = 4 << 10
 
-/** A longer message keeps the memory that it nearly fills, as a copy would delay heartbeats. */
-const copiedBytesMax = 4 << 20
+/** A longer message keeps the memory that it nearly fills, which wastes at most 3% of it. */
+const copiedBytesMax = 128 << 10
 
 /** Memory for the messages that are being written. Allocating it takes longer than writing most. */
 let scratch: Uint8Array | undefined = new Uint8Array(scratchBytes)

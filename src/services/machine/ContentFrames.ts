@@ -10,6 +10,17 @@ export const framed = (bytes: Uint8Array): Uint8Array => {
   return frame
 }
 
+/** A frame with more bytes is written in two pieces. */
+const copiedBytesMax = 64 << 10
+
+/** Returns the frame in consecutive pieces. A large one has `bytes` itself, and no copy. */
+export const framedInPieces = (bytes: Uint8Array): ReadonlyArray<Uint8Array> => {
+  if (bytes.length <= copiedBytesMax) return [framed(bytes)]
+  const head = new Uint8Array(4)
+  new DataView(head.buffer).setUint32(0, bytes.length)
+  return [head, bytes]
+}
+
 export const unreadable = (problem: string): Error => new Error(`the snapshot cannot be restored: ${problem}`)
 
 /** Reads the pieces of a stream in other lengths. */

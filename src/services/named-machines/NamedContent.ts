@@ -14,7 +14,7 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { framed, Incoming, unreadable } from "../machine/ContentFrames.ts"
+import { framed, framedInPieces, Incoming, unreadable } from "../machine/ContentFrames.ts"
 import { databaseOf } from "../machine/MachineNames.ts"
 import { SchemaLayout } from "../machine/SchemaLayout.ts"
 import { jsonBytes } from "../machine/SchemaNotes.ts"
@@ -43,10 +43,11 @@ const format = 1
 const sizesMark = new TextEncoder().encode("tsms")
 const sizeBytes = 6
 
-const framedContent = (content: Stream.Stream<Uint8Array>): Stream.Stream<Uint8Array> =>
+/** Only the pieces of a database pass without a copy, because other machines may reuse their memory. */
+const framedContent = (content: Stream.Stream<Uint8Array>, isDatabase: boolean): Stream.Stream<Uint8Array> =>
   content.pipe(
     Stream.filter(({ length }) => length > 0),
-    Stream.map(framed),
+    (pieces) => isDatabase ? Stream.flattenIterable(Stream.map(pieces, framedInPieces)) : Stream.map(pieces, framed),
     Stream.concat(Stream.succeed(framed(new Uint8Array())))
   )
 
@@ -68,8 +69,9 @@ export const write = (
 ): Stream.Stream<Uint8Array> =>
   Stream.suspend(() => {
     const sizes = contents.map(() => 0)
+    const isDatabase = [false, ...machines.map(({ name }) => databaseOf(name) !== undefined)]
     const counted = (content: Stream.Stream<Uint8Array>, i: number): Stream.Stream<Uint8Array> =>
-      Stream.map(framedContent(content), (frame) => {
+      Stream.map(framedContent(content, isDatabase[i] === true), (frame) => {
         sizes[i] = (sizes[i] ?? 0) + frame.length
         return frame
       })
@@ -77,8 +79,7 @@ export const write = (
       (before, content) => Stream.concat(before, content),
       Stream.make(Uint8Array.of(...mark, format), framed(heads.encode(machines)))
     )
-    const hasDatabase = machines.some(({ name }) => databaseOf(name) !== undefined)
-    return hasDatabase ? Stream.concat(parts, Stream.sync(() => encodeSizes(sizes.slice(1)))) : parts
+    return isDatabase.includes(true) ? Stream.concat(parts, Stream.sync(() => encodeSizes(sizes.slice(1)))) : parts
   })
 
 const noBytes = Effect.succeed(new Uint8Array())

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import { machinePrefix } from "../../../src/layers/sql/model/Limits.ts"
 import * as NamedContent from "../../../src/services/named-machines/NamedContent.ts"
 import * as SnapshotSeek from "../../../src/services/SnapshotSeek.ts"
 
@@ -121,5 +122,17 @@ describe("a snapshot in which a reader can jump", () => {
       const { bytes, readBytes } = yield* readOne("machine", 3, 1)
       assert.strictEqual(bytes.readUInt32BE(bytes.length - 4), 0)
       assert.isAtLeast(readBytes, bytes.length)
+    }))
+})
+
+describe("a large piece of a snapshot", () => {
+  it.effect("is copied for a machine, and not for a database", () =>
+    Effect.gen(function*() {
+      const piece = Buffer.alloc(100_000, "pages")
+      for (const [name, isCopied] of [["ledger", true], [`${machinePrefix}shop`, false]] as const) {
+        const content = NamedContent.write([{ name, level: 0, index: 7 }], [Stream.empty, Stream.succeed(piece)])
+        assert.strictEqual(!(yield* Stream.runCollect(content)).includes(piece), isCopied)
+        assert.deepStrictEqual((yield* readAll(content)).at(-1), [name, piece.toString()])
+      }
     }))
 })

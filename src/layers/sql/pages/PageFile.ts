@@ -9,10 +9,10 @@ import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, statSync } from "node:fs"
 import { orUndefined } from "../model/Messages.ts"
 import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
-import { applyPatch, checksumOf, newPage, partPages, type Patch, stampAt, zeros } from "./ChangedPages.ts"
+import { applyPatch, checksumOf, newPage, pageBytes, partPages, type Patch, stampAt, zeros } from "./ChangedPages.ts"
 import { type PageLedger, type Stamp, stampOf } from "./PageLedger.ts"
 import { Uint32List } from "./Uint32List.ts"
-import { readPage, readStampedPage, Wal, walBytes } from "./Wal.ts"
+import { readFrames, readPage, readStampedPage, Wal, walBytes } from "./Wal.ts"
 
 export class Damaged extends Error {
   override readonly name = "Damaged"
@@ -44,8 +44,8 @@ const damagedCodes: ReadonlySet<number> = new Set([11, 26])
 export interface View {
   /** Reads a page into `target`, unless the main file has it. */
   readonly readRecent: (number: number, target: Buffer) => void
-  /** Reads the page at this position of the unfinished transaction into `target`. */
-  readonly readStaged: (position: number, number: number, target: Buffer) => void
+  /** Fills `target` with the pages of the unfinished transaction, from this position on. */
+  readonly readStaged: (position: number, target: Buffer) => void
   readonly close: () => void
 }
 
@@ -262,7 +262,8 @@ export class PageFile {
   view(): View {
     const frameOf = this.#frameOf.copy()
     const dirty = copyOf(this.#dirty)
-    const staged = copyOf(this.#staged)
+    const staged = [...copyOf(this.#staged).values()]
+    const stagedFrames = this.#stagedFrames
     const firstStaged = this.#wal.frames - this.#stagedFrames + 1
     // A read keeps a checkpoint that is on its way from copying later commits into the main file.
     const reader = orUndefined(() => openPlain(this.#path, { readOnly: true, timeout: busyMs }))
@@ -274,7 +275,12 @@ export class PageFile {
     return {
       close: () => reader?.isOpen === true ? reader.close() : undefined,
       readRecent: (number, target) => read(dirty.get(number), number, frameOf.get(number), target),
-      readStaged: (position, number, target) => read(staged.get(number), number, firstStaged + position, target)
+      readStaged: (position, target) => {
+        const count = target.length / pageBytes
+        const written = Math.max(0, Math.min(count, stagedFrames - position))
+        readFrames(this.descriptors.wal, firstStaged + position, written, target)
+        for (let i = written; i < count; i++) target.set(staged[position + i - stagedFrames] ?? zeros, i * pageBytes)
+      }
     }
   }
 

@@ -58,6 +58,18 @@ const sharedFrames = Buffer.allocUnsafeSlow(partPages * frameBytes)
 const roomFor = (frames: number): Buffer =>
   frames <= partPages ? sharedFrames.subarray(0, frames * frameBytes) : Buffer.allocUnsafeSlow(frames * frameBytes)
 
+/** Copies the pages of consecutive frames into `target`, with one read. Missing bytes are zeros. */
+export const readFrames = (file: number, first: number, count: number, target: Buffer): void => {
+  if (count === 0) return
+  const frames = roomFor(count)
+  frames.fill(0, readSync(file, frames, 0, frames.length, walBytes(first - 1)))
+  for (let i = 0; i < count; i++) {
+    const page = frames.subarray(i * frameBytes + frameHeadBytes, (i + 1) * frameBytes)
+    unstamp(frames.readUInt32BE(i * frameBytes), page)
+    target.set(page, i * pageBytes)
+  }
+}
+
 /** Continues the checksum with the frame that begins at byte `at`. */
 const sumFrame = (words: Int32Array, at: number, before: Sum): Sum => {
   const head = sum(words.subarray(at >> 2, (at + 8) >> 2), before)

@@ -207,12 +207,12 @@ export class ReplicaFile {
     const unfinished = Stream.mapEffect(
       Stream.fromIterable(slices(staged?.pages.length ?? 0, 0), { chunkSize: 1 }),
       ([first, count]) => {
+        const slice = room.subarray(0, count * pageBytes)
+        view.readStaged(first, slice)
         for (let i = 0; i < count; i++) {
-          const page = pageIn(room, i)
-          view.readStaged(first + i, staged?.pages.get(first + i) ?? 0, page)
-          if (checksumOf(page) !== staged?.checksums.get(first + i)) return Effect.die(new Error(abandoned))
+          if (checksumOf(pageIn(slice, i)) !== staged?.checksums.get(first + i)) return Effect.die(new Error(abandoned))
         }
-        return Effect.as(Effect.yieldNow, room.subarray(0, count * pageBytes))
+        return Effect.as(Effect.yieldNow, slice)
       }
     )
     // After a power loss, a file that is behind the snapshot would have to be rebuilt.

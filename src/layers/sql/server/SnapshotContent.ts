@@ -10,7 +10,9 @@ import * as Effect from "effect/Effect"
 import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import { toBuffer } from "../../wire/Buffers.ts"
 import { bytes, count, flag, type Format, struct, type TypeOf, union } from "../../wire/Encoding.ts"
+import { Output } from "../../wire/MessageBytes.ts"
 import { codecOf, version } from "../model/Messages.ts"
 import type { Block, ChangeHistory } from "../pages/ChangeHistory.ts"
 import { PageLedger } from "../pages/PageLedger.ts"
@@ -54,10 +56,13 @@ type Piece = TypeOf<typeof piece>
 
 const pieces = codecOf(format, piece)
 
+/** Writes the piece behind room for its length, so that pages are copied only once. */
 const framed = (one: Piece): Uint8Array => {
-  const body = pieces.encode(one)
-  const frame = Buffer.allocUnsafe(4 + body.length)
-  frame.set(body, frame.writeUInt32BE(body.length))
+  const out = new Output()
+  for (const byte of [0, 0, 0, 0, format]) out.byte(byte)
+  piece.write(out, one)
+  const frame = toBuffer(out.done())
+  frame.writeUInt32BE(frame.length - 4)
   return frame
 }
 
