@@ -2,6 +2,7 @@
 import type * as Effect from "effect/Effect"
 import * as Commands from "./Commands.ts"
 import * as Program from "./Program.ts"
+import { configureV8 } from "./server/V8Options.ts"
 import * as Sources from "./settings/Sources.ts"
 
 export { titan } from "./Program.ts"
@@ -24,5 +25,8 @@ export const program = (args: ReadonlyArray<string>, environment = process.env):
   Program.program(args, environment, load)
 
 /** Runs the command and ends the process. */
-export const main = (args: ReadonlyArray<string>, onServing?: () => void): void =>
+export const main = (args: ReadonlyArray<string>, onServing?: () => void): void => {
+  // The pieces of an upload would cause a full garbage collection for every few megabytes.
+  if (args[0] === "sql" && args.some((arg) => /^--import\b/.test(arg))) configureV8()
   Program.main(args, process.env, load, onServing)
+}
