@@ -196,6 +196,8 @@ class Importer {
     for (const one of ordinary) naming(one, () => this.#run(one.sql))
     const isAttached = this.#source.prepare("pragma encoding").get()?.["encoding"] === "UTF-8"
     if (isAttached) database.prepare(`attach ? as ${attached}`).all(path)
+    // Lets other cores sort for an index while this one reads the table.
+    database.exec("pragma threads = 2")
     for (const one of ordinary) {
       // A transfer copies records without looking into them.
       const check = `pragma ${attached}.quick_check(${quoted(one.name)})`
@@ -209,8 +211,6 @@ class Importer {
         )
       )
     }
-    // Lets other cores sort for an index while this one reads the table.
-    database.exec("pragma threads = 2")
     for (const one of this.#ofType("index")) naming(one, () => this.#run(one.sql))
     this.#addVirtual(this.#ofType("table").filter((one) => moduleOf(one) !== undefined))
     for (const one of [...this.#ofType("view"), ...this.#ofType("trigger")]) naming(one, () => this.#run(one.sql))
