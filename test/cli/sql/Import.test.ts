@@ -75,6 +75,25 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       assert.strictEqual((yield* sql(found, "--csv")).stdout, "id\n7\n8\n9")
     }))
 
+  it.live("take a file or dump that violates a foreign key, and warn", () =>
+    Effect.gen(function*() {
+      const { path, sql } = yield* start
+      const script =
+        "create table a (id integer primary key); create table b (v references a); insert into b values (9)"
+      writeFileSync(path("dump.sql"), `pragma foreign_keys = off; begin; ${script}; commit;`)
+      for (
+        const flags of [
+          ["--file", path("dump.sql")],
+          ["--import", path("dump.sql"), "--overwrite"],
+          ["--import", created(path("in.db"), script), "--overwrite"]
+        ]
+      ) {
+        const { code, stderr } = yield* sql(...flags)
+        assert.include(stderr, "the table b has 1 reference to missing rows of a")
+        assert.strictEqual(code, 0)
+      }
+    }))
+
   it.live("change nothing if a part of the file would be refused", () =>
     Effect.gen(function*() {
       const { path, sql } = yield* start
