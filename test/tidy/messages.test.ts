@@ -22,6 +22,7 @@ const readersOfOthers = [
   "layers/sql/client/DatabaseError.ts",
   "layers/sql/drivers/SqlErrors.ts",
   "layers/sql/engine/Failures.ts",
+  "layers/sql/engine/ForeignKeys.ts",
   "layers/sql/engine/Importer.ts",
   "layers/sql/engine/MissingFunctions.ts",
   "layers/sql/server/MigrationGate.ts",

@@ -43,7 +43,7 @@ const format = 1
 const sizesMark = new TextEncoder().encode("tsms")
 const sizeBytes = 6
 
-/** Only the pieces of a database pass without a copy, because other machines may reuse their memory. */
+/** Only a database's pieces pass without a copy, because other machines may reuse their memory. */
 const framedContent = (content: Stream.Stream<Uint8Array>, isDatabase: boolean): Stream.Stream<Uint8Array> =>
   content.pipe(
     Stream.filter(({ length }) => length > 0),
