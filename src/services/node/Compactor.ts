@@ -94,18 +94,27 @@ const deferredShare = 11 / 16
 const pollMs = 20
 
 /**
+ * The longest delay, and its longest part after the transaction, which a reader can prolong. Teams
+ * and followers may be waiting for the snapshot.
+ */
+const deferredMsMax = 30_000
+const settlingMsMax = 3000
+
+/**
  * Delays a due snapshot during a large transaction, because each one copies all its parts so far.
  * Any other job ends the delay.
  */
 const defer = Effect.fnUntraced(function*({ footprint, state }: Parts, jobs: Queue.Queue<Job>) {
   if (state().log.bytes < largeLogBytes || footprint?.().isChanging !== true) return
-  const mayWait = (): boolean => {
+  let endMs = deferredMsMax
+  for (let ms = 0; ms < endMs; ms += pollMs) {
     const { log, settings } = state()
     const { isChanging, isSettling = false } = footprint()
     const hasRoom = log.bytes < deferredShare * settings.logBytesMax && 2 * Log.length(log) < settings.logEntriesMax
-    return (isChanging || isSettling) && hasRoom && Queue.sizeUnsafe(jobs) === 0
+    if (!(isChanging || isSettling) || !hasRoom || Queue.sizeUnsafe(jobs) > 0) return
+    if (!isChanging) endMs = Math.min(endMs, ms + settlingMsMax)
+    yield* Effect.sleep(pollMs)
   }
-  while (mayWait()) yield* Effect.sleep(pollMs)
 })
 
 const reports = {

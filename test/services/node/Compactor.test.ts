@@ -190,6 +190,20 @@ describe("a snapshot that is due during a large transaction", () => {
       assert.deepStrictEqual(yield* takenSoon, [5])
     }))
 
+  it.effect.each([["a reader delays the checkpoint", false, 3], ["the transaction is slow", true, 30]] as const)(
+    "waits no longer than its limit if %s",
+    ([_, isChanging, seconds]) =>
+      Effect.gen(function*() {
+        const { machine, takenSoon } = yield* due(64)
+        assert.deepStrictEqual(yield* takenSoon, [])
+        Object.assign(machine, { isChanging, isSettling: true })
+        yield* TestClock.adjust((seconds - 3) * 1000)
+        assert.deepStrictEqual(yield* takenSoon, [])
+        yield* TestClock.adjust(2000)
+        assert.deepStrictEqual(yield* takenSoon, [5])
+      })
+  )
+
   it.effect("begins before the log is three quarters full", () =>
     Effect.gen(function*() {
       const { fillLog, takenSoon } = yield* due(351)
