@@ -149,13 +149,15 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
   const guard = yield* Effect.forkIn(Effect.map(untilLost(options, keys), announce), scope)
   // A lost lock needs no watch.
   lost.addObserver(() => guard.interruptUnsafe())
-  const stopObserving = onLeaseLoss(options, context, (reason) => announce(reason === "Ended" ? "Deleted" : reason))
-  yield* Scope.addFinalizer(
-    scope,
-    Effect.sync(() => {
-      stopObserving()
-      isDeleted = true
-    })
+  yield* Effect.acquireRelease(
+    Effect.sync(() => onLeaseLoss(options, context, (reason) => announce(reason === "Ended" ? "Deleted" : reason))),
+    (stopObserving) =>
+      Effect.sync(() => {
+        stopObserving()
+        // A lease that is calling its observers can't cancel one of them.
+        isAnnounced = true
+        isDeleted = true
+      })
   )
   const { holding } = TestHooks.of(store)
   if (holding !== undefined) yield* holding({ key, name, ttlMs: lease.ttlMs })

@@ -100,6 +100,22 @@ describe("a briefly held lock", () => {
       assert.deepStrictEqual(working.pollUnsafe(), Exit.succeed("NotRenewed"))
     }))
 
+  it.effect("has no time left after the loss of an outer lock has released it", () =>
+    Effect.gen(function*() {
+      const { hold, shared } = yield* holding(10_000)
+      const all: Array<Hold.Held> = []
+      const under = (inner: Effect.Effect<unknown, unknown>) =>
+        Effect.scoped(Effect.flatMap(hold, (held) => {
+          all.push(held)
+          return Hold.whileHeld(held, inner)
+        }))
+      yield* Effect.forkChild(under(under(Effect.never)))
+      yield* TestClock.adjust(100)
+      yield* shared.giveUp("NotRenewed")
+      yield* TestClock.adjust(0)
+      assert.deepStrictEqual(yield* Effect.forEach(all, ({ remainingMs }) => remainingMs), [0, 0])
+    }))
+
   it.effect("no longer observes its lease after its release", () =>
     Effect.gen(function*() {
       const { hold, shared } = yield* holding(10_000)
