@@ -16,9 +16,11 @@ export interface Violations {
   readonly counted: ReadonlyArray<Violation>
   /** SQLite's errors for the tables that it can't check, by their folded names. */
   readonly mismatches: ReadonlyMap<string, unknown>
+  /** The folded names of all tables. */
+  readonly tables: ReadonlySet<string>
 }
 
-export const noViolations: Violations = { counted: [], mismatches: new Map() }
+export const noViolations: Violations = { counted: [], mismatches: new Map(), tables: new Set() }
 
 /** The parent's columns of a foreign key are missing or not unique. SQLite has no code for that. */
 export const isMismatch = (problem = ""): boolean => problem.startsWith("foreign key mismatch")
@@ -48,21 +50,31 @@ export const findViolations = (
       mismatches.set(folded(table), error)
     }
   }
-  return { counted, mismatches }
+  const tables = connection.own("select name from main.sqlite_schema where type = 'table'").all()
+  return { counted, mismatches, tables: new Set(tables.map(({ name }) => folded(String(name)))) }
 }
 
 const keyOf = ({ parent, table }: Violation): string => JSON.stringify([folded(table), folded(parent)])
 
-/** Throws if a table has more violations than before. It compares counts, because rowids change. */
+/**
+ * Throws if a table has more violations than before. It compares counts, because rowids change. A
+ * table that is new takes over the violations of one that is gone, because it may be renamed.
+ */
 export const refuseAdded = (before: Violations, after: Violations): void => {
-  for (const [table, error] of after.mismatches) if (!before.mismatches.has(table)) throw error
+  const isGone = (name: string): boolean => before.tables.has(folded(name)) && !after.tables.has(folded(name))
+  const isNew = (name: string): boolean => !before.tables.has(folded(name))
+  let goneMismatches = [...before.mismatches.keys()].filter(isGone).length
+  for (const [table, error] of after.mismatches) {
+    if (before.mismatches.has(table)) continue
+    if (!isNew(table) || goneMismatches-- === 0) throw error
+  }
   const known = new Map(before.counted.map((one) => [keyOf(one), one.rows]))
-  const remaining = new Set(after.counted.map(keyOf))
-  // The violations of a renamed table vanish, and appear under its new name.
-  const vanished = before.counted.filter((one) => !remaining.has(keyOf(one))).map(({ rows }) => rows)
+  const gone = before.counted.filter(({ parent, table }) => isGone(table) || isGone(parent)).map(({ rows }) => rows)
   for (const one of after.counted) {
-    const rows = known.get(keyOf(one))
-    if (rows === undefined && vanished.includes(one.rows)) vanished.splice(vanished.indexOf(one.rows), 1)
-    else if (one.rows > (rows ?? 0)) throw missingRow(one.table, one.parent)
+    const { parent, rows, table } = one
+    // SQLite could not count the violations of a table with a mismatch.
+    if (rows <= (known.get(keyOf(one)) ?? 0) || before.mismatches.has(folded(table))) continue
+    if (!(isNew(table) || isNew(parent)) || !gone.includes(rows)) throw missingRow(table, parent)
+    gone.splice(gone.indexOf(rows), 1)
   }
 }

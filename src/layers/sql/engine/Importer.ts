@@ -296,7 +296,7 @@ class Importer {
     // `#probeAll` has refused the mismatches of tables that have worked.
     refuseAdded(violations, { ...this.#keptViolations(), mismatches: violations.mismatches })
     const violated = findViolations(this.#connection, (table) => this.#names.has(table)).counted
-    const warnings = [...outdated, ...violated.map(describeViolation)]
+    const warnings = [...outdated, ...violated.slice(0, warningsMax).map(describeViolation)]
     const tables = this.#ofType("table").filter(({ name }) => !shadows.has(name))
     const rows = tables.reduce((sum, one) => sum + this.#rowsOf(one), 0)
     return { ...noResult, rows: [[tables.length, rows], ...warnings.map((text) => [text])] }

@@ -87,9 +87,26 @@ describe("an import with violated foreign keys", () => {
       const cases = [
         ["delete from elder", "a row of kid refers to a missing row of elder"],
         ["delete from kid where v = 9; insert into other values (9)", "a row of other refers"],
+        ["delete from kid where v > 1; insert into other values (8), (9)", "a row of other refers"],
         ["create table wrong (v references kid (note))", "foreign key mismatch"]
       ] as const
       for (const [script, message] of cases) assert.include((yield* Effect.flip(shop.migrate(script))).message, message)
+    }),
+    single
+  )
+
+  shopTest(
+    "lets migrations rename a table with a mismatched key, and repair the key",
+    Effect.fnUntraced(function*(given) {
+      const { shop } = given
+      yield* load(
+        given,
+        `create table p (code); create table q (k primary key);
+          create table mixed (a references p (code), b references q); insert into mixed (b) values (7)`
+      )
+      yield* shop.migrate("alter table mixed rename to renamed")
+      yield* shop.migrate("create unique index byCode on p (code)")
+      assert.lengthOf(yield* shop.all("pragma foreign_key_check"), 1)
     }),
     single
   )
