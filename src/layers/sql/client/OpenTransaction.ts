@@ -66,8 +66,8 @@ const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefi
 
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
 
-const isTooLarge = (reason: Cause.Reason<SqlFailure>): boolean =>
-  reason._tag === "Fail" && reason.error._tag === "TooLarge"
+const hasNotRun = (reason: Cause.Reason<SqlFailure>): boolean =>
+  reason._tag === "Fail" && (reason.error._tag === "TooLarge" || reason.error._tag === "Unauthorized")
 
 const noStatements: End = { _tag: "Statements", statements: [] }
 
@@ -329,10 +329,15 @@ export class OpenTransaction {
     this.#reads = undefined
     const sent = Effect.onError(
       reads?.isEager === true ? this.#sendAfterSnapshot(end, reads) : this.#send(end),
-      // No server has run a request that is too large.
-      (cause) => end._tag === "Statements" && cause.reasons.every(isTooLarge) ? Effect.void : this.release
+      (cause) => end._tag === "Statements" && cause.reasons.every(hasNotRun) ? this.#goOn(reads) : this.release
     )
     return reads?.closeBefore(sent) ?? sent
+  }
+
+  /** A refused request leaves a transaction as it was: with its lock, or reading without one. */
+  #goOn(reads: SnapshotReads | undefined): Effect.Effect<void> {
+    if (reads?.isEager !== true || !this.#isRepeatable) return Effect.void
+    return Effect.map(this.release, () => void (this.#reads = reads))
   }
 
   commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {

@@ -51,18 +51,21 @@ export abstract class Execution {
     return prepare()
   }
 
-  protected rows(prepared: Prepared, statement: Statement, budget: Budget): StatementResult["rows"] {
-    return this.connection.rows(prepared, statement, budget)
+  /** Runs a statement. A transaction can take it back if a limit stops it. */
+  protected undoable<A>(_prepared: Prepared, _statement: Statement, run: () => A): A {
+    return run()
   }
 
   #perform(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
     const { connection } = this
     const { columns, compiled, keyword } = prepared
-    const rows = columns.length === 0 ? [] : this.rows(prepared, statement, budget)
+    const rows = columns.length === 0
+      ? []
+      : this.undoable(prepared, statement, () => connection.rows(prepared, statement, budget))
     if (keyword === "select") return { ...noResult, columns, rows }
-    const counted = columns.length === 0
-      ? connection.withValues(compiled, statement, (values) => compiled.run(...values), keyword === "pragma")
-      : connection.counters()
+    const run = () =>
+      connection.withValues(compiled, statement, (values) => compiled.run(...values), keyword === "pragma")
+    const counted = columns.length === 0 ? this.undoable(prepared, statement, run) : connection.counters()
     const isChange = changingRows.has(keyword) && (keyword !== "with" || this.isWrite(prepared))
     const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
     // Statements after a change of the schema, or after its rollback, may have other columns.

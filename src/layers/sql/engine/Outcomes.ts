@@ -35,9 +35,7 @@ export const forLog = (outcome: Outcome): Outcome =>
 /** Returns true if the transaction stays open, because only the statement has failed. */
 export const goesOnAfter = (failure: Failure, { isUndone, undoesLargeResults }: Transaction): boolean => {
   if (isCatchable(failure)) return true
-  // A limit with a code is SQLite's own, and ends only the statement.
-  const endsStatement = failure.reason === "Limit" && (isUndone || failure.code !== 0)
-  return undoesLargeResults && (failure.reason === "Refused" || endsStatement)
+  return undoesLargeResults && (failure.reason === "Refused" || (failure.reason === "Limit" && isUndone))
 }
 
 /** Adds the hash of the rows, so that the client need not compute it. */

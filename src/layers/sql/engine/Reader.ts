@@ -109,7 +109,9 @@ export class Reader {
         return [{ _tag: "IsWrite" }, false]
       }
       const { isBrief, isRange = false, isSingle, isWrite, readsFile = false } = connection.costOf(prepared)
-      if (isWrite) return [{ _tag: "IsWrite" }, false]
+      // `drop … if exists` may find nothing now, but it could when the writer repeats it.
+      const mayWriteLater = connection.authorizer.isInTransaction && readsFile && prepared.columns.length === 0
+      if (isWrite || mayWriteLater) return [{ _tag: "IsWrite" }, false]
       if (prepared.readsCounter && prepared.keyword !== "explain" && this.#counters === undefined) {
         throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
       }

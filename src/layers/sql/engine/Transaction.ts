@@ -131,15 +131,19 @@ export class Transaction extends Execution {
     return this.#isMigration
   }
 
-  /** SQLite changes all rows before it returns the first, so only a savepoint takes them back. */
-  protected override rows(prepared: Prepared, statement: Statement, budget: Budget): StatementResult["rows"] {
-    if (!this.undoesLargeResults && statement.seen?.code === undefined) return super.rows(prepared, statement, budget)
+  /**
+   * SQLite changes all rows before it returns the first, and may keep the earlier rows when a value
+   * is too large. Only a savepoint takes them back.
+   */
+  protected override undoable<A>(prepared: Prepared, statement: Statement, run: () => A): A {
+    const isOfRows = prepared.columns.length > 0 || changingRows.has(prepared.keyword)
+    if (!isOfRows || (!this.undoesLargeResults && statement.seen?.code === undefined)) return run()
     const control = (action: string): void => {
       if (prepared.mayWrite) this.#controlSavepoint(action)
     }
     control("savepoint")
     try {
-      return super.rows(prepared, statement, budget)
+      return run()
     } catch (error) {
       this.isUndone = this.failure(error, 0).reason === "Limit"
       if (this.isUndone) control("rollback to")

@@ -180,6 +180,43 @@ describe("a deferred transaction", { tags: "slow" }, () => {
     { ...single, databases: { shop: { statementBytesMax: "1MiB" } } }
   )
 
+  shopTest(
+    "takes the lock for a change of the schema that finds nothing to do",
+    Effect.fn(function*({ shop }) {
+      const tx = yield* beginDeferred(shop)
+      yield* tx.run("drop table if exists report")
+      const other = yield* Effect.forkChild(shop.run("create table report (v)"))
+      yield* Effect.all([Effect.delay(tx.run(order, ["own"]), 1000), tx.commit, Fiber.join(other)])
+      assert.deepEqual(yield* shop.all("select * from report"), [])
+    }),
+    single
+  )
+
+  shopTest(
+    "keeps no row of a statement that fails at too large a value",
+    Effect.fn(function*({ shop }) {
+      yield* shop.migrate("create table docs (v); insert into docs values ('a'), (hex(zeroblob(9e6)))")
+      const tx = yield* beginDeferred(shop)
+      assert.propertyVal(yield* Effect.flip(tx.run("update docs set v = v || v")), "reason", "Limit")
+      yield* tx.commit
+      assert.deepEqual(yield* shop.all("select v from docs limit 1"), [{ v: "a" }])
+    }),
+    { ...single, databases: { shop: { recordsChanges: false } } }
+  )
+
+  shopTest(
+    "goes on reading without the lock after too large a statement",
+    Effect.fn(function*({ shop }) {
+      const tx = yield* beginDeferred(shop)
+      yield* count(tx)
+      assert.propertyVal(yield* Effect.flip(tx.get(`select '${"x".repeat(2e6)}'`)), "_tag", "TooLarge")
+      assert.strictEqual(yield* count(tx), 0)
+      yield* atOnce(shop.run(order, ["other"]))
+      assert.strictEqual(yield* count(tx), 0)
+    }),
+    { ...single, databases: { shop: { statementBytesMax: "1MiB" } } }
+  )
+
   for (const [what, item] of [["value", "zeroblob(1e8)"], ["statement", `'${"x".repeat(2e6)}'`]]) {
     shopTest(
       `keeps the lock after too large a ${what}`,
