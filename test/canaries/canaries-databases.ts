@@ -75,14 +75,13 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /Forgery/
   },
   {
-    ...simulated,
-    clients: "databases/deposing",
+    ...tested("layers/sql/server/DatabaseLeader"),
     id: "DB13",
     bug: "a deposed leader answers the reads of a transaction without a quorum",
     file: "src/layers/sql/server/LeaderEvents.ts",
     find: "Effect.isSuccess(node.confirm)",
     replace: "Effect.succeed(true)",
-    property: /Linearizability/
+    property: /doesn't come from a deposed leader/
   },
   {
     ...tested("layers/sql/server/DatabaseLeader"),

@@ -72,7 +72,7 @@ export type Check =
   | {
     readonly caughtBy: "simulation"
     readonly property: RegExp
-    readonly clients?: "coordination" | "machines" | "holds" | "databases" | "databases/deposing" | `programs/${string}`
+    readonly clients?: "coordination" | "machines" | "holds" | "databases" | `programs/${string}`
   }
   /** Breadth-first search of a small cluster within a named bound. */
   | { readonly caughtBy: "model"; readonly property: RegExp; readonly bound: string }

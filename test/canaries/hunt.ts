@@ -23,8 +23,9 @@ export interface Report {
 
 type Found = Pick<Report, "runs" | "findings">
 
-const detailOf = (errors: ReadonlyArray<{ readonly name?: string; readonly message: string }>): string =>
-  errors.map(({ message, name }) => `${name ?? "Error"}: ${message.split("\n")[0]}`).join("; ")
+/** A test that fails with a plain value, as after `Effect.flip`, has no message. */
+const detailOf = (errors: ReadonlyArray<{ readonly name?: string; readonly message?: string }>): string =>
+  errors.map(({ message = "", name }) => `${name ?? "Error"}: ${message.split("\n")[0]}`).join("; ")
 
 const findingsOf = (module: TestModule): ReadonlyArray<Finding> => [
   // A file that cannot be loaded has run no tests.

@@ -4,7 +4,7 @@
  */
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { coordination } from "./coordination.ts"
-import { deposing, overrides, withDatabases } from "./databases.ts"
+import { overrides, withDatabases } from "./databases.ts"
 import { holds } from "./holds.ts"
 import { machines, singleKeys } from "./workload.ts"
 
@@ -31,9 +31,8 @@ export const hunt = (
     : options.clients === "holds"
     ? holds
     : singleKeys
-  const changed = options.clients === "databases/deposing" ? deposing : overrides
-  const { failure, runs } = options.clients?.startsWith("databases") === true
-    ? withDatabases((clients) => Simulation.hunt(clients, { seeds, overrides: changed, shrink: false }))
+  const { failure, runs } = options.clients === "databases"
+    ? withDatabases((clients) => Simulation.hunt(clients, { seeds, overrides, shrink: false }))
     : Simulation.hunt(workload, { seeds, shrink: false })
   if (failure === undefined) return { runs }
   const { detail, property, seed } = failure
