@@ -192,7 +192,7 @@ describe("a snapshot that is due during a large transaction", () => {
 
   it.effect.each([["a reader delays the checkpoint", false, 3], ["the transaction is slow", true, 30]] as const)(
     "waits no longer than its limit if %s",
-    ([_, isChanging, seconds]) =>
+    ([, isChanging, seconds]) =>
       Effect.gen(function*() {
         const { machine, takenSoon } = yield* due(64)
         assert.deepStrictEqual(yield* takenSoon, [])
