@@ -26,18 +26,12 @@ export interface LiveServer {
   readonly takeErrors: () => ReadonlyArray<string>
 }
 
-/**
- * The first index of a new cluster's log, which starts that high before the first command
- * (`domain/Bootstrap.ts`).
- */
-const firstIndexMin = 2 ** 16
-
+/** Waits until the server leads and appends no more. Its last own entry begins the timeline. */
 const led = (node: RaftNode.RaftNode["Service"]) =>
   node.status.pipe(
     Effect.repeat({
-      until: ({ commitIndex, lastApplied, lastLogIndex, role }) =>
-        role === "Leader" && commitIndex > firstIndexMin && commitIndex === lastLogIndex &&
-        lastApplied === lastLogIndex,
+      until: ({ lastApplied, lastLogIndex, role, timeline }) =>
+        role === "Leader" && timeline !== undefined && lastApplied === lastLogIndex,
       schedule: Schedule.spaced(5)
     }),
     Effect.timeoutOrElse({
