@@ -68,7 +68,7 @@ export interface Transaction extends Statements<never> {
  * @category models
  * @since 0.2.0
  */
-export interface OpenTransaction extends Transaction {
+export interface OpenTransaction extends Transaction, AsyncDisposable {
   /** Rejects with the reason `Conflict` if it lost the lock, and others changed what it read. */
   readonly commit: () => Promise<void>
   /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
@@ -99,9 +99,7 @@ export interface Database extends Statements<Reading & Abortable> {
    * Waits for the write lock, and begins a transaction. It is not run again after a conflict. With
    * `deferred`, it reads a snapshot, and takes the lock at its first write. Disposal rolls back.
    */
-  readonly begin: (
-    options?: { readonly deferred?: boolean | undefined } & Abortable
-  ) => Promise<OpenTransaction & AsyncDisposable>
+  readonly begin: (options?: { readonly deferred?: boolean | undefined } & Abortable) => Promise<OpenTransaction>
   /**
    * Delivers the changed rows of a table in order, without gaps or repeats, beginning with the
    * writes after this call. It throws `Compacted` if changes would be missing.

@@ -41,7 +41,7 @@ class Connection implements Kysely.DatabaseConnection {
   readonly config: TitanDialectConfig
   /** The attempt that `transaction` has begun, and will commit. */
   lent: Transaction | undefined
-  open: OpenTransaction | undefined
+  open: Omit<OpenTransaction, keyof AsyncDisposable> | undefined
   #savepoints: Array<Savepoint & { readonly name: string }> = []
 
   constructor(config: TitanDialectConfig) {
