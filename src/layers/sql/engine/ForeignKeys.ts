@@ -69,12 +69,14 @@ export const refuseAdded = (before: Violations, after: Violations): void => {
     if (!isNew(table) || goneMismatches-- === 0) throw error
   }
   const known = new Map(before.counted.map((one) => [keyOf(one), one.rows]))
-  const gone = before.counted.filter(({ parent, table }) => isGone(table) || isGone(parent)).map(({ rows }) => rows)
+  const mayBe = (old: string, name: string): boolean => folded(old) === folded(name) || (isGone(old) && isNew(name))
+  const unclaimed = [...before.counted]
   for (const one of after.counted) {
     const { parent, rows, table } = one
     // SQLite could not count the violations of a table with a mismatch.
     if (rows <= (known.get(keyOf(one)) ?? 0) || before.mismatches.has(folded(table))) continue
-    if (!(isNew(table) || isNew(parent)) || !gone.includes(rows)) throw missingRow(table, parent)
-    gone.splice(gone.indexOf(rows), 1)
+    const at = unclaimed.findIndex((old) => old.rows === rows && mayBe(old.table, table) && mayBe(old.parent, parent))
+    if (at < 0) throw missingRow(table, parent)
+    unclaimed.splice(at, 1)
   }
 }

@@ -52,7 +52,10 @@ const checkReferringRows = (connection: Connection, table: string): void => {
   }
 }
 
-/** The last step of `RowImport.ts` answers for the rows of the earlier steps too. */
+/**
+ * The last step of `RowImport.ts` answers for the rows of the earlier steps too. Released clients
+ * mark it only by this statement. Other migrations end with a script, or with a step that has `seen`.
+ */
 const endsRowImport = (statements: Work["statements"]): boolean => {
   const last = statements.at(-1)
   return last?.sql === "select 1" && last.isScript !== true && last.seen === undefined

@@ -6,9 +6,11 @@ import * as Stream from "effect/Stream"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
+import * as Access from "../../../../src/layers/sql/client/Access.ts"
 import * as Imports from "../../../../src/layers/sql/client/Imports.ts"
+import * as Writes from "../../../../src/layers/sql/client/Writes.ts"
 import { directory } from "../../../cli/titan.ts"
-import { order, type Shop, shopTest } from "../shopCluster.ts"
+import { order, type Shop, shopTest, upTo } from "../shopCluster.ts"
 
 const single = { size: 1 }
 
@@ -91,6 +93,47 @@ describe("an import with violated foreign keys", () => {
         ["create table wrong (v references kid (note))", "foreign key mismatch"]
       ] as const
       for (const [script, message] of cases) assert.include((yield* Effect.flip(shop.migrate(script))).message, message)
+    }),
+    single
+  )
+
+  shopTest(
+    "warns of at most 20 tables, and imports all",
+    Effect.fnUntraced(function*(given) {
+      const children = upTo(21).map((i) => `create table t${i} (v references parent); insert into t${i} values (7)`)
+      const { rows, warnings } = yield* load(given, `create table parent (k primary key); ${children.join(";")}`)
+      assert.deepStrictEqual([warnings.length, rows], [20, 21])
+    }),
+    single
+  )
+
+  shopTest(
+    "fails the last step of a row import, but no migration that ends like it",
+    Effect.fnUntraced(function*(given) {
+      yield* load(given, orphans)
+      yield* given.shop.migrate("select 1")
+      yield* given.shop.migrate("select 1", [{ sql: "select 1" }])
+      const access = Access.make(given.cluster.client, "shop")
+      const lastStep = Writes.send(access, [{ sql: "select 1", values: [] }], { isMigration: true })
+      assert.include((yield* Effect.flip(lastStep)).message, "a row of child refers")
+    }),
+    single
+  )
+
+  shopTest(
+    "doesn't let a dropped table excuse the violations of another foreign key",
+    Effect.fnUntraced(function*(given) {
+      const { shop } = given
+      yield* load(given, orphans)
+      yield* shop.migrate(`create table users (id primary key); insert into users values (1), (2);
+        create table posts (author references users); insert into posts values (1), (2)`)
+      const cases = [
+        ["alter table users rename to accounts; delete from accounts", "a row of posts refers"],
+        ["alter table posts rename to notes; delete from users", "a row of notes refers"]
+      ] as const
+      for (const [script, message] of cases) {
+        assert.include((yield* Effect.flip(shop.migrate(`drop table child; ${script}`))).message, message)
+      }
     }),
     single
   )
