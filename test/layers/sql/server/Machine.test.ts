@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
+import { beginDeferred } from "../../../../src/layers/sql/client/Transactions.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { machinePrefix } from "../../../../src/layers/sql/model/Limits.ts"
 import { encodeCommand } from "../../../../src/layers/sql/model/Messages.ts"
@@ -11,7 +12,7 @@ import { emptyPart, parts } from "../../../../src/layers/sql/pages/ChangedPages.
 import * as NamedRequests from "../../../../src/services/machine/NamedRequests.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { as, outcomeOf } from "../../coordination/programs.ts"
-import { start } from "../../kv/rights/limited.ts"
+import { clientOf, holderOf, start } from "../../kv/rights/limited.ts"
 
 const migrations = { "001": "create table orders (item text)" }
 const order = "insert into orders values ('tea')"
@@ -83,4 +84,17 @@ it.effect("no program can put pages into the log", () =>
         yield* Effect.ignore(client.propose(NamedRequests.encode(`${machinePrefix}shop`, command)))
       }
       assert.deepEqual(yield* Database.make(client, "shop").all("select * from orders"), [])
+    }))))
+
+it.effect("a deferred transaction goes on reading without the lock after a write that its token forbids", () =>
+  Effect.flatMap(started, ({ cluster }) =>
+    whileTimePasses(Effect.gen(function*() {
+      const { client } = yield* clientOf(cluster, () => ({ ...holderOf("reports", "database:shop"), role: "read" }))
+      const tx = yield* beginDeferred(Database.make(client, "shop"))
+      const rows = tx.all("select * from orders")
+      assert.isEmpty(yield* rows)
+      assert.strictEqual(yield* outcomeOf(tx.run(order)), "Unauthorized")
+      assert.isEmpty(yield* rows)
+      yield* Database.make(cluster.client, "shop").run(order)
+      assert.isEmpty(yield* rows)
     }))))
