@@ -122,8 +122,10 @@ describe("the end of a job releases no lock", () => {
     await advance("15 seconds")
     assert.strictEqual(await holders(titan), 0)
   })
+})
 
-  it("that other code holds, even if that code runs in the async context of a finished step", async () => {
+describe("the end of a job", () => {
+  it("keeps a lock that other code took in the async context of a finished step", async () => {
     const { advance, jobs, titan } = await start()
     let inStep = AsyncLocalStorage.snapshot()
     void jobs.work(async (_, job) => {
