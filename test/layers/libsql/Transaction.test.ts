@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import { LibsqlError } from "../../../src/layers/libsql/Errors.ts"
 import type { Step } from "../../../src/layers/libsql/Requests.ts"
 import type { Stream } from "../../../src/layers/libsql/Stream.ts"
-import { snapshotLimits, statementBytes } from "../../../src/layers/sql/model/Limits.ts"
+import { definitionBytesMax, snapshotLimits, statementBytes } from "../../../src/layers/sql/model/Limits.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { insert, transaction } from "./hrana.ts"
 import { execute, start } from "./simulated.ts"
@@ -71,7 +71,11 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
     }))
 
-  const tooLarge = [`${insert(3)} returning zeroblob(1e8)`, "insert into t (v) values (zeroblob(1e8))"]
+  const tooLarge = [
+    `${insert(3)} returning zeroblob(1e8)`,
+    "insert into t (v) values (zeroblob(1e8))",
+    "create table copy as select zeroblob(1e8)"
+  ]
 
   for (const sql of ["commit", ...tooLarge, "pragma foreign_keys = off"]) {
     test(`keeps the lock and its temporary table after ${sql}`, ({ open, shop }) =>
@@ -95,6 +99,26 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
         assert.strictEqual(yield* last(open(), ...all), "")
       }
       assert.strictEqual(yield* last(open(), count), "1")
+    }))
+
+  test("keeps the lock after too large a definition", ({ open }) =>
+    Effect.gen(function*() {
+      const stream = open()
+      yield* last(stream, "begin immediate", insert(1))
+      const other = yield* Effect.forkChild(last(open(), insert(2)))
+      const view = `create view long as select '${"x".repeat(definitionBytesMax)}'`
+      assert.strictEqual(yield* last(stream, view), "SQLITE_TOOBIG")
+      assert.strictEqual(yield* Effect.delay(last(stream, "commit"), 100), "")
+      yield* Fiber.join(other)
+      assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
+    }))
+
+  test("keeps no row of a write that is refused for reading the clock in a check", ({ open }) =>
+    Effect.gen(function*() {
+      const stream = open()
+      yield* last(stream, "create table dated (v check (date(v) > 0))", "begin immediate", insert(1))
+      assert.strictEqual(yield* last(stream, "insert into dated values ('now')"), "SQLITE_AUTH")
+      assert.strictEqual(yield* last(stream, "commit", `select count(*), (${count}) from dated`), "0,1")
     }))
 
   test("goes on after too large a statement", ({ open }) =>

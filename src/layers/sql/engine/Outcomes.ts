@@ -35,7 +35,7 @@ export const forLog = (outcome: Outcome): Outcome =>
 /** Returns true if the transaction stays open, because only the statement has failed. */
 export const goesOnAfter = (failure: Failure, { isUndone, undoesLargeResults }: Transaction): boolean => {
   if (isCatchable(failure)) return true
-  return undoesLargeResults && (failure.reason === "Refused" || (failure.reason === "Limit" && isUndone))
+  return undoesLargeResults && isUndone && (failure.reason === "Refused" || failure.reason === "Limit")
 }
 
 /** Adds the hash of the rows, so that the client need not compute it. */

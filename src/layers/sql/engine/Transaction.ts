@@ -107,7 +107,7 @@ export class Transaction extends Execution {
   mayWrite = false
   /** Lets a write with too large a result fail without an effect. */
   undoesLargeResults = false
-  /** True if the latest statement has reached a limit, and has had no effect. */
+  /** True if the latest statement has not run, or was taken back at a limit or a refusal. */
   isUndone = false
   /** The time that its statements have taken. */
   spentMs = 0
@@ -139,8 +139,8 @@ export class Transaction extends Execution {
    * is too large. Only a savepoint takes them back.
    */
   protected override undoable<A>(prepared: Prepared, statement: Statement, run: () => A): A {
-    const isOfRows = prepared.columns.length > 0 || changingRows.has(prepared.keyword)
-    if (!isOfRows || (!this.undoesLargeResults && statement.seen?.code === undefined)) return run()
+    this.isUndone = false
+    if (!this.undoesLargeResults && statement.seen?.code === undefined) return run()
     const control = (action: string): void => {
       if (prepared.mayWrite) this.#controlSavepoint(action)
     }
@@ -148,7 +148,8 @@ export class Transaction extends Execution {
     try {
       return run()
     } catch (error) {
-      this.isUndone = this.failure(error, 0).reason === "Limit"
+      const { reason } = this.failure(error, 0)
+      this.isUndone = reason === "Limit" || reason === "Refused"
       if (this.isUndone) control("rollback to")
       throw error
     } finally {
@@ -219,7 +220,8 @@ export class Transaction extends Execution {
   }
 
   protected override statement(statement: Statement, budget: Budget): StatementResult {
-    this.isUndone = false
+    // A limit or a refusal can also stop a statement before it runs.
+    this.isUndone = true
     if (this.#checksKeys) this.#violations ??= findViolations(this.connection)
     if (statement.upload === undefined) return countTypes(super.statement(statement, budget), budget)
     if (!this.#isSingle || !this.#isMigration) throw new Refusal("Refused", "an import must be alone in a migration")
