@@ -113,6 +113,21 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       assert.strictEqual(yield* last(stream, "select * from t order by id"), "1,1 2,2")
     }))
 
+  for (const module of ["fts4", "fts5"]) {
+    test(`has SQLite's counters after a write to a table of ${module}`, ({ open, shop }) =>
+      Effect.gen(function*() {
+        const stream = open()
+        yield* last(stream, `create virtual table words using ${module} (v)`, "begin immediate")
+        const write = "insert into words values ('a'), ('b'), ('c')"
+        assert.strictEqual(yield* last(stream, write, "select changes(), last_insert_rowid()"), "3,3")
+        const note = "insert into t values (last_insert_rowid(), changes())"
+        assert.strictEqual(yield* last(stream, write, note, "select * from t"), "6,3")
+        yield* last(stream, "rollback")
+        yield* shop.batch([{ sql: write }, { sql: note }])
+        assert.strictEqual(yield* last(stream, "select * from t"), "3,3")
+      }))
+  }
+
   test("keeps no row of a write that is refused for reading the clock in a check", ({ open }) =>
     Effect.gen(function*() {
       const stream = open()

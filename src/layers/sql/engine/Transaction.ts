@@ -157,8 +157,14 @@ export class Transaction extends Execution {
     }
   }
 
+  /** A savepoint makes full-text tables flush their index, with inserts that change the counters. */
   #controlSavepoint(action: string): void {
-    if (this.connection.database.isTransaction) this.connection.own(`${action} ${ownPrefix}`).run()
+    const { connection } = this
+    if (!connection.database.isTransaction) return
+    const { changes, lastInsertRowid } = connection.counters()
+    const after = connection.own(`${action} ${ownPrefix}`).run()
+    if (after.changes === changes && after.lastInsertRowid === lastInsertRowid) return
+    connection.setCounters(changes, lastInsertRowid)
   }
 
   protected override isWrite({ mayWrite }: Prepared): boolean {
@@ -194,6 +200,8 @@ export class Transaction extends Execution {
   #checkCounters({ all, own }: Calls): void {
     const { connection } = this
     if (all.has("total_changes")) throw new Refusal("Refused", totalChanges)
+    // The recorder's triggers would make SQLite flush full-text tables inside the statement.
+    for (const action of ["savepoint", "release"]) this.#controlSavepoint(action)
     const { lastInsertRowid } = connection.counters()
     if (own.has("last_insert_rowid") && lastInsertRowid === 0n && this.#stream === undefined) {
       throw new Refusal("Refused", `${onlyInTransaction("last_insert_rowid()")}, after its insert`)
