@@ -187,7 +187,11 @@ export class Transaction {
   /** Runs the first statements at the leader. */
   write(given: Statements): Running {
     if (this.#steps !== undefined) return this.#underLock(this.#steps, this.#together(given))
-    const locked = Effect.catchIf(this.lock(given), ({ _tag }) => _tag !== "LibsqlError", (error) => this.abort(error))
+    const locked = Effect.catchIf(
+      this.lock(given),
+      ({ _tag }) => _tag !== "LibsqlError" && _tag !== "TooLarge",
+      (error) => this.abort(error)
+    )
     return Effect.tap(locked, ({ results }) => {
       // A statement that SQLite can't compile takes no lock.
       const hasRun = results.length > 0 || this.#steps?.isWrite === true

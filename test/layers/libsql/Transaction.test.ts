@@ -101,6 +101,17 @@ describe("the transaction of a stream", { tags: "slow" }, () => {
       assert.strictEqual(yield* last(open(), count), "1")
     }))
 
+  test("keeps its snapshot after too large a first write", ({ open }) =>
+    Effect.gen(function*() {
+      const stream = open()
+      yield* last(stream, "begin", count)
+      for (const v of [1, 2]) {
+        assert.strictEqual(yield* last(stream, `delete from t -- ${"x".repeat(statementBytes.max)}`), "SQLITE_TOOBIG")
+        yield* last(open(), insert(v))
+        assert.strictEqual(yield* last(stream, count), "0")
+      }
+    }))
+
   test("keeps the lock after too large a definition", ({ open }) =>
     Effect.gen(function*() {
       const stream = open()

@@ -262,6 +262,13 @@ export class OpenTransaction {
     return this.#updateRowids(succeeded - results.length, results) ? outcome : conflict
   }
 
+  /** Fails if the servers refuse statements for their size. Otherwise they only compile them. */
+  #checkSize(given: ReadonlyArray<Statement>): Effect.Effect<unknown, SqlFailure> {
+    const statements = given.map((one) => ({ ...one, isDescribed: true }))
+    const sent = this.#access.run({ work: encodeWork({ ...this.#circumstances, statements }) }, "shared")
+    return Effect.catchIf(sent, ({ _tag }) => _tag !== "TooLarge", () => Effect.void)
+  }
+
   /** Runs the steps that the leader lacks, in as many requests as they need, and then `end`. */
   readonly #send = Effect.fnUntraced(function*(this: OpenTransaction, end: End) {
     this.#losses = 0
@@ -275,6 +282,10 @@ export class OpenTransaction {
       const count = piece.to + (piece.isLast ? added.length : 0)
       const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
       if (this.#connection !== undefined && this.#turn !== undefined) yield* this.#connection.keep(this.#turn)
+      // SQLite refuses too large a statement before it looks at the snapshot, and no retry would help.
+      if (outcome._tag === "Conflict" && !piece.isLast && added.length > 0 && endBytes > repeatedBytes) {
+        yield* this.#checkSize(added)
+      }
       if (outcome._tag === "Again") attempt++
       else if (piece.isLast || outcome._tag !== "Open") return outcome
       else if (outcome.failure !== undefined) break
@@ -331,7 +342,9 @@ export class OpenTransaction {
       reads?.isEager === true ? this.#sendAfterSnapshot(end, reads) : this.#send(end),
       (cause) => end._tag === "Statements" && cause.reasons.every(hasNotRun) ? this.#goOn(reads) : this.release
     )
-    return reads?.closeBefore(sent) ?? sent
+    if (reads?.isEager !== true) return reads?.closeBefore(sent) ?? sent
+    // After a refusal, the transaction still needs its snapshot.
+    return Effect.onExit(sent, () => this.isReading ? Effect.void : reads.closeBefore(Effect.void))
   }
 
   /** A refused request leaves a transaction as it was: with its lock, or reading without one. */

@@ -31,9 +31,10 @@ export const isSetting = ({ seen }: Step): boolean => seen.digest === undefined 
 
 const conflict: Outcome = { _tag: "Conflict" }
 
-const ask = (access: Access, reads: Reads): Reading<Extract<Outcome, { readonly _tag: "Read" }>> =>
+/** `Again` means that the leader has no snapshot for them. A refusal leaves the snapshot open. */
+const ask = (access: Access, reads: Reads): Reading<Extract<Outcome, { readonly _tag: "Read" | "Again" }>> =>
   reads.statements.length > statementsMax ? Effect.undefined : access.ask({ _tag: "Reads", ...reads }).pipe(
-    Effect.map((outcome) => outcome._tag === "Read" ? outcome : undefined),
+    Effect.map((outcome) => outcome._tag === "Read" || outcome._tag === "Again" ? outcome : undefined),
     Effect.catchTag(["Malformed", "TooLarge"], () => Effect.undefined)
   )
 
@@ -52,9 +53,10 @@ const isAsSeen = ({ seen, statement }: Step, outcome: Outcome | undefined): bool
 export const batch = (access: Access, statements: ReadonlyArray<Statement>): Reading<ReadonlyArray<Result>> => {
   if (access.hasOneCommand === true || !statements.every(isQuery)) return Effect.undefined
   return Effect.flatMap(ask(access, { statements, repeated: 0, keeps: "Never" }), (read) => {
-    const outcomes = read?.replies.map(replies.decode) ?? []
+    if (read?._tag !== "Read") return Effect.undefined
+    const outcomes = read.replies.map(replies.decode)
     const last = outcomes.at(-1)
-    if (read === undefined || !isFinal(last)) return Effect.undefined
+    if (!isFinal(last)) return Effect.undefined
     if (last?._tag === "Failed") {
       return Effect.fail(fromFailure({ ...last, position: outcomes.length - 1 }, statements.length > 1))
     }
@@ -109,8 +111,9 @@ export class SnapshotReads {
         keeps: this.isEager ? "Always" : "IfTaken",
         ...(snapshot !== undefined && { snapshot })
       })
-      this.#snapshot = read?.snapshot
-      if (read === undefined) return snapshot === undefined ? undefined : yield* this.read(steps, statement)
+      if (read === undefined) return undefined
+      this.#snapshot = read._tag === "Read" ? read.snapshot : undefined
+      if (read._tag === "Again") return snapshot === undefined ? undefined : yield* this.read(steps, statement)
       const outcomes = read.replies.map(replies.decode)
       const isSame = earlier.every((step, i) => isAsSeen(step, outcomes[i]))
       if (!isSame && !(this.isEager && (yield* this.isCurrent))) return conflict

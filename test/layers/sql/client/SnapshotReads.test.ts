@@ -12,7 +12,7 @@ import { order, shopTest, timeOf } from "../shopCluster.ts"
 
 const single = { size: 1 }
 const sql = "select count(*) from orders"
-const count = (tx: Database.Transaction) => Effect.map(tx.execute(sql), ({ rows }) => rows[0]?.[0])
+const count = (tx: Pick<Database.Transaction, "execute">) => Effect.map(tx.execute(sql), ({ rows }) => rows[0]?.[0])
 
 describe("reads without the lock", { tags: "slow" }, () => {
   shopTest(
@@ -213,6 +213,20 @@ describe("a deferred transaction", { tags: "slow" }, () => {
       assert.strictEqual(yield* count(tx), 0)
       yield* atOnce(shop.run(order, ["other"]))
       assert.strictEqual(yield* count(tx), 0)
+    }),
+    { ...single, databases: { shop: { statementBytesMax: "1MiB" } } }
+  )
+
+  shopTest(
+    "keeps its snapshot after too large a statement that follows another's write",
+    Effect.fn(function*({ shop }) {
+      const tx = yield* beginDeferred(shop)
+      yield* count(tx)
+      yield* shop.run(order, ["other"])
+      assert.propertyVal(yield* Effect.flip(tx.run(order, ["x".repeat(2e6)])), "_tag", "TooLarge")
+      assert.strictEqual(yield* count(tx), 0)
+      assert.propertyVal(yield* Effect.flip(tx.run(order, ["x".repeat(5e5)])), "reason", "Conflict")
+      assert.strictEqual(yield* count(shop), 1)
     }),
     { ...single, databases: { shop: { statementBytesMax: "1MiB" } } }
   )
