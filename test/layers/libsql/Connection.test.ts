@@ -207,6 +207,14 @@ describe("the state of a stream", { tags: "slow" }, () => {
     assert.strictEqual(await stream.rows("select * from child"), "")
   })
 
+  it("the pragma leaves a random value that the transaction has stored and read", async () => {
+    const stream = open()
+    await stream.run("begin", "insert into t (v) values (hex(randomblob(8)))")
+    const stored = await stream.rows("select v from t")
+    await stream.run("pragma foreign_keys = off", "commit")
+    assert.strictEqual(await stream.rows("select v from t"), stored)
+  })
+
   it.each(["cascade", "set null"])("a drop that would reach other rows by %s is refused", async (action) => {
     const stream = open()
     await stream.run(...family(`on delete ${action}`))

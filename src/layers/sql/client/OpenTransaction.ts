@@ -64,6 +64,9 @@ export const sizeOf = ({ sql, values }: Statement): number =>
 
 const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefined && unrepeatable.test(statement.sql)
 
+/** Times don't count, because tools store one for each migration, and read only the names. */
+const storesRandom = ({ statement: { sql } }: Step): boolean => changesRows(sql) && /\brandom(?:blob)?\s*\(/i.test(sql)
+
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
 
 const hasNotRun = (reason: Cause.Reason<SqlFailure>): boolean =>
@@ -137,7 +140,8 @@ export class OpenTransaction {
 
   /** False if a second run of the steps is impossible, or would probably have other results. */
   get canRunAgain(): boolean {
-    return this.#isRepeatable && !this.#steps.some(mayDiffer)
+    const lastRead = this.#steps.findLastIndex(({ seen }) => seen.digest !== undefined)
+    return this.#isRepeatable && !this.#steps.some((step, i) => mayDiffer(step) || (i < lastRead && storesRandom(step)))
   }
 
   /** A statement that has failed may have ended the transaction, which only its commit reports. */
