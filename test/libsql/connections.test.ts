@@ -42,11 +42,14 @@ const contents = [
 
 const unusualReads = ["pragma user_version", "pragma table_info(note)", "select 'changes (', count(*) from note"]
 
+const extra = "select name from sqlite_schema where name = 'extra'"
+
 const read = (): string =>
-  oneOf(...contents, `select count(*) from parent where name < ${below(12)}`, oneOf(...unusualReads))
+  oneOf(...contents, `select count(*) from parent where name < ${below(12)}`, oneOf(...unusualReads, extra))
 
 const write = (): string =>
   oneOf(
+    oneOf(...conditional),
     `insert into parent (name) values (${below(12)}) returning id`,
     `insert into parent (name) values (${below(12)}), (${below(12)}) returning id`,
     `insert into child (parent) values ((select max(id) from parent) - ${below(4)}) returning id`,
@@ -60,6 +63,9 @@ const withoutForeignKeys = "pragma foreign_keys = off"
 
 /** Only Titan limits results. The file takes the lock for such a write, and changes nothing. */
 const tooLarge = `insert into parent (name) values (null) returning zeroblob(${resultBytesMax})`
+
+/** Titan takes the lock for these even if they find nothing to do, so the file does too. */
+const conditional = ["create table if not exists extra as select count(*) from parent", "drop table if exists extra"]
 
 const rare = ["insert into note values (-1)", "delete from note", tooLarge, tooLarge, withoutForeignKeys]
 
@@ -103,10 +109,9 @@ const outdated = "outdated"
 const onFile = (file: DatabaseSync, sql: string): string => {
   if (!file.isTransaction) file.exec(`pragma query_only = ${sql.endsWith("readonly")}`)
   try {
-    if (sql === tooLarge) {
-      file.exec("delete from parent where 0")
-      return "too large"
-    }
+    const isReadOnly = (): boolean => file.prepare("pragma query_only").get()?.["query_only"] === 1
+    if (sql === tooLarge || (conditional.includes(sql) && !isReadOnly())) file.exec("delete from parent where 0")
+    if (sql === tooLarge) return "too large"
     return JSON.stringify(file.prepare(sql).all().map((row) => Object.values(row)))
   } catch (error) {
     const { errcode, message } = Object(error)
