@@ -41,7 +41,7 @@ export const parts: ReadonlyArray<Part> = [
     needs: ["the git history"],
     commands: [
       ...tagged("long/seeds"),
-      simulate("--first", "151", "--seeds", "350"),
+      simulate("--first", "51", "--seeds", "450"),
       simulate("--programs", "--seeds", "300"),
       simulate("--queues", "--seeds", "300"),
       ["test/workflows/main.ts", "--api", "promise"],

@@ -29,24 +29,24 @@ describe("simulated clusters under faults", () => {
   })
 
   it(
-    "the first 150 seeds break no property, and enough happens in them",
+    "the first 50 seeds break no property, and enough happens in them",
     { tags: "long/seeds", timeout: 240_000 },
     () => {
       const coverage = noCoverage()
-      const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 150 }, (_, i) => 1 + i) })
+      const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 50 }, (_, i) => 1 + i) })
       assertHeld(hunted)
       const { faults, totals } = hunted
       // Runs in which nothing happens prove nothing.
-      assert.isAbove(totals.leaders, 300)
-      assert.isAbove(totals.committed, 5000)
-      assert.isAbove(totals.done, 5000)
-      assert.isAbove(totals.unknown, 100)
-      assert.isAbove(totals.notApplied, 1000)
+      assert.isAbove(totals.leaders, 100)
+      assert.isAbove(totals.committed, 1600)
+      assert.isAbove(totals.done, 1600)
+      assert.isAbove(totals.unknown, 30)
+      assert.isAbove(totals.notApplied, 300)
       assert.deepEqual(Swarm.kinds.filter((kind) => faults[kind] === undefined), [])
-      assert.isAbove(coverage.transactions, 200)
-      assert.isAbove(coverage.renewedLeases, 30)
-      assert.isAbove(coverage.expiredLeases, 30)
-      assert.isAbove(coverage.resumedWatches, 30)
+      assert.isAbove(coverage.transactions, 60)
+      assert.isAbove(coverage.renewedLeases, 10)
+      assert.isAbove(coverage.expiredLeases, 10)
+      assert.isAbove(coverage.resumedWatches, 10)
     }
   )
 })
