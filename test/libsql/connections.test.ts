@@ -109,8 +109,7 @@ const outdated = "outdated"
 const onFile = (file: DatabaseSync, sql: string): string => {
   if (!file.isTransaction) file.exec(`pragma query_only = ${sql.endsWith("readonly")}`)
   try {
-    const isReadOnly = (): boolean => file.prepare("pragma query_only").get()?.["query_only"] === 1
-    if (sql === tooLarge || (conditional.includes(sql) && !isReadOnly())) file.exec("delete from parent where 0")
+    if (sql === tooLarge || conditional.includes(sql)) file.exec("delete from parent where 0")
     if (sql === tooLarge) return "too large"
     return JSON.stringify(file.prepare(sql).all().map((row) => Object.values(row)))
   } catch (error) {
@@ -145,6 +144,8 @@ const interleave = Effect.fnUntraced(function*(pairs: ReadonlyArray<Pair>, hasWr
     history.push(`${pairs.indexOf(pair)}: ${sql} -> ${expected}`)
     // Titan may go on here, if the rows that the transaction has read are unchanged.
     if (expected === outdated) return yield* step(pair, "rollback")
+    // A read-only stream takes no lock, so it allows those that find nothing to do.
+    if (conditional.includes(sql) && expected.includes("readonly")) return
     // A stream compiles a write only under the lock, so its mistake is reported later.
     if (sql.includes("into missing") && pair.kind === "libSQL" && hasWriter()) return
     if (expected !== locked) yield* compare(onTitan(pair, sql), expected)
