@@ -3,14 +3,14 @@ import { Buffer } from "node:buffer"
 import { orUndefined, type Statement } from "../sql/model/Messages.ts"
 import { DatabaseSync } from "../sql/model/Sqlite.ts"
 import { codeOf, fromStatement, keywordOf, parameter } from "../sql/model/SqlText.ts"
-import { controlOf, wordsOf } from "../sql/model/StatementSplitter.ts"
+import { controlOf, savepointOf, type SavepointStatement, wordsOf } from "../sql/model/StatementSplitter.ts"
 import type { Value } from "../sql/model/Values.ts"
 import { type LibsqlError, problem } from "./Errors.ts"
 import type * as Requests from "./Requests.ts"
 
 export type Control =
   | { readonly kind: "begin" | "immediate" | "readonly" | "commit" | "rollback" }
-  | { readonly kind: "savepoint" | "release" | "rollback to"; readonly name: string }
+  | SavepointStatement
   | { readonly kind: "foreign keys"; readonly isOn?: boolean }
 
 export interface Bound {
@@ -19,7 +19,6 @@ export interface Bound {
   readonly wantsRows: boolean
 }
 
-const savepoint = /^(?:(savepoint)|(release)(?: savepoint)?|rollback(?: transaction(?: \S+)?)? to(?: savepoint)?) (.+)$/
 const foreignKeys = /^pragma (?:main \. )?foreign_keys(?: [=(] (\S+)(?: \))?)?$/
 
 export const toControl = (sql: string): Control | undefined => {
@@ -30,10 +29,8 @@ export const toControl = (sql: string): Control | undefined => {
   const kind = /^begin (?:transaction )?readonly$/.test(words) ? "readonly" : controlOf(unnamed)
   if (kind === "begin" && /^begin (?:immediate|exclusive)/.test(words)) return { kind: "immediate" }
   if (kind !== undefined) return { kind }
-  const [, begins, releases, name] = savepoint.exec(words) ?? []
-  if (name !== undefined) return { kind: begins ? "savepoint" : releases ? "release" : "rollback to", name }
   const [pragma, value] = foreignKeys.exec(words) ?? []
-  if (pragma === undefined) return undefined
+  if (pragma === undefined) return savepointOf(sql)
   return { kind: "foreign keys", ...(value !== undefined && { isOn: /^(?:on|true|yes|0*[1-9]\d*)$/.test(value) }) }
 }
 

@@ -1,6 +1,7 @@
 /** Tests the order of a transaction's calls, which promises leave to the program. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Txn from "../../../src/layers/kv/client/Txn.ts"
+import type { Transaction } from "../../../src/promise.ts"
 import { failure, payloadsOf, shopServer } from "../../layers/sql/drivers/shopServer.ts"
 
 const server = shopServer("create table t (v unique)")
@@ -124,5 +125,41 @@ describe("a transaction with promises", { tags: ["slow"] }, () => {
     assert.include((await failure(inner.rollback())).message, "savepoint")
     await outer.rollback()
     await tx.commit()
+  })
+
+  it("takes back jobs with the savepoints of SQL", async () => {
+    const emails = server.titan.queue("emails")
+    const ids = await server.shop.transaction(async (tx) => {
+      const added = []
+      for (const step of ["savepoint a", "kept", `SAVEPOINT "A"`, "dropped", "savepoint a", "release a"]) {
+        if (step.includes(" ")) await tx.run(step)
+        else added.push((await tx.add(emails, step)).id)
+      }
+      const later = await tx.savepoint()
+      await failure(tx.run("rollback to missing"))
+      await tx.run("rollback transaction to savepoint a")
+      assert.include((await failure(later.rollback())).message, "has ended this savepoint")
+      return added
+    })
+    assert.deepEqual(await payloadsOf(server.titan, "emails", ids), ["kept"])
+  })
+
+  it("says that `or rollback` has ended it", async () => {
+    const unique = "UNIQUE constraint failed: t.v"
+    const violate = async (tx: Transaction) => {
+      await tx.run(insert, [1])
+      for (let i = 0; i < 2; i++) assert.equal((await failure(tx.run(insert, [1]))).message, `not applied: ${unique}`)
+    }
+    await server.shop.transaction((short) => violate(short).then(() => short.run("delete from t")))
+    const tx = await server.shop.begin()
+    await violate(tx)
+    assert.equal((await failure(tx.run("insert or rollback into t values (1)"))).message, `not applied: ${unique}`)
+    for (const later of [() => tx.get("select 1"), () => tx.run(insert, [2]), tx.commit]) {
+      assert.equal(
+        (await failure(later())).message,
+        `not applied: an earlier statement has rolled back this transaction: ${unique}`
+      )
+    }
+    assert.isEmpty(await stored())
   })
 })

@@ -10,7 +10,8 @@ import { OutcomeUnknown } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { lockHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
-import { isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
+import { type Failure, isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
+import { savepointOf, type SavepointStatement } from "../model/StatementSplitter.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { Contention } from "./Contention.ts"
@@ -20,16 +21,25 @@ import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
 import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
 
-const ended = "this transaction has ended; await all its statements before its commit, or before its function returns"
+const ended = "this transaction has ended with a commit or a rollback; "
+  + "begin another one, or await all its statements before it ends"
 
-const takenBack = "a rollback to an earlier savepoint has taken back this one; create it again"
+const takenBack = "a rollback to an earlier savepoint, or a release, has ended this savepoint; create it again"
+
+interface Savepoint {
+  readonly name: string
+  /** Its position in the part of the store. */
+  readonly mark: number
+}
 
 class Attempt {
   readonly #steps: OpenTransaction
   readonly #store = new StorePart()
   readonly #order = new CallOrder()
-  /** The savepoints that no rollback has taken back. */
-  readonly #savepoints: Array<object> = []
+  /** The savepoints that SQLite still has, whether a statement or `savepoint` has made them. */
+  readonly #savepoints: Array<Savepoint> = []
+  /** True after a statement such as `insert or rollback` has failed. */
+  #isRolledBack = false
   #committed: Exit.Exit<void, SqlFailure> | undefined
   #isOver = false
   #toConflict = (): DatabaseError => conflict(1)
@@ -95,7 +105,26 @@ class Attempt {
     return Effect.andThen(this.#steps.release, Effect.fail(this.#toConflict()))
   }
 
+  /** After SQLite's own rollback, each later request repeats the statement that has caused it. */
+  #toError(failure: Failure): DatabaseError {
+    if (!this.#isRolledBack || failure.reason !== "Constraint") return fromFailure(failure)
+    const message = `an earlier statement has rolled back this transaction: ${failure.message}`
+    return fromFailure({ ...failure, message })
+  }
+
+  /** Does to jobs and keys what a statement does to rows. */
+  #follow({ kind, name }: SavepointStatement): void {
+    if (kind === "savepoint") return void this.#savepoints.push({ name, mark: this.#store.mark() })
+    const at = this.#savepoints.findLastIndex((one) => one.name === name)
+    const savepoint = this.#savepoints[at]
+    if (savepoint === undefined) return
+    this.#savepoints.length = kind === "release" ? at : at + 1
+    if (kind === "rollback to") this.#store.rollbackTo(savepoint.mark)
+  }
+
   #record(statement: Statement, result: StatementResult): Service.Result {
+    const control = savepointOf(statement.sql)
+    if (control !== undefined) this.#follow(control)
     const step = this.#steps.addResult(statement, result)
     // Every other insert changes the rowid, so it counts only if the program looks at it.
     return Object.defineProperty(Statements.toResult(result, 0), "lastInsertRowid", {
@@ -114,7 +143,10 @@ class Attempt {
         if (failure !== undefined) {
           // The program may go on, and then depends on this failure.
           if (outcome._tag === "Open" || isCatchable(failure)) this.#steps.add(statement, { code: failure.code })
-          return Effect.fail(fromFailure(failure))
+          const error = this.#toError(failure)
+          // Any other violation leaves the transaction open.
+          this.#isRolledBack ||= outcome._tag === "Failed" && failure.reason === "Constraint"
+          return Effect.fail(error)
         }
         const result = outcome._tag === "Open" || outcome._tag === "Done" ? outcome.results.at(-1) : undefined
         return result === undefined ? unexpected(outcome) : Effect.succeed(this.#record(statement, result))
@@ -141,22 +173,23 @@ class Attempt {
   }
 
   /** These statements have no result, so they travel with the next one. */
-  #append(sql: string): Effect.Effect<void> {
-    this.#steps.add({ sql, values: [] }, {})
-    return Effect.void
+  #append(control: SavepointStatement): void {
+    this.#steps.add({ sql: `${control.kind} ${control.name}`, values: [] }, {})
+    this.#follow(control)
   }
 
   readonly savepoint: Effect.Effect<Service.Savepoint, SqlFailure> = Effect.suspend(() =>
     this.#inOrder(() => {
-      const savepoint = { mark: this.#store.mark() }
-      const name = `savepoint_${this.#savepoints.push(savepoint)}`
-      const rollback = this.#inOrder(() => {
-        if (!this.#savepoints.includes(savepoint)) return Effect.fail(malformed(takenBack))
-        this.#savepoints.splice(this.#savepoints.indexOf(savepoint) + 1)
-        this.#store.rollbackTo(savepoint.mark)
-        return this.#append(`rollback to ${name}`)
-      })
-      return Effect.as(this.#append(`savepoint ${name}`), { rollback })
+      const at = this.#savepoints.length
+      const name = `savepoint_${at + 1}`
+      this.#append({ kind: "savepoint", name })
+      const savepoint = this.#savepoints[at]
+      const rollback = this.#inOrder(() =>
+        this.#savepoints[at] === savepoint
+          ? Effect.succeed(this.#append({ kind: "rollback to", name }))
+          : Effect.fail(malformed(takenBack))
+      )
+      return Effect.succeed({ rollback })
     })
   )
 
@@ -166,7 +199,7 @@ class Attempt {
     const wasUnconfirmed = this.#steps.isUnconfirmed
     return Effect.flatMap(this.#steps.commit(store), (outcome) => {
       if (outcome._tag === "Conflict") return this.#conflict()
-      if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
+      if (outcome._tag === "Failed") return Effect.fail(this.#toError(outcome))
       if (outcome._tag !== "StoreRefused") return outcome._tag === "Done" ? Effect.void : unexpected(outcome)
       if (!wasUnconfirmed) return storeRefusal(outcome.reply)
       // The leader checks conditions on the applied keys, which may be older than tentative rows.

@@ -1,4 +1,5 @@
 /** Splits a text into statements, by the rules of SQLite's `sqlite3_complete`. */
+import { keywordOf } from "./SqlText.ts"
 
 export interface Piece {
   /** The statement, without the comments before it and without its semicolon. */
@@ -77,4 +78,19 @@ export const wordsOf = (text: string, countMax: number): string => {
     if (words.push(token.replace(/^['"`[]([^]*).$/, "$1").toLowerCase()) >= countMax) break
   }
   return words.join(" ").replace(/(?: ;)+$/, "")
+}
+
+export interface SavepointStatement {
+  readonly kind: "savepoint" | "release" | "rollback to"
+  /** In lower case. */
+  readonly name: string
+}
+
+const savepoint = /^(?:(savepoint)|(release)(?: savepoint)?|rollback(?: transaction(?: \S+)?)? to(?: savepoint)?) (.+)$/
+
+/** Recognizes a statement that creates, releases or returns to a savepoint. */
+export const savepointOf = (sql: string): SavepointStatement | undefined => {
+  if (!/^(?:savepoint|release|rollback)$/.test(keywordOf(sql))) return undefined
+  const [, begins, releases, name] = savepoint.exec(wordsOf(sql, 8)) ?? []
+  return name === undefined ? undefined : { kind: begins ? "savepoint" : releases ? "release" : "rollback to", name }
 }
