@@ -267,7 +267,7 @@ export const send = Command.make(
       const reason = key === undefined
         ? `the job has a message ${
           JSON.stringify(message)
-        } already, or waits for it no more; --key queues up another one`
+        } already, waits for it no more, or has completed; --key queues up another one for a job that goes on`
         : `the job has had a message with the key ${JSON.stringify(key)}, or has completed`
       return yield* refused("MessageExists", reason)
     }

@@ -88,6 +88,8 @@ export const run = Effect.fnUntraced(
   function*(client: Access.Client, name: string, opened: Opened, mayOverwrite: boolean) {
     const { extensions, file, path } = opened
     const byRows = Effect.gen(function*() {
+      // A missing database takes no uploads either, and then the file is not to blame.
+      yield* Effect.mapError(Database.make(client, name).all("select 1"), ResultFormats.toFailed)
       const source = yield* RowImport.open(file, path, extensions)
       yield* LocalFile.checkQuotes(opened, path)
       return yield* new RowImport.RowImport(client, name, file, source).run(mayOverwrite)

@@ -149,7 +149,9 @@ export const load = Effect.fnUntraced(
       try: () => batches.next(),
       catch: (error) =>
         Object(error).code === "ERR_ENCODING_INVALID_ENCODED_DATA"
-          ? usageError(`${file} is no SQLite file, and is not UTF-8; unpack it, or save it as UTF-8`)
+          ? usageError(
+            `${file} is no SQLite file, and is not UTF-8; unpack it, save it as UTF-8, or import the file of its database`
+          )
           : cannotRead(file, error)
     })
     for (let next = yield* read; next.done !== true; next = yield* read) {

@@ -159,7 +159,7 @@ describe("titan queue send", () => {
       assert.deepInclude(yield* send("shipped", "other"), {
         code: 3,
         stderr:
-          "titan: not applied: the job has a message \"shipped\" already, or waits for it no more; --key queues up another one"
+          "titan: not applied: the job has a message \"shipped\" already, waits for it no more, or has completed; --key queues up another one for a job that goes on"
       })
       yield* watch.printed(/^suspended {2}a {2}until 2/m)
       assert.match((yield* titan("queue", "get", "orders", "a")).stdout, /^ +paid +message +waiting until \S+Z$/m)

@@ -94,6 +94,14 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       }
     }))
 
+  it.live("name a wrong database instead of blaming the file", () =>
+    Effect.gen(function*() {
+      const { path, url } = yield* start
+      const file = created(path("in.db"), "create virtual table f using fts5(x, content='')")
+      const { stderr } = yield* Titan.runHere(["sql", "--endpoint", url, "shopp", "--import", file])
+      assert.include(stderr, `this server has no database "shopp"`)
+    }))
+
   it.live("change nothing if a part of the file would be refused", () =>
     Effect.gen(function*() {
       const { path, sql } = yield* start
