@@ -286,7 +286,7 @@ export class OpenTransaction {
       const count = piece.to + (piece.isLast ? added.length : 0)
       const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
       if (this.#connection !== undefined && this.#turn !== undefined) yield* this.#connection.keep(this.#turn)
-      // SQLite refuses too large a statement before it looks at the snapshot, and no retry would help.
+      // SQLite refuses too large a statement before it looks at the snapshot. No retry would help.
       if (outcome._tag === "Conflict" && !piece.isLast && added.length > 0 && endBytes > repeatedBytes) {
         yield* this.#checkSize(added)
       }

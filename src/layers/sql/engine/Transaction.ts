@@ -54,7 +54,7 @@ const checkReferringRows = (connection: Connection, table: string): void => {
 
 /**
  * The last step of `RowImport.ts` answers for the rows of the earlier steps too. Released clients
- * mark it only by this statement. Other migrations end with a script, or with a step that has `seen`.
+ * mark it only by this statement. Other migrations end with a script, or a step that has `seen`.
  */
 const endsRowImport = (statements: Work["statements"]): boolean => {
   const last = statements.at(-1)
@@ -157,7 +157,7 @@ export class Transaction extends Execution {
     }
   }
 
-  /** A savepoint makes full-text tables flush their index, with inserts that change the counters. */
+  /** A savepoint makes full-text tables flush their index, which changes the counters. */
   #controlSavepoint(action: string): void {
     const { connection } = this
     if (!connection.database.isTransaction) return
