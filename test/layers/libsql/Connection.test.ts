@@ -124,14 +124,6 @@ describe("the transactions of a stream", { tags: "slow" }, () => {
     assert.strictEqual(await stored(), "1")
   })
 
-  it("a transaction that has lost the lock fails if another write has taken its rowid", async () => {
-    const stream = open()
-    await stream.run(...family("deferrable initially deferred"), "begin", insert(1), "insert into child values (2)")
-    await stream.codes("commit")
-    await open().run(insert(2), "insert into parent values (2)")
-    assert.deepStrictEqual([await stream.codes("commit"), await stored()], [["SQLITE_BUSY"], "2"])
-  })
-
   it.each([["on delete cascade", 0], ["", 1]])(
     "a rebuild on many streams ends or changes nothing: %s",
     async (action, at) => {
@@ -268,5 +260,17 @@ describe("the state of a stream", { tags: "slow" }, () => {
       const { results = [] } = await open().pipeline([...blobs, request, request])
       assert.deepStrictEqual(results.slice(4).map(codeOf), ["ok", "SQLITE_TOOBIG"])
     }
+  })
+})
+
+describe("a transaction that has lost the lock", { tags: "slow" }, () => {
+  const { open, stored } = sharedServer({ databases: { shop: { transactionIdleMs: 3000 } } })
+
+  it("fails if another write has taken its rowid", async () => {
+    const stream = open()
+    await stream.run(...family("deferrable initially deferred"), "begin", insert(1), "insert into child values (2)")
+    await stream.codes("commit")
+    await open().run(insert(2), "insert into parent values (2)")
+    assert.deepStrictEqual([await stream.codes("commit"), await stored()], [["SQLITE_BUSY"], "2"])
   })
 })

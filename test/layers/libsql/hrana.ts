@@ -132,14 +132,14 @@ export const manyRows = (count: number, columns = "n"): string =>
   `with recursive c (n) as (select 1 union all select n + 1 from c where n < ${count}) select ${columns} from c`
 
 /** Starts one server for the tests of a `describe`. Each test begins with the empty table `t`. */
-export const sharedServer = () => {
+export const sharedServer = (options?: Parameters<typeof SqlServer.start>[0]) => {
   const scope = Scope.makeUnsafe()
   let url = ""
   beforeAll(async () => {
-    url = `${(await Effect.runPromise(Scope.provide(SqlServer.start(), scope))).url}/v1/sql/shop`
+    url = `${(await Effect.runPromise(Scope.provide(SqlServer.start(options), scope))).url}/v1/sql/shop`
   })
   afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
-  const open = (options?: Options): Stream => new Stream(url, options)
+  const open = (given?: Options): Stream => new Stream(url, given)
   beforeEach(async () => {
     const drops = ["child", "parent", "t"].map((table) => `drop table if exists ${table}`)
     const answer = await open().send(transaction([...drops, "create table t (id integer primary key, v unique)"]))
