@@ -5,8 +5,7 @@ const longest = [
   "test/installed.test.ts",
   "test/docs/pages.test.ts",
   "test/chaos/chaos.test.ts",
-  "test/processes/rollingUpgrade.test.ts",
-  "test/simulation/simulation.test.ts"
+  "test/parity/scenarios.test.ts"
 ]
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Checks that stack traces name the lines in `src`, with only the files of the package.
  *
- * @module-tag slow
+ * @module-tag long/package
  */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { execFileSync, spawnSync } from "node:child_process"

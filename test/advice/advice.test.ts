@@ -51,7 +51,7 @@ describe("messages, alerts, the dashboard and the docs", () => {
       assertNone(failures)
       const depths = Array.from(suggested.values(), Stage.depthOf)
       assert.isAbove(depths.filter((depth) => depth === "executed").length, 80)
-    }), 180_000)
+    }), { tags: "long/tutorials", timeout: 180_000 })
 })
 
 describe("messages, alerts and the dashboard", () => {

@@ -12,10 +12,9 @@ import * as Workshop from "./Workshop.ts"
 /** This page replaces servers of the cluster that pages share, so it runs last. */
 const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
-/** These tutorials take longest, so CI leaves them to the long checks. */
+/** These pages take longest, so CI leaves them to the long checks. */
 const isLong = ({ path }: Pages.Page) =>
-  /^docs\/tutorials\/(?:effect-cluster|reservations|run-once|state-machine|testing|testing-faults|three-nodes)\.md$/
-    .test(path)
+  /^docs\/(?:tutorials\/(?!node\.md|steps\.md)|how-to\/(?:lost-quorum|upgrade)\.md)/.test(path)
 
 const pages = Pages.all.filter((page) => page.fences.some(Shell.isRun))
 

@@ -44,7 +44,7 @@ describe("examples/replica.ts", () => {
       yield* Effect.forEach(ids, serve)
       yield* awaitLeader
       assert.strictEqual(yield* ask("read"), "5\n")
-    }))
+    }), { tags: "long/faults" })
 
   it.each([
     ["serve n4", `serve needs one of n1, n2, n3, but got "n4".`],

@@ -18,9 +18,9 @@ export const vitest = "node_modules/vitest/vitest.mjs"
 const tests = globSync("test/**/*.test.ts", { cwd: Tools.root })
   .map((file) => ({ file, text: readFileSync(join(Tools.root, file), "utf8") }))
 
-/** Loading all files would take minutes. Tests of upgrades may get their tag from a function. */
+/** Loading all files would take minutes. */
 const filesWith = (tag: string): ReadonlyArray<string> =>
-  tag === "long/upgrades" ? [] : tests.filter(({ text }) => text.includes(tag)).map(({ file }) => file)
+  tests.filter(({ text }) => text.includes(tag)).map(({ file }) => file)
 
 const tagged = (tag: string) => [[vitest, "run", "--tags-filter", tag, ...filesWith(tag)]]
 
@@ -94,7 +94,7 @@ export const parts: ReadonlyArray<Part> = [
     about: "the types of the package and of the releases, its build, and the oldest Effect",
     commands: tagged("long/package")
   },
-  { name: "tutorials", about: "the commands of the six longest tutorials", commands: tagged("long/tutorials") },
+  { name: "tutorials", about: "the commands of the longest pages of the docs", commands: tagged("long/tutorials") },
   {
     name: "tools",
     about: "Deno, Bun, Prometheus, PostgreSQL, most pages of the dashboard in a browser, and the tools of the tests",

@@ -79,8 +79,6 @@ const check = Effect.fnUntraced(function*(rounds: ReadonlyArray<"running" | "res
   }
 })
 
-it.live("a flipped bit on a running server reaches no other one", () => check(["running"]), { tags: "slow" })
-
 it.live(
   "a flipped bit reaches no other server, with or without a restart",
   () => check(["restarted", "running", "restarted", "running", "restarted"]),

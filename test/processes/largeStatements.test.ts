@@ -53,6 +53,7 @@ const check = Effect.fnUntraced(function*(rounds: number) {
   }
 })
 
-it.live("a put succeeds after statements near each limit of size", () => check(1), { tags: "slow" })
-
-it.live("a put succeeds after many such statements", () => check(5), { tags: "long/faults", timeout: 300_000 })
+it.live("a put succeeds after statements near each limit of size", () => check(5), {
+  tags: "long/faults",
+  timeout: 300_000
+})

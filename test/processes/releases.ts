@@ -53,9 +53,6 @@ export const releases: ReadonlyArray<Release> = [
   latest
 ]
 
-/** Returns the tag of a test that upgrades from this release. */
-export const tagOf = (release: Release): string => release === latest ? "slow" : "long/upgrades"
-
 export const current: Version = { name: "this version", level: levelMax, directory: root }
 
 export const programOf = ({ directory }: Version): string => join(directory, "dist/main.js")

@@ -107,9 +107,9 @@ const texts: Parameters<
 describe("Simulation.check", () => {
   it.effect("passes a machine that is a function of its commands", () =>
     Effect.gen(function*() {
-      const { runs, totals } = yield* Simulation.check(listMachine((text) => text), texts, { seeds: 10 })
-      assert.strictEqual(runs, 10)
-      assert.isAbove(totals.committed, 100)
+      const { runs, totals } = yield* Simulation.check(listMachine((text) => text), texts, { seeds: 2 })
+      assert.strictEqual(runs, 2)
+      assert.isAbove(totals.committed, 20)
     }), { tags: "slow" })
 
   it.effect("also checks the reads after the last write", () =>

@@ -27,7 +27,10 @@ const startAndStop = (options: object) => Effect.scoped(Layer.build(Server.layer
 
 const refusalOf = (options: object) => Effect.map(Effect.flip(startAndStop(options)), ({ message }) => message)
 
-describe.each([["decorated", () => decorated], ["replaced", replaced]])("servers with %s Layers", (_, make) => {
+describe.each([
+  ["decorated", () => decorated, "long/faults"],
+  ["replaced", replaced, "slow"]
+])("servers with %s Layers", (_, make, tags) => {
   it.live("join, run every feature, redirect, give backups and restart", () =>
     Effect.gen(function*() {
       const { first, second } = yield* servers
@@ -53,7 +56,7 @@ describe.each([["decorated", () => decorated], ["replaced", replaced]])("servers
       }, Effect.scoped)
       yield* run(1)
       yield* run(2)
-    }), { tags: "slow" })
+    }), { tags })
 })
 
 describe("the options storage and transport", () => {

@@ -156,7 +156,7 @@ describe("timers", () => {
     assert.throws(() => after(Schema.Struct({ place: Schema.optionalKey(Schema.String) })), /only in part/)
   })
 
-  it("and subscriptions agree with the log under faults", { tags: "slow" }, () => {
+  it("and subscriptions agree with the log under faults", { tags: "long/seeds" }, () => {
     const { failure, totals } = Simulation.hunt(holds, { seeds: [1, 2, 3, 4, 5, 21], shrink: false })
     assert.isUndefined(failure?.detail)
     assert.isAbove(totals.done, 50)
