@@ -27,6 +27,9 @@ const scenarios = [...store, ...coordination, ...queues, ...databases, ...machin
 
 const tagsOf = (isLong = false) => ({ tags: isLong ? ["long/faults"] : [] })
 
+/** CI compares one real target with one simulated target. */
+const longTargets = new Set(["serve", "TestCluster.layer"])
+
 for (const [target, start] of Object.entries(targets)) {
   describe.each(Object.entries(setups))(`${target} with %s`, (name, options) => {
     let titan: TitanClient
@@ -39,7 +42,7 @@ for (const [target, start] of Object.entries(targets)) {
     ) {
       it(
         claim,
-        tagsOf(isLong),
+        tagsOf(isLong || longTargets.has(target)),
         async () => assert.deepStrictEqual(await run(titan), Reflect.get(except, target) ?? expected)
       )
     }

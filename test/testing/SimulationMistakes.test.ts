@@ -25,7 +25,7 @@ const tellsApart = Effect.fnUntraced(function*({ check, property }: Mistake, opt
   yield* check(true, options)
 })
 
-describe("one seed finds the mistake and passes its twin", { tags: "slow" }, () => {
+describe("one seed finds the mistake and passes its twin", { tags: "long/seeds" }, () => {
   for (const one of mistakes) it.effect(one.name, () => tellsApart(one, { firstSeed: one.seed, seeds: 1 }))
 })
 
