@@ -23,7 +23,7 @@ beforeAll(() => {
 })
 
 describe("the package", () => {
-  it("passes `publint`", async () => {
+  it("passes `publint`", { tags: "long/package" }, async () => {
     const data = new Uint8Array(tarball).buffer
     const { messages, pkg } = await publint({ pack: { tarball: data }, strict: true })
     // It warns of every fallback, because Node takes the first one. Only TypeScript reads ours.

@@ -14,7 +14,9 @@ const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
 /** These pages take longest, so CI leaves them to the long checks. */
 const isLong = ({ path }: Pages.Page) =>
-  /^docs\/(?:tutorials\/(?!node\.md|steps\.md)|how-to\/(?:lost-quorum|upgrade)\.md)/.test(path)
+  /^docs\/(?:tutorials\/(?!node\.md|steps\.md)|how-to\/(?:lost-quorum|monitor|teams|test-in-memory|upgrade)\.md)/.test(
+    path
+  )
 
 const pages = Pages.all.filter((page) => page.fences.some(Shell.isRun))
 
