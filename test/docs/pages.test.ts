@@ -12,11 +12,12 @@ import * as Workshop from "./Workshop.ts"
 /** This page replaces servers of the cluster that pages share, so it runs last. */
 const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
+const tutorialsInCi = /\/(?:node|steps)\.md$/
+const longGuides = /^docs\/how-to\/(?:lost-quorum|monitor|teams|test-in-memory|upgrade)\.md$/
+
 /** These pages take longest, so CI leaves them to the long checks. */
 const isLong = ({ path }: Pages.Page) =>
-  /^docs\/(?:tutorials\/(?!node\.md|steps\.md)|how-to\/(?:lost-quorum|monitor|teams|test-in-memory|upgrade)\.md)/.test(
-    path
-  )
+  path.startsWith("docs/tutorials/") ? !tutorialsInCi.test(path) : longGuides.test(path)
 
 const pages = Pages.all.filter((page) => page.fences.some(Shell.isRun))
 
