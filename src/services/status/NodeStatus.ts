@@ -152,6 +152,30 @@ export interface Backups {
   readonly problem?: string
 }
 
+/**
+ * The state of a server's uploads to the archive.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface Archiving {
+  /** The directory or URL of the archive. */
+  readonly location: string
+  /** The latest index that the archive can restore, as far as this server knows. */
+  readonly index?: number
+  /**
+   * How long the oldest committed entry that the archive can't restore has waited. A follower
+   * counts only from the time at which it should upload in place of its leader.
+   */
+  readonly lagMs: number
+  /** The number of failures since the last success. */
+  readonly failures: number
+  /** The cause of the latest of these failures. */
+  readonly problem?: string
+  /** The latest entries that this server has found missing, and could not upload any more. */
+  readonly gap?: { readonly afterIndex: number; readonly ageMs: number }
+}
+
 /** The fields that the core doesn't know. */
 type Around =
   | "supportedLevels"
