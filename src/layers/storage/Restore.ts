@@ -31,15 +31,16 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
 import { createHash } from "node:crypto"
 import * as Path from "node:path"
 import * as Configuration from "../../domain/Configuration.ts"
-import type { EntryId } from "../../domain/Entry.ts"
+import type { Entry, EntryId } from "../../domain/Entry.ts"
 import type { Raised } from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { firstIndexAt, lostIndicesMax, termAt } from "../../domain/Numbering.ts"
 import * as SessionContent from "../../services/node/SessionContent.ts"
-import { Storage } from "../../services/Storage.ts"
+import { Storage, type StorageError } from "../../services/Storage.ts"
 import * as RestoredId from "../wire/RestoredId.ts"
 import type { Backup } from "./BackupFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
@@ -50,6 +51,16 @@ import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
 import { refused } from "./wal/File.ts"
 import * as Segment from "./wal/Segment.ts"
+
+/** A backup, and the committed entries that follow it. Each stream is read once. */
+export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
+  readonly contentBytes?: number | undefined
+  readonly log?: {
+    readonly last: EntryId
+    /** Exactly the entries after `snapshot.last`, up to `last`. */
+    readonly entries: Stream.Stream<ReadonlyArray<Entry>, StorageError>
+  } | undefined
+}
 
 export interface Options extends LostQuorum.Options {
   readonly directory: string
