@@ -11,6 +11,7 @@ import type { StateMachine } from "./machine/Machine.ts"
 import type { RoleFor } from "./machine/RequiredRoles.ts"
 import type { Measures } from "./Measures.ts"
 import type { NodeRequests, OwnedRequests } from "./node/NodeRequests.ts"
+import type { Watching } from "./node/Observers.ts"
 import type { SnapshotFailed, Stopped, SubscriptionFailed } from "./RaftErrors.ts"
 import type { Status } from "./status/NodeStatus.ts"
 import type { SnapshotReader, StorageError } from "./Storage.ts"
@@ -48,6 +49,12 @@ export interface Service extends NodeRequests {
    * @internal
    */
   readonly changes?: unknown
+  /**
+   * The state of the core, for the archive.
+   *
+   * @internal
+   */
+  readonly watching?: Watching
   /**
    * Runs `work` while this node leads: once in each term, starting when the node has applied
    * everything that earlier leaders committed. `work` is interrupted when the node stops leading.

@@ -4,6 +4,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
 import { isUnknown } from "../../domain/Configuration.ts"
 import { isEmpty } from "../../domain/NewServer.ts"
 import * as NodeState from "../../domain/NodeState.ts"
@@ -43,6 +44,14 @@ const findOutage = (
   return isCutOff(state, leaderless) ? "this server hears no leader" : undefined
 }
 
+/** Lets work outside of the node follow its state. */
+export interface Watching {
+  readonly state: () => NodeState.NodeState
+  readonly hasTimelines: boolean
+  /** Calls `watcher` after each turn until the scope closes. It must be quick, and never throw. */
+  readonly watch: (watcher: (latest: NodeState.NodeState) => void) => Effect.Effect<void, never, Scope.Scope>
+}
+
 export const make = Effect.fnUntraced(function*(
   served: Omit<ConstructorParameters<typeof Subscriptions>[0], "outage" | "query" | "timeline" | "run">,
   machine: StateMachine["Service"],
@@ -65,6 +74,7 @@ export const make = Effect.fnUntraced(function*(
   const clocks = new MachineClocks({ ...node, machine, levels, clock })
   const windows = new WritePacing({ ...node, requests, run })
   const comparisons = new Comparisons({ ...node, transport, hashing: machine.stateHashing })
+  const watchers = new Set<(latest: NodeState.NodeState) => void>()
   const onTurn = (latest: NodeState.NodeState, nowMs: number): void => {
     transport.useGrace?.(latest.graceMs)
     leaderless.observe(latest)
@@ -77,6 +87,16 @@ export const make = Effect.fnUntraced(function*(
     clocks.observe(latest)
     windows.observe(latest)
     comparisons.observe(latest)
+    for (const watcher of watchers) watcher(latest)
+  }
+  const watching: Watching = {
+    state: node.state,
+    hasTimelines: machine.timelines !== undefined,
+    watch: (watcher) =>
+      Effect.acquireRelease(
+        Effect.sync(() => void watchers.add(watcher)),
+        () => Effect.sync(() => watchers.delete(watcher))
+      )
   }
   return {
     clocks,
@@ -88,6 +108,7 @@ export const make = Effect.fnUntraced(function*(
     progress,
     subscriptions,
     timelines,
+    watching,
     windows,
     onTurn
   }
