@@ -1,0 +1,129 @@
+/**
+ * The committed entries that a server can upload, with the times of their commits.
+ *
+ * Compaction doesn't wait for the archive, because the archive must never delay a write or fill
+ * the disk. But a `Log` never changes, so this keeps the logs from before each compaction, in
+ * bounded memory. Followers do so too, because the leader may die before it has uploaded.
+ */
+import { type Entry, type LogIndex, sizeBytes } from "../../domain/Entry.ts"
+import * as Log from "../../domain/Log.ts"
+import type { NodeState } from "../../domain/NodeState.ts"
+import { batchLimits, keptBytesMax, logBytesMax, marksMax } from "./Limits.ts"
+import type { Content, Mark } from "./LogObject.ts"
+import { covered, type Range } from "./ObjectNames.ts"
+
+export type Observed = Pick<NodeState, "log" | "commitIndex">
+
+export interface Clocks {
+  /** Milliseconds since 1970. */
+  readonly timeMs: () => number
+  /** Monotonic milliseconds. */
+  readonly now: () => number
+}
+
+interface Source extends Range {
+  readonly log: Log.Log
+}
+
+export class CommittedLog {
+  readonly #clocks: Clocks
+  readonly #bytesMax: number
+  #state: Observed
+  #kept: Array<Source & { readonly bytes: number }> = []
+  /** Never empty. The last one has the highest index that was committed. */
+  #marks: Array<Mark & { readonly atMs: number }>
+  keptBytes = 0
+
+  constructor(state: Observed, clocks: Clocks, bytesMax = keptBytesMax) {
+    this.#state = state
+    this.#clocks = clocks
+    this.#bytesMax = bytesMax
+    this.#marks = [{ index: state.commitIndex, timeMs: clocks.timeMs(), atMs: clocks.now() }]
+  }
+
+  observe(state: Observed): void {
+    const before = this.#state
+    this.#state = state
+    if (state.log.prev.index > before.log.prev.index) this.#keep(before, state.log)
+    if (state.commitIndex > before.commitIndex) this.#mark(state.commitIndex)
+  }
+
+  #keep({ commitIndex, log }: Observed, compacted: Log.Log): void {
+    const first = Log.firstIndex(log)
+    const last = Math.min(compacted.prev.index, commitIndex)
+    if (last < first) return
+    const bytes = log.bytes - Log.countBytes(log, { from: last + 1, to: log.lastIndex })
+    this.#kept.push({ log, first, last, bytes })
+    this.keptBytes += bytes
+    // The latest one stays at any size, because the log has just held it.
+    while (this.keptBytes > this.#bytesMax && this.#kept.length > 1) this.#dropOldest()
+  }
+
+  #dropOldest(): void {
+    this.keptBytes -= this.#kept.shift()?.bytes ?? 0
+  }
+
+  #mark(index: LogIndex): void {
+    const timeMs = this.#clocks.timeMs()
+    if (this.#marks.at(-1)?.timeMs === timeMs) this.#marks.pop()
+    // An entry without its mark gets the next one, so it never appears earlier than it was.
+    if (this.#marks.length >= marksMax) this.#marks = this.#marks.filter((_, i) => i % 2 === 0)
+    this.#marks.push({ index, timeMs, atMs: this.#clocks.now() })
+  }
+
+  #sources(): ReadonlyArray<Source> {
+    const { commitIndex, log } = this.#state
+    const first = Log.firstIndex(log)
+    return commitIndex < first ? this.#kept : [...this.#kept, { log, first, last: commitIndex }]
+  }
+
+  /** The indices that `read` can return. A snapshot from the leader leaves a hole. */
+  get ranges(): ReadonlyArray<Range> {
+    return covered(this.#sources())
+  }
+
+  #batchFrom(from: LogIndex, to: LogIndex): ReadonlyArray<Entry> {
+    const source = this.#sources().find(({ first, last }) => first <= from && from <= last)
+    if (source === undefined) return []
+    const entriesMax = Math.min(batchLimits.entriesMax, Math.min(to, source.last) - from + 1)
+    return Log.entriesFrom(source.log, from, { ...batchLimits, entriesMax })
+  }
+
+  entryAt(index: LogIndex): Entry | undefined {
+    return this.#batchFrom(index, index)[0]
+  }
+
+  /** Returns the first entries of a part of `ranges`, as many as one upload takes. */
+  read({ first, last }: Range): Content {
+    const batches: Array<ReadonlyArray<Entry>> = []
+    let end = first - 1
+    for (let bytes = 0; bytes < logBytesMax;) {
+      const batch = this.#batchFrom(end + 1, last)
+      if (batch.length === 0) break
+      batches.push(batch)
+      end += batch.length
+      for (const entry of batch) bytes += sizeBytes(entry)
+    }
+    const within = this.#marks.filter(({ index }) => index >= first && index < end)
+    const { timeMs = this.#clocks.timeMs() } = this.#marks.find(({ index }) => index >= end) ?? {}
+    return { batches, marks: [...within, { index: end, timeMs }] }
+  }
+
+  /** Returns the last index that was committed at least `ageMs` ago, or 0. */
+  indexOfAge(ageMs: number): LogIndex {
+    const byMs = this.#clocks.now() - ageMs
+    return this.#marks.findLast(({ atMs }) => atMs <= byMs)?.index ?? 0
+  }
+
+  /** Returns how long ago the entry after `index` was committed, or 0 if it is not. */
+  ageAfter(index: LogIndex): number {
+    const mark = this.#marks.find((one) => one.index > index)
+    return mark === undefined ? 0 : this.#clocks.now() - mark.atMs
+  }
+
+  /** Frees the memory for the entries up to `index`. */
+  release(index: LogIndex): void {
+    while ((this.#kept[0]?.last ?? Infinity) <= index) this.#dropOldest()
+    this.#marks = this.#marks.filter((mark, i, all) => mark.index > index || i === all.length - 1)
+  }
+}

@@ -1,0 +1,48 @@
+/** The pace and the sizes of uploads to an archive. */
+
+/** The shortest time between two uploads of the leader. Each is a request that S3 charges for. */
+export const uploadEveryMs = 800
+
+/**
+ * A follower looks at the archive this often, and uploads entries that have waited this long. Its
+ * leader may have no archive, or be unable to reach it.
+ */
+export const followerEveryMs = 60_000
+
+/** The same patience for a base, whose upload can take the leader long. */
+export const followerBaseMs = 3_600_000
+
+/** A follower looks this often while it keeps many entries, so that it can release them. */
+export const releaseEveryMs = 5000
+
+/** A server that uploads lists the archive this often, and deletes what has expired. */
+export const expireEveryMs = 3_600_000
+
+/** The longest pauses after failed uploads. Each attempt at a base may take a snapshot. */
+export const retryMsMax = 10_000
+export const baseRetryMsMax = 600_000
+
+/** The time that a stopping server spends on its last entries. */
+export const stopMsMax = 2000
+
+/** The memory for entries that the log has dropped and the archive may lack. */
+export const keptBytesMax = 128 << 20
+
+/** Beyond this number of marks, a server drops every second one. */
+export const marksMax = 1 << 16
+
+/** The entries that a server encodes without a pause, and those of one upload. */
+export const batchLimits = { entriesMax: 4096, bytesMax: 1 << 20 }
+export const logBytesMax = 8 << 20
+
+/** Logs below this size are merged, `mergedCount` at a time, and at most `mergesMax` times. */
+export const smallLogBytes = 256 << 10
+export const mergedCount = 60
+export const mergesMax = 2
+
+/**
+ * A base shortens a restore once this much log follows the latest one, or half of its size if that
+ * is more. The pause limits the number of bases under heavy load.
+ */
+export const logBytesPerBase = 256 << 20
+export const baseEveryMsMin = 600_000
