@@ -1,6 +1,7 @@
 /** The rules and errors that all layers of the archive share. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
 import { ArchiveError } from "../../services/Archive.ts"
 
 export const failed = (message: string): ArchiveError => new ArchiveError({ reason: "Failed", message })
@@ -44,3 +45,32 @@ export const sized = <E>(
       Stream.concat(Stream.fromEffectDrain(Effect.suspend(() => seen === sizeBytes ? Effect.void : wrongSize())))
     )
   }))
+
+/** Copies a stream of exactly `sizeBytes` into parts of `partBytes`. The last one may be shorter. */
+export const inParts = <E>(
+  bytes: Stream.Stream<Uint8Array, E>,
+  sizeBytes: number,
+  partBytes: number
+): Stream.Stream<Buffer<ArrayBuffer>, E> =>
+  Stream.suspend(() => {
+    let left = sizeBytes
+    let part: Buffer<ArrayBuffer> | undefined
+    let filled = 0
+    function* add(piece: Uint8Array): Generator<Buffer<ArrayBuffer>> {
+      for (let at = 0; at < piece.length;) {
+        part ??= Buffer.allocUnsafe(Math.min(partBytes, left))
+        const taken = piece.subarray(at, at + part.length - filled)
+        part.set(taken, filled)
+        at += taken.length
+        filled += taken.length
+        if (filled < part.length) return
+        const full = part
+        part = undefined
+        left -= filled
+        filled = 0
+        yield full
+      }
+    }
+    // One part at a time, so that a large piece is not copied at once.
+    return Stream.flatMap(bytes, (piece) => Stream.fromIteratorSucceed(add(piece), 1))
+  })

@@ -13,12 +13,11 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Stream from "effect/Stream"
-import { readdir, rm, stat, statfs } from "node:fs/promises"
+import { readdir, rm } from "node:fs/promises"
 import * as Path from "node:path"
-import { type Identity, StorageError } from "../../services/Storage.ts"
-import { byteSize } from "../../services/text/Wording.ts"
+import type { Identity, StorageError } from "../../services/Storage.ts"
 import * as BackupFile from "./BackupFile.ts"
-import { logRoomBytes } from "./Limits.ts"
+import * as DiskRoom from "./DiskRoom.ts"
 import { makeDirectory } from "./wal/File.ts"
 
 export interface Options {
@@ -103,23 +102,6 @@ export const prune = Effect.fnUntraced(function*(options: Options, good: Verifie
   for (const { path } of [...files.filter(({ isPartial }) => isPartial), ...surplus]) yield* remove(path)
 }, (pruning, options) => abandonable(pruning, options))
 
-/** Fails if the backup doesn't fit, or would take the room that the server needs for its data. */
-const checkRoom = Effect.fnUntraced(function*({ dataDirectory, directory }: Options, sizeBytes: number) {
-  const [{ bavail, blocks, bsize }, here, data] = yield* BackupFile.attempt(
-    "examine",
-    directory,
-    () => Promise.all([statfs(directory), stat(directory), stat(dataDirectory)])
-  )
-  const reserved = here.dev === data.dev ? 2 * sizeBytes + Math.min(logRoomBytes, blocks * bsize / 10) : 0
-  // Some network file systems report no size.
-  if (blocks === 0 || sizeBytes + reserved <= bavail * bsize) return
-  const forData = reserved === 0 ? "" : `, and the data directory on the same disk needs ${byteSize(reserved)}`
-  const message = `${directory} has ${byteSize(bavail * bsize)} free, but the backup has ${
-    byteSize(sizeBytes)
-  }${forData}. Free space, or keep fewer backups`
-  return yield* new StorageError({ reason: "DiskFull", path: directory, message })
-})
-
 /** Writes the next backup, and reads it back. Leaves no file if it fails. */
 export const add = Effect.fnUntraced(function*<E>(
   options: Options,
@@ -127,7 +109,14 @@ export const add = Effect.fnUntraced(function*<E>(
   bytes: Stream.Stream<Uint8Array, E>
 ): Effect.fn.Return<Verified, E | StorageError> {
   const [latest] = yield* list(options)
-  yield* checkRoom(options, sizeBytes)
+  const snapshotRoomBytes = Effect.succeed(2 * sizeBytes)
+  yield* DiskRoom.check({
+    ...options,
+    sizeBytes,
+    snapshotRoomBytes,
+    subject: "the backup",
+    advice: "keep fewer backups"
+  })
   const timeMs = yield* Clock.currentTimeMillis
   const parts = [options.identity.nodeId, formatTime(timeMs), diskOf(options), (latest?.number ?? 0) + 1]
   const path = Path.join(options.directory, `titan-${parts.join("-")}.snapshot`)

@@ -1,0 +1,111 @@
+/** Reads the address of a bucket and its credentials from `s3://…` and the variables `AWS_*`. */
+import * as Redacted from "effect/Redacted"
+import { listed } from "../../../services/text/Wording.ts"
+
+export type Environment = Readonly<Record<string, string | undefined>>
+
+export interface Credentials {
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  readonly sessionToken?: string
+}
+
+export interface Bucket {
+  /** `s3://bucket/prefix`, without a final `/`. */
+  readonly location: string
+  readonly name: string
+  /** The beginning of all keys. It is empty or ends with `/`. */
+  readonly prefix: string
+  /** The URL of the bucket, without a final `/`. */
+  readonly url: string
+  readonly region: string
+  readonly credentials: Redacted.Redacted<Credentials>
+}
+
+/** S3 allows keys of 1024 bytes, and the names of objects need some of them. */
+const prefixBytesMax = 700
+
+const required = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] as const
+
+/** Returns the first variable that is set. A value from a file often ends with a line break. */
+const first = (env: Environment, ...names: ReadonlyArray<string>): { name: string; value: string } | undefined =>
+  names.map((name) => ({ name, value: env[name]?.trim() ?? "" })).find(({ value }) => value !== "")
+
+/** As in the AWS CLI, the prefix is taken literally, so `%20` is not a space. */
+const parseLocation = (location: string): Pick<Bucket, "location" | "name" | "prefix"> | string => {
+  const [, name = "", path = ""] = /^s3:\/\/([^/]*)\/?(.*)$/is.exec(location) ?? []
+  if (name.includes("@") || (name.includes(":") && path.includes("@"))) {
+    return `the URL of the archive contains credentials. Remove them, and set ${listed(required)}`
+  }
+  if (name === "") return "the URL of the archive names no bucket. Write it as s3://BUCKET/PREFIX"
+  if (location.includes("?")) {
+    return "the URL of the archive has a query. Remove it, and set credentials, region and endpoint in the variables AWS_*"
+  }
+  if (!/^[a-z0-9][\w.-]{1,254}$/i.test(name)) {
+    return "the URL of the archive has an invalid name of a bucket. Write it as s3://BUCKET/PREFIX, and set " +
+      "AWS_ENDPOINT_URL for a server other than AWS"
+  }
+  const folder = path.replace(/\/+$/, "")
+  // URLs and many servers normalize such paths, so the objects would get other keys.
+  if (folder !== "" && folder.split("/").some((part) => /^\.{0,2}$|[\p{Cc}\p{Cs}]/u.test(part))) {
+    return "the prefix of the archive has a control character, or a part that is empty, \".\" or \"..\". Choose another"
+  }
+  if (new TextEncoder().encode(folder).length > prefixBytesMax) {
+    return `the prefix of the archive has more than ${prefixBytesMax} bytes. Choose a shorter one`
+  }
+  return folder === ""
+    ? { location: `s3://${name}`, name, prefix: "" }
+    : { location: `s3://${name}/${folder}`, name, prefix: `${folder}/` }
+}
+
+const parseCredentials = (env: Environment): Credentials | string => {
+  const [key, secret, token] = [...required, "AWS_SESSION_TOKEN"].map((name) => first(env, name))
+  if (key === undefined || secret === undefined) {
+    const missing = required.filter((name) => first(env, name) === undefined)
+    return `an archive in S3 needs credentials. Set ${listed(missing)}; profiles and instance roles are not read`
+  }
+  // These two are sent in headers, and Node's error for an invalid header would print them.
+  const invalid = [key, token].find((one) => one !== undefined && !/^[!-~]+$/.test(one.value))
+  if (invalid !== undefined) return `${invalid.name} contains a space or a character outside of ASCII. Correct it`
+  return { accessKeyId: key.value, secretAccessKey: secret.value, ...token && { sessionToken: token.value } }
+}
+
+/** AWS's certificates cover one label before `s3`, so other names go into the path. */
+const urlAtAws = (name: string, region: string): string => {
+  const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`
+  return /^[a-z0-9-]{1,63}$/.test(name) ? `https://${name}.${host}` : `https://${host}/${name}`
+}
+
+/** Returns the bucket, or the reason why there is none. The reason never repeats a value. */
+export const parse = (location: string, env: Environment): Bucket | string => {
+  const place = parseLocation(location)
+  if (typeof place === "string") return place
+  const credentials = parseCredentials(env)
+  if (typeof credentials === "string") return credentials
+  const { name: variable, value: region } = first(env, "AWS_REGION", "AWS_DEFAULT_REGION") ?? { value: "us-east-1" }
+  if (!/^[\w-]{1,63}$/.test(region)) return `${variable} is not the name of a region. Set it to one such as eu-west-1`
+  const bucket = { ...place, region, credentials: Redacted.make(credentials) }
+  const endpoint = first(env, "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
+  if (endpoint === undefined) return { ...bucket, url: urlAtAws(place.name, region) }
+  const url = URL.parse(endpoint.value)
+  if (endpoint.value.includes("@")) {
+    return `${endpoint.name} contains credentials. Remove them, and set ${listed(required)}`
+  }
+  if (url === null || !/^https?:$/.test(url.protocol) || url.search !== "" || url.hash !== "") {
+    return `${endpoint.name} is not the URL of a server. Write it as https://HOST or http://HOST:PORT`
+  }
+  return { ...bucket, url: `${url.origin}${url.pathname.replace(/\/+$/, "")}/${place.name}` }
+}
+
+/** Escapes all but the unreserved characters of RFC 3986, as the signature does. */
+const escape = (text: string): string =>
+  encodeURIComponent(text).replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
+
+export type Query = Readonly<Record<string, string>>
+
+/** Returns the URL of an object, or without a name that of the bucket. */
+export const urlOf = ({ prefix, url }: Bucket, name: string | undefined, query: Query = {}): URL => {
+  const path = name === undefined ? "" : `/${(prefix + name).split("/").map(escape).join("/")}`
+  const search = Object.entries(query).map(([key, value]) => `${key}=${escape(value)}`).join("&")
+  return new URL(`${url}${path}${search === "" ? "" : `?${search}`}`)
+}

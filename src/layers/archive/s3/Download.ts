@@ -1,0 +1,52 @@
+/** Reads an object, and goes on at the same byte after a connection breaks. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import * as Failure from "./Failure.ts"
+import * as Requests from "./Requests.ts"
+
+export const stream = (requests: Requests.Requests, name: string): Stream.Stream<Uint8Array, Failure.Failure> =>
+  Stream.unwrap(Effect.map(Effect.scope, (outer) => {
+    let at = 0
+    let sizeBytes: number | undefined
+    let etag: string | undefined
+    let scope = Scope.forkUnsafe(outer)
+
+    const connect = Effect.gen(function*() {
+      // Another server may replace the object, and the halves of two objects must not be joined.
+      const headers = at === 0 ? {} : { range: `bytes=${at}-`, ...etag !== undefined && { "if-match": etag } }
+      const answer = yield* requests.open({ method: "GET", name, headers })
+      if (at === 0) {
+        etag = answer.headers.etag
+        sizeBytes = Number(answer.headers["content-length"])
+      } else if (answer.headers.etag !== etag || answer.headers["content-range"]?.startsWith(`bytes ${at}-`) !== true) {
+        return yield* Effect.fail(Failure.permanent(`the download broke at byte ${at} and can't be resumed. Try again`))
+      }
+      return yield* Stream.toPull(answer.body)
+    })
+    let pull: Effect.Success<typeof connect> | undefined
+
+    const attempt = Effect.gen(function*() {
+      pull ??= yield* Scope.provide(connect, scope)
+      const pieces = yield* pull
+      for (const { length } of pieces) at += length
+      return pieces
+    })
+
+    /** The attempts count from the last progress, so a long download survives many breaks. */
+    const next = (attempts: number): typeof attempt =>
+      Effect.catch(
+        attempt,
+        (failure) =>
+          Cause.isDone(failure) || at === sizeBytes && at > 0 ? Cause.done() : Effect.gen(function*() {
+            yield* Scope.close(scope, Exit.void)
+            scope = Scope.forkUnsafe(outer)
+            pull = undefined
+            yield* Requests.backOff(failure, attempts)
+            return yield* next(attempts + 1)
+          })
+      )
+    return Stream.fromPull(Effect.succeed(next(1)))
+  }))

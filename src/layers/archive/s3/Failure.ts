@@ -1,0 +1,87 @@
+/** Explains why a request to S3 has failed, and decides whether a retry can help. */
+import * as Redacted from "effect/Redacted"
+import type { IncomingHttpHeaders } from "node:http"
+import type { Bucket } from "./Bucket.ts"
+import * as Xml from "./Xml.ts"
+
+export interface Failure {
+  /** Says what happened and what to do. */
+  readonly problem: string
+  readonly isTransient: boolean
+  /** S3's code, such as `NoSuchKey`. */
+  readonly code?: string
+}
+
+export const permanent = (problem: string): Failure => ({ problem, isTransient: false })
+
+export const transient = (problem: string): Failure => ({ problem, isTransient: true })
+
+export const notS3 = (what: string): Failure => transient(`${what}. Check that the endpoint is an S3 server`)
+
+export const ofNetwork = ({ host }: URL, error: unknown): Failure => {
+  const { code = "", message } = error as NodeJS.ErrnoException
+  if (/CERT|UNABLE_TO_VERIFY/.test(code)) {
+    return permanent(
+      `the certificate of ${host} is not trusted (${code}). Check the endpoint, or set NODE_EXTRA_CA_CERTS`
+    )
+  }
+  const advice = code === "EPROTO"
+    ? "Check whether the endpoint uses http or https"
+    : "Check the endpoint and the network"
+  return transient(`the connection to ${host} failed (${code || message}). ${advice}`)
+}
+
+/** These codes mean a retry with any status, including the 200 of a completed upload. */
+const transientCodes: ReadonlySet<string> = new Set([
+  "InternalError",
+  "ServiceUnavailable",
+  "SlowDown",
+  "RequestTimeout",
+  "OperationAborted",
+  "IncompleteBody",
+  "BadDigest",
+  "XAmzContentSHA256Mismatch"
+])
+
+const renewToken = "Renew AWS_SESSION_TOKEN with its keys and restart, or use keys that don't expire"
+
+const adviceByCode: ReadonlyMap<string, string> = new Map([
+  ["NoSuchBucket", "Create the bucket, or correct its name"],
+  ["InvalidAccessKeyId", "Check AWS_ACCESS_KEY_ID, and AWS_SESSION_TOKEN if the key is temporary"],
+  ["SignatureDoesNotMatch", "Check AWS_SECRET_ACCESS_KEY"],
+  ["ExpiredToken", renewToken],
+  ["InvalidToken", renewToken],
+  ["RequestTimeTooSkewed", "Set the clock of this machine, which differs too much from that of S3"],
+  ["PreconditionFailed", "The object was replaced while it was being read, so try again"],
+  ["InvalidObjectState", "Restore the object from cold storage, and keep the archive in a class that can be read"]
+])
+
+const adviceByStatus = (status: number): string =>
+  status === 401 || status === 403
+    ? "Check the credentials, and allow them s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject and " +
+      "s3:AbortMultipartUpload"
+    : status >= 300 && status < 400
+    ? "Check AWS_REGION and the endpoint, because redirects are not followed"
+    : "Check the endpoint and the settings of the bucket"
+
+/** Makes a text from the server fit for one line of a log. Some servers repeat the credentials. */
+const quoted = ({ credentials }: Bucket, text: string): string =>
+  Object.values(Redacted.value(credentials))
+    .toSorted((a, b) => b.length - a.length)
+    .reduce((rest, secret) => rest.replaceAll(secret, "<redacted>"), text)
+    .replaceAll(/[\s\p{Cc}]+/gu, " ").slice(0, 300).replace(/[. ]+$/, "")
+
+export const ofAnswer = (bucket: Bucket, status: number, headers: IncomingHttpHeaders, body: string): Failure => {
+  const code = Xml.text(body, "Code") ?? ""
+  const isTransient = transientCodes.has(code) || status === 408 || status === 429 || (status >= 500 && status !== 501)
+  const region = String(headers["x-amz-bucket-region"] ?? Xml.text(body, "Region") ?? "")
+  // Some servers name their region in all errors, and accept any region in a signature.
+  const isElsewhere = (status === 301 || status === 307 || status === 400) && region !== "" && region !== bucket.region
+  const advice = adviceByCode.get(code) ?? (isTransient
+    ? "Check the S3 server, or try again later"
+    : isElsewhere
+    ? `Set AWS_REGION to ${quoted(bucket, region)}, because the bucket is not in ${bucket.region}`
+    : adviceByStatus(status))
+  const said = quoted(bucket, [code, Xml.text(body, "Message") ?? ""].filter((part) => part !== "").join(": "))
+  return { problem: `S3 answered ${status}${said === "" ? "" : ` (${said})`}. ${advice}`, isTransient, code }
+}

@@ -1,0 +1,73 @@
+/** Stores an object with one request, or a large one in parts with bounded memory. */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import type { ArchiveError } from "../../../services/Archive.ts"
+import * as Objects from "../Objects.ts"
+import type * as Requests from "./Requests.ts"
+import * as Xml from "./Xml.ts"
+
+export type Call = <A>(request: Requests.Request, read: Requests.Read<A>) => Effect.Effect<A, ArchiveError>
+
+/** S3 requires 5 MiB for all parts but the last, and allows 10,000 parts. */
+const partBytesMin = 8 << 20
+const partsMax = 10_000
+
+export const partBytesFor = (sizeBytes: number): number => Math.max(partBytesMin, Math.ceil(sizeBytes / partsMax))
+
+const partsAtOnce = 2
+
+/** The time that a server which stops waits for the abort of an upload. */
+const abortMsMax = 2000
+
+const readEtag: Requests.Read<string> = (_, { etag }) => etag
+
+/** S3 charges for the parts of an upload until it is aborted, and lists don't show them. */
+const abort = (call: Call, name: string, uploadId: string): Effect.Effect<void> =>
+  call({ method: "DELETE", name, query: { uploadId } }, () => true).pipe(
+    Effect.timeout(abortMsMax),
+    Effect.asVoid,
+    Effect.catch(() =>
+      Effect.logWarning(
+        `the parts of ${name} may remain in the archive's bucket. Give it a lifecycle rule that aborts incomplete uploads`
+      )
+    )
+  )
+
+const putInParts = Effect.fnUntraced(
+  function*<E>(call: Call, name: string, parts: Stream.Stream<Buffer<ArrayBuffer>, E>) {
+    const uploadId = yield* Effect.acquireRelease(
+      call({ method: "POST", name, query: { uploads: "" } }, (xml) => Xml.text(xml, "UploadId")),
+      (id, exit) => Exit.isSuccess(exit) ? Effect.void : abort(call, name, id),
+      { interruptible: true }
+    )
+    const stored = yield* Stream.runCollect(Stream.mapEffect(Stream.zipWithIndex(parts), ([body, i]) =>
+      Effect.map(
+        call({ method: "PUT", name, query: { partNumber: String(i + 1), uploadId }, body }, readEtag),
+        (etag) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>${Xml.escape(etag)}</ETag></Part>`
+      ), { concurrency: partsAtOnce }))
+    const root = "CompleteMultipartUpload"
+    const body = Buffer.from(`<${root} xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${stored.join("")}</${root}>`)
+    yield* call(
+      { method: "POST", name, query: { uploadId }, headers: { "content-type": "application/xml" }, body },
+      (xml) => Xml.all(xml, `${root}Result`)[0]
+    )
+  },
+  Effect.scoped
+)
+
+/** `bytes` has exactly `sizeBytes`, or fails. The object appears only after `bytes` has ended. */
+export const put = <E>(
+  call: Call,
+  name: string,
+  sizeBytes: number,
+  bytes: Stream.Stream<Uint8Array, E>
+): Effect.Effect<void, ArchiveError | E> => {
+  const partBytes = partBytesFor(sizeBytes)
+  const parts = Objects.inParts(bytes, sizeBytes, partBytes)
+  return sizeBytes > partBytes ? putInParts(call, name, parts) : Effect.flatMap(
+    Stream.runCollect(parts),
+    ([body = Buffer.alloc(0)]) => Effect.asVoid(call({ method: "PUT", name, body }, readEtag))
+  )
+}
