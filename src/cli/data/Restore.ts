@@ -1,8 +1,7 @@
 /**
- * `titan snapshot status FILE` and `titan snapshot restore FILE`: inspect a backup, and create a
- * server of a new cluster from it. Neither talks to a server.
+ * `titan snapshot restore`: creates a server of a new cluster from a backup, or from a moment of an
+ * archive. It talks to no server.
  */
-import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Clock from "effect/Clock"
@@ -10,108 +9,29 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { resolve } from "node:path"
-import * as Levels from "../../domain/Levels.ts"
 import { termAt } from "../../domain/Numbering.ts"
-import { summarize, type Summary } from "../../layers/kv/store/Summary.ts"
+import * as ArchiveReader from "../../layers/archive/ArchiveReader.ts"
+import { formatTime } from "../../layers/archive/Periods.ts"
+import { locationOf } from "../../layers/archive/RestorePlan.ts"
 import { timelineLevel } from "../../layers/kv/v2/Messages.ts"
 import * as ClusterSettings from "../../layers/server/ClusterSettings.ts"
-import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import * as RestoreFiles from "../../layers/storage/Restore.ts"
 import { permissionProblem } from "../../layers/storage/wal/File.ts"
 import { timeText } from "../../layers/wire/RestoredId.ts"
 import { databaseOf } from "../../services/machine/MachineNames.ts"
 import { listed, shellWord } from "../../services/text/Wording.ts"
-import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
-import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
+import * as ArchivedMachines from "./ArchivedMachines.ts"
+import * as BackupSource from "./BackupSource.ts"
+import * as Moment from "./Moment.ts"
 import { toFailed } from "./SnapshotSave.ts"
-import * as WrongFileTypes from "./WrongFileTypes.ts"
 
-const file = Argument.String("FILE").pipe(
-  Argument.withDescription(
-    "A file from titan snapshot save, or a .snapshot file of a data directory; - reads standard input"
-  )
-)
-
-const print = (flags: { readonly json: boolean }, value: unknown, text: string) =>
-  Console.log(flags.json ? JSON.stringify(value) : text)
-
-/**
- * Reads the whole backup: verifies its checksum, and decodes every session and key like a server
- * that starts from it.
- */
-const examine = Effect.fnUntraced(function*(path: string, spare?: string) {
-  const name = path === "-" ? "standard input" : path
-  const beginning = yield* WrongFileTypes.readFirstBytes(path)
-  const backup = yield* Effect.mapError(BackupFile.open(path, spare), (error) => {
-    const problem = error.reason === "Corrupt" ? WrongFileTypes.describeOtherFile(beginning) : undefined
-    return problem === undefined
-      ? toFailed("standard input")(error)
-      : new CommandFailed({ exitCode: failed, message: `${name} is not a backup: ${problem}`, tag: error._tag })
-  })
-  const summary = yield* summarize(backup.content)
-  if (!("problem" in summary)) return { backup, summary }
-  return yield* new CommandFailed({
-    exitCode: failed,
-    message: `${name} is undamaged, but servers of this version cannot start from it: ${summary.problem}`,
-    tag: "Unsupported"
-  })
-})
-
-const joinIds = (ids: ReadonlyArray<string>): string => ids.length === 0 ? "none" : ids.join(", ")
-
-const summaryRows = ({ head, snapshot }: BackupFile.Backup, { keys, machines, revision, sessions }: Summary) => {
-  const { configuration, last, sizeBytes } = snapshot
-  return [
-    ["cluster", head.clusterId],
-    ["index", `${last.index}`],
-    ["term", `${last.term}`],
-    ["voters", joinIds(configuration.voters)],
-    ["learners", joinIds(configuration.learners)],
-    ...(keys === null
-      ? [["state", "of another state machine than the key-value store"]]
-      : [["keys", `${keys}`], ["revision", `${revision}`]]),
-    ...(machines === undefined ? [] : [["state machines", joinIds(machines)]]),
-    ["sessions", `${sessions}`],
-    ["bytes", `${sizeBytes}`],
-    ["taken by", head.takenBy],
-    ["checksum", "ok"]
-  ]
-}
-
-export const status = Command.make("status", { file, json: PlainFlag.json }, (flags) =>
-  Effect.gen(function*() {
-    const { backup, summary } = yield* examine(flags.file)
-    const { head, snapshot: { configuration, last, sizeBytes } } = backup
-    const { learners, voters } = configuration
-    const { level, takenBy } = head
-    const what = {
-      ...last,
-      voters,
-      learners,
-      ...summary,
-      sizeBytes,
-      takenBy,
-      level: Levels.ofMachine(level?.level),
-      checksum: "ok"
-    }
-    yield* print(
-      flags,
-      { file: flags.file, clusterId: head.clusterId, ...what },
-      Table.format(summaryRows(backup, summary))
-    )
-  }).pipe(Effect.scoped, Effect.catchTag("StorageError", (error) => Effect.fail(toFailed("standard input")(error)))))
-  .pipe(
-    Command.withDescription(
-      "Read a backup completely and describe its content. Exit code 1: the file is damaged, is not a backup, or is from a later version; the error gives the position of the damage"
-    )
-  )
-
-interface Flags {
+interface Flags extends Moment.Flags {
   readonly file: string
   readonly id: string
   readonly peers: ReadonlyArray<string>
@@ -159,65 +79,137 @@ const repetition = Effect.map(
 )
 
 /** Returns the command that restores `id` into the same cluster. */
-const commandFor = (id: string, { file, restoredAt, skipRevisions }: Flags, peers: string): string =>
+const commandFor = (id: string, source: string, { restoredAt, skipRevisions }: Flags, peers: string): string =>
   [
-    `titan snapshot restore ${shellWord(file)}`,
+    `titan snapshot restore ${source}`,
     ...(Option.isNone(restoredAt) ? [] : [`--restored-at ${timeText(restoredAt.value.getTime())}`]),
     ...(skipRevisions === RestoreFiles.skippedIndicesDefault ? [] : [`--skip-revisions ${skipRevisions}`]),
     `--id ${id} --data-dir DIR ${peers}`
   ].join(" ")
 
+type Target = Omit<RestoreFiles.Options, "levelMin">
+
+const create = (source: RestoreFiles.Source, target: Target, hasStore: boolean) =>
+  Effect.map(
+    RestoreFiles.restore(source, { ...target, levelMin: hasStore ? timelineLevel : 0 }),
+    ({ directory, identity: { clusterId }, snapshot }) => ({ directory, clusterId, index: snapshot?.last.index ?? 0 })
+  )
+
+/** The result of a restore, as the output needs it. */
+interface Restored {
+  readonly directory: string
+  readonly clusterId: string
+  readonly index: number
+  readonly hasStore: boolean
+  readonly machines: ReadonlyArray<string>
+  /** Completes "with the …". */
+  readonly state: string
+  /** The arguments that choose the same state for the other servers, and a word for them. */
+  readonly source: { readonly kind: "file" | "revision"; readonly arguments: string }
+  readonly needsReplay: boolean
+  readonly json: object
+}
+
+const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target: Target) {
+  const { backup, summary } = yield* BackupSource.examine(file, DisposableFolders.existingPart(resolve(directory)))
+  const hasStore = summary.keys !== null
+  const what = hasStore ? `${summary.keys} keys` : "state"
+  return {
+    ...yield* create(backup, target, hasStore),
+    hasStore,
+    machines: summary.machines ?? [],
+    state: `${what} that cluster ${backup.head.clusterId} had at index ${backup.snapshot.last.index}`,
+    source: { kind: "file", arguments: shellWord(file) },
+    needsReplay: false,
+    json: summary
+  } satisfies Restored
+})
+
+const fromArchive = (given: string, moment: ArchiveReader.Moment, target: Target) =>
+  BackupSource.withArchive(given, (archive) =>
+    ArchiveReader.read(
+      archive,
+      moment,
+      Effect.fnUntraced(function*(opened) {
+        const { hasStore, machines, source } = yield* ArchivedMachines.observe(opened)
+        const created = yield* create(source, target, hasStore)
+        for (const damage of opened.damage()) yield* StandardError.warn(`${damage}. The restore did not need it`)
+        const location = locationOf(archive.location, opened.history)
+        const revision = opened.log.last.index
+        const time = formatTime(opened.timeMs)
+        return {
+          ...created,
+          hasStore,
+          machines: machines(),
+          state: `state that cluster ${opened.head.clusterId} had at revision ${revision}, as of ${time}`,
+          source: { kind: "revision", arguments: `${shellWord(location)} --at-revision ${revision}` },
+          needsReplay: revision > opened.snapshot.last.index,
+          json: { machines: machines(), archive: { location, revision, time } }
+        } satisfies Restored
+      })
+    ))
+
+const describe = (restored: Restored, flags: Flags, { nodeId: id, urls }: Target): string => {
+  const { clusterId, directory, hasStore, index, machines, needsReplay, source, state } = restored
+  const others = [...urls.keys()].filter((one) => one !== id)
+  const members = Array.from(urls, ([one, url]) => `${one}=${url}`)
+  const peers = members.map((member) => `--peer ${member}`).join(" ")
+  const databases = machines.flatMap((machine) => databaseOf(machine) ?? [])
+  const given = [peers, `--data-dir ${shellWord(directory)}`, ...databases.map((name) => `--database ${name}`)]
+  const start = !hasStore || machines.length > databases.length
+    ? `Start your program as server ${id} in ${directory}, because the ${
+      source.kind === "file" ? "backup" : "archive"
+    } has the state of its own state machines. Its peers are ${members.join(" ")}`
+    : `Start ${others.length === 0 ? "it" : "them all"}: titan serve --id ${id} ${given.join(" ")}`
+  return [
+    `${id} is a server of the new cluster ${clusterId}, in ${directory}, with the ${state}. ` +
+    `Its first write gets a revision above ${index}.`,
+    "",
+    "Next:",
+    ...(others.length === 0 ? [] : [
+      `  Restore ${listed(others)} from the same ${source.kind}, each into its own directory:`,
+      ...others.map((one) => `    ${commandFor(one, source.arguments, flags, peers)}`)
+    ]),
+    `  ${start}`,
+    ...(needsReplay ? ["  At its first start, a server replays the archived log before it answers."] : []),
+    "  Give each server the other settings of the old ones too, such as those for TLS and tokens."
+  ].join("\n")
+}
+
 const restore = Effect.fnUntraced(function*(flags: Flags) {
   const { id, urls } = yield* parseCluster(flags)
+  const moment = yield* Moment.parse(flags)
+  const momentFlag = Moment.givenFlag(flags)
+  const kind = yield* BackupSource.kindOf(flags.file)
+  if (kind === "file" && momentFlag !== undefined) {
+    return yield* usageError(
+      `${momentFlag} needs an archive, because a backup has only one state. Leave it out, or name the directory or ` +
+        "s3:// location that the servers have as --archive"
+    )
+  }
   const restoredAtMs = yield* chooseTime(flags, urls.size)
   const problem = permissionProblem() ?? DisposableFolders.problem(flags.directory, "--data-dir")
   if (problem !== undefined) return yield* usageError(problem)
-  const { backup, summary } = yield* examine(flags.file, DisposableFolders.existingPart(resolve(flags.directory)))
-  const { directory, identity, snapshot } = yield* RestoreFiles.restore(backup, {
-    directory: flags.directory,
-    nodeId: id,
-    urls,
-    skippedIndices: flags.skipRevisions,
-    restoredAtMs,
-    levelMin: summary.keys === null ? 0 : timelineLevel
-  })
-  const { clusterId } = identity
-  const index = snapshot?.last.index ?? 0
-  const others = [...urls.keys()].filter((one) => one !== id)
-  const peers = Array.from(urls, ([one, url]) => `--peer ${one}=${url}`).join(" ")
-  const state = summary.keys === null ? "state" : `${summary.keys} keys`
-  const them = others.length === 0 ? "it" : "them all"
-  const databases = (summary.machines ?? []).flatMap((machine) => databaseOf(machine) ?? [])
-  const given = [peers, `--data-dir ${shellWord(directory)}`, ...databases.map((name) => `--database ${name}`)].join(
-    " "
-  )
-  const start = summary.keys === null || (summary.machines ?? []).length > databases.length
-    ? `Start your program as server ${id} in ${directory}, because the backup has the state of its own state machines. Its peers are ${
-      Array.from(urls, ([one, url]) => `${one}=${url}`).join(" ")
-    }`
-    : `Start ${them}: titan serve --id ${id} ${given}`
-  const text = [
-    `${id} is a server of the new cluster ${clusterId}, in ${directory}, with the ${state} that cluster ${backup.head.clusterId} had at index ` +
-    `${backup.snapshot.last.index}. Its first write gets a revision above ${index}.`,
-    "",
-    "Next:",
-    ...(others.length === 0
-      ? []
-      : [
-        `  Restore ${listed(others)} from the same file, each into its own directory:`,
-        ...others.map((one) => `    ${commandFor(one, flags, peers)}`)
-      ]),
-    `  ${start}`,
-    "  Give each server the other settings of the old ones too, such as those for TLS and tokens."
-  ].join("\n")
-  yield* print(flags, { directory, id, clusterId, voters: [...urls.keys()].toSorted(), index, ...summary }, text)
+  const target = { directory: flags.directory, nodeId: id, urls, skippedIndices: flags.skipRevisions, restoredAtMs }
+  const restored: Restored = kind === "archive" || momentFlag !== undefined
+    ? yield* fromArchive(flags.file, moment, target)
+    : yield* fromFile(flags, target)
+  const { clusterId, directory, index } = restored
+  const json = { directory, id, clusterId, voters: [...urls.keys()].toSorted(), index, ...restored.json }
+  yield* Console.log(flags.json ? JSON.stringify(json) : describe(restored, flags, target))
+  if (urls.size > 1 && Moment.isRelative(flags)) {
+    yield* StandardError.warn(
+      `this --at means another time on each run, so restore the other servers from ${restored.source.arguments}`
+    )
+  }
   if (restoredAtMs === undefined) yield* StandardError.warn(yield* repetition)
 })
 
 export const command = Command.make(
   "restore",
   {
-    file,
+    file: BackupSource.argument,
+    ...Moment.flags,
     directory: ServerFlags.given.directory.pipe(
       Flag.withDescription(
         "Data directory of the new server, which must not exist yet, or be empty except for hidden files (TITAN_DATA_DIR)"
@@ -251,7 +243,7 @@ export const command = Command.make(
     )
 ).pipe(
   Command.withDescription(
-    "Create a server of a new cluster from a backup. Run this for each server of the new cluster, with the same file, the same --peer flags and the same --restored-at, then start them. The new cluster refuses " +
+    "Create a server of a new cluster from a backup, or from any moment of an archive. Run this for each server of the new cluster, with the same file or --at-revision, the same --peer flags and the same --restored-at, then start them. The new cluster refuses " +
       "servers of the old one"
   ),
   Command.withExamples([{
@@ -259,5 +251,9 @@ export const command = Command.make(
       "titan snapshot restore titan.snapshot --restored-at $time --id n1 --data-dir /var/lib/titan --peer n1=http://10.0.0.1:7101 --peer n2=http://10.0.0.2:7101 --peer n3=http://10.0.0.3:7101",
     description:
       "Create the first of three servers. Run time=$(date -u +%Y-%m-%dT%H:%M:%SZ) once before, and use the same time for all three"
+  }, {
+    command:
+      "titan snapshot restore s3://bucket/titan --at 2026-12-29T14:03:07Z --id n1 --data-dir /var/lib/titan --peer n1=http://10.0.0.1:7101",
+    description: "Create a single server with the state of this time. S3 needs the usual AWS_* variables"
   }])
 )

@@ -7,6 +7,7 @@ import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"
 import * as Restore from "./Restore.ts"
 import * as SnapshotSave from "./SnapshotSave.ts"
+import * as SnapshotStatus from "./SnapshotStatus.ts"
 
 const heading = ["ENDPOINT", "INDEX", "TERM", "BYTES", "TOOK"]
 
@@ -59,5 +60,5 @@ export const command = Command.make("snapshot").pipe(
   Command.withDescription(
     "Save, inspect and restore backups; take snapshots, which servers also do by themselves as their logs grow"
   ),
-  Command.withSubcommands([SnapshotSave.command, Restore.status, Restore.command, take])
+  Command.withSubcommands([SnapshotSave.command, SnapshotStatus.command, Restore.command, take])
 )

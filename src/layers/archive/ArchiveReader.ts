@@ -26,6 +26,8 @@ import * as RestorePlan from "./RestorePlan.ts"
 export type Moment = RestorePlan.Moment
 
 export interface Opened extends Restore.Source {
+  /** Present even without entries, so that a restore doesn't depend on the choice of the base. */
+  readonly log: NonNullable<Restore.Source["log"]>
   readonly history: string
   /** A time by which the last entry was committed. */
   readonly timeMs: number
@@ -36,6 +38,12 @@ export interface Opened extends Restore.Source {
 /** Logs are downloaded ahead, up to about so many bytes and so many objects. */
 const aheadBytesMax = 32 << 20
 const aheadMax = 16
+
+/** Returns how many of these logs to download at once. */
+export const aheadFor = (logs: ReadonlyArray<LogPart>): number => {
+  const largestBytes = logs.reduce((largest, { sizeBytes }) => Math.max(largest, sizeBytes), 1)
+  return Math.min(aheadMax, Math.max(2, Math.floor(aheadBytesMax / largestBytes)))
+}
 
 /** The reader's knowledge about one history. */
 interface State {
@@ -131,8 +139,7 @@ const entriesOf = (state: State, range: Range): Stream.Stream<ReadonlyArray<Entr
     const links = Periods.chain(Periods.without(state.listing, state.damage).logs, range)
     const reached = links.at(-1)?.last ?? range.first - 1
     if (reached < range.last) return yield* unreachable(state, reached)
-    const largestBytes = links.reduce((largest, { log }) => Math.max(largest, log.sizeBytes), 1)
-    const concurrency = Math.min(aheadMax, Math.max(2, Math.floor(aheadBytesMax / largestBytes)))
+    const concurrency = aheadFor(links.map(({ log }) => log))
     const download = (link: Periods.Link) =>
       Effect.map(getLog(state, link.log), (content) => ({ last: link.last, batches: within(content, link) }))
     let first = range.first
@@ -175,7 +182,7 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
     snapshot: { ...SnapshotFormat.described(head), sizeBytes: base.sizeBytes },
     content,
     contentBytes,
-    ...(index === base.index ? {} : { log: { last: { term, index }, entries } }),
+    log: { last: { term, index }, entries },
     history: state.listing.history,
     timeMs: Math.min(timeMs, moment.timeMs ?? Infinity),
     damage: () => [...state.damage.values()]
@@ -187,6 +194,9 @@ const plan = (state: State, moment: Moment): Effect.Effect<Opened, ArchiveError>
     const before = ruledOut(state)
     return Effect.catchIf(attempt(state, moment), () => ruledOut(state) > before, () => plan(state, moment))
   })
+
+/** Returns true for an error that other bytes wouldn't change, such as a full disk. */
+const isFromDisk = (error: unknown): boolean => error instanceof StorageError && error.reason !== "Corrupt"
 
 const verifyRest = ({ unverified }: State): Effect.Effect<void, ArchiveError> =>
   unverified === undefined ? Effect.void : Stream.runDrain(unverified)
@@ -233,7 +243,7 @@ export const read = Effect.fnUntraced(function*<A, E, R>(
     const exit = yield* Effect.exit(consume(opened))
     if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
     // Damaged bytes can make the consumer fail before the checksum arrives.
-    yield* Effect.ignore(verifyRest(state))
+    if (!isFromDisk(Cause.squash(exit.cause))) yield* Effect.ignore(verifyRest(state))
     if (ruledOut(state) === before) return yield* exit
   }
 })

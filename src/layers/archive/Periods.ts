@@ -50,6 +50,12 @@ export const of = ({ bases, logs }: Listing): ReadonlyArray<Period> => {
 export const lastIndex = ({ bases, logs }: Listing): LogIndex =>
   logs.reduce((highest, { last }) => Math.max(highest, last), bases.at(-1)?.index ?? 0)
 
+/** Returns the times of the first and the last object of a history that has some. */
+export const timesOf = ({ bases, logs }: Listing): { readonly fromMs: number; readonly toMs: number } => {
+  const times = [...bases.map(({ timeMs }) => timeMs), ...logs.flatMap((log) => [log.earliestMs, log.latestMs])]
+  return { fromMs: times.reduce((a, b) => Math.min(a, b)), toMs: times.reduce((a, b) => Math.max(a, b)) }
+}
+
 /** Returns the indices between the periods and after them, up to `end`. */
 export const gaps = (periods: ReadonlyArray<Period>, end: LogIndex): ReadonlyArray<Range> =>
   periods.map(({ last }, i) => ({ first: last + 1, last: (periods[i + 1]?.first ?? end + 1) - 1 }))

@@ -18,11 +18,12 @@ export const locationOf = (location: string, history: string): string =>
 
 const notRestorable = (message: string): ArchiveError => new ArchiveError({ reason: "NotRestorable", message })
 
-export const empty = (location: string): ArchiveError =>
-  notRestorable(
-    `${location} contains no archive. Use the location that the servers have as --archive; a new archive is empty ` +
-      "until their first upload"
-  )
+const emptyText = " contains no archive. Use the location that the servers have as --archive; a new archive is " +
+  "empty until their first upload"
+
+export const empty = (location: string): ArchiveError => notRestorable(location + emptyText)
+
+export const isEmpty = ({ message }: ArchiveError): boolean => message.endsWith(emptyText)
 
 const describeMoment = ({ index, timeMs }: Moment): string =>
   timeMs !== undefined ? formatTime(timeMs) : index !== undefined ? `revision ${index}` : "the end"
@@ -62,15 +63,9 @@ const whyNot = (listings: ReadonlyArray<Listing>, { index, timeMs }: Moment): st
 const outside = (location: string, listings: ReadonlyArray<Listing>, moment: Moment, why: string): string =>
   `${location} can't restore ${describeMoment(moment)}: ${why}. It can restore:${possible(location, listings)}`
 
-/** Returns the times of the first and the last object. */
-const timesOf = ({ bases, logs }: Listing): { readonly fromMs: number; readonly toMs: number } => {
-  const times = [...bases.map(({ timeMs }) => timeMs), ...logs.flatMap((log) => [log.earliestMs, log.latestMs])]
-  return { fromMs: times.reduce((a, b) => Math.min(a, b)), toMs: times.reduce((a, b) => Math.max(a, b)) }
-}
-
 /** Returns the history that ends last, and those that overlap with it. */
 const latest = (listings: ReadonlyArray<Listing>): ReadonlyArray<Listing> => {
-  const timed = listings.map((listing) => ({ listing, ...timesOf(listing) }))
+  const timed = listings.map((listing) => ({ listing, ...Periods.timesOf(listing) }))
   const last = timed.reduce((a, b) => b.toMs > a.toMs ? b : a)
   return timed.filter(({ toMs }) => toMs >= last.fromMs).map(({ listing }) => listing)
 }

@@ -1,0 +1,72 @@
+/** Finds the state machines of a moment in an archive, without a second download. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import type { Entry } from "../../domain/Entry.ts"
+import * as Content from "../../layers/kv/store/Content.ts"
+import type { Source } from "../../layers/storage/Restore.ts"
+import * as NamedRequests from "../../services/machine/NamedRequests.ts"
+import * as NamedContent from "../../services/named-machines/NamedContent.ts"
+import * as SessionContent from "../../services/node/SessionContent.ts"
+import type { StorageError } from "../../services/Storage.ts"
+import * as BackupSource from "./BackupSource.ts"
+
+/** Ends the reading of a snapshot. */
+const enough = { _tag: "Enough" } as const
+
+/** Reads a snapshot only up to the first bytes of its first state machine. */
+const peek = Effect.fnUntraced(function*({ content, path }: Source) {
+  let names: ReadonlyArray<string> = []
+  let beginning: string | undefined
+  const store = (part: Stream.Stream<Uint8Array, StorageError | typeof enough>) =>
+    Stream.runForEachWhile(part, (piece) =>
+      Effect.sync(() => {
+        beginning = (beginning ?? "") + Buffer.from(piece.subarray(0, Content.magic.length)).toString("latin1")
+        return beginning.length < Content.magic.length
+      })).pipe(Effect.andThen(Effect.fail(enough)))
+  const { isInitial } = yield* SessionContent.read(
+    content,
+    (whole) =>
+      NamedContent.read<StorageError | typeof enough>(whole, {
+        begin: (heads) => void (names = heads.map(({ name }) => name)),
+        store,
+        machine: () => Effect.void
+      })
+  ).pipe(
+    Effect.catchTag("Enough", () => Effect.succeed({ isInitial: false })),
+    Effect.catchDefect((defect) => Effect.fail(BackupSource.unsupported(path, String(Object(defect).message))))
+  )
+  return { names, hasStore: isInitial === true || beginning?.startsWith(Content.magic) === true }
+})
+
+/** Returns the name of the state machine that the entry opens, if it does. */
+const openedBy = ({ payload }: Entry): string | undefined => {
+  if (payload._tag !== "Command" || !NamedRequests.isOpening(payload.bytes)) return undefined
+  try {
+    return NamedRequests.decodeOpening(payload.bytes).name
+  } catch {
+    // Servers refuse such a command, so it opens nothing.
+    return undefined
+  }
+}
+
+/**
+ * Returns a source that notes the machines which its entries open. `machines` is complete once the
+ * entries have been read. `hasStore` is false for the state of a program without the store.
+ */
+export const observe = Effect.fnUntraced(function*(given: Source) {
+  const { hasStore, names } = yield* peek(given)
+  const machines = new Set(names)
+  const noted = (batch: ReadonlyArray<Entry>): ReadonlyArray<Entry> => {
+    for (const entry of batch) {
+      const name = openedBy(entry)
+      if (name !== undefined) machines.add(name)
+    }
+    return batch
+  }
+  const { log } = given
+  const source: Source = log === undefined || !hasStore
+    ? given
+    : { ...given, log: { ...log, entries: Stream.map(log.entries, noted) } }
+  return { source, hasStore, machines: (): ReadonlyArray<string> => [...machines] }
+})

@@ -1,0 +1,80 @@
+/** The first argument of `titan snapshot status` and `restore`: a backup or an archive. */
+import * as Argument from "effect/cli/Argument"
+import * as Effect from "effect/Effect"
+import { readdir, stat } from "node:fs/promises"
+import * as ArchiveLocation from "../../layers/archive/ArchiveLocation.ts"
+import * as RestorePlan from "../../layers/archive/RestorePlan.ts"
+import { summarize } from "../../layers/kv/store/Summary.ts"
+import * as BackupFile from "../../layers/storage/BackupFile.ts"
+import { Archive, ArchiveError } from "../../services/Archive.ts"
+import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
+import { toFailed } from "./SnapshotSave.ts"
+import * as WrongFileTypes from "./WrongFileTypes.ts"
+
+export const argument = Argument.String("FILE|LOCATION").pipe(
+  Argument.withDescription(
+    "A file from titan snapshot save, or a .snapshot file of a data directory; - reads standard input. Or an archive: its directory, or s3://BUCKET/PREFIX"
+  )
+)
+
+export const kindOf = (path: string): Effect.Effect<"archive" | "file" | "missing"> =>
+  Effect.promise(async () => {
+    if (path === "-") return "file"
+    const found = await stat(path).catch(() => undefined)
+    if (found !== undefined) return found.isDirectory() ? "archive" : "file"
+    return /^\s*(?:s3:|[a-z][a-z0-9+.-]+:\/)/i.test(path) ? "archive" : "missing"
+  })
+
+/**
+ * Reads the whole backup: verifies its checksum, and decodes every session and key like a server
+ * that starts from it.
+ */
+export const examine = Effect.fnUntraced(function*(path: string, spare?: string) {
+  const name = path === "-" ? "standard input" : path
+  const beginning = yield* WrongFileTypes.readFirstBytes(path)
+  const backup = yield* Effect.mapError(BackupFile.open(path, spare), (error) => {
+    const problem = error.reason === "Corrupt" ? WrongFileTypes.describeOtherFile(beginning) : undefined
+    return problem === undefined
+      ? toFailed("standard input")(error)
+      : new CommandFailed({ exitCode: failed, message: `${name} is not a backup: ${problem}`, tag: error._tag })
+  })
+  const summary = yield* summarize(backup.content)
+  return "problem" in summary ? yield* unsupported(name, summary.problem) : { backup, summary }
+})
+
+export const unsupported = (name: string, problem: string): CommandFailed =>
+  new CommandFailed({
+    exitCode: failed,
+    message: `${name} is undamaged, but servers of this version cannot start from it: ${problem}`,
+    tag: "Unsupported"
+  })
+
+/** Recognizes a data directory, and a directory with backups. */
+const describeOtherDirectory = async (path: string): Promise<string | undefined> => {
+  const names = await readdir(path).catch(() => [])
+  const hasSnapshots = names.some((name) => name.endsWith(".snapshot"))
+  if (!names.some((name) => name.endsWith(".wal"))) {
+    return hasSnapshots ? `${path} is a directory with backups, and no archive. Name a file in it` : undefined
+  }
+  return `${path} is the data directory of a server, and no archive. ${
+    hasSnapshots ? "Name a .snapshot file in it, or use" : "Use"
+  } titan inspect or titan recover`
+}
+
+/** Runs `use` with the archive at `location`, and converts the errors of the archive. */
+export const withArchive = Effect.fnUntraced(function*<A, E, R>(
+  location: string,
+  use: (archive: Archive["Service"]) => Effect.Effect<A, E, R>
+) {
+  const problem = ArchiveLocation.problem(location)
+  if (problem !== undefined) return yield* usageError(problem)
+  return yield* Effect.provide(Effect.flatMap(Archive, use), ArchiveLocation.layer(location)).pipe(
+    Effect.catchIf((error) => error instanceof ArchiveError, (error) =>
+      Effect.gen(function*() {
+        const other = RestorePlan.isEmpty(error)
+          ? yield* Effect.promise(() => describeOtherDirectory(location))
+          : undefined
+        return yield* new CommandFailed({ exitCode: failed, message: other ?? error.message, tag: error._tag })
+      }))
+  )
+})

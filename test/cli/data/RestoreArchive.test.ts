@@ -1,0 +1,97 @@
+/** Tests `titan snapshot restore` and `status` with an archive in a directory. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { existsSync, readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { command, type Entry } from "../../../src/domain/Entry.ts"
+import * as ArchiveDirectory from "../../../src/layers/archive/ArchiveDirectory.ts"
+import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
+import { flipped, snapshotAt, writer } from "../../layers/archive/archivedObjects.ts"
+import * as Titan from "../titan.ts"
+
+const backup = join(import.meta.dirname, "../../fixtures/server-2/000000000000004-4.snapshot")
+
+/** Returns the fixture's state as a snapshot at `index`. */
+const storeAt = (index: number): Uint8Array => {
+  const bytes = readFileSync(backup)
+  return snapshotAt(index, bytes.subarray(20 + bytes.readUInt32BE(16), -10))
+}
+
+const opening = (index: number): Entry => ({
+  index,
+  term: 1,
+  payload: command(NamedRequests.encodeOpening({ name: index < 7 ? "sql.shop" : "counter", level: 1 }))
+})
+
+/** Bases at 4 and 5. A database opens at 5 and 6, and a program's machine at 7. */
+const prepare = Effect.gen(function*() {
+  const directory = yield* Titan.directory
+  const location = join(directory, "archive")
+  const { base, log } = writer(ArchiveDirectory.make(location), "h", opening)
+  const nowMs = Date.now()
+  yield* base(4, nowMs - 3_600_000, storeAt(4))
+  const newest = join(location, yield* base(5, nowMs - 3_000_000, storeAt(5)))
+  yield* log(5, [nowMs - 3_000_000, nowMs - 1_800_000, nowMs])
+  const restore = (id: string, ...args: ReadonlyArray<string>) => {
+    const peers = ["--peer", "n1=http://127.0.0.1:1", "--peer", "n2=http://127.0.0.1:2"]
+    return Titan.runHere(["snapshot", "restore", ...args, "--id", id, "--data-dir", join(directory, id), ...peers])
+  }
+  const damage = (): void => writeFileSync(newest, flipped(readFileSync(newest)))
+  return { directory, location, restore, damage }
+})
+
+describe("an archive", () => {
+  it.live("gives all servers the same cluster with the printed command, even from another base", () =>
+    Effect.gen(function*() {
+      const { damage, location, restore } = yield* prepare
+      const first = yield* restore("n1", location, "--at", "10 minutes ago")
+      assert.include(first.stdout, `titan snapshot restore ${location}/h --at-revision 6 --id n2`, first.stderr)
+      assert.match(first.stdout, /at revision 6, as of 20.*Z\..* --database shop\n.* replays/s)
+      assert.include(first.stderr, "another time on each run")
+      damage()
+      const second = yield* restore("n2", `${location}/h`, "--at-revision", "6", "--json")
+      const { archive, clusterId, machines } = JSON.parse(second.stdout)
+      assert.include(first.stdout, `new cluster ${clusterId},`)
+      assert.deepStrictEqual([archive.revision, machines], [6, ["sql.shop"]])
+      assert.include(second.stderr, ".snapshot is damaged")
+    }))
+
+  it.live("needs the user's program if its log opens another state machine", () =>
+    Effect.gen(function*() {
+      const { location, restore } = yield* prepare
+      assert.include((yield* restore("n1", location)).stdout, "Start your program as server n1")
+    }))
+
+  it.live("has a status whose times work as --at, and exit code 1 after damage", () =>
+    Effect.gen(function*() {
+      const { damage, location, restore } = yield* prepare
+      const { code, stdout } = yield* Titan.runHere(["snapshot", "status", location, "--json"])
+      const [{ from, to }] = JSON.parse(stdout).histories[0].periods
+      assert.strictEqual(code, 0)
+      assert.include((yield* restore("n1", location, "--at", from)).stdout, `at revision 4, as of ${from}`)
+      assert.include((yield* restore("n2", location, "--at", to)).stdout, `at revision 7, as of ${to}`)
+      damage()
+      const after = yield* Titan.runHere(["snapshot", "status", location])
+      assert.strictEqual(after.code, 1)
+      assert.match(after.stdout, /\(revisions 4 to 7\)\ndamaged .*000005-\d+\.snapshot is damaged/)
+    }))
+
+  it.live("is told from other locations, and a refused restore creates nothing", () =>
+    Effect.gen(function*() {
+      const { directory, location, restore } = yield* prepare
+      const cases = [
+        [[backup, "--at-revision", "4"], 2, "--at-revision needs an archive"],
+        [[join(backup, "..")], 1, "is the data directory of a server"],
+        [[join(directory, "none"), "--at", "1s ago"], 1, "contains no archive"],
+        [["s3://key:secret@bucket/prefix"], 2, "contains credentials"],
+        [[location, "--at", "2 days ago"], 1, "(revisions 4 to 7)"]
+      ] as const
+      for (const [args, exitCode, text] of cases) {
+        const { code, stderr } = yield* restore("n1", ...args)
+        assert.include(stderr, text)
+        assert.notInclude(stderr, "secret@")
+        assert.strictEqual(code, exitCode)
+      }
+      assert.isFalse(existsSync(join(directory, "n1")))
+    }))
+})
