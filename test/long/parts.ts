@@ -82,6 +82,7 @@ export const parts: ReadonlyArray<Part> = [
   {
     name: "faults",
     about: "chaos, and other runs of real servers with faults and load",
+    needs: ["SeaweedFS"],
     commands: tagged("long/faults")
   },
   {
@@ -97,8 +98,9 @@ export const parts: ReadonlyArray<Part> = [
   { name: "tutorials", about: "the commands of the longest pages of the docs", commands: tagged("long/tutorials") },
   {
     name: "tools",
-    about: "Deno, Bun, Prometheus, PostgreSQL, most pages of the dashboard in a browser, and the tools of the tests",
-    needs: ["Deno", "Bun", "promtool", "Chromium"],
+    about:
+      "Deno, Bun, Prometheus, PostgreSQL, S3, most pages of the dashboard in a browser, and the tools of the tests",
+    needs: ["Deno", "Bun", "promtool", "Chromium", "SeaweedFS"],
     commands: tagged("long/tools")
   }
 ]

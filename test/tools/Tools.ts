@@ -12,9 +12,12 @@ export const isCi: boolean = !["", "false", "0"].includes(process.env["CI"] ?? "
 /** The folder into which `install.ts` puts packages of npm. */
 export const npmFolder = join(root, ".cache/tools")
 
+/** The environment into which `install.ts` puts packages of conda-forge. */
+export const condaFolder = join(root, ".cache/conda")
+
 export type Source =
   | { readonly from: "Debian"; readonly name: string }
-  | { readonly from: "npm"; readonly name: string; readonly version: string }
+  | { readonly from: "npm" | "conda-forge"; readonly name: string; readonly version: string }
   | { readonly from: "git" }
 
 export interface Tool {
@@ -82,6 +85,11 @@ export const all = {
   "@libsql/sqlite3": library("@libsql/sqlite3", "0.3.1"),
   "@mikro-orm/libsql": library("@mikro-orm/libsql", "7.2.16"),
   "@mikro-orm/migrations": library("@mikro-orm/migrations", "7.2.16"),
+  "SeaweedFS": {
+    find: () => [join(condaFolder, "bin/weed"), ...onPath("weed")].find((path) => existsSync(path)),
+    source: { from: "conda-forge", name: "seaweedfs", version: "4.18" },
+    isLong: true
+  },
   // A shallow clone lacks the commits of the releases.
   "the git history": {
     find: () =>

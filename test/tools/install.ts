@@ -1,8 +1,10 @@
 /**
  * `npm run test:tools [-- --long]` installs the tools that this machine lacks. It needs Debian, and
- * root or `sudo`. With `--long`, it also installs those of `npm run test:long`.
+ * root or `sudo`. With `--long`, it also installs those of `npm run test:long`, for which it needs
+ * `micromamba`.
  */
 import { spawnSync } from "node:child_process"
+import { existsSync } from "node:fs"
 import * as Tools from "./Tools.ts"
 
 const fail = (message: string, code = 1): never => {
@@ -40,6 +42,14 @@ const ofNpm = sources.flatMap((source) => source.from === "npm" ? [`${source.nam
 if (ofNpm.length > 0) {
   const options = ["--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"]
   run("npm", "install", "--prefix", Tools.npmFolder, ...options, ...ofNpm)
+}
+const ofConda = sources.flatMap((source) => source.from === "conda-forge" ? [`${source.name}=${source.version}`] : [])
+if (ofConda.length > 0) {
+  if (spawnSync("micromamba", ["--version"]).status !== 0) {
+    fail(`micromamba is missing. Install it, or put the programs of ${ofConda.join(", ")} on the PATH.`)
+  }
+  const options = ["--yes", "--quiet", "--prefix", Tools.condaFolder, "--override-channels", "--channel", "conda-forge"]
+  run("micromamba", existsSync(Tools.condaFolder) ? "install" : "create", ...options, ...ofConda)
 }
 if (sources.some(({ from }) => from === "git")) run("git", "fetch", "--unshallow")
 

@@ -45,6 +45,10 @@ export const make = (bucket: Bucket): Archive["Service"] => {
       })
     })
 
+  // SeaweedFS lists nothing if the text is the folder itself.
+  const startAfter = (folder: string, after: string): Query =>
+    after.startsWith(`${folder}/`) && after !== `${folder}/` ? { "start-after": prefix + after } : {}
+
   const objectsIn = (page: string): ReadonlyArray<Listed> =>
     Xml.all(page, "Contents").map((xml) => ({
       name: Xml.text(xml, "Key")?.slice(prefix.length) ?? "",
@@ -72,7 +76,7 @@ export const make = (bucket: Bucket): Archive["Service"] => {
     list: (folder, after = "") =>
       Stream.unwrap(Effect.as(
         Objects.checkName(folder),
-        pages(`${folder}/`, after.startsWith(`${folder}/`) ? { "start-after": prefix + after } : {}).pipe(
+        pages(`${folder}/`, startAfter(folder, after)).pipe(
           Stream.map(objectsIn),
           Stream.flattenIterable,
           Stream.filter(({ name }) => name > after && Objects.isName(name))
