@@ -337,6 +337,12 @@ export class Storage extends Context.Service<Storage, {
    * optional property.
    */
   readonly checkSnapshot?: Effect.Effect<string | undefined>
+  /**
+   * Decodes a block of entries in the snapshot of a restore (`node/ReplayContent.ts`).
+   *
+   * @internal
+   */
+  readonly decodeEntries?: (block: Uint8Array) => ReadonlyArray<Entry>
   /** Receives a snapshot that a leader has announced as `snapshot`. */
   readonly receiveSnapshot: (snapshot: Snapshot) => Effect.Effect<SnapshotWriter, StorageError, Scope.Scope>
   /** Discards a received snapshot that will not be installed. */

@@ -19,7 +19,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "FL1b",
     rule: "levels",
     bug: "a server executes commands that need a higher feature level",
-    file: "src/services/node/Applier.ts",
+    file: "src/services/node/EntryBatch.ts",
     find: "this.#isTooNew(command) ? tooNew :",
     replace: "false ? tooNew :",
     caughtBy: "tests",

@@ -128,9 +128,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "snapshot",
     bug: "a restarted server applies entries again that its snapshot contains",
     file: "src/services/node/Applier.ts",
-    find: "{ last: reader.snapshot.last, sessions: yield* decodeSessions(saved), isInitial }",
-    replace:
-      "{ last: { term: 0, index: reader.snapshot.last.index - 1 }, sessions: yield* decodeSessions(saved), isInitial }",
+    find: "{ last: reader.snapshot.last, ...yield*",
+    replace: "{ last: { term: 0, index: reader.snapshot.last.index - 1 }, ...yield*",
     caughtBy: "simulation",
     property: /^(?:entries are applied in order, each once|Liveness)/
   },

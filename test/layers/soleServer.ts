@@ -19,6 +19,7 @@ import * as Connection from "../../src/services/client/Connection.ts"
 import * as RaftClient from "../../src/services/RaftClient.ts"
 import * as RaftNode from "../../src/services/RaftNode.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
+import { Storage } from "../../src/services/Storage.ts"
 import { session, writeOf } from "../contracts/storage.ts"
 
 const segmentBytes = 1 << 14
@@ -28,15 +29,16 @@ const storageOf = (directory: string) => StorageFile.layer({ directory, clusterI
 /** Starts a server that is the only member of its cluster. `stop` stops it. */
 export const start = Effect.fnUntraced(function*(
   directory: string,
-  stateMachine: Layer.Layer<StateMachine> = Store.layer
+  stateMachine: Layer.Layer<StateMachine> = Store.layer,
+  wrap: (storage: Storage["Service"]) => Storage["Service"] = (storage) => storage
 ) {
   const scope = yield* Scope.make()
   const node = RaftNode.layer({ configuration: ofVoters(["n1"]) }).pipe(Layer.provide([
-    storageOf(directory),
+    Layer.provide(Layer.effect(Storage, Effect.map(Storage, wrap)), storageOf(directory)),
     TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" }),
     stateMachine
   ]))
-  const context = yield* Layer.buildWithScope(node, scope)
+  const context = yield* Effect.onError(Layer.buildWithScope(node, scope), () => Scope.close(scope, Exit.void))
   return { node: Context.get(context, RaftNode.RaftNode), stop: Scope.close(scope, Exit.void) }
 })
 

@@ -16,6 +16,10 @@
  * the store could not tell leases of the lost cluster from its own. So the new cluster begins with
  * the highest level (`levelMin`).
  *
+ * A restore from an archive also has the entries that follow the backup. They go into the snapshot,
+ * and the server applies them at its first start (`services/node/Replay.ts`). The beginning then
+ * depends on the last entry only, so servers may be created from different backups.
+ *
  * ```
  * DIR/restoring/*      DIR/*.snapshot    DIR/*.wal
  * some                                                 written, synced, read back
@@ -31,21 +35,23 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type * as Stream from "effect/Stream"
+import * as Stream from "effect/Stream"
 import { createHash } from "node:crypto"
 import * as Path from "node:path"
 import * as Configuration from "../../domain/Configuration.ts"
-import type { Entry, EntryId } from "../../domain/Entry.ts"
+import type { Entry, EntryId, LogIndex } from "../../domain/Entry.ts"
 import type { Raised } from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { firstIndexAt, lostIndicesMax, termAt } from "../../domain/Numbering.ts"
+import { refusing } from "../../services/machine/StartupCheck.ts"
+import * as ReplayContent from "../../services/node/ReplayContent.ts"
 import * as SessionContent from "../../services/node/SessionContent.ts"
-import { Storage, type StorageError } from "../../services/Storage.ts"
+import { Storage, StorageError } from "../../services/Storage.ts"
+import { encodeEntries } from "../wire/EntryCodec.ts"
 import * as RestoredId from "../wire/RestoredId.ts"
 import type { Backup } from "./BackupFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
 import * as LostQuorum from "./LostQuorum.ts"
-import * as SnapshotFile from "./SnapshotFile.ts"
 import * as StorageFile from "./StorageFile.ts"
 import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
@@ -104,7 +110,7 @@ const isSegment = (name: string): boolean => name.endsWith(".wal")
  * Deletes the files of an interrupted restore, and refuses a directory with any other files. One of
  * them may be the backup itself, which may have the name of a snapshot.
  */
-const clear = Effect.fnUntraced(function*(directory: string, staging: string, backup: Backup) {
+const clear = Effect.fnUntraced(function*(directory: string, staging: string, backup: Source) {
   const names = (yield* File.list(directory)).filter((name) => !isOtherFile(name))
   const isInterrupted = names.includes(Segment.restoringName) && !names.some(isSegment)
   const place = yield* File.realPath(directory)
@@ -133,20 +139,28 @@ const aheadMax = 5 * lostIndicesMax
 interface Beginning {
   readonly last: EntryId
   readonly configuration: Configuration.Configuration
-  /** Absent if it is 0. */
+  /** Absent if it is 0. A replay may raise it. */
   readonly level?: Raised
+  /** Present if entries follow the backup. */
+  readonly replay?: ReplayContent.Head
 }
 
 export const planBeginning = (
-  { snapshot }: Pick<Backup, "snapshot">,
+  { log, snapshot }: Pick<Source, "snapshot" | "log">,
   { levelMin = 0, restoredAtMs, skippedIndices, urls }: Omit<Options, "directory" | "nodeId" | "segmentBytes">
 ): Beginning => {
-  const { last: { index, term }, level } = snapshot
+  const { index, term } = log?.last ?? snapshot.last
   const present = restoredAtMs === undefined ? 0 : firstIndexAt(restoredAtMs) + aheadMax
   const last = { term, index: Math.max(index + skippedIndices, present) }
   const configuration = Configuration.ofVoters([...urls.keys()].toSorted(), urls)
-  if (level === undefined) return { last, configuration }
-  return { last, configuration, level: level.level < levelMin ? { level: levelMin, index: last.index } : level }
+  const level = ReplayContent.levelAtLeast(snapshot.level, levelMin, last.index)
+  const base = snapshot.last.index
+  return {
+    last,
+    configuration,
+    ...(level && { level }),
+    ...(index !== base && { replay: { base, last: index, levelMin } })
+  }
 }
 
 /**
@@ -154,33 +168,68 @@ export const planBeginning = (
  * servers and this time.
  */
 const deriveClusterId = (
-  { head, snapshot }: Backup,
+  { head, log, snapshot }: Source,
   { last, level }: Beginning,
   { restoredAtMs, urls }: Options
 ): string => {
   const servers = Array.from(urls, ([id, url]) => `${id}=${url}`).toSorted()
   const what = ["restored", head.clusterId, last.term, last.index, servers]
-  // Earlier versions keep the level of the backup, and the servers must agree on it.
-  const isRaised = level !== undefined && level !== snapshot.level
+  // Earlier versions keep the level of the backup, and the servers must agree on it. They
+  // restore no archives, whose backups may have different levels.
+  const isRaised = log === undefined && level !== undefined && level !== snapshot.level
   const text = JSON.stringify(isRaised ? [...what, level.level] : what)
   const hash = createHash("sha256").update(text).digest("hex").slice(0, 16)
   return restoredAtMs === undefined ? hash : RestoredId.make(restoredAtMs, hash)
 }
 
-/**
- * Writes this state, with the content of the backup, to the storage of a server. Returns the
- * problem if the content is not valid.
- */
+/** Checks and encodes the entries. The blocks are small, because a replay keeps one in memory. */
+const toBlocks = (
+  { entries, last }: NonNullable<Source["log"]>,
+  base: LogIndex
+): Stream.Stream<Uint8Array, StorageError> =>
+  Stream.suspend(() => {
+    let reached: EntryId = { index: base, term: last.term }
+    const misfit = (): StorageError =>
+      new StorageError({
+        reason: "Corrupt",
+        path: "log",
+        message:
+          `the entries to restore lead from index ${base} only to ${reached.index}, and not to entry ${last.index} of term ${last.term}. Restore an earlier moment`
+      })
+    const checked = Stream.mapEffect(entries, (batch) => {
+      for (const entry of batch) {
+        if (entry.index !== reached.index + 1 || entry.index > last.index) return Effect.fail(misfit())
+        reached = entry
+      }
+      return Effect.succeed(LostQuorum.batchesOf(batch, base))
+    })
+    const isComplete = (): boolean => reached.index === last.index && reached.term === last.term
+    return Stream.concat(
+      Stream.map(Stream.flattenIterable(checked), encodeEntries),
+      Stream.suspend(() => isComplete() ? Stream.empty : Stream.fail(misfit()))
+    )
+  })
+
+/** Returns the content of the snapshot with which the server begins. */
+export const contentOf = (
+  { content, log }: Pick<Source, "content" | "log">,
+  { level, replay }: Pick<Beginning, "level" | "replay">
+): Stream.Stream<Uint8Array, StorageError> => {
+  if (log !== undefined && replay !== undefined) return ReplayContent.write(replay, content, toBlocks(log, replay.base))
+  return level === undefined ? content : SessionContent.withLevel(content, level)
+}
+
+/** Writes this state, with the content of the source, to the storage of a server. */
 export const begin = Effect.fnUntraced(function*(
-  { content, contentBytes }: Pick<Backup, "content" | "contentBytes">,
+  source: Pick<Source, "content" | "contentBytes" | "log">,
   beginning: Beginning
 ) {
-  const { configuration, last, level } = beginning
+  const { configuration, last } = beginning
   const storage = yield* Storage
   yield* storage.recover(configuration)
-  const atLevel = level === undefined ? content : SessionContent.withLevel(content, level)
-  const snapshot = yield* SnapshotFile.copyContent(beginning, atLevel, contentBytes)
-  if (typeof snapshot === "string") return snapshot
+  if (storage.prepareSnapshot === undefined) return yield* Effect.die(new Error("a restore needs prepareSnapshot"))
+  // A storage takes content without errors, and discards it after a defect.
+  const snapshot = yield* refusing(storage.prepareSnapshot(beginning, Stream.orDie(contentOf(source, beginning))))
   yield* storage.persist({
     // Terms are used as fencing tokens, and the lost cluster may have reached later terms than its
     // backup has. Servers need not start with the same term.
@@ -188,10 +237,9 @@ export const begin = Effect.fnUntraced(function*(
     install: { snapshot, keepsLog: false },
     entries: []
   })
-  return undefined
 })
 
-const write = Effect.fnUntraced(function*(staging: string, backup: Backup, beginning: Beginning, options: Options) {
+const write = Effect.fnUntraced(function*(staging: string, backup: Source, beginning: Beginning, options: Options) {
   const { nodeId, segmentBytes } = options
   const layer = StorageFile.layer({
     directory: staging,
@@ -199,8 +247,7 @@ const write = Effect.fnUntraced(function*(staging: string, backup: Backup, begin
     nodeId,
     ...(segmentBytes === undefined ? {} : { segmentBytes })
   })
-  const problem = yield* Effect.scoped(Effect.provide(begin(backup, beginning), layer, { local: true }))
-  if (problem !== undefined) return yield* refused(backup.path, `${backup.path} could not be read: ${problem}`)
+  yield* Effect.scoped(Effect.provide(begin(backup, beginning), layer, { local: true }))
 })
 
 /** Reads the directory back as its server will. */
@@ -220,7 +267,7 @@ const verify = (staging: string, last: EntryId) =>
  * Creates the directory, and returns once it is durable. After a failure or a crash, running it
  * again completes the restore.
  */
-export const restore = Effect.fnUntraced(function*(backup: Backup, options: Options) {
+export const restore = Effect.fnUntraced(function*(backup: Source, options: Options) {
   const directory = Path.resolve(options.directory)
   const staging = Path.join(directory, Segment.restoringName)
   const beginning = planBeginning(backup, options)

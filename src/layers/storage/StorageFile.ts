@@ -33,6 +33,7 @@ import { none } from "../../domain/Snapshot.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { type Identity, type Recovered, Storage, StorageError } from "../../services/Storage.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
+import { decodeEntries } from "../wire/EntryCodec.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as DisksFile from "./DisksFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
@@ -400,6 +401,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     prepareSnapshot: (of, content) => whenRecovered(({ snapshots }) => snapshots.prepare(of, content)),
     openSnapshot: whenRecovered(({ snapshots }) => snapshots.open),
     ...(verifying === "Blocks" && { checkSnapshot: Effect.suspend(() => opened?.snapshots.check ?? Effect.undefined) }),
+    decodeEntries,
     receiveSnapshot: (snapshot) => whenRecovered(({ snapshots }) => snapshots.receive(snapshot)),
     discardSnapshot: (last) => whenRecovered(({ snapshots }) => snapshots.discard(last)),
     compact: (start) =>

@@ -29,6 +29,7 @@ import {
   Storage,
   type StorageError
 } from "../../services/Storage.ts"
+import { decodeEntries } from "../wire/EntryCodec.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import {
   type Disk,
@@ -322,6 +323,7 @@ const make = Effect.fnUntraced(function*(disk: MemoryDisk) {
     saveSnapshot,
     prepareSnapshot,
     openSnapshot,
+    decodeEntries,
     receiveSnapshot,
     discardSnapshot,
     compact

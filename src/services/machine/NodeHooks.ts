@@ -62,7 +62,8 @@ export interface NodeHooks {
    */
   readonly early?: EarlyWork
   /**
-   * Called once, when the node has restored the state and begins to run.
+   * Called when the node has restored the state and begins to run. A replay of restored entries
+   * calls it before that, with a stand-in (`node/Replay.ts`).
    *
    * @internal
    */

@@ -6,25 +6,25 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import type { Entry, EntryId, LogIndex } from "../../domain/Entry.ts"
+import type { EntryId, LogIndex } from "../../domain/Entry.ts"
 import type { RequestId } from "../../domain/Event.ts"
 import type { Raised } from "../../domain/Levels.ts"
 import * as Log from "../../domain/Log.ts"
 import type * as Numbering from "../../domain/Numbering.ts"
-import { type Admitted, type Answer, type Saved, Sessions, trimEvery } from "../../domain/Session.ts"
+import { type Saved, Sessions } from "../../domain/Session.ts"
+import type { Snapshot } from "../../domain/Snapshot.ts"
 import * as Eager from "../Eager.ts"
 import type { Handoffs } from "../Handoffs.ts"
 import * as CommandLevels from "../machine/CommandLevels.ts"
-import { isFailure, unreadable } from "../machine/Reply.ts"
+import { isFailure } from "../machine/Reply.ts"
 import { refusing } from "../machine/StartupCheck.ts"
 import { inSlices } from "../Slices.ts"
-import type { Committed } from "../StateMachine.ts"
 import type { Storage, StorageError } from "../Storage.ts"
 import { ApplyStop } from "./ApplyStop.ts"
+import { Batch, entriesMaxAfter, untilLevel } from "./EntryBatch.ts"
 import { FairReads } from "./FairReads.ts"
 import * as FeatureLevels from "./FeatureLevels.ts"
 import { LongQueries } from "./LongQueries.ts"
-import type { Outcome, PendingRequests } from "./PendingRequests.ts"
 import { answerReads, type Parts as ReadParts } from "./ReadAnswers.ts"
 import * as Renumbering from "./Renumbering.ts"
 import * as SessionContent from "./SessionContent.ts"
@@ -98,97 +98,6 @@ interface Parts extends ReadParts {
 }
 
 /**
- * The result of one entry: the position of its command in the batch, the answer of its session, or
- * `undefined` if it has none.
- */
-type Result = number | Admitted | undefined
-
-/** The position of a command that needs a higher feature level than the one in force. */
-const tooNew = -1
-
-/**
- * Collects the commands of a batch that must be executed, and the result of each entry. A retry
- * isn't executed again (rule R4). Neither is a command that needs a higher feature level than the
- * one in force: it gets the answer that servers without that level give.
- */
-class Batch {
-  readonly commands: Array<Committed> = []
-  readonly #entries: ReadonlyArray<Entry>
-  readonly #sessions: Sessions
-  readonly #isTooNew: (command: Uint8Array) => boolean
-  readonly #results: Array<Result> = []
-  readonly #answers: Array<{ readonly position: number; readonly answer: Answer }> = []
-  #executed: ReadonlyArray<Uint8Array> = []
-
-  constructor(entries: ReadonlyArray<Entry>, sessions: Sessions, isTooNew: (command: Uint8Array) => boolean) {
-    this.#entries = entries
-    this.#sessions = sessions
-    this.#isTooNew = isTooNew
-    for (const entry of entries) this.#results.push(this.#admit(entry))
-  }
-
-  #admit(entry: Entry): Result {
-    const { payload } = entry
-    switch (payload._tag) {
-      case "Command":
-        return this.#execute(entry, payload.bytes)
-      case "SessionCommand": {
-        const admitted = this.#sessions.admit(payload.sequenced, payload.timeMs)
-        if (admitted._tag === "Execute") {
-          this.#answers.push({ position: this.#execute(entry, payload.bytes), answer: admitted.answer })
-        }
-        return admitted
-      }
-      case "OpenSession":
-        this.#sessions.open(entry.index, payload)
-        return undefined
-      case "Noop":
-      case "Configuration":
-      case "Level":
-        return undefined
-      default:
-        return payload satisfies never
-    }
-  }
-
-  #execute({ index, term }: Entry, command: Uint8Array): number {
-    return this.#isTooNew(command) ? tooNew : this.commands.push({ index, term, command }) - 1
-  }
-
-  #resultAt(position: number): Uint8Array {
-    return position === tooNew ? unreadable : this.#executed[position] ?? noBytes
-  }
-
-  /** Records the results of the executed commands, which have memory of their own. */
-  executed(results: ReadonlyArray<Uint8Array>): void {
-    this.#executed = results
-    for (const { answer, position } of this.#answers) {
-      const result = this.#resultAt(position)
-      this.#sessions.keep(answer, result)
-    }
-  }
-
-  /** Answers the callers of the entries. */
-  answer(requests: PendingRequests, nowMs: number): void {
-    let i = 0
-    for (const entry of this.#entries) requests.applied(entry, this.#outcome(i++), nowMs)
-  }
-
-  #outcome(i: number): Outcome {
-    const result = this.#results[i]
-    if (result === undefined) return undefined
-    if (typeof result === "number") return this.#resultAt(result)
-    return result._tag === "Expired" ? "SessionExpired" : result.answer.result
-  }
-}
-
-/** Returns the entries before the first one that raises the feature level, or that one alone. */
-const untilLevel = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> => {
-  const at = entries.findIndex(({ payload }) => payload._tag === "Level")
-  return at === -1 ? entries : entries.slice(0, Math.max(at, 1))
-}
-
-/**
  * Applies some of the entries after `last`, up to `to`. Returns the last one, or `undefined` if a
  * snapshot has replaced them.
  */
@@ -201,7 +110,7 @@ const applyBatch = Effect.fnUntracedEager(function*(
   const { requests, stateMachine } = parts
   const from = last.index + 1
   const sessions = parts.sessions()
-  const entriesMax = Math.min(to - last.index, trimEvery - last.index % trimEvery)
+  const entriesMax = Math.min(to - last.index, entriesMaxAfter(last.index))
   const log = parts.log()
   // An installed snapshot has replaced the log. Its `Restore` task is queued behind this one.
   if (from <= log.prev.index) return undefined
@@ -213,12 +122,7 @@ const applyBatch = Effect.fnUntracedEager(function*(
   const results = commands.length === 0
     ? []
     : yield* parts.watch.begin({ work: "Apply", from, to: end.index }, () => Eager.of(stateMachine, "apply")(commands))
-  if (results.length !== commands.length) {
-    const problem = `StateMachine.apply returned ${results.length} results for ${commands.length} commands`
-    return yield* Effect.die(new Error(problem))
-  }
   batch.executed(results)
-  if (end.index % trimEvery === 0) sessions.trim()
   // Read once for the whole batch, because reading the clock takes longer than answering a request.
   const nowMs = parts.now()
   batch.answer(requests, nowMs)
@@ -237,6 +141,10 @@ export interface Restored {
   readonly level?: Raised
   /** True if the snapshot contains no state and stands for the initial one. */
   readonly isInitial: boolean
+  /** True if the machine is unchanged, because the snapshot is one for `Replay.ts`. */
+  readonly needsReplay?: true
+  /** The snapshot that a replay has saved. */
+  readonly snapshot?: Snapshot
 }
 
 /** The sessions that are restored between two yields. */
@@ -252,22 +160,33 @@ const decodeSessions = Effect.fnUntraced(function*(saved: Saved) {
 })
 
 /**
- * Replaces the state with the latest snapshot. Fails if the snapshot has a higher feature level
- * than the state machine supports.
+ * Replaces the state with the content of a snapshot. Fails if that has a higher feature level than
+ * the state machine supports.
  */
+export const restoreContent = Effect.fnUntraced(function*(
+  stateMachine: Parts["stateMachine"],
+  content: Stream.Stream<Uint8Array, StorageError>
+): Effect.fn.Return<Omit<Restored, "last">, StorageError> {
+  const { isInitial = false, level, needsReplay, ...saved } = yield* SessionContent.read(
+    content,
+    (state, level) => FeatureLevels.restore(stateMachine, state, level)
+  )
+  return {
+    sessions: yield* decodeSessions(saved),
+    isInitial,
+    ...(level && { level }),
+    ...(needsReplay && { needsReplay })
+  }
+})
+
+/** Replaces the state with the latest snapshot. */
 export const restoreLatest = (
   parts: Pick<Parts, "stateMachine" | "openSnapshot">
 ): Effect.Effect<Restored, StorageError> =>
   Effect.scoped(Effect.gen(function*() {
     const reader = yield* parts.openSnapshot
     if (reader === undefined) return yield* Effect.die(new Error("the snapshot to restore is missing"))
-    const { stateMachine } = parts
-    const { isInitial = false, level, ...saved } = yield* SessionContent.read(
-      reader.content,
-      (content, level) => FeatureLevels.restore(stateMachine, content, level)
-    )
-    const restored = { last: reader.snapshot.last, sessions: yield* decodeSessions(saved), isInitial }
-    return level === undefined ? restored : { ...restored, level }
+    return { last: reader.snapshot.last, ...yield* restoreContent(parts.stateMachine, reader.content) }
   }))
 
 /** Copies the state after entry `last`, in which feature level `level` is in force. */
@@ -395,5 +314,3 @@ export const make = (given: Given): Applier => {
     run: refusing(tasks.run(round))
   }
 }
-
-const noBytes = new Uint8Array(0)

@@ -24,7 +24,8 @@ const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
 /** Servers announce Titan's level among their machines, under a name that no machine can have. */
 const titanName = "titan/level"
 
-const tell = ({ levels, onTitanLevel }: Machine, { index, level }: Levels.Raised): void => {
+/** Tells the machine the level that is in force. */
+export const tell = ({ levels, onTitanLevel }: Machine, { index, level }: Levels.Raised): void => {
   if (Levels.ofMachine(level) > 0) levels?.onLevel?.(Levels.ofMachine(level), index)
   if (Levels.ofTitan(level) > 0) onTitanLevel?.(Levels.ofTitan(level), index)
 }

@@ -19,6 +19,9 @@
  * sessions. Earlier versions of `titan recover` write it for a log without a snapshot. The server
  * replaces it when it starts.
  *
+ * Format 5 has an earlier state and the entries after it (`ReplayContent.ts`). The server replaces
+ * it when it starts, too.
+ *
  * The length of a session counts the bytes that follow it. Sessions are written and read one at a
  * time, so a large table does not block the process.
  */
@@ -34,6 +37,7 @@ const format = 1
 const initialFormat = 2
 const levelFormat = 3
 const ownersFormat = 4
+export const replayFormat = 5
 const headBytes = 17
 /** Bytes of the feature level in a head. */
 const levelBytes = 12
@@ -43,14 +47,15 @@ const answerBytes = 10
 /** Approximate size of a piece, in bytes. Between pieces the process does other work. */
 const pieceBytes = 64 << 10
 
-const toDataView = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+export const toDataView = (bytes: Uint8Array): DataView =>
+  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 
-const writeU48 = (view: DataView, at: number, value: number): void => {
+export const writeU48 = (view: DataView, at: number, value: number): void => {
   view.setUint16(at, Math.floor(value / 2 ** 32))
   view.setUint32(at + 2, value % 2 ** 32)
 }
 
-const readU48 = (view: DataView, at: number): number => view.getUint16(at) * 2 ** 32 + view.getUint32(at + 2)
+export const readU48 = (view: DataView, at: number): number => view.getUint16(at) * 2 ** 32 + view.getUint32(at + 2)
 
 /** Writes the level of format 3 or 4. */
 const writeLevel = (view: DataView, { index, level }: Raised): void => {
@@ -187,7 +192,8 @@ class Reader {
   #head: Head | undefined
   #hasOwners = false
   isEnded = false
-  isInitial = false
+  /** The format, if it is one without sessions and a state of its own. */
+  placeholder: number | undefined
 
   get saved(): Saved & { readonly level?: Raised } {
     if (this.#head === undefined || !this.isEnded) throw new Error("the snapshot ends within its sessions")
@@ -198,9 +204,9 @@ class Reader {
   /** Reads a piece. Returns the part of it that belongs to the state machine. */
   read(piece: Uint8Array): Uint8Array {
     if (this.isEnded) return piece
-    if (this.#bytes === 0 && this.#head === undefined && piece[0] === initialFormat) {
+    if (this.#bytes === 0 && this.#head === undefined && (piece[0] === initialFormat || piece[0] === replayFormat)) {
       this.#head = { timeMs: 0, timeoutMs: 0, count: 0 }
-      this.isInitial = true
+      this.placeholder = piece[0]
       this.isEnded = true
       return new Uint8Array(0)
     }
@@ -220,7 +226,7 @@ class Reader {
       if (found === undefined) return false
       if (found !== format && found !== levelFormat && found !== ownersFormat) {
         const problem =
-          `the snapshot's sessions have format ${found}, and this version of Titan reads formats ${format} to ${ownersFormat}`
+          `the snapshot's sessions have format ${found}, and this version of Titan reads formats ${format} to ${replayFormat}`
         throw new Error(`${problem}: run the version that wrote it`)
       }
       const bytes = this.#take(found === format ? headBytes : headBytes + levelBytes)
@@ -254,15 +260,23 @@ class Reader {
   }
 }
 
+export interface Read extends Saved {
+  readonly level?: Raised
+  /** Present if the content stands for the initial state. */
+  readonly isInitial?: true
+  /** Present if the content has format 5. */
+  readonly needsReplay?: true
+}
+
 /**
  * Reads the sessions, then passes the state machine's data to `restore`, which may read as much of
- * it as it likes. `restore` also gets the feature level. If the content stands for the initial
- * state, `restore` is not called, and `isInitial` is true.
+ * it as it likes. `restore` also gets the feature level. With `isInitial` or `needsReplay`, it is not
+ * called.
  */
 export const read = <E, E2>(
   content: Stream.Stream<Uint8Array, E>,
   restore: (machine: Stream.Stream<Uint8Array, E>, level: Raised | undefined) => Effect.Effect<void, E2>
-): Effect.Effect<Saved & { readonly isInitial?: true; readonly level?: Raised }, E | E2> =>
+): Effect.Effect<Read, E | E2> =>
   Effect.scoped(Effect.gen(function*() {
     const pull = yield* Stream.toPull(content)
     const next = Pull.catchDone(pull, () => Effect.succeed(noPieces))
@@ -275,7 +289,8 @@ export const read = <E, E2>(
       early = pieces.map((piece) => reader.read(piece)).filter((piece) => piece.length > 0)
     }
     const { saved } = reader
-    if (reader.isInitial) return { ...saved, isInitial: true }
+    if (reader.placeholder === initialFormat) return { ...saved, isInitial: true }
+    if (reader.placeholder === replayFormat) return { ...saved, needsReplay: true }
     const rest = Stream.concat(Stream.fromIterable(early), Stream.fromPull(Effect.succeed(pull)))
     yield* restore(SnapshotSeek.attach(rest, SnapshotSeek.of(content)), saved.level)
     return saved

@@ -229,7 +229,7 @@ describe("a file from a later version of Titan", () => {
       )
       assert.include(
         yield* refused((copy) => void copy.writeUInt8(9, headEnd)),
-        "sessions have format 9, and this version of Titan reads formats 1 to 4"
+        "sessions have format 9, and this version of Titan reads formats 1 to 5"
       )
       const keysAt = bytes.indexOf("tkv", headEnd)
       assert.include(

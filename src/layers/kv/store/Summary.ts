@@ -20,9 +20,12 @@ export interface Summary {
   readonly machines?: ReadonlyArray<string>
 }
 
+const notReplayed = "it is no backup yet, because it has entries from an archive that only its own server can replay. "
+  + "Start that server once, or restore from the archive"
+
 /**
- * Returns the summary, or the reason why a server could not start from the snapshot: a later
- * version of the program wrote it.
+ * Returns the summary, or the reason why a new server could not start from the snapshot, such as
+ * that a later version of the program wrote it.
  */
 export const summarize = <E>(
   content: Stream.Stream<Uint8Array, E>
@@ -49,7 +52,8 @@ export const summarize = <E>(
       machine: (_, part) => Stream.runDrain(part)
     })
   return SessionContent.read(content, parts).pipe(
-    Effect.map(({ isInitial, sessions }): Summary => {
+    Effect.map(({ isInitial, needsReplay, sessions }): Summary | { readonly problem: string } => {
+      if (needsReplay === true) return { problem: notReplayed }
       // The initial state of any state machine has no keys.
       const unknown = isInitial === true ? 0 : null
       return {

@@ -2,7 +2,6 @@
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -195,7 +194,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
     whileLeading: (leader) => writes.whileLeading(leader),
     attach: (node) => {
       attached = node
-      Deferred.doneUnsafe(replica.node, Exit.succeed(node))
+      // Each waiter runs this effect, so it gets the node that has replaced a replay's stand-in.
+      Deferred.doneUnsafe(replica.node, Effect.sync(() => attached ?? node))
     },
     onStoreLevel: (level) => replica.onLevel(level),
     snapshot: replica.snapshot,
