@@ -123,7 +123,7 @@ export class CommittedLog {
 
   /** Frees the memory for the entries up to `index`. */
   release(index: LogIndex): void {
-    while ((this.#kept[0]?.last ?? Infinity) <= index) this.#dropOldest()
+    while (this.#kept[0] !== undefined && this.#kept[0].last <= index) this.#dropOldest()
     this.#marks = this.#marks.filter((mark, i, all) => mark.index > index || i === all.length - 1)
   }
 }
