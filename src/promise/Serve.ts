@@ -45,7 +45,12 @@ export interface LogLine {
  * @category options
  * @since 0.2.0
  */
-export interface ServeOptions extends Omit<Options, "listen">, StoreLimits, Abortable {
+export interface ServeOptions extends Omit<Options, "archive" | "listen">, StoreLimits, Abortable {
+  /**
+   * The archive, from which any moment can be restored: a directory, or `s3://BUCKET/PREFIX`. All
+   * servers need the same one.
+   */
+  readonly archive?: string | undefined
   /**
    * Your own state machines beside the key-value store, by name. `titan.machine("orders")` reaches
    * the one that is named `orders`.

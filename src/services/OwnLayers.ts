@@ -47,10 +47,11 @@ export const check = (options: Parameters<typeof problem>[0]): void => {
 
 type RequiredMembers<S> = { readonly [K in keyof S as undefined extends S[K] ? never : K]: true }
 
-const invalid = (name: Name, text: string): SettingsError => new SettingsError({ message: `${name}: ${text}` })
+const invalid = (name: string, text: string): SettingsError => new SettingsError({ message: `${name}: ${text}` })
 
-const checked =
-  <I, S extends object>(name: Name, key: Context.Key<I, S>, required: RequiredMembers<S>) =>
+/** Builds the Layer that a program has given as the option `name`, and checks its members. */
+export const checked =
+  <I, S extends object>(name: string, key: Context.Key<I, S>, required: RequiredMembers<S>) =>
   <E, R>(layer: Layer.Layer<I, E, R>): Layer.Layer<I, E | SettingsError, R> =>
     Layer.effectContext(Effect.gen(function*() {
       if (!Layer.isLayer(layer as unknown)) return yield* invalid(name, "the function must return a Layer")

@@ -22,9 +22,9 @@ const secrets = ({ environment }: Opened): ReadonlyArray<Found> =>
 
 /**
  * Secrets in the wrong place: passwords in URLs, and tokens (`Tokens.ts`) given instead of the name
- * of their file.
+ * of their file. A secret key of S3 may contain slashes.
  */
-const secretPattern = /(?<=:\/\/)[^/@\s]+(?=@)|titan_[\w-]{43}/g
+const secretPattern = /(?<=s3:\/\/)\S+(?=@)|(?<=:\/\/)[^/@\s]+(?=@)|titan_[\w-]{43}/g
 
 const redact = (value: unknown): unknown => {
   if (Array.isArray(value)) return value.map(redact)

@@ -35,6 +35,15 @@ export class AutomaticBackups
 
 const refuse = (problem: string): Effect.Effect<never, SettingsError> => Effect.fail(invalid(problem))
 
+/** Returns the problem of a directory for backups that would be lost together with the data. */
+export const placeProblem = (key: "backupDir" | "archive", values: Complete, name: Name): string | undefined => {
+  const { directory: dataDirectory, [key]: directory = "" } = values
+  return directory === "" || isWithin(dataDirectory, directory)
+    ? `${name(key)} ${directory}: expected a directory outside of ${name("directory")} ${dataDirectory}, ` +
+      "because the backups must outlast it"
+    : undefined
+}
+
 /** Returns the options in the settings, or `undefined` if they ask for no backups. */
 export const parse = (values: Complete, name: Name): Effect.Effect<Options | undefined, SettingsError> => {
   const { backupDir: directory, backupEvery, backupKeep: keep, directory: dataDirectory } = values
@@ -45,12 +54,8 @@ export const parse = (values: Complete, name: Name): Effect.Effect<Options | und
       ? Effect.undefined
       : refuse(`${name(idle)} needs ${name("backupDir")}, the directory for the backups`)
   }
-  if (directory === "" || isWithin(dataDirectory, directory)) {
-    return refuse(
-      `${name("backupDir")} ${directory}: expected a directory outside of ${name("directory")} ${dataDirectory}, ` +
-        "because the backups must outlast it"
-    )
-  }
+  const problem = placeProblem("backupDir", values, name)
+  if (problem !== undefined) return refuse(problem)
   const everyMs = Durations.toMs(backupEvery)
   return everyMs >= 1000 && Number.isFinite(everyMs)
     ? Effect.succeed({ directory: Path.resolve(directory), dataDirectory: Path.resolve(dataDirectory), everyMs, keep })

@@ -87,11 +87,11 @@ const token = Effect.gen(function*() {
  */
 export const read = Effect.fnUntraced(function*(options: Options.Given) {
   const given = yield* Options.describe(options)
-  const { databases, raft, values } = given.description
+  const { raft, values } = given.description
   const name: SettingNames.Name = (setting) =>
     Object.hasOwn({ ...values, ...raft }, setting) ? given.name(setting) : SettingNames.variable(setting)
   return {
-    description: { values: { ...yield* variables, ...values }, raft, databases },
+    description: { ...given.description, values: { ...yield* variables, ...values } },
     token: given.token ?? (yield* token),
     name
   }

@@ -1,6 +1,8 @@
 /** Checks the limits and times among the settings of a server. */
 import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
 import * as Raft from "../../domain/Settings.ts"
+import type { Archive, ArchiveError } from "../../services/Archive.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import * as Quota from "../kv/rights/Quota.ts"
 import type { Databases } from "../sql/model/Options.ts"
@@ -15,6 +17,8 @@ export interface Description {
   readonly raft?: Partial<Raft.Settings> | undefined
   /** The databases of a program, with options that have no flag. */
   readonly databases?: Databases | undefined
+  /** The program's own archive, which replaces the one in `values`. */
+  readonly archive?: Layer.Layer<Archive, ArchiveError> | undefined
 }
 
 const rangeProblem = (values: Values, name: Name): string | undefined => {

@@ -34,6 +34,8 @@ export const deploymentKeys = [
   "backupDir",
   "backupEvery",
   "backupKeep",
+  "archive",
+  "archiveKeep",
   "join",
   "learner",
   "allowedHosts",
@@ -83,6 +85,8 @@ const examples: { readonly [K in Key]?: string } = {
   listen: "127.0.0.1:7101",
   etcdListen: "127.0.0.1:2379",
   backupEvery: "6h",
+  archive: "s3://bucket/prefix",
+  archiveKeep: "30d",
   electionTimeoutMs: "1000-2000"
 }
 
@@ -101,7 +105,7 @@ const expected = (key: Key, value: unknown): string | undefined => {
 /** Programs may give sizes with units, durations in milliseconds, and unset host names. */
 const normalized = (key: Key, value: unknown): unknown => {
   if (describe(key).type === "size") return ByteSize.normalized(value)
-  if (key === "backupEvery" && typeof value === "number") return `${value}ms`
+  if ((key === "backupEvery" || key === "archiveKeep") && typeof value === "number") return `${value}ms`
   return key === "allowedHosts" && Array.isArray(value) ? value.filter((one) => one !== undefined) : value
 }
 

@@ -1,8 +1,10 @@
 /** The options of `Server.layer`, and the settings that they describe. */
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
 import { defaults, type Settings } from "../../domain/Settings.ts"
+import type { Archive, ArchiveError } from "../../services/Archive.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as OwnLayers from "../../services/OwnLayers.ts"
 import type { Options as ClientOptions } from "../../services/RaftClient.ts"
@@ -19,6 +21,9 @@ import type { PeerProtocol } from "./ServerLayer.ts"
 import * as SettingNames from "./SettingNames.ts"
 import type { Description } from "./Startup.ts"
 
+/** The options whose types differ from those of their flags. */
+type WithOtherTypes = "peers" | "databases" | "backupEvery" | "archive" | "archiveKeep"
+
 /**
  * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
  * flag of `titan serve` that configures the server is an option too, in camel case: `heartbeatMs`
@@ -28,9 +33,7 @@ import type { Description } from "./Startup.ts"
  * @category options
  * @since 0.2.0
  */
-export interface Options
-  extends Omit<OptionNames.FlagOptions, "peers" | "databases" | "backupEvery" | keyof StoreLimits>
-{
+export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | keyof StoreLimits> {
   /** The id of this server, such as `n1`. */
   readonly id: string
   /**
@@ -42,6 +45,13 @@ export interface Options
   readonly directory: string
   /** With `backupDir`: the time between backups, such as "6h", or milliseconds. Default: "1h". */
   readonly backupEvery?: string | number | undefined
+  /**
+   * The archive, from which any moment can be restored: a directory, `s3://BUCKET/PREFIX`, or your
+   * own Layer. All servers need the same one. The server waits for a Layer, so connect on first use.
+   */
+  readonly archive?: string | Layer.Layer<Archive, ArchiveError> | undefined
+  /** With `archive`: how far back it can restore, such as "7d", or milliseconds. Default: "30d". */
+  readonly archiveKeep?: string | number | undefined
   /**
    * Base URLs of servers of an existing cluster, which this server joins. Then `peers` has only
    * this server.
@@ -210,8 +220,10 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
   const { peers, settings, token, tokenFile } = options
   const listed = isPeerList(peers) ? peers : peers && Object.entries(peers).map(([id, url]) => `${id}=${url}`)
   const databases = DatabaseSettings.isList(options.databases) ? undefined : options.databases
+  const archive = typeof options.archive !== "string" && Layer.isLayer(options.archive) ? options.archive : undefined
   const found = OptionNames.find({
     ...options,
+    archive: archive === undefined ? options.archive : undefined,
     peers: listed,
     databases: databases === undefined ? options.databases : Object.keys(databases)
   })
@@ -220,7 +232,8 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
     description: {
       values: found.values,
       raft: settings && ByteSize.allNormalized<Partial<Settings>>(settings),
-      databases
+      databases,
+      archive
     },
     token: tokenFile === undefined ? token : yield* readToken("tokenFile", tokenFile),
     name: SettingNames.asGiven(found.givenAs)

@@ -43,6 +43,7 @@ import type * as OpenFileLimit from "./OpenFileLimit.ts"
 import type { ProgramServers } from "./ProgramServers.ts"
 import * as QuickStart from "./QuickStart.ts"
 import type * as Security from "./Security.ts"
+import * as ServerArchive from "./ServerArchive.ts"
 import type { ServerError } from "./ServerError.ts"
 import type { Values } from "./ServerSettings.ts"
 import * as ServerStorage from "./ServerStorage.ts"
@@ -66,6 +67,7 @@ export interface Options extends Assembly.Options {
   readonly isToBeAdded?: boolean
   readonly directory: string
   readonly backups?: AutomaticBackups.Options | undefined
+  readonly archive?: ServerArchive.Options | undefined
   /** Further host names that clients may use for this server, such as a load balancer's. */
   readonly allowedHosts: ReadonlyArray<string>
   readonly logSegmentBytes: number
@@ -153,7 +155,7 @@ export const node = (options: Options, verifying: Verifying) => {
     : Configuration.ofVoters([...urls.keys()].toSorted(), urls)
   const raft = RaftNode.layer({ configuration, ...Assembly.nodeOptions(options) })
   return AutomaticBackups.layer(options.backups).pipe(
-    Layer.provideMerge(raft),
+    Layer.provideMerge(ServerArchive.layer(options.archive, raft)),
     Layer.provideMerge(ServerTransport.layer(options, transport)),
     Layer.provide(ServerStorage.layer(options, storage))
   )
@@ -206,7 +208,8 @@ export const served = <E, R>(
     const counted = yield* SymptomReport.watched(limited, {
       eventLoop,
       connectionsRefused: () => connections.counts.refused,
-      backups: yield* AutomaticBackups.AutomaticBackups
+      backups: yield* AutomaticBackups.AutomaticBackups,
+      archive: yield* ServerArchive.ServerArchive
     })
     const { events, node: raftNode } = yield* RecentEvents.record(counted)
     const urlOf = yield* ServerTransport.urlOf

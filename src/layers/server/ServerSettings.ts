@@ -85,6 +85,19 @@ const server = {
     min: 1,
     meaning: "With --backup-dir: number of backups that this server keeps; it deletes its older ones"
   },
+  archive: {
+    flag: "archive",
+    type: "text",
+    otherwise: "none",
+    meaning:
+      "Directory or s3://BUCKET/PREFIX that gets snapshots and the log, so that any moment can be restored; give the same to every server; see docs/how-to/backup.md"
+  },
+  archiveKeep: {
+    flag: "archive-keep",
+    type: "text",
+    default: "30d",
+    meaning: "With --archive: how far back the archive can restore, at least 1h; servers delete older objects"
+  },
   join: {
     flag: "join",
     type: "list",

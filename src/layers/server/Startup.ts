@@ -16,6 +16,7 @@ import * as DatabaseSettings from "./DatabaseSettings.ts"
 import { checkNumbers, type Description } from "./NumberChecks.ts"
 import * as OpenFileLimit from "./OpenFileLimit.ts"
 import * as Security from "./Security.ts"
+import * as ServerArchive from "./ServerArchive.ts"
 import { invalid, type ServerError } from "./ServerError.ts"
 import type * as ServerLayer from "./ServerLayer.ts"
 import { type Complete, complete } from "./ServerSettings.ts"
@@ -46,8 +47,9 @@ export const check = Effect.fnUntraced(function*(description: Description) {
   const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
   const raft = yield* checkNumbers(description)
   const backups = yield* AutomaticBackups.parse(values, yield* SettingNames)
+  const archive = yield* ServerArchive.parse(values, description.archive, yield* SettingNames)
   const databases = yield* DatabaseSettings.check(values, description.databases)
-  return { cluster, values, givenName: description.values.cluster, raft, backups, databases }
+  return { cluster, values, givenName: description.values.cluster, raft, backups, archive, databases }
 })
 
 export type Checked = Effect.Success<ReturnType<typeof check>>
@@ -64,7 +66,7 @@ export interface Prepared<E = never> {
  * Loads the files. A server that joins a cluster asks it with the token, and waits for the answer.
  */
 export const prepare = Effect.fnUntraced(function*<E = never>(
-  { backups, cluster, databases, givenName, raft, values }: Checked,
+  { archive, backups, cluster, databases, givenName, raft, values }: Checked,
   token: Effect.Effect<RaftClientHttp.Security["token"], E>
 ): Effect.fn.Return<Prepared<E>, StorageError | SettingsError | ServerError | E> {
   const { connectionsMax, waitingBytesMax, waitingRequestsMax } = values
@@ -87,12 +89,15 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
   }
   yield* awaitPredecessor(directory, cluster)
   const { clusterId, isNew } = yield* ClusterLookup.findClusterId(membership)
-  if (backups !== undefined) yield* DisposableFolders.warn(backups.directory)
+  for (const kept of [backups?.directory, archive?.directory]) {
+    if (kept !== undefined) yield* DisposableFolders.warn(kept)
+  }
   const composition = {
     cluster,
     clusterId,
     directory,
     backups,
+    archive,
     databases,
     token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
     allowedHosts,

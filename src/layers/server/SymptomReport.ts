@@ -16,6 +16,7 @@ export interface Sources {
   readonly eventLoop: Pick<EventLoop, "blocked" | "longPauses">
   readonly connectionsRefused: () => number
   readonly backups?: () => Status["backups"]
+  readonly archive?: () => Status["archive"]
 }
 
 type Totals = Readonly<Record<Counted, number>>
@@ -66,7 +67,7 @@ const makeClockReport = () => {
     }, { discard: true })
 }
 
-/** Returns the node with recent events and backups in its status. Samples while the scope lasts. */
+/** Adds recent events, backups and the archive to the status. Samples while the scope lasts. */
 export const watched = Effect.fnUntraced(function*(
   node: RaftNode["Service"],
   sources: Sources
@@ -82,7 +83,8 @@ export const watched = Effect.fnUntraced(function*(
   yield* Effect.forkScoped(Effect.forever(sample))
   const status = Effect.zipWith(node.status, totals, (status, now) => {
     const backups = sources.backups?.()
-    return { ...status, recent: countRecent(now, samples), ...(backups === undefined ? {} : { backups }) }
+    const archive = sources.archive?.()
+    return { ...status, recent: countRecent(now, samples), ...(backups && { backups }), ...(archive && { archive }) }
   })
   return { ...node, status }
 })

@@ -1,4 +1,5 @@
-/** Removes the parts of other teams from the status of a server. */
+/** Removes the parts of other teams, and the archive's location, from the status of a server. */
+import * as Struct from "effect/Struct"
 import * as Rights from "../machine/Rights.ts"
 import { type Limit, partLimitedBy } from "../status/LimitAdvice.ts"
 import type { Status } from "../status/NodeStatus.ts"
@@ -9,7 +10,7 @@ const touches = (rights: Rights.Caller["rights"], part: Rights.Part | Rights.Pro
 
 /** Returns the status with only the state machines, limits and quotas of the caller's parts. */
 export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status => {
-  const { comparison, limits, machines } = status
+  const { archive, comparison, limits, machines } = status
   const isVisible = (machine: string): boolean => {
     const { kind, name } = Rights.partOfMachine(machine)
     return Rights.coverNamed(rights, "read", kind, name)
@@ -30,6 +31,7 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
     }))
   return {
     ...status,
+    ...(archive && { archive: Struct.omit(archive, ["location"]) }),
     ...(comparison && {
       comparison: { ...comparison, diverged: masked(comparison.diverged), disputed: masked(comparison.disputed) }
     }),

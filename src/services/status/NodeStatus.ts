@@ -111,6 +111,8 @@ export interface Status {
   readonly recent?: Readonly<Record<string, number>>
   /** The automatic backups of this server, if it saves any. */
   readonly backups?: Backups
+  /** This server's uploads, if it has an archive. A limited token doesn't see `location`. */
+  readonly archive?: Omit<Archiving, "location"> & { readonly location?: string }
   /** The limits of this server, and how much of each is in use. */
   readonly limits?: ReadonlyArray<Limit>
   /** The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. */
@@ -194,6 +196,7 @@ type Around =
   | "isStopped"
   | "recent"
   | "backups"
+  | "archive"
   | "limits"
   | "timeline"
   | "certificates"

@@ -110,6 +110,19 @@ const addedFields = {
     failures: Schema.Int,
     problem: Schema.optionalKey(Schema.String)
   })),
+  /**
+   * Its uploads, if it has an archive. `index` is the latest that can be restored, and `lagMs` how
+   * long the next committed entry has waited. `gap` is the latest place at which entries are
+   * missing. `failures` and `problem` are as in `backups`. A limited token doesn't see `location`.
+   */
+  archive: Schema.optionalKey(Schema.Struct({
+    location: Schema.optionalKey(Schema.String),
+    index: Schema.optionalKey(Schema.Int),
+    lagMs: Schema.Finite,
+    failures: Schema.Int,
+    problem: Schema.optionalKey(Schema.String),
+    gap: Schema.optionalKey(Schema.Struct({ afterIndex: Schema.Int, ageMs: Schema.Finite }))
+  })),
   /** The feature level in force. */
   level: Schema.optionalKey(Schema.Int),
   /** The feature levels that this server and the members it is connected to support. */
@@ -264,6 +277,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.lastEvent === undefined ? {} : { lastEvent: status.lastEvent }),
   ...(status.recent === undefined ? {} : { recent: status.recent }),
   ...(status.backups === undefined ? {} : { backups: status.backups }),
+  ...(status.archive === undefined ? {} : { archive: status.archive }),
   level: status.level ?? 0,
   supportedLevels: Object.fromEntries(status.supportedLevels ?? []),
   ...(status.titanLevel !== undefined && {
