@@ -383,6 +383,32 @@ groups:
           summary: "The automatic backups of {{ $labels.instance }} are late, and it has saved none for {{ $value | humanizeDuration }}"
           action: "If TitanBackupFails fires too, follow its advice. Otherwise the server waits: its /readyz says whether it lacks a leader or is no member any more. If it is ready, check whether the file system of --backup-dir hangs."
 
+      - alert: TitanArchiveFails
+        expr: titan_archive_failed_attempts > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The uploads of {{ $labels.instance }} to the archive fail"
+          action: "titan status shows the cause. Check that --archive is reachable, has room, and lets the server list, read, write and delete. The server goes on, and tries again by itself. A long outage leaves a gap in the archive."
+
+      - alert: TitanArchiveLags
+        expr: titan_archive_lag_seconds > 60
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive is {{ $value | humanizeDuration }} behind the log of {{ $labels.instance }}"
+          action: "A restore would lose the writes of this time. titan status shows whether uploads fail. If they don't, a large snapshot is being uploaded, or the archive or the network to it is too slow."
+
+      - alert: TitanArchiveGap
+        expr: titan_archive_gap_age_seconds < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive has a gap, which {{ $labels.instance }} found {{ $value | humanizeDuration }} ago"
+          action: "The moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status on the archive to see the times, and look for failed or slow uploads in the logs. The alert ends after a day."
+
   # Only the leader reports these metrics. The rules name the cluster instead of the server, so that an alert outlasts a change of leader.
   # They look back for a minute, because no server has the series between the scrapes of the old leader and the new one.
   # An empty name stands for all queues, jobs or locks beyond the limit in docs/reference/metrics.md.

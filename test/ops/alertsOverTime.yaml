@@ -117,6 +117,23 @@ tests:
           - { labels: '{alertname="TitanBackupFails", instance="fails"}', value: 1 }
           - { labels: '{alertname="TitanBackupOld", instance="old"}', value: 1 }
 
+  - name: uploads to the archive fail, lag, have left a gap, or had trouble only for a moment
+    interval: 1m
+    input_series:
+      - { series: 'titan_archive_failed_attempts{job="titan", instance="fails"}', values: "1+1x10" }
+      - { series: 'titan_archive_lag_seconds{job="titan", instance="slow"}', values: "0+15x10" }
+      - { series: 'titan_archive_gap_age_seconds{job="titan", instance="gap"}', values: "_x9 5+60x1" }
+      - { series: 'titan_archive_failed_attempts{job="titan", instance="good"}', values: "0x8 1 2" }
+      - { series: 'titan_archive_lag_seconds{job="titan", instance="good"}', values: "60x8 70 130" }
+      - { series: 'titan_archive_gap_age_seconds{job="titan", instance="good"}', values: "86000+60x10" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="TitanArchiveFails", instance="fails"}', value: 1 }
+          - { labels: '{alertname="TitanArchiveLags", instance="slow"}', value: 1 }
+          - { labels: '{alertname="TitanArchiveGap", instance="gap"}', value: 1 }
+
   - name: jobs wait without workers, with workers, and in a paused queue
     interval: 1m
     input_series:

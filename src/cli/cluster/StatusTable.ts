@@ -1,11 +1,13 @@
 /**
- * Formats an overview of a cluster: a row for each server, how many voters may fail now, and any
- * problems with advice.
+ * Formats an overview of a cluster: a row for each server, how many voters may fail now, the lag
+ * of the archive, and any problems with advice.
  */
 import { majority } from "../../domain/Quorum.ts"
 import { judge } from "../../services/health/Judge.ts"
+import * as ArchiveProgress from "../../services/status/ArchiveProgress.ts"
 import {
   answeredStatus,
+  answeredStatuses,
   countUp,
   describeHealth,
   failuresTolerated,
@@ -92,6 +94,7 @@ export const text = (survey: Survey): string =>
     Table.format([heading, ...survey.servers.map((found) => row(survey, found))]),
     ...databaseLines(survey),
     ...toleranceLines(survey),
+    ...ArchiveProgress.measure(answeredStatuses(survey)).map(ArchiveProgress.describe),
     ...judge(survey).map(({ advice, text }) => `${text}: ${advice}`)
   ].join("\n")
 

@@ -5,6 +5,7 @@
  */
 import { clockOffset, judge, slowestRoundTrip } from "../../services/health/Judge.ts"
 import * as Problems from "../../services/health/Problems.ts"
+import * as ArchiveProgress from "../../services/status/ArchiveProgress.ts"
 import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import { byteSize, listed } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
@@ -185,6 +186,7 @@ export const cluster = (survey: Survey, here: string, measured: Finding): Readon
     ...(statuses.some(({ certificates }) => certificates?.length)
       ? [ok("certificates", `none expires within ${Problems.problems.certificateExpires.threshold} days`)]
       : []),
+    ...ArchiveProgress.measure(statuses).map((one) => ok("archive", ArchiveProgress.describe(one))),
     ownVersion(statuses[0]?.version ?? here, here),
     measured,
     ...(survey.leader === undefined ? [] : [ok("replication", "no member is far behind the leader")]),

@@ -7,6 +7,7 @@ import type { Status } from "../../services/RaftNode.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
 import { ready } from "../../services/status/Readiness.ts"
 import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
+import * as ArchiveMetrics from "./ArchiveMetrics.ts"
 import * as BackupMetrics from "./BackupMetrics.ts"
 import * as DatabaseMetrics from "./DatabaseMetrics.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
@@ -381,6 +382,7 @@ export const catalogue: ReadonlyArray<Metric> = [
   ...limits,
   ...disk,
   ...BackupMetrics.all,
+  ...ArchiveMetrics.all,
   ...DatabaseMetrics.all,
   ...network,
   ...WorkloadMetrics.workload,

@@ -165,6 +165,35 @@ const backups = ({ backups, id }: ServerStatus): Findings => {
   return isLate ? [finding("backupLate", [id], { latest })] : []
 }
 
+const uploads = ({ archive, id }: ServerStatus): Findings => {
+  if (archive === undefined) return []
+  const { failures, lagMs, problem } = archive
+  const isLate = lagMs > problems.archiveLags.threshold
+  const time = duration(lagMs)
+  if (failures === 0) return isLate ? [finding("archiveLags", [id], { time })] : []
+  return [finding("archiveFails", [id], { detail: ` (${problem})${isLate ? `, and it is ${time} behind` : ""}` })]
+}
+
+/** Several servers may have found the same gap. */
+const archiveGaps = (statuses: Statuses): Findings => {
+  const gaps = statuses.flatMap(({ archive, id }) => archive?.gap ? [{ id, ...archive.gap }] : [])
+    .filter(({ ageMs }) => ageMs < problems.archiveGap.threshold)
+  return [...new Set(gaps.map(({ afterIndex }) => afterIndex))].map((index) => {
+    const same = gaps.filter(({ afterIndex }) => afterIndex === index)
+    const time = duration(Math.max(...same.map(({ ageMs }) => ageMs)))
+    return finding("archiveGap", idsOf(same), { detail: ` after index ${index}`, time })
+  })
+}
+
+/** A limited token sees no locations, so only a missing archive shows. */
+const archives = (statuses: Statuses): Findings => {
+  const isHidden = statuses.some(({ archive }) => archive !== undefined && archive.location === undefined)
+  return differences("archivesDiffer", statuses, ({ archive }) => {
+    if (archive === undefined) return "none"
+    return isHidden ? "an archive" : archive.location ?? ""
+  })
+}
+
 const count = (name: Counted) => ({ recent }: ServerStatus): number => recent?.[name] ?? 0
 
 /** A server has one of these problems if its value is above the threshold, or above 0. */
@@ -274,6 +303,9 @@ export const judge = (answers: Answers): Findings => {
     ...copies(statuses),
     ...clocks(statuses),
     ...statuses.flatMap(backups),
+    ...statuses.flatMap(uploads),
+    ...archiveGaps(statuses),
+    ...archives(statuses),
     ...measured(statuses),
     ...(leader === undefined ? [] : lag(answers, leader)),
     ...(trip !== undefined && trip.share >= problems.slowNetwork.threshold ? [trip] : []),

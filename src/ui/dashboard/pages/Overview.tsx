@@ -1,6 +1,7 @@
-/** The overview: the servers with their logs, who led when, the load and the store. */
+/** The overview: the servers with their logs, who led when, the load, the store and the archive. */
 import type { VNode } from "preact"
 import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import { Archive } from "../overview/Archive.tsx"
 import { Chart } from "../overview/Chart.tsx"
 import { isTopic } from "../overview/Help.ts"
 import { HelpPanel } from "../overview/HelpPanel.tsx"
@@ -99,6 +100,7 @@ export const Overview = (): VNode => {
         <div class="side">
           <Load view={view} />
           <Store view={view} />
+          <Archive view={view} />
         </div>
       </div>
     </div>

@@ -1,0 +1,25 @@
+/** Metrics of the archive. Servers without one leave them out. */
+import { gauge, type Metric } from "./Metric.ts"
+
+export const all: ReadonlyArray<Metric> = [
+  gauge(
+    "titan_archive_lag_seconds",
+    "How long the oldest committed entry that the archive lacks has waited; a follower counts from when it should upload",
+    ({ status: { archive } }) => archive && archive.lagMs / 1000
+  ),
+  gauge(
+    "titan_archive_index",
+    "The latest index that the archive can restore, as far as this server knows",
+    ({ status }) => status.archive?.index
+  ),
+  gauge(
+    "titan_archive_failed_attempts",
+    "Attempts to use the archive that have failed since the last success",
+    ({ status }) => status.archive?.failures
+  ),
+  gauge(
+    "titan_archive_gap_age_seconds",
+    "Time since this server found that the archive lacks entries for good; absent if it has found no gap since its start",
+    ({ status: { archive } }) => archive?.gap && archive.gap.ageMs / 1000
+  )
+]

@@ -1,0 +1,28 @@
+/** The lag of the archive. A cluster without one has no panel. */
+import type { VNode } from "preact"
+import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import * as ArchiveProgress from "../../../services/status/ArchiveProgress.ts"
+import { answeredStatuses } from "../../../services/status/ClusterHealth.ts"
+import { wholeDuration } from "../../../services/text/Wording.ts"
+import { toAnswers } from "./Answers.ts"
+
+export const Archive = ({ view }: { readonly view: ClusterView }): VNode => (
+  <>
+    {ArchiveProgress.measure(answeredStatuses(toAnswers(view))).map(({ index, lagMs, location }) => (
+      <section key={location} class="panel archive">
+        <h2>Archive</h2>
+        {location !== undefined && <p class="muted">{location}</p>}
+        <dl>
+          <div>
+            <dt>Lag</dt>
+            <dd>{lagMs < 1000 ? "under 1 s" : wholeDuration(lagMs)}</dd>
+          </div>
+          <div>
+            <dt>Can restore up to index</dt>
+            <dd>{index ?? "–"}</dd>
+          </div>
+        </dl>
+      </section>
+    ))}
+  </>
+)

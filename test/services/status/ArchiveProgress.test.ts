@@ -1,0 +1,58 @@
+/** The archive as operators see it: its lag, its problems, and what a limited token may know. */
+import { assert, describe, it } from "@effect/vitest"
+import * as StatusTable from "../../../src/cli/cluster/StatusTable.ts"
+import { visibleStatus } from "../../../src/services/client/VisibleStatus.ts"
+import { judge } from "../../../src/services/health/Judge.ts"
+import { report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
+import * as FakeNode from "../../layers/fakeNode.ts"
+import { surveyOf, up, view } from "../../ui/overview/views.ts"
+
+type Reports = ReadonlyArray<ServerStatus["archive"]>
+
+const hidden = { lagMs: 0, failures: 0 }
+const good = { location: "s3://b/p", ...hidden }
+
+const survey = (reports: Reports) =>
+  surveyOf(view(reports.map((archive, i) => up(`n${i + 1}`, archive === undefined ? {} : { archive }))))
+
+const texts = (...reports: Reports): ReadonlyArray<string> => judge(survey(reports)).map(({ text }) => text)
+
+describe("the archive in the status", () => {
+  it("has the longest lag and the highest index of all servers", () => {
+    assert.include(
+      StatusTable.text(survey([{ ...good, index: 57, lagMs: 400 }, { ...good, index: 30 }, good])).split("\n"),
+      "the archive s3://b/p has a lag of 400 ms, and can restore up to index 57"
+    )
+    assert.notInclude(StatusTable.text(survey([undefined, undefined, undefined])), "archive")
+  })
+
+  it("has no location for a limited token", () => {
+    const status = visibleStatus({ ...FakeNode.make("n1").status, archive: good }, { name: "shop", rights: [] })
+    assert.deepStrictEqual(report(status, () => undefined).archive, hidden)
+  })
+
+  it("has one problem for uploads that lag or fail", () => {
+    assert.isEmpty(texts({ ...good, lagMs: 60_000 }, good, good))
+    assert.deepStrictEqual(texts({ ...good, lagMs: 90_000 }, good, good), [
+      "the archive is 90 s behind the log of n1"
+    ])
+    assert.deepStrictEqual(texts({ ...good, lagMs: 90_000, failures: 3, problem: "no room" }, good, good), [
+      "the uploads of n1 to the archive fail (no room), and it is 90 s behind"
+    ])
+  })
+
+  it("reports a gap once, for a day", () => {
+    const gap = (ageMs: number) => ({ ...good, gap: { afterIndex: 7, ageMs } })
+    assert.deepStrictEqual(texts(gap(5000), gap(1000), gap(86_400_000)), [
+      "the archive has a gap after index 7, which n1 and n2 found 5 s ago"
+    ])
+  })
+
+  it("reports servers with another archive or none", () => {
+    assert.deepStrictEqual(texts(good, { ...good, location: "/a" }, undefined), [
+      "the archives differ: s3://b/p (n1), /a (n2), none (n3)"
+    ])
+    assert.isEmpty(texts(hidden, good, good))
+    assert.deepStrictEqual(texts(hidden, hidden, undefined), ["the archives differ: an archive (n1 and n2), none (n3)"])
+  })
+})
