@@ -14,13 +14,13 @@ import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed, notMet, unavailable, usageError } from "../ExitCodes.ts"
 
-const failure = (exitCode: number, tag: string, message: string): CommandFailed =>
+export const failure = (exitCode: number, tag: string, message: string): CommandFailed =>
   new CommandFailed({ exitCode, tag, message })
 
 const exists = (file: string): CommandFailed =>
   failure(notMet, "FileExists", `${file} exists; choose another name, or replace it with --overwrite`)
 
-const io = <A>(file: string, operation: () => Promise<A>): Effect.Effect<A, CommandFailed> =>
+export const io = <A>(file: string, operation: () => Promise<A>): Effect.Effect<A, CommandFailed> =>
   Effect.uninterruptible(Effect.tryPromise({
     try: operation,
     catch: (error) => failure(failed, "StorageError", `cannot write ${file}: ${Object(error).message}`)
@@ -53,6 +53,12 @@ const install = async (from: string, to: string, mayOverwrite: boolean): Promise
   return true
 }
 
+/** Gives a synced file its final name. */
+export const publish = Effect.fnUntraced(function*(temporary: string, path: string, mayOverwrite: boolean) {
+  if (!(yield* io(path, () => install(temporary, path, mayOverwrite)))) return yield* exists(path)
+  yield* io(path, () => BackupTarget.syncName(path))
+})
+
 const notWritten = (file: string) => (error: Client.Refusal): CommandFailed => {
   const { message, ...others } = Client.toReadFailure(error)
   // The advice of a subscription is for programs.
@@ -82,8 +88,7 @@ export const run = Effect.fnUntraced(
     if (head === undefined || size !== head.bytes) {
       return yield* failure(unavailable, "Unavailable", `${path} was not written: the copy is incomplete; try again`)
     }
-    if (!(yield* io(path, () => install(temporary, path, mayOverwrite)))) return yield* exists(path)
-    yield* io(path, () => BackupTarget.syncName(path))
+    yield* publish(temporary, path, mayOverwrite)
     return {
       json: { database: name, file: path, revision: head.revision, sizeBytes: size },
       text: `saved database ${name} at revision ${head.revision} in ${path}: ${byteSize(size)}`

@@ -16,6 +16,7 @@ import * as TextFile from "../../layers/wire/TextFile.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import { counted, shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
+import * as Moment from "../data/Moment.ts"
 import { usageError } from "../ExitCodes.ts"
 import * as Signals from "../Signals.ts"
 import * as InputFile from "../text/InputFile.ts"
@@ -56,6 +57,11 @@ const parameters = {
     "export",
     "Save the database of one moment as this SQLite file, readable only by its owner"
   ),
+  archive: PlainFlag.optionalText(
+    "archive",
+    "With --export: read the database from this archive, a directory or s3://BUCKET/PREFIX, instead of a cluster"
+  ),
+  ...Moment.flags,
   overwrite: PlainFlag.boolean(
     "overwrite",
     "With --export: replace the file. With --import: first drop the tables and views that the file has too"
@@ -97,6 +103,13 @@ const usageProblem = (flags: Flags): string | undefined => {
   if (flags.texts.length > 0 && Option.isSome(flags.values)) return "VALUE and --values: give only one of them"
   const isCopy = Option.isSome(flags.import) || Option.isSome(flags.export)
   if (flags.overwrite && !isCopy) return "--overwrite: only with --import or --export"
+  if (Option.isSome(flags.archive) && Option.isNone(flags.export)) {
+    return "--archive: only with --export; export the database, and then query the file"
+  }
+  const moment = Moment.givenFlag(flags)
+  if (moment !== undefined && Option.isNone(flags.archive)) {
+    return `${moment}: only with --export and --archive, because a cluster has only its present rows`
+  }
   if (flags.extensions.length > 0 && Option.isNone(flags.import)) {
     return "--database-extension: only with --import; statements use the extensions of the servers"
   }
@@ -172,7 +185,12 @@ const runStatements = Effect.fnUntraced(function*(flags: Flags, minIndex: { read
 
 const exportTo = Effect.fnUntraced(function*(flags: Flags, file: string) {
   const path = yield* Export.checkTarget(file, flags.overwrite)
-  return yield* connected(flags, (client) => Export.run(client, flags.name, path, flags.overwrite))
+  if (Option.isNone(flags.archive)) {
+    return yield* connected(flags, (client) => Export.run(client, flags.name, path, flags.overwrite))
+  }
+  const moment = yield* Moment.parse(flags)
+  const { run } = yield* Effect.promise(() => import("./ArchiveExport.ts"))
+  return yield* run({ location: flags.archive.value, moment, name: flags.name, path, mayOverwrite: flags.overwrite })
 })
 
 const importFrom = Effect.fnUntraced(function*(flags: Flags, file: string) {
@@ -198,6 +216,10 @@ export const command = Command.make("sql", parameters, (flags) =>
     ),
     Command.withExamples([
       { command: `titan sql shop "select * from orders where item = ?" tea`, description: "Print rows as a table" },
-      { command: "titan sql shop --export shop.db", description: "Save a copy that sqlite3 can open" }
+      { command: "titan sql shop --export shop.db", description: "Save a copy that sqlite3 can open" },
+      {
+        command: `titan sql shop --export before.db --archive s3://bucket/prefix --at "10 minutes ago"`,
+        description: "Save the rows of an earlier moment, without a running cluster"
+      }
     ])
   )

@@ -1,0 +1,141 @@
+/**
+ * `titan sql NAME --export FILE --archive LOCATION`: saves a database of an archive as a SQLite
+ * file. The work happens in a hidden folder beside FILE, because the temporary folder may be small.
+ */
+import * as Effect from "effect/Effect"
+import * as References from "effect/References"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import { truncateSync } from "node:fs"
+import { mkdtemp, open, rm } from "node:fs/promises"
+import { dirname, join } from "node:path"
+import * as ArchiveReader from "../../layers/archive/ArchiveReader.ts"
+import { formatTime } from "../../layers/archive/Periods.ts"
+import { Exporter } from "../../layers/sql/engine/Exporter.ts"
+import { machinePrefix } from "../../layers/sql/model/Limits.ts"
+import { attempt } from "../../layers/storage/BackupFile.ts"
+import * as Restore from "../../layers/storage/Restore.ts"
+import { databaseOf } from "../../services/machine/MachineNames.ts"
+import type { StorageError } from "../../services/Storage.ts"
+import { byteSize, listed } from "../../services/text/Wording.ts"
+import * as BackupSource from "../data/BackupSource.ts"
+import { type CommandFailed, failed, notMet } from "../ExitCodes.ts"
+import * as StandardError from "../text/StandardError.ts"
+import { failure, io, publish } from "./Export.ts"
+import * as LocalReplay from "./LocalReplay.ts"
+import { type Doubt, SkippedMachines } from "./SkippedMachines.ts"
+
+export interface Options {
+  readonly location: string
+  readonly moment: ArchiveReader.Moment
+  readonly name: string
+  readonly path: string
+  readonly mayOverwrite: boolean
+}
+
+const pieceBytes = 1 << 20
+
+/** Stores and verifies the source as content for a replay, which reads it more than once. */
+const download = Effect.fnUntraced(function*(source: Restore.Source, path: string, skipped: SkippedMachines) {
+  const { entries = Stream.empty, last = source.snapshot.last } = source.log ?? {}
+  const seen = Stream.tap(entries, (batch) => Effect.sync(() => batch.forEach((entry) => skipped.see(entry))))
+  const replay = { base: source.snapshot.last.index, last: last.index, levelMin: 0 }
+  const file = yield* Effect.acquireRelease(
+    attempt("write", path, () => open(path, "wx+", 0o600)),
+    (opened) => Effect.promise(() => opened.close())
+  )
+  yield* Stream.runForEach(
+    Restore.contentOf({ ...source, log: { last, entries: seen } }, { replay }),
+    (piece) => attempt("write to", path, () => file.writeFile(piece))
+  )
+  return Stream.unfold(0, (at) =>
+    Effect.map(
+      attempt("read", path, () => file.read(Buffer.allocUnsafe(pieceBytes), 0, pieceBytes, at)),
+      ({ buffer, bytesRead }) => bytesRead === 0 ? undefined : [buffer.subarray(0, bytesRead), at + bytesRead] as const
+    ))
+})
+
+const noDatabase = (name: string, machines: Iterable<string>, moment: string): CommandFailed => {
+  const others = [...machines].flatMap((machine) => databaseOf(machine) ?? [])
+  const found = others.length === 0 ? "It had none" : `It had ${listed(others)}`
+  const message = `the cluster had no database ${name} at ${moment}. ${found}. Check the name, or choose a later moment`
+  return failure(notMet, "NotFound", message)
+}
+
+const describeDoubt = ({ index, machine }: Doubt): string =>
+  `the transaction at revision ${index} uses keys or jobs, and follows commands of the state machine ${machine}, which only your program has`
+
+const withProgram = "run titan snapshot restore, start your program in the new directory, and export from there"
+
+const refuseCall = (name: string) => ({ problem: `it needs your program's function ${name}(), so ${withProgram}` })
+
+/**
+ * Writes a plain file. SQLite needs a definition of each function in the schema, although it calls
+ * none for a copy.
+ */
+const copy = (from: string, to: string, missing: ReadonlyArray<string> = []): void => {
+  const functions = missing.map((name) => ({ name, deterministic: true }))
+  const exporter = new Exporter({ path: from, additions: { extensions: [], functions, call: refuseCall } })
+  try {
+    exporter.copyTo(to)
+  } catch (error) {
+    const [, name] = /^no such function: (.+)$/.exec(Object(error).message) ?? []
+    if (name === undefined || missing.includes(name)) throw error
+    truncateSync(to)
+    copy(from, to, [...missing, name])
+  } finally {
+    exporter.close()
+  }
+}
+
+const save = Effect.fnUntraced(function*({ mayOverwrite, name, path }: Options, opened: ArchiveReader.Opened) {
+  const folder = yield* Effect.acquireRelease(
+    io(path, () => mkdtemp(join(dirname(path), ".titan-export-"))),
+    (made) => Effect.ignore(io(path, () => rm(made, { recursive: true, force: true })))
+  )
+  const machine = machinePrefix + name
+  const skipped = new SkippedMachines(machine)
+  const content = yield* download(opened, join(folder, "source"), skipped)
+  for (const head of yield* LocalReplay.machinesIn(content)) skipped.open(head)
+  const time = formatTime(opened.timeMs)
+  const { index } = (opened.log ?? opened.snapshot).last
+  const machines = [...skipped.opened.keys()]
+  if (!machines.includes(machine)) return yield* noDatabase(name, machines, `${time} (revision ${index})`)
+  const { doubts } = skipped
+  const serious = doubts.find(({ hasSchema }) => !hasSchema)
+  if (serious !== undefined) {
+    const message = `${path} was not written, because its rows could be wrong: ${describeDoubt(serious)}. ` +
+      `Use --at-revision ${serious.index - 1}, or ${withProgram}`
+    return yield* failure(failed, "Unsupported", message)
+  }
+  const { file, revision } = yield* LocalReplay.run({ content, folder, machine, machines })
+  const temporary = join(folder, "export")
+  const handle = yield* Effect.acquireRelease(
+    io(path, () => open(temporary, "wx", 0o600)),
+    (made) => Effect.promise(() => made.close())
+  )
+  yield* io(path, async () => copy(file, temporary))
+  const { size } = yield* io(path, () => handle.sync().then(() => handle.stat()))
+  yield* publish(temporary, path, mayOverwrite)
+  for (const problem of opened.damage()) yield* StandardError.warn(problem)
+  for (const doubt of doubts) {
+    yield* StandardError.warn(
+      `${describeDoubt(doubt)}. If that machine has storeCommandOf, rows may be wrong: ${withProgram}`
+    )
+  }
+  return {
+    json: { database: name, file: path, revision, sizeBytes: size, at: time, atRevision: index },
+    text: `saved database ${name} at revision ${revision}, as it was at ${time}, in ${path}: ${byteSize(size)}`
+  }
+}, Effect.scoped)
+
+export const run = (options: Options) =>
+  BackupSource.withArchive(
+    options.location,
+    (archive) => ArchiveReader.read(archive, options.moment, (opened) => save(options, opened))
+  ).pipe(
+    Effect.catchTag("StorageError", ({ _tag, message }: StorageError) =>
+      Effect.fail(failure(failed, _tag, `${options.path} was not written: ${message}`))),
+    // A replay logs its progress for a server's operator.
+    Effect.provideService(References.MinimumLogLevel, "Error")
+  )

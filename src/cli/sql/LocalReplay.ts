@@ -1,0 +1,93 @@
+/**
+ * Replays the state and the entries of a cluster in this process, without a node, to get the file of
+ * one database. The store and the other databases run too, because they decide whether a
+ * transaction with keys or jobs takes effect.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type * as Stream from "effect/Stream"
+import { join } from "node:path"
+import * as KeyValueStore from "../../layers/KeyValueStore.ts"
+import { queries } from "../../layers/sql/model/Messages.ts"
+import * as Machine from "../../layers/sql/server/Machine.ts"
+import { decodeEntries } from "../../layers/wire/EntryCodec.ts"
+import { databaseOf } from "../../services/machine/MachineNames.ts"
+import * as NamedRequests from "../../services/machine/NamedRequests.ts"
+import * as Reply from "../../services/machine/Reply.ts"
+import * as NamedContent from "../../services/named-machines/NamedContent.ts"
+import * as Replay from "../../services/node/Replay.ts"
+import * as ReplayContent from "../../services/node/ReplayContent.ts"
+import * as SessionContent from "../../services/node/SessionContent.ts"
+import { StateMachine } from "../../services/StateMachine.ts"
+import { StorageError } from "../../services/Storage.ts"
+
+/** Content of format 5 (`ReplayContent.ts`). */
+type Content = Stream.Stream<Uint8Array, StorageError>
+
+/** Returns the machines beside the store that are open before the first entry. */
+export const machinesIn = Effect.fnUntraced(
+  function*(content: Content) {
+    let heads: ReadonlyArray<NamedContent.Head> = []
+    const { state } = yield* ReplayContent.open(content)
+    yield* SessionContent.read(state, (whole) =>
+      NamedContent.read<StorageError | "Enough">(whole, {
+        begin: (found) => void (heads = found),
+        store: () => Effect.fail("Enough"),
+        machine: () => Effect.void
+      })).pipe(Effect.catchIf((error) => error === "Enough", () => Effect.void))
+    return heads
+  },
+  Effect.scoped,
+  Effect.catchDefect((defect) =>
+    Effect.fail(new StorageError({ reason: "Unsupported", path: "snapshot", message: Reply.describe(defect) }))
+  )
+)
+
+/** Stands in for a machine of the cluster's program. */
+const skipping = Layer.succeed(StateMachine)({
+  apply: (commands) => Effect.succeed(commands.map(() => Reply.unreadable)),
+  query: () => Effect.succeed(Reply.unreadable),
+  snapshot: Effect.die(new Error("an export takes no snapshot")),
+  restore: () => Effect.void,
+  levels: { supported: Number.MAX_SAFE_INTEGER, neededFor: () => 0 }
+})
+
+/** A database applies commands without its file, and builds that only once it has a node. */
+const withoutFile = Layer.effect(
+  StateMachine,
+  Effect.map(StateMachine, (machine) => ({ ...machine, attach: () => {}, canSnapshot: Effect.void }))
+)
+
+interface Options {
+  readonly content: Content
+  /** An empty folder for the files of the databases. */
+  readonly folder: string
+  /** The state machine of the database. */
+  readonly machine: string
+  /** All machines beside the store. */
+  readonly machines: ReadonlyArray<string>
+}
+
+const anyRead = queries.encode({ _tag: "Read", statement: { sql: "select 1", values: [] } })
+
+/** Returns the closed file of the database, and the revision of its last write. */
+export const run = Effect.fnUntraced(function*({ content, folder, machine: wanted, machines }: Options) {
+  const fileOf = (name: string): string => join(folder, `${machines.indexOf(name)}.db`)
+  const layerOf = (name: string): Layer.Layer<StateMachine> => {
+    if (databaseOf(name) === undefined) return skipping
+    const database = Machine.layer({ path: fileOf(name), isInThread: true })
+    return name === wanted ? database : Layer.provide(withoutFile, database)
+  }
+  const all = KeyValueStore.layerWithMachines(Object.fromEntries(machines.map((name) => [name, layerOf(name)])))
+  const file = fileOf(wanted)
+  const replayed = Effect.gen(function*() {
+    const machine = yield* StateMachine
+    yield* Replay.apply(machine, { content, decodeEntries })
+    // On a full disk, commits stay in memory. A read fails unless the file has all of them.
+    if (Reply.isFailure(yield* machine.query(NamedRequests.encode(wanted, anyRead)))) {
+      return yield* new StorageError({ reason: "Failed", path: file, message: `cannot write ${file}. Free some space` })
+    }
+    return machine.machines?.statuses?.().find(({ name }) => name === wanted)?.revision ?? 0
+  })
+  return { file, revision: yield* Effect.provide(replayed, all) }
+})

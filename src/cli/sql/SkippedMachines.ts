@@ -1,0 +1,65 @@
+/**
+ * Finds out whether a database can be replayed without the state machines of the cluster's program.
+ *
+ * Such a machine reaches a database in one way only: it may write to the store (`storeCommandOf`),
+ * and the store may then refuse the keys, jobs or conditions of a transaction, and with them its
+ * rows.
+ */
+import type { Entry, LogIndex } from "../../domain/Entry.ts"
+import { orUndefined, storeCommandOf } from "../../layers/sql/model/Messages.ts"
+import { databaseOf } from "../../services/machine/MachineNames.ts"
+import * as NamedRequests from "../../services/machine/NamedRequests.ts"
+import { commandIn } from "../../services/machine/SchemaNotes.ts"
+
+/** A transaction that uses the store, after a command of a skipped machine. */
+export interface Doubt {
+  readonly machine: string
+  readonly index: LogIndex
+  /** Machines with a schema write to the store only if a program has wrapped them for that. */
+  readonly hasSchema: boolean
+}
+
+export class SkippedMachines {
+  readonly #database: string
+  /** Tells for each open machine, including databases, whether it has a schema. */
+  readonly opened = new Map<string, boolean>()
+  /** The skipped machines that have had a command after the snapshot. */
+  readonly #used = new Set<string>()
+  /** The first transaction that uses the store after such a command. */
+  readonly #doubts = new Map<string, LogIndex>()
+
+  /** `database` is the name of its state machine. */
+  constructor(database: string) {
+    this.#database = database
+  }
+
+  /** Notes a machine that the snapshot has, or that an entry opens. */
+  open({ command, name }: Pick<NamedRequests.Opening, "command" | "name">): void {
+    this.opened.set(name, command !== undefined && this.opened.get(name) !== false)
+  }
+
+  /** Call it for all entries after the snapshot, in order. */
+  see(entry: Entry): void {
+    const command = commandIn(entry)
+    if (command === undefined || !NamedRequests.isNamed(command)) return
+    if (NamedRequests.isOpening(command)) {
+      const opening = orUndefined(() => NamedRequests.decodeOpening(command))
+      return opening && this.open(opening)
+    }
+    const { name, request } = NamedRequests.decode(command)
+    if (databaseOf(name) === undefined) this.#used.add(name)
+    else if (name === this.#database && storeCommandOf(request) !== undefined) {
+      for (const machine of this.#used) {
+        if (!this.#doubts.has(machine)) this.#doubts.set(machine, entry.index)
+      }
+    }
+  }
+
+  /** In the order of the log. Commands of a machine that was never opened have had no effect. */
+  get doubts(): ReadonlyArray<Doubt> {
+    return [...this.#doubts].flatMap(([machine, index]) => {
+      const hasSchema = this.opened.get(machine)
+      return hasSchema === undefined ? [] : [{ machine, index, hasSchema }]
+    })
+  }
+}
