@@ -3,7 +3,7 @@ import * as Argument from "effect/cli/Argument"
 import * as Effect from "effect/Effect"
 import { readdir, stat } from "node:fs/promises"
 import * as ArchiveLocation from "../../layers/archive/ArchiveLocation.ts"
-import * as RestorePlan from "../../layers/archive/RestorePlan.ts"
+import * as Histories from "../../layers/archive/Histories.ts"
 import { summarize } from "../../layers/kv/store/Summary.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import { Archive, ArchiveError } from "../../services/Archive.ts"
@@ -64,17 +64,24 @@ const describeOtherDirectory = async (path: string): Promise<string | undefined>
 /** Runs `use` with the archive at `location`, and converts the errors of the archive. */
 export const withArchive = Effect.fnUntraced(function*<A, E, R>(
   location: string,
-  use: (archive: Archive["Service"]) => Effect.Effect<A, E, R>
-) {
+  use: (archive: Archive["Service"]) => Effect.Effect<A, E | ArchiveError, R>
+): Effect.fn.Return<A, E | CommandFailed, R> {
   const problem = ArchiveLocation.problem(location)
   if (problem !== undefined) return yield* usageError(problem)
-  return yield* Effect.provide(Effect.flatMap(Archive, use), ArchiveLocation.layer(location)).pipe(
-    Effect.catchIf((error) => error instanceof ArchiveError, (error) =>
-      Effect.gen(function*() {
-        const other = RestorePlan.isEmpty(error)
-          ? yield* Effect.promise(() => describeOtherDirectory(location))
-          : undefined
-        return yield* new CommandFailed({ exitCode: failed, message: other ?? error.message, tag: error._tag })
-      }))
+  const other = yield* Effect.promise(() => describeOtherDirectory(location))
+  const run = Effect.gen(function*() {
+    const archive = yield* Archive
+    // Automatic backups and an archive may share a directory.
+    if (other !== undefined && (yield* Histories.listAll(archive)).length === 0) {
+      return yield* new ArchiveError({ reason: "NotRestorable", message: other })
+    }
+    return yield* use(archive)
+  })
+  return yield* Effect.mapError(
+    Effect.provide(run, ArchiveLocation.layer(location)),
+    (error): E | CommandFailed =>
+      error instanceof ArchiveError
+        ? new CommandFailed({ exitCode: failed, message: error.message, tag: error._tag })
+        : error
   )
 })

@@ -18,12 +18,11 @@ export const locationOf = (location: string, history: string): string =>
 
 const notRestorable = (message: string): ArchiveError => new ArchiveError({ reason: "NotRestorable", message })
 
-const emptyText = " contains no archive. Use the location that the servers have as --archive; a new archive is " +
-  "empty until their first upload"
-
-export const empty = (location: string): ArchiveError => notRestorable(location + emptyText)
-
-export const isEmpty = ({ message }: ArchiveError): boolean => message.endsWith(emptyText)
+export const empty = (location: string): ArchiveError =>
+  notRestorable(
+    `${location} contains no archive. Use the location that the servers have as --archive; a new archive is empty ` +
+      "until their first upload"
+  )
 
 const describeMoment = ({ index, timeMs }: Moment): string =>
   timeMs !== undefined ? formatTime(timeMs) : index !== undefined ? `revision ${index}` : "the end"

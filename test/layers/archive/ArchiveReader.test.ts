@@ -29,7 +29,11 @@ const refusal = (archive: Archive["Service"], moment: ArchiveReader.Moment = {})
 const make = () => {
   const memory = ArchiveMemory.make()
   const gets: Array<string> = []
-  const get = (name: string) => Stream.suspend(() => (gets.push(name), memory.get(name)))
+  const get = (name: string) =>
+    Stream.suspend(() => {
+      gets.push(name)
+      return memory.get(name)
+    })
   const damage = (name: string): void => void memory.objects.set(name, flipped(memory.objects.get(name)))
   return { archive: { ...memory, get }, gets, damage, ...writer(memory) }
 }
