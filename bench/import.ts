@@ -18,13 +18,16 @@ interface Options {
 
 const rowsPerMegabyte = 2112
 
-const createFile = (path: string, rows: number): void => {
+/** Creates a database with the table `t`, and returns the number of its rows. */
+export const createFile = (path: string, megabytes: number): number => {
+  const rows = Math.ceil(megabytes * rowsPerMegabyte)
   using database = new DatabaseSync(path)
   database.exec(`pragma cache_size = -200000;
     create table t (id integer primary key, uuid text unique, n integer, body text);
     with recursive ids (id) as (select 1 union all select id + 1 from ids where id < ${rows})
     insert into t select id, hex(randomblob(16)), random(), hex(randomblob(170)) from ids;
     create index byN on t (n)`)
+  return rows
 }
 
 const commandOf = (pid: number): string => readFileSync(`/proc/${pid}/cmdline`, "utf8")
@@ -60,7 +63,7 @@ const observe = Effect.fnUntraced(function*(node: LocalCluster.LocalNode) {
 export const bench = Effect.fnUntraced(function*({ megabytes, nodeOptions, nodes }: Options) {
   const root = yield* Directory.make
   const file = join(root, "in.db")
-  createFile(file, Math.ceil(megabytes * rowsPerMegabyte))
+  createFile(file, megabytes)
   const cluster = yield* LocalCluster.make({ size: nodes, root, nodeOptions, args: ["--database", "app"] })
   const command = ["dist/main.js", "sql", "app", ...cluster.urls.flatMap((url) => ["--endpoint", url])]
   const sql = (...args: ReadonlyArray<string>): Effect.Effect<unknown> =>

@@ -16,6 +16,8 @@
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
  * - `import`: the time of an import of a SQLite file, and the peak memory of each server. Options:
  *   `--megabytes` (default 1000) and `--nodes`
+ * - `archive`: `put-64` with and without an archive, and the restore of a database from one.
+ *   Options: `--archive` (a directory or `s3://BUCKET/PREFIX`) and `--megabytes` (default 1000)
  * - `restart`: the time until a node with a 100 MiB snapshot answers
  * - `start`: the processor time of an import and of a server's start, beside BullMQ and etcd, and
  *   the memory of an idle server
@@ -76,6 +78,7 @@ import { spawnSync } from "node:child_process"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { cpus } from "node:os"
 import { parseArgs } from "node:util"
+import * as Archive from "./archive.ts"
 import * as Busy from "./busy.ts"
 import * as Calls from "./calls.ts"
 import * as CatchUp from "./catchUp.ts"
@@ -125,6 +128,7 @@ const parse = () =>
       rounds: { type: "string", default: "3" },
       nodes: { type: "string", default: "3" },
       megabytes: { type: "string", default: "1000" },
+      archive: { type: "string" },
       keys: { type: "string", default: "10000" },
       "value-bytes": { type: "string", default: "256" },
       "in-flight": { type: "string", multiple: true, default: ["1", "16", "64", "256", "1000"] },
@@ -188,6 +192,7 @@ const benches = {
     inFlight: flags["in-flight"].map(Number),
     rate: flags.rate === undefined ? undefined : Number(flags.rate)
   }),
+  archive: Archive.bench({ ...options, archive: flags.archive, megabytes: Number(flags.megabytes) }),
   coordination: Coordination.bench(options),
   calls: Calls.bench,
   latency: Latency.bench(options),
