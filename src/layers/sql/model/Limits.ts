@@ -96,3 +96,9 @@ export const processIdleMs = 60_000
 
 /** The longest wait of clients for migrations. The server doesn't know their deadlines. */
 export const migrationWaitMs = 5000
+
+/**
+ * The longest wait of a server's own program for its migrations, unless it has set a deadline. On a
+ * busy machine, an election and the start of SQLite take longer than a call's default deadline.
+ */
+export const ownMigrationWaitMs = 60_000

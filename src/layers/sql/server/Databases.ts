@@ -1,12 +1,11 @@
 /** The databases of one server. Only a server that has some loads this module, and SQLite. */
 import * as Effect from "effect/Effect"
 import { resolve } from "node:path"
-import { deadlineMsDefault } from "../../../services/client/ClientOptions.ts"
 import type { Machines } from "../../KeyValueStore.ts"
 import type { Client, OwnDatabase } from "../client/Access.ts"
 import * as Database from "../Database.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
-import { machinePrefix } from "../model/Limits.ts"
+import { machinePrefix, ownMigrationWaitMs } from "../model/Limits.ts"
 import type { DatabaseOptions } from "../model/Options.ts"
 import type { LocalDatabase } from "./LocalDatabase.ts"
 import type * as LocalReads from "./LocalReads.ts"
@@ -86,7 +85,7 @@ export const make = (described: ReadonlyArray<Described>, directory: string): Da
         concurrency: "unbounded",
         discard: true
       }),
-    own: (url, deadlineMs = deadlineMsDefault) =>
+    own: (url, deadlineMs = ownMigrationWaitMs) =>
       new Map(all.map(([{ name }, gate]) => [name, {
         migrating: () => gate.isOpen ? undefined : gate.enter(url, deadlineMs),
         readStale: (statement, minIndex) => localReads.get(name)?.(statement, minIndex)
