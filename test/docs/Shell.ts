@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import { spawn } from "node:child_process"
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { createInterface } from "node:readline"
 import { freePorts } from "../processes/LocalCluster.ts"
@@ -20,8 +20,16 @@ import { endGroup, Workshop } from "./Workshop.ts"
 /** A command ended with another exit code, or printed another text, than its page shows. */
 export class Differs extends Data.TaggedError("Differs")<{ readonly message: string }> {}
 
-/** Timeout in milliseconds for a block of commands and for the expected output of a server. */
+/** Timeout in milliseconds for the expected output of a server. Commands get half of it. */
 const patienceMs = 60_000
+
+/** A block that takes this long probably waits in a loop for a program that has ended. */
+const hangMs = 240_000
+
+/** Returns the ends of the files to which the page's programs write. */
+const logsIn = (home: string): string =>
+  globSync("*.log", { cwd: home }).map((name) => `${name}:\n${readFileSync(join(home, name), "utf8").slice(-3000)}`)
+    .join("\n")
 
 interface Shell {
   /** The directory of the page's files. */
@@ -117,7 +125,10 @@ const runFence = (shell: Shell, page: Page, fence: Fence, ports: Ports) =>
       ? `set +e\n( set -e\n${commands}\n) >"${output}" 2>&1 </dev/null\ncode=$?\nset -e\necho $code`
       : `{ ${commands}\n} >"${output}" 2>&1 </dev/null\necho 0`
     const attempt = Effect.gen(function*() {
-      const code = yield* Effect.promise(() => shell.run(script))
+      const code = yield* Effect.timeoutOrElse(Effect.promise(() => shell.run(script)), {
+        duration: hangMs,
+        orElse: () => differs(`does not end\n${logsIn(shell.home)}`)
+      })
       if (code !== expected) return yield* differs(`ended with ${code ?? "an error"} instead of ${expected}`)
       if (shown !== undefined && !isShown(shown, printed())) return yield* differs(`does not print\n${shown}\nbut`)
     })
