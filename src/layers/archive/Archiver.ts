@@ -73,11 +73,12 @@ class Archiver {
   readonly observe = (state: NodeState): void => {
     this.#committed.observe(state)
     const isBehind = state.commitIndex > (this.#restorable ?? 0)
-    if (leads(state) ? isBehind || this.#isFailing : this.#keepsMuch) this.wake.openUnsafe()
+    const hasWork = leads(state) ? isBehind || this.#isFailing || this.#listed?.term !== state.term : this.#keepsMuch
+    if (hasWork) this.wake.openUnsafe()
   }
 
   get #isFailing(): boolean {
-    return this.#jobs.logs.failures > 0
+    return this.#jobs.logs.failures + this.#jobs.base.failures + this.#jobs.housekeeping.failures > 0
   }
 
   get #keepsMuch(): boolean {
@@ -107,7 +108,7 @@ class Archiver {
     if (leads(state)) return !isValid || term !== state.term || ageMs >= Limits.expireEveryMs
     if (this.#keepsMuch && ageMs >= Limits.releaseEveryMs) return true
     const isBehind = state.commitIndex > (this.#restorable ?? 0) || this.#needsBase !== undefined
-    return (isBehind || !isValid) && ageMs >= Limits.followerEveryMs
+    return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
   }
 
   readonly #list = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
@@ -182,7 +183,8 @@ class Archiver {
     if (!this.#isInCharge) return housekeeping.succeed()
     // Nothing expires while the latest base is not known to lead to the present.
     const isExpiring = now() - this.#expiredMs >= Limits.expireEveryMs && this.#needsBase?.isUrgent !== true
-    if (!housekeeping.canRun || !(isExpiring || findMergeable(uploads.logs) !== undefined)) return Effect.void
+    if (!isExpiring && findMergeable(uploads.logs) === undefined) return housekeeping.succeed()
+    if (!housekeeping.canRun) return Effect.void
     // Deleting comes first, because a full archive has no room for a merged log.
     const expired = isExpiring ? Effect.map(uploads.expire(), () => this.#expiredMs = now()) : Effect.void
     const work = Effect.andThen(expired, uploads.mergeAll()).pipe(

@@ -14,6 +14,8 @@ import { recoverDisk } from "../RecoveredDisk.ts"
 export interface Backup {
   readonly snapshot: Snapshot
   readonly content: ReadonlyArray<Uint8Array>
+  /** The entries after the snapshot, if the backup is from an archive. */
+  readonly log?: Restore.Source["log"]
 }
 
 /** Takes a backup from the leader, or from a server that may lag behind it. */
@@ -49,14 +51,13 @@ export class ReplaceableServers extends Servers {
   })
 
   /** Writes what `titan snapshot restore` writes. */
-  #restore(disk: StorageMemory.Disk, { content, snapshot }: Backup): Effect.Effect<void> {
+  #restore(disk: StorageMemory.Disk, { content, log, snapshot }: Backup): Effect.Effect<void> {
     const contentBytes = content.reduce((sum, { length }) => sum + length, 0)
     const urls = new Map(this.ids.map((id) => [id, `http://${id}`]))
     const skippedIndices = Restore.skippedIndicesDefault
     const options = { urls, skippedIndices, restoredAtMs: this.nextMs, levelMin: timelineLevel }
-    const beginning = Restore.planBeginning({ snapshot }, options)
-    return Restore.begin({ content: Stream.fromIterable(content), contentBytes }, beginning).pipe(
-      Effect.flatMap((problem) => problem === undefined ? Effect.void : Effect.die(new Error(problem))),
+    const beginning = Restore.planBeginning({ snapshot, log }, options)
+    return Restore.begin({ content: Stream.fromIterable(content), contentBytes, log }, beginning).pipe(
       Effect.provide(StorageMemory.layer({ disk }), { local: true }),
       Effect.orDie
     )

@@ -1,0 +1,165 @@
+/** What the servers of a test cluster upload, and when. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as References from "effect/References"
+import * as TestClock from "effect/testing/TestClock"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
+import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import * as Archived from "../../simulation/archivedCluster.ts"
+
+const { whileTimePasses } = TestCluster
+
+const silently = Effect.provideService(References.MinimumLogLevel, "None")
+
+const settings = { snapshotEntries: 10, snapshotGrowthPercent: 0, logTailEntriesMax: 2 }
+
+const start = Effect.fnUntraced(function*(options: Partial<Archived.Options> = {}) {
+  const started = yield* Archived.start({ size: 3, seed: 1, settings, skipIdleTime: true, ...options })
+  const store = KeyValueClient.make(started.cluster.client)
+  /** Returns the revision of the last write. */
+  const put = Effect.fnUntraced(function*(count = 1, value = "") {
+    for (let i = 1; i < count; i++) yield* store.put("k", value)
+    return (yield* store.put("k", value)).revision
+  }, whileTimePasses)
+  yield* put()
+  yield* TestClock.adjust("2 seconds")
+  const ends = Effect.map(Archived.periodsIn(started.archive), (periods) => periods.map(({ last }) => last))
+  const names = (kind: string) => [...started.archive.objects.keys()].filter((name) => name.endsWith(kind))
+  return { ...started, put, ends, names, leader: yield* started.cluster.awaitLeader }
+})
+
+describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
+  it.effect("has a write within a second, and gets no upload from an idle cluster", () =>
+    Effect.gen(function*() {
+      const { ends, leader, put, requests, status } = yield* start()
+      const revision = yield* put(3)
+      yield* TestClock.adjust(900)
+      assert.deepStrictEqual(yield* ends, [revision])
+      assert.deepStrictEqual(status(leader), { location: "memory", index: revision, lagMs: 0, failures: 0 })
+      yield* TestClock.adjust("3 minutes")
+      requests.length = 0
+      yield* TestClock.adjust("1 hour")
+      assert.deepStrictEqual(requests, [`${leader} list`, `${leader} list`])
+    }))
+
+  it.effect("gets compacted entries from the next leader, and shows its lag while it is away", () =>
+    Effect.gen(function*() {
+      const { cluster, ends, faults, kill, leader, names, put, status } = yield* start()
+      faults.cutOff = cluster.ids
+      yield* put(40)
+      yield* TestClock.adjust("5 seconds")
+      assert.closeTo(status(leader).lagMs, 5000, 500)
+      assert.match(status(leader).problem ?? "", /^could not upload the log to the archive: no route$/)
+      yield* kill(leader)
+      faults.cutOff = []
+      const revision = yield* put()
+      yield* TestClock.adjust("2 seconds")
+      assert.deepStrictEqual([yield* ends, names(".snapshot").length], [[revision], 1])
+    }).pipe(silently))
+
+  it.effect("gets entries from a follower if the leader can't reach it", () =>
+    Effect.gen(function*() {
+      const { ends, faults, leader, put } = yield* start()
+      faults.cutOff = [leader]
+      const revision = yield* put(40)
+      yield* TestClock.adjust("130 seconds")
+      assert.deepStrictEqual(yield* ends, [revision])
+    }).pipe(silently))
+
+  it.effect("has a reported gap and a new base if the entries don't fit into memory", () =>
+    Effect.gen(function*() {
+      const limited = { ...settings, snapshotBytes: 1 << 20, logBytesMax: 32 << 20 }
+      const { cluster, ends, faults, put, status } = yield* start({ size: 1, settings: limited })
+      const [before = 0] = yield* ends
+      faults.isFull = true
+      let revision = 0
+      for (let i = 0; i < 4; i++) {
+        revision = yield* put(10, "x".repeat(500_000))
+        yield* whileTimePasses(cluster.node("n1").takeSnapshot)
+      }
+      faults.isFull = false
+      yield* TestClock.adjust("1 minute")
+      assert.deepStrictEqual(yield* ends, [before, revision])
+      assert.deepInclude(status("n1"), { index: revision, lagMs: 0, failures: 0 })
+      assert.strictEqual(status("n1").gap?.afterIndex, before)
+    }).pipe(silently))
+
+  it.effect("gets the last writes of a server that stops", () =>
+    Effect.gen(function*() {
+      const { ends, put, stop } = yield* start({ size: 1 })
+      const revision = yield* put(5)
+      assert.notDeepEqual(yield* ends, [revision])
+      yield* stop("n1")
+      assert.deepStrictEqual(yield* ends, [revision])
+    }))
+
+  it.effect("has its small logs merged, and a damaged one replaced", () =>
+    Effect.gen(function*() {
+      const { archive, ends, names, put } = yield* start({ size: 1, settings: {} })
+      let revision = 0
+      for (let i = 0; i < 70; i++) {
+        revision = yield* put()
+        yield* TestClock.adjust("1 second")
+        if (i === 5) archive.objects.get(names(".log")[2] ?? "")?.fill(0, 20, 40)
+      }
+      assert.isBelow(names(".log").length, 15)
+      assert.deepStrictEqual(yield* ends, [revision])
+      const client = yield* Archived.restore(archive, revision, { size: 1, seed: 1 })
+      assert.deepInclude(
+        yield* whileTimePasses(KeyValueClient.make(client).range("k")).pipe(Effect.map(({ items }) => items[0])),
+        { revision }
+      )
+    }).pipe(silently))
+
+  it.effect("keeps the time that it should, also if the clock jumps by a year", () =>
+    Effect.gen(function*() {
+      const hourMs = 3_600_000
+      const { archive, cluster, put } = yield* start({ size: 1, keepMs: 4 * hourMs })
+      const revisions: Array<number> = []
+      for (let hour = 0; hour < 10; hour++) {
+        revisions.push(yield* put())
+        yield* TestClock.adjust(hourMs + 1000)
+      }
+      const first = Effect.map(Archived.periodsIn(archive), ([period]) => period?.first ?? 0)
+      assert.isAtMost(yield* first, revisions[6] ?? 0)
+      assert.isAtLeast(yield* first, revisions[4] ?? 0)
+      cluster.processes.get("n1")?.setWallClock(365 * Archived.dayMs)
+      yield* put()
+      yield* TestClock.adjust(hourMs)
+      assert.isAtMost(yield* first, revisions[9] ?? 0)
+    }).pipe(silently))
+
+  it.effect("keeps the history of another cluster with the same id", () =>
+    Effect.gen(function*() {
+      const { archive, put, stop } = yield* start({ size: 1 })
+      yield* put(5)
+      yield* stop("n1")
+      const before = [...archive.objects]
+      const other = yield* start({ size: 1, seed: 2, archive, keepMs: 60_000 })
+      for (let hour = 0; hour < 4; hour++) yield* Effect.andThen(other.put(), TestClock.adjust("61 minutes"))
+      assert.includeDeepMembers([...archive.objects], before)
+      assert.lengthOf(yield* archive.folders, 2)
+    }).pipe(silently))
+
+  it.effect.each([0, 10])(
+    "gets nothing from a copy of a server that has written %i other entries",
+    (count) =>
+      Effect.gen(function*() {
+        // The same seed gives the same timeline, as a copy of the directory does.
+        const copy = yield* start({ size: 1, settings: {} })
+        const { archive, put, stop } = yield* start({ size: 1, settings: {} })
+        yield* put(5, "original")
+        yield* stop("n1")
+        copy.faults.cutOff = ["n1"]
+        if (count > 0) yield* copy.put(count, "copy")
+        yield* copy.kill("n1")
+        copy.archive.objects.clear()
+        for (const [name, bytes] of archive.objects) copy.archive.objects.set(name, bytes)
+        copy.faults.cutOff = []
+        yield* copy.restart("n1")
+        yield* Effect.andThen(copy.put(), TestClock.adjust("5 seconds"))
+        assert.deepStrictEqual(copy.archive.objects, archive.objects)
+        assert.match(copy.status("n1").problem ?? "", /has entries that this server lacks/)
+      }).pipe(silently)
+  )
+})
