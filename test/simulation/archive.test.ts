@@ -56,7 +56,7 @@ type Started = Effect.Success<ReturnType<typeof Archived.start>>
 const disturb = Effect.fnUntraced(function*(started: Started, draws: Draws, kills: boolean) {
   const { cluster, faults } = started
   const id = (draws.happens(0.7) ? yield* cluster.leader : undefined) ?? draws.pick(cluster.ids)
-  const process = cluster.processes.get(id)!
+  const process = cluster.processes.get(id) ?? assert.fail(id)
   const byMs = draws.pick([-400, 400]) * Archived.dayMs
   const [begin, end] = draws.pick<readonly [Effect.Effect<unknown, unknown>, Effect.Effect<unknown, unknown>]>([
     [cluster.isolate(id), cluster.heal],

@@ -1,4 +1,5 @@
 /** A test cluster whose servers upload to an archive with faults, and restores from that archive. */
+import { assert } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -34,6 +35,13 @@ export interface Faults {
   delayMsMax: number
   /** The servers that can't reach the archive. */
   cutOff: ReadonlyArray<string>
+}
+
+/** One run of a server. */
+interface Run {
+  readonly scope: Scope.Closeable
+  isKilled: boolean
+  status?: () => Archiving
 }
 
 const failure = (message: string) => Effect.fail(new ArchiveError({ reason: "Failed", message }))
@@ -75,10 +83,11 @@ export const start = Effect.fnUntraced(
     const draws = new Draws(options.seed).fork()
     const faults: Faults = { failing: 0, isFull: false, delayMsMax: 0, cutOff: [] }
     const requests: Array<string> = []
-    const runs = new Map<string, { scope: Scope.Closeable; isKilled: boolean; status?: () => Archiving }>()
+    const runs = new Map<string, Run>()
+    const runOf = (id: string): Run => runs.get(id) ?? assert.fail(id)
     const begin = Effect.fnUntraced(function*(id: string) {
-      const process = cluster.processes.get(id)!
-      const run: NonNullable<ReturnType<typeof runs.get>> = { scope: yield* Scope.fork(parent), isKilled: false }
+      const process = cluster.processes.get(id) ?? assert.fail(id)
+      const run: Run = { scope: yield* Scope.fork(parent), isKilled: false }
       // A stop waits for the archive, and nobody moves the clock at the end of a test.
       yield* Scope.addFinalizer(parent, Effect.sync(() => run.isKilled = true))
       runs.set(id, run)
@@ -92,18 +101,18 @@ export const start = Effect.fnUntraced(
         Effect.provideService(Scheduler.Scheduler, process)
       )
     })
-    const stop = (id: string) => Effect.andThen(Scope.close(runs.get(id)!.scope, Exit.void), cluster.crash(id))
+    const stop = (id: string) => Effect.andThen(Scope.close(runOf(id).scope, Exit.void), cluster.crash(id))
     yield* Effect.forEach(cluster.ids, begin)
     return {
       cluster,
       archive,
       faults,
       requests,
-      status: (id: string) => runs.get(id)!.status!(),
+      status: (id: string) => runOf(id).status?.() ?? assert.fail(id),
       stop,
       kill: (id: string) =>
         Effect.suspend(() => {
-          runs.get(id)!.isKilled = true
+          runOf(id).isKilled = true
           return Effect.andThen(cluster.resume(id), stop(id))
         }),
       restart: (id: string) => Effect.andThen(cluster.restart(id), begin(id))

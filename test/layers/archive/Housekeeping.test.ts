@@ -31,7 +31,7 @@ describe("merging", () => {
       const logs = yield* Effect.forEach(indices(1, 61), (index) => putLog(archive, index, index))
       assert.deepStrictEqual(Housekeeping.findMergeable(logs), logs.slice(0, 60))
       assert.isUndefined(Housekeeping.findMergeable(logs.toSpliced(30, 1)))
-      const large = { ...logs[3]!, sizeBytes: 1 << 20 }
+      const large = { ...logs[3] ?? assert.fail(), sizeBytes: 1 << 20 }
       assert.deepStrictEqual(Housekeeping.findMergeable([...logs.slice(0, 3), large]), logs.slice(0, 3))
     }))
 

@@ -1,0 +1,47 @@
+import { assert, describe, it } from "@effect/vitest"
+import { noop, origin } from "../../../src/domain/Entry.ts"
+import * as Log from "../../../src/domain/Log.ts"
+import { CommittedLog } from "../../../src/layers/archive/CommittedLog.ts"
+import { marksMax } from "../../../src/layers/archive/Limits.ts"
+
+const prepare = (length: number) => {
+  const entries = Array.from({ length }, (_, i) => ({ term: 1, index: i + 1, payload: noop }))
+  const log = Log.append(Log.empty(origin), entries)
+  const clock = { ms: 0 }
+  const committed = new CommittedLog({ log, commitIndex: 0 }, { timeMs: () => clock.ms, now: () => clock.ms })
+  const commit = (commitIndex: number, ms: number) => {
+    clock.ms = ms
+    committed.observe({ log, commitIndex })
+  }
+  return { log, committed, commit }
+}
+
+describe("the committed log", () => {
+  it("has no uncommitted entry, also after a snapshot from the leader has replaced the log", () => {
+    const { commit, committed } = prepare(10)
+    commit(4, 1)
+    assert.deepStrictEqual(committed.ranges, [{ first: 1, last: 4 }])
+    const log = Log.append(Log.empty({ term: 2, index: 20 }), [{ term: 2, index: 21, payload: noop }])
+    committed.observe({ log, commitIndex: 21 })
+    assert.deepStrictEqual(committed.ranges, [{ first: 1, last: 4 }, { first: 21, last: 21 }])
+    committed.release(Infinity)
+    assert.deepStrictEqual([committed.ranges, committed.keptBytes], [[{ first: 21, last: 21 }], 0])
+  })
+
+  it("gives the last entry of an upload the time of its commit", () => {
+    const { commit, committed } = prepare(10)
+    for (const [index, ms] of [[2, 100], [3, 100], [8, 200]] as const) commit(index, ms)
+    const marks = committed.read({ first: 2, last: 5 }).marks.map(({ index, timeMs }) => [index, timeMs])
+    assert.deepStrictEqual(marks, [[3, 100], [5, 200]])
+  })
+
+  it("bounds its marks, and dates no entry too early", () => {
+    const count = marksMax + 10
+    const { commit, committed } = prepare(count)
+    for (let index = 1; index <= count; index++) commit(index, index)
+    const { marks } = committed.read({ first: 1, last: count })
+    assert.isBelow(marks.length, marksMax)
+    assert.isTrue(marks.every(({ index, timeMs }) => timeMs === index))
+    assert.strictEqual(marks.at(-1)?.index, count)
+  })
+})
