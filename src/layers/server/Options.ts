@@ -47,7 +47,7 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly backupEvery?: string | number | undefined
   /**
    * The archive, from which any moment can be restored: a directory, `s3://BUCKET/PREFIX`, or your
-   * own Layer. All servers need the same one. The server waits for a Layer, so connect on first use.
+   * own Layer. All servers need the same one. A start waits for a Layer, so connect on first use.
    */
   readonly archive?: string | Layer.Layer<Archive, ArchiveError> | undefined
   /** With `archive`: how far back it can restore, such as "7d", or milliseconds. Default: "30d". */

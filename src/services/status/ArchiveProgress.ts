@@ -27,7 +27,7 @@ export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Ar
   })
 }
 
-/** Example: "the archive s3://backups/titan has a lag of 400 ms, and can restore up to index 57". */
+/** Example: "the archive s3://acme/titan has a lag of 400 ms, and can restore up to index 57". */
 export const describe = ({ index, lagMs, location }: ArchiveProgress): string =>
   `the archive${location === undefined ? "" : ` ${location}`} has a lag of ${duration(lagMs)}, and ${
     index === undefined ? "no server knows yet what it can restore" : `can restore up to index ${index}`
