@@ -20,8 +20,8 @@ const hasObjects = ({ bases, logs }: Listing): boolean => bases.length + logs.le
 export const listAll = Effect.fnUntraced(function*(
   archive: Archive["Service"]
 ): Effect.fn.Return<ReadonlyArray<Listing>, ArchiveError> {
-  const own = yield* list(archive, "")
-  if (hasObjects(own)) return [own]
   const folders = (yield* archive.folders).filter((name) => /^[\w-][\w.-]*$/.test(name))
+  const own = folders.includes("base") || folders.includes("log") ? yield* list(archive, "") : undefined
+  if (own !== undefined && hasObjects(own)) return [own]
   return (yield* Effect.forEach(folders, (history) => list(archive, history), { concurrency: 4 })).filter(hasObjects)
 })
