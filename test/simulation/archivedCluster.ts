@@ -1,4 +1,4 @@
-/** A test cluster whose servers upload to an archive with faults, and restores from that archive. */
+/** A test cluster whose servers upload to an archive with faults, and restores from it. */
 import { assert } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

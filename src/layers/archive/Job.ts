@@ -1,4 +1,4 @@
-/** Work on the archive that may fail at any time. A failure is reported, and never stops a server. */
+/** Work on the archive that may fail. A failure is reported, and never stops a server. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { uploadEveryMs } from "./Limits.ts"

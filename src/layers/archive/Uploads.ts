@@ -1,4 +1,4 @@
-/** The requests of one server to its history in the archive. `Archiver.ts` decides when they run. */
+/** The requests of a server to its history in the archive. `Archiver.ts` decides when they run. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
