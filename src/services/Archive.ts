@@ -47,7 +47,20 @@ export interface Listed {
  * Stores objects by name. A name has parts of `A-Z a-z 0-9 . _ -`, separated by `/`.
  *
  * Several servers use one archive at the same time. Every operation ends, even if the archive
- * hangs, and can be interrupted.
+ * hangs, and can be interrupted. The option `archive` of `Server.layer` takes a Layer of it.
+ *
+ * **Example** (Adding up the sizes of the objects in a folder)
+ *
+ * ```ts
+ * import { Effect, Stream } from "effect"
+ * import { Archive } from "titan-raft"
+ *
+ * const bytesIn = Effect.fn(function*(folder: string) {
+ *   const archive = yield* Archive.Archive
+ *   const objects = yield* Stream.runCollect(archive.list(folder))
+ *   return objects.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+ * })
+ * ```
  *
  * @category services
  * @since 0.3.0

@@ -8,6 +8,7 @@ import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
 import { databaseDefaults, statementBytes, statementMsLongest } from "../sql/model/Limits.ts"
 import { segmentBytesDefault, segmentBytesMax } from "../storage/Limits.ts"
+import * as BackupSettings from "./BackupSettings.ts"
 
 /** The type of a value. A list of words allows only these, and the first is the default. */
 export type Type =
@@ -66,38 +67,7 @@ const server = {
     default: "./titan-data",
     meaning: "Data directory of the server"
   },
-  backupDir: {
-    flag: "backup-dir",
-    type: "directory",
-    otherwise: "none",
-    meaning: "Directory in which this server saves backups by itself, best on another disk; see docs/how-to/backup.md"
-  },
-  backupEvery: {
-    flag: "backup-every",
-    type: "text",
-    default: "1h",
-    meaning: "With --backup-dir: time between backups, such as 15min, 6h or 1d"
-  },
-  backupKeep: {
-    flag: "backup-keep",
-    type: "number",
-    default: 24,
-    min: 1,
-    meaning: "With --backup-dir: number of backups that this server keeps; it deletes its older ones"
-  },
-  archive: {
-    flag: "archive",
-    type: "text",
-    otherwise: "none",
-    meaning:
-      "Directory or s3://BUCKET/PREFIX that gets snapshots and the log, so that any moment can be restored; give the same to every server; see docs/how-to/backup.md"
-  },
-  archiveKeep: {
-    flag: "archive-keep",
-    type: "text",
-    default: "30d",
-    meaning: "With --archive: how far back the archive can restore, at least 1h; servers delete older objects"
-  },
+  ...BackupSettings.settings,
   join: {
     flag: "join",
     type: "list",

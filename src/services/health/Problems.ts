@@ -13,6 +13,7 @@ import { faults } from "../CertificateProblems.ts"
 import { lagEntriesWarn } from "../status/FollowerLag.ts"
 import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
 import { listed } from "../text/Wording.ts"
+import * as BackupProblems from "./BackupProblems.ts"
 
 export interface Problem {
   /** "fail" makes `titan doctor` exit with 1, so no step of an upgrade may cause it. */
@@ -281,50 +282,7 @@ export const problems = {
   },
   clocksDiffer: { ...warn("clocks", "clocks"), ...clocks, threshold: 1000, alerts: ["TitanClocksDiffer"] },
   clocksFarApart: { ...fail("clocks", "clocks"), ...clocks, threshold: 60_000, alerts: ["TitanClocksFarApart"] },
-  backupFails: {
-    ...warn("backups", "backups"),
-    text: "the automatic backups of {servers} fail{detail}",
-    advice:
-      "check that --backup-dir is mounted, has room, and lets the server's user create and delete files. The server tries again by itself",
-    alerts: ["TitanBackupFails"]
-  },
-  backupLate: {
-    ...warn("backups", "backups"),
-    // In intervals between backups.
-    threshold: 2,
-    text: "the automatic backups of {servers} are late, and {latest}",
-    advice: "a backup waits for a leader. If the server has one, check whether the file system of --backup-dir hangs",
-    alerts: ["TitanBackupOld"]
-  },
-  archiveFails: {
-    ...warn("archive", "archive"),
-    text: "the uploads of {servers} to the archive fail{detail}",
-    advice:
-      "check that --archive is reachable, has room, and lets the server list, read, write and delete. The server tries again by itself",
-    alerts: ["TitanArchiveFails"]
-  },
-  archiveLags: {
-    ...warn("archive", "archive"),
-    threshold: 60_000,
-    text: "the archive is {time} behind the log of {servers}",
-    advice:
-      "a restore would lose the writes of this time. This passes after the upload of a large snapshot; if it lasts, the archive or the network to it is too slow",
-    alerts: ["TitanArchiveLags"]
-  },
-  archiveGap: {
-    ...warn("archive", "archive"),
-    // In milliseconds. A gap never closes, so the problem ends by its age.
-    threshold: 86_400_000,
-    text: "the archive has a gap{detail}, which {servers} found {time} ago",
-    advice:
-      "the moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status on the archive to see the times, and look for failed or slow uploads in the logs",
-    alerts: ["TitanArchiveGap"]
-  },
-  archivesDiffer: {
-    ...warn("archive", "archive"),
-    text: "the archives differ: {values}",
-    advice: "give all servers the same --archive, so that uploads go on at once after a change of leader"
-  },
+  ...BackupProblems.problems,
   elections: {
     ...warn("elections", "strain"),
     threshold: 4,

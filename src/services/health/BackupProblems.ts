@@ -1,0 +1,51 @@
+/** The problems of automatic backups and the archive, a part of `Problems.ts`. */
+
+const ofBackups = { severity: "warn", check: "backups", topic: "backups" } as const
+const ofArchive = { severity: "warn", check: "archive", topic: "archive" } as const
+
+export const problems = {
+  backupFails: {
+    ...ofBackups,
+    text: "the automatic backups of {servers} fail{detail}",
+    advice:
+      "check that --backup-dir is mounted, has room, and lets the server's user create and delete files. The server tries again by itself",
+    alerts: ["TitanBackupFails"]
+  },
+  backupLate: {
+    ...ofBackups,
+    // In intervals between backups.
+    threshold: 2,
+    text: "the automatic backups of {servers} are late, and {latest}",
+    advice: "a backup waits for a leader. If the server has one, check whether the file system of --backup-dir hangs",
+    alerts: ["TitanBackupOld"]
+  },
+  archiveFails: {
+    ...ofArchive,
+    text: "the uploads of {servers} to the archive fail{detail}",
+    advice:
+      "check that --archive is reachable, has room, and lets the server list, read, write and delete. The server tries again by itself",
+    alerts: ["TitanArchiveFails"]
+  },
+  archiveLags: {
+    ...ofArchive,
+    threshold: 60_000,
+    text: "the archive is {time} behind the log of {servers}",
+    advice:
+      "a restore would lose the writes of this time. This passes after the upload of a large snapshot; if it lasts, the archive or the network to it is too slow",
+    alerts: ["TitanArchiveLags"]
+  },
+  archiveGap: {
+    ...ofArchive,
+    // In milliseconds. A gap never closes, so the problem ends by its age.
+    threshold: 86_400_000,
+    text: "the archive has a gap{detail}, which {servers} found {time} ago",
+    advice:
+      "the moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status on the archive to see the times, and look for failed or slow uploads in the logs",
+    alerts: ["TitanArchiveGap"]
+  },
+  archivesDiffer: {
+    ...ofArchive,
+    text: "the archives differ: {values}",
+    advice: "give all servers the same --archive, so that uploads go on at once after a change of leader"
+  }
+} as const
