@@ -163,11 +163,13 @@ export interface Backups {
 export interface Archiving {
   /** The directory or URL of the archive. */
   readonly location: string
-  /** The latest index that the archive can restore, as far as this server knows. */
+  /** How far back this server lets the archive reach. The shortest of all servers decides. */
+  readonly keepMs?: number
+  /** The latest revision that the archive can restore, as far as this server knows. */
   readonly index?: number
   /**
    * How long the oldest committed entry that the archive can't restore has waited. A follower
-   * counts only from the time at which it should upload in place of its leader.
+   * leaves out two minutes, in which its leader should upload.
    */
   readonly lagMs: number
   /** The number of failures since the last success. */
