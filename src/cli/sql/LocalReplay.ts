@@ -1,6 +1,6 @@
 /**
- * Replays the state and the entries of a cluster in this process, without a node, to get the file of
- * one database. The store and the other databases run too, because they decide whether a
+ * Replays the state and the entries of a cluster in this process, without a node, to get the file
+ * of one database. The store and the other databases run too, because they decide whether a
  * transaction with keys or jobs takes effect.
  */
 import * as Effect from "effect/Effect"

@@ -75,6 +75,11 @@ export class Incoming<E> {
     })
   }
 
+  /** Takes at least one byte and at most `count`, without a copy. */
+  takeSome(count: number): Effect.Effect<Uint8Array, E> {
+    return Effect.flatMap(this.peek(1), () => this.take(Math.min(count, this.#pieces[0]?.length || 1)))
+  }
+
   readonly frame: Effect.Effect<Uint8Array, E> = Effect.flatMap(
     Effect.suspend(() => this.take(4)),
     (bytes) => this.take(new DataView(bytes.buffer, bytes.byteOffset).getUint32(0))

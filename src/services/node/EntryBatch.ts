@@ -102,5 +102,5 @@ export const untilLevel = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> 
   return at === -1 ? entries : entries.slice(0, Math.max(at, 1))
 }
 
-/** Returns the most entries of a batch, so that all servers trim their sessions at the same ones. */
+/** Returns the most entries of a batch, so that all servers trim their sessions alike. */
 export const entriesMaxAfter = (index: LogIndex): number => trimEvery - index % trimEvery

@@ -60,25 +60,34 @@ export interface Opened<E> {
   readonly blocks: Stream.Stream<Uint8Array, E>
 }
 
-/** Returns the frames up to an empty one. A further run continues where the last one stopped. */
-const fromFrames = <E>(incoming: Incoming<E>): Stream.Stream<Uint8Array, E> => {
+/** Returns the bytes of the state. A further run continues where the last one stopped. */
+const stateIn = <E>(incoming: Incoming<E>): Stream.Stream<Uint8Array, E> => {
   let isEnded = false
-  return Stream.unfold(undefined, () =>
-    isEnded ? Effect.undefined : Effect.map(incoming.frame, (bytes) => {
-      isEnded = bytes.length === 0
-      return isEnded ? undefined : [bytes, undefined] as const
-    }))
+  let leftBytes = 0
+  const next = Effect.gen(function*() {
+    if (leftBytes === 0 && !isEnded) leftBytes = toDataView(yield* incoming.take(4)).getUint32(0)
+    isEnded = leftBytes === 0
+    if (isEnded) return undefined
+    // Joining the pieces of each frame would copy all pages of a database.
+    const piece = yield* incoming.takeSome(leftBytes)
+    leftBytes -= piece.length
+    return [piece, undefined] as const
+  })
+  return Stream.unfold(undefined, () => next)
 }
+
+const blocksIn = <E>(incoming: Incoming<E>): Stream.Stream<Uint8Array, E> =>
+  Stream.takeWhile(Stream.fromEffectRepeat(incoming.frame), ({ length }) => length > 0)
 
 export const open = Effect.fnUntraced(function*<E>(
   content: Stream.Stream<Uint8Array, E>
 ): Effect.fn.Return<Opened<E>, E, Scope.Scope> {
   const incoming = new Incoming(yield* Stream.toPull(content))
   const view = toDataView(yield* incoming.take(headBytes))
-  const state = fromFrames(incoming)
+  const state = stateIn(incoming)
   return {
     head: { base: readU48(view, 1), last: readU48(view, 7), levelMin: readU48(view, 13) },
     state,
-    blocks: Stream.concat(Stream.drain(state), fromFrames(incoming))
+    blocks: Stream.concat(Stream.drain(state), blocksIn(incoming))
   }
 })

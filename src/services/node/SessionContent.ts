@@ -270,8 +270,8 @@ export interface Read extends Saved {
 
 /**
  * Reads the sessions, then passes the state machine's data to `restore`, which may read as much of
- * it as it likes. `restore` also gets the feature level. With `isInitial` or `needsReplay`, it is not
- * called.
+ * it as it likes. `restore` also gets the feature level. With `isInitial` or `needsReplay`, it is
+ * not called.
  */
 export const read = <E, E2>(
   content: Stream.Stream<Uint8Array, E>,
