@@ -9,7 +9,7 @@ export const failed = (message: string): ArchiveError => new ArchiveError({ reas
 export const missing = (location: string, name: string): ArchiveError =>
   new ArchiveError({ reason: "Missing", message: `${location}/${name} does not exist` })
 
-/** Returns true for the name of an object or a folder. Such a name can't lead out of the archive. */
+/** Returns true for the name of an object or a folder. It can't lead out of the archive. */
 export const isName = (name: string): boolean => name.split("/").every((part) => /^(?!\.\.?$)[\w.-]+$/.test(part))
 
 export const checkName = (name: string): Effect.Effect<void, ArchiveError> =>
@@ -21,7 +21,7 @@ export const checkName = (name: string): Effect.Effect<void, ArchiveError> =>
     )
   )
 
-/** Passes on the bytes of a new object. Fails if its name is invalid, or its size is not `sizeBytes`. */
+/** Passes on the bytes of a new object. Fails if its name is invalid or its size is wrong. */
 export const sized = <E>(
   name: string,
   sizeBytes: number,
@@ -46,7 +46,7 @@ export const sized = <E>(
     )
   }))
 
-/** Copies a stream of exactly `sizeBytes` into parts of `partBytes`. The last one may be shorter. */
+/** Copies a stream of exactly `sizeBytes` into parts of `partBytes`. The last may be shorter. */
 export const inParts = <E>(
   bytes: Stream.Stream<Uint8Array, E>,
   sizeBytes: number,

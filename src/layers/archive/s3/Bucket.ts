@@ -97,13 +97,14 @@ export const parse = (location: string, env: Environment): Bucket | string => {
   return { ...bucket, url: `${url.origin}${url.pathname.replace(/\/+$/, "")}/${place.name}` }
 }
 
+const escapeCharacter = (one: string): string => `%${one.charCodeAt(0).toString(16).toUpperCase()}`
+
 /** Escapes all but the unreserved characters of RFC 3986, as the signature does. */
-const escape = (text: string): string =>
-  encodeURIComponent(text).replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
+const escape = (text: string): string => encodeURIComponent(text).replaceAll(/[!'()*]/g, escapeCharacter)
 
 export type Query = Readonly<Record<string, string>>
 
-/** Returns the URL of an object, or without a name that of the bucket. */
+/** Returns the URL of an object, or the bucket's URL if there is no name. */
 export const urlOf = ({ prefix, url }: Bucket, name: string | undefined, query: Query = {}): URL => {
   const path = name === undefined ? "" : `/${(prefix + name).split("/").map(escape).join("/")}`
   const search = Object.entries(query).map(([key, value]) => `${key}=${escape(value)}`).join("&")
