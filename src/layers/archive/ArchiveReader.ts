@@ -6,6 +6,7 @@
  * object is read. A running cluster also merges and expires objects meanwhile. In both cases the
  * reader notes the object, and plans again without it.
  */
+import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -90,6 +91,22 @@ const indicesAt = Effect.fnUntraced(function*(state: State, period: Periods.Peri
   return CommitTimes.indicesAt(spans, { first: start + 1, last: period.last }, timeMs)
 })
 
+/** Fails if entries after `index` may be earlier than the moment, although their marks are later. */
+const checkDated = Effect.fnUntraced(
+  function*(state: State, { logs }: Periods.Period, index: LogIndex, moment: Moment) {
+    let undated = index
+    for (const log of logs.filter(({ first, last }) => first <= index + 1 && index < last)) {
+      const later = (yield* getLog(state, log)).marks.filter((mark) => mark.index > index)
+      const late = Arr.takeWhile(later, ({ isLate }) => isLate === true).at(-1)
+      if (late === undefined) return
+      undated = Math.max(undated, late.index)
+    }
+    if (undated > index) {
+      return yield* RestorePlan.undated(locationOf(state), moment, { first: index + 1, last: undated })
+    }
+  }
+)
+
 /** Returns the index of the moment, and the period that has it. */
 const locate = Effect.fnUntraced(function*(state: State, moment: Moment) {
   const periods = RestorePlan.choosePeriods(locationOf(state), state.listing, state.damage, moment)
@@ -101,9 +118,11 @@ const locate = Effect.fnUntraced(function*(state: State, moment: Moment) {
     for (const one of indices) found.push({ period, index: one })
   }
   const [only] = found
-  return only !== undefined && found.length === 1
-    ? only
-    : yield* RestorePlan.ambiguous(locationOf(state), moment, found.map(({ index }) => index))
+  if (only === undefined || found.length > 1) {
+    return yield* RestorePlan.ambiguous(locationOf(state), moment, found.map(({ index }) => index))
+  }
+  if (moment.timeMs !== undefined) yield* checkDated(state, only.period, only.index, moment)
+  return only
 })
 
 /** Reads the term and the earliest time of an entry. */

@@ -10,9 +10,10 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
-import { mustMove, type NodeState } from "../../domain/NodeState.ts"
-import type { Archive } from "../../services/Archive.ts"
+import { listPeers, mustMove, type NodeState } from "../../domain/NodeState.ts"
+import { type Archive, ArchiveError } from "../../services/Archive.ts"
 import { bootMs } from "../../services/BootClock.ts"
+import { databaseOf } from "../../services/machine/MachineNames.ts"
 import { isSettled } from "../../services/node/Leadership.ts"
 import type { Watching } from "../../services/node/Observers.ts"
 import type { RaftNode } from "../../services/NodeService.ts"
@@ -42,18 +43,25 @@ interface Parts extends Options {
 
 const leads = (state: NodeState): boolean => isSettled(state) && !mustMove(state)
 
+const failed = (message: string): ArchiveError => new ArchiveError({ reason: "Failed", message })
+
+const notBegun = (): ArchiveError => failed("the archive begins once all members are connected and upgraded")
+
 class Archiver {
   readonly #parts: Parts
   readonly #committed: CommittedLog
   readonly #jobs: Readonly<Record<"logs" | "base" | "housekeeping", Job>>
   readonly wake: Latch.Latch = Latch.makeUnsafe(true)
   #uploads: Uploads | undefined
-  /** The latest list, and the term if this server led. Until it fails, a leader needs no other. */
+  /** The time of the latest list, and the term if this server led. A failure makes it invalid. */
   #listed: { readonly atMs: number; readonly term: Term | undefined; readonly isValid: boolean } | undefined
+  /** A restart may have changed their rules, unlike those of Titan's machines. */
+  #hasOwnMachines = false
   #restorable: LogIndex | undefined
   #needsBase: { readonly sinceMs: number; readonly isUrgent: boolean } | undefined
-  #gap: { readonly afterIndex: LogIndex; readonly atMs: number } | undefined
-  #expiredMs = -Infinity
+  #gap: Holdings.Gap | undefined
+  /** The time at which to expire objects and to look for gaps. */
+  #expiresMs = -Infinity
   #uploadedMs = -Infinity
   #ledMs = -Infinity
 
@@ -93,11 +101,14 @@ class Archiver {
 
   /** Returns `undefined` until the cluster has begun its log and its timeline. */
   readonly #open = Effect.fnUntraced({ self: this }, function*() {
-    const { node, watching: { hasTimelines: hasTimeline, state } } = this.#parts
+    const { archive, node, watching: { hasTimelines: hasTimeline, state } } = this.#parts
     if (this.#uploads !== undefined) return this.#uploads
-    const { clusterId, timeline } = yield* node.status
-    if (mustMove(state()) || state().lastApplied === 0 || (hasTimeline && timeline === undefined)) return undefined
-    const history = ObjectNames.history(clusterId, timeline)
+    const { clusterId, machines = [], timeline } = yield* node.status
+    this.#hasOwnMachines = !hasTimeline || machines.some(({ name }) => databaseOf(name) === undefined)
+    if (mustMove(state()) || state().lastApplied === 0 || (hasTimeline && timeline === undefined)) {
+      return leads(state()) && this.#committed.ageAfter(0) > Limits.retryMsMax ? yield* notBegun() : undefined
+    }
+    const history = yield* ObjectNames.current(archive, ObjectNames.history(clusterId, timeline))
     return this.#uploads = new Uploads({ ...this.#parts, history, hasTimeline, committed: this.#committed })
   })
 
@@ -105,8 +116,8 @@ class Archiver {
     if (this.#listed === undefined) return true
     const { atMs, isValid, term } = this.#listed
     const ageMs = this.#parts.clocks.now() - atMs
-    if (leads(state)) return !isValid || term !== state.term || ageMs >= Limits.expireEveryMs
-    if (this.#keepsMuch && ageMs >= Limits.releaseEveryMs) return true
+    if (leads(state) && (!isValid || term !== state.term || ageMs >= Limits.expireEveryMs)) return true
+    if (!leads(state) && this.#keepsMuch && ageMs >= Limits.releaseEveryMs) return true
     const isBehind = state.commitIndex > (this.#restorable ?? 0) || this.#needsBase !== undefined
     return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
   }
@@ -114,10 +125,22 @@ class Archiver {
   readonly #list = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
     const { clocks, watching: { state } } = this.#parts
     const listed = { atMs: clocks.now(), term: leads(state()) ? state().term : undefined }
+    const termBefore = this.#listed?.term
     this.#listed = { ...listed, isValid: false }
+    if (listed.term !== termBefore) this.#expiresMs = -Infinity
     // A leader has all committed entries. One that was replaced may lack some, until it learns so.
-    yield* uploads.list(() => leads(state()) ? state().log.lastIndex : Infinity)
-    this.#listed = { ...listed, isValid: true }
+    if (yield* uploads.list(() => leads(state()) ? state().log.lastIndex : Infinity)) {
+      this.#listed = { ...listed, isValid: true }
+      return
+    }
+    const problem = `${uploads.location} has entries that this server lacks`
+    if (listPeers(state()).length > 0) {
+      return yield* failed(`${problem}. Unless another server leads by now, give this cluster another archive`)
+    }
+    // A single server may start from an old copy of its directory.
+    yield* uploads.leave()
+    this.#uploads = undefined
+    return yield* failed(`${problem}, probably because it runs on a copy of its directory. It begins a new history`)
   })
 
   #distrustList(): void {
@@ -128,7 +151,9 @@ class Archiver {
     this.#restorable = Holdings.restorable(uploads)
     // Without a base, the archive is still going to need entries that are kept now.
     if (this.#restorable === undefined && !leads(this.#parts.watching.state())) return
-    this.#committed.release((uploads.findMissing()?.first ?? Infinity) - 1)
+    const stored = (uploads.findMissing()?.first ?? Infinity) - 1
+    // The marks after a gap tell the lag.
+    this.#committed.release(stored, Math.min(stored, this.#restorable ?? stored))
   }
 
   #putLogs(uploads: Uploads, index: LogIndex): Effect.Effect<void, unknown> {
@@ -149,7 +174,8 @@ class Archiver {
       available: this.#committed.ranges,
       commitIndex: state.commitIndex,
       timeMs: clocks.timeMs(),
-      keepMs
+      keepMs,
+      deployedIndex: this.#hasOwnMachines ? Math.min(this.#committed.recovered, state.lastApplied) : 0
     }
     const reason = Holdings.baseReason(uploads, present)
     const isUrgent = reason !== "Due"
@@ -158,45 +184,57 @@ class Archiver {
     if (reason === undefined) return yield* this.#jobs.base.succeed()
     if (!this.#jobs.base.canRun || !(leads(state) || clocks.now() - sinceMs >= Limits.followerBaseMs)) return
     if (reason === "Gap") {
-      yield* this.#noteGap(ObjectNames.reach([...uploads.logs, ...present.available], uploads.bases.at(-1)?.index ?? 0))
+      const afterIndex = ObjectNames.reach([...uploads.logs, ...present.available], uploads.bases.at(-1)?.index ?? 0)
+      yield* this.#noteGap({ afterIndex, timeMs: present.timeMs })
     }
     const logged = Effect.flatMap(uploads.putBase(node), ({ name, sizeBytes }) => {
       this.#needsBase = undefined
+      this.#expiresMs = Math.min(this.#expiresMs, clocks.now() + Limits.gapCheckMs)
       this.#restorable = Holdings.restorable(uploads)
       return Effect.annotateLogs(Effect.logInfo("uploaded a snapshot to the archive"), { name, bytes: sizeBytes })
     })
     yield* this.#fork(this.#jobs.base, logged)
   })
 
-  #noteGap(afterIndex: LogIndex): Effect.Effect<void> {
-    if (this.#gap?.afterIndex === afterIndex) return Effect.void
-    this.#gap = { afterIndex, atMs: this.#parts.clocks.now() }
-    return Effect.logWarning(
-      `the archive lacks entries after revision ${afterIndex}, which this server no longer has. ` +
-        "It can't restore the time between that revision and the snapshot that the server uploads next"
+  #noteGap(gap: Holdings.Gap | undefined): Effect.Effect<void> {
+    const isKnown = this.#gap?.afterIndex === gap?.afterIndex
+    this.#gap = gap
+    return gap === undefined || isKnown ? Effect.void : Effect.logWarning(
+      `the archive lacks entries after revision ${gap.afterIndex}, which this server no longer has. ` +
+        "It can't restore the time between that revision and its next snapshot"
     )
   }
 
+  readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, watching } = this.#parts
+    const isUrgent = this.#needsBase?.isUrgent === true
+    // Without a timeline, the latest base before a gap may be that of another cluster.
+    if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
+    const gap = isUrgent ? undefined : yield* uploads.findGap()
+    const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
+    if (!isUrgent && this.#needsBase?.isUrgent !== true) yield* this.#noteGap(gap)
+    this.#expiresMs = clocks.now() + (mayClose ? Limits.gapCheckMs : Limits.expireEveryMs)
+  })
+
   #startHousekeeping(uploads: Uploads): Effect.Effect<unknown> {
-    const { now } = this.#parts.clocks
     const { housekeeping } = this.#jobs
     if (!this.#isInCharge) return housekeeping.succeed()
-    // Nothing expires while the latest base is not known to lead to the present.
-    const isExpiring = now() - this.#expiredMs >= Limits.expireEveryMs && this.#needsBase?.isUrgent !== true
-    if (!isExpiring && findMergeable(uploads.logs) === undefined) return housekeeping.succeed()
     if (!housekeeping.canRun) return Effect.void
-    // Deleting comes first, because a full archive has no room for a merged log.
-    const expired = isExpiring ? Effect.map(uploads.expire(), () => this.#expiredMs = now()) : Effect.void
-    const work = Effect.andThen(expired, uploads.mergeAll()).pipe(
+    const isExpiring = this.#parts.clocks.now() >= this.#expiresMs
+    if (!isExpiring && findMergeable(uploads.logs) === undefined) return housekeeping.succeed()
+    const merging = uploads.mergeAll().pipe(
       Effect.tapError(() => Effect.sync(() => this.#distrustList())),
       // Another server has merged these logs first.
       Effect.catchIf(({ reason }) => reason === "Missing", () => Effect.void)
     )
-    return this.#fork(housekeeping, work)
+    // Deleting comes first, because a full archive has no room for a merged log.
+    return this.#fork(housekeeping, isExpiring ? Effect.andThen(this.#expire(uploads), merging) : merging)
   }
 
-  readonly #update = Effect.fnUntraced({ self: this }, function*(uploads: Uploads, mustList: boolean) {
+  readonly #update = Effect.fnUntraced({ self: this }, function*(mustList: boolean) {
     const { state } = this.#parts.watching
+    const uploads = yield* this.#open()
+    if (uploads === undefined) return
     if (mustList) yield* this.#list(uploads)
     this.#noteProgress(uploads)
     yield* this.#startBase(uploads)
@@ -205,44 +243,49 @@ class Archiver {
     yield* this.#putLogs(uploads, index)
   }, Effect.tapError(() => Effect.sync(() => this.#distrustList())))
 
-  readonly round: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+  readonly round: Effect.Effect<void> = Effect.suspend(() => {
     const { clocks, watching } = this.#parts
-    const uploads = yield* this.#open()
     const state = watching.state()
     if (leads(state)) this.#ledMs = clocks.now()
-    if (uploads === undefined || !this.#jobs.logs.canRun) return
     const mustList = this.#mustList(state)
-    if (mustList || leads(state)) yield* this.#jobs.logs.run(this.#update(uploads, mustList))
+    const isDue = this.#jobs.logs.canRun && (mustList || leads(state))
+    return isDue ? this.#jobs.logs.run(this.#update(mustList)) : Effect.void
   })
 
   /** Uploads the last entries of a leader that stops, because there may be no next one. */
-  readonly finish: Effect.Effect<void> = Effect.suspend(() => {
+  readonly finish: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     const { clocks, watching } = this.#parts
+    const { commitIndex } = watching.state()
     const hasLed = clocks.now() - this.#ledMs < Limits.retryMsMax || leads(watching.state())
-    if (this.#uploads === undefined || this.#listed?.isValid !== true || !hasLed) return Effect.void
-    return this.#putLogs(this.#uploads, watching.state().commitIndex).pipe(
-      Effect.interruptible,
-      Effect.timeout(Limits.stopMsMax),
-      Effect.catchCause(() => Effect.logWarning("the server stops before the archive has its last entries"))
-    )
+    const isBehind = (): boolean => (this.#restorable ?? 0) < commitIndex
+    const uploads = this.#uploads
+    if (!hasLed || !isBehind()) return
+    if (uploads !== undefined) {
+      const listed = this.#listed?.isValid === true ? Effect.void : this.#list(uploads)
+      const stored = Effect.andThen(listed, this.#putLogs(uploads, commitIndex))
+      yield* Effect.ignoreCause(Effect.timeout(Effect.interruptible(stored), Limits.stopMsMax))
+      this.#restorable = Holdings.restorable(uploads)
+    }
+    if (isBehind()) yield* Effect.logWarning("the server stops before the archive has its last entries")
   })
 
   #lagMs(): number {
     const { clocks, watching } = this.#parts
-    const isLeader = leads(watching.state())
-    if (this.#needsBase?.isUrgent === true) {
-      return clocks.now() - this.#needsBase.sinceMs - (isLeader ? 0 : Limits.followerBaseMs)
-    }
-    // A follower learns of an upload at its next look, and then waits for one more.
-    return this.#committed.ageAfter(this.#restorable ?? 0) - (isLeader ? 0 : 2 * Limits.followerEveryMs)
+    const withoutBaseMs = this.#needsBase?.isUrgent === true ? clocks.now() - this.#needsBase.sinceMs : 0
+    const lagMs = Math.max(withoutBaseMs, this.#committed.ageAfter(this.#restorable ?? 0))
+    // A follower learns of the leader's uploads only once a minute, and then waits as long again.
+    return leads(watching.state()) ? lagMs : lagMs - 2 * Limits.followerEveryMs
   }
 
   readonly status = (): Archiving => {
-    const { archive: { location }, clocks } = this.#parts
+    const { archive: { location }, clocks, keepMs } = this.#parts
     const { failures = 0, problem } = Object.values(this.#jobs).find((job) => job.failures > 0) ?? {}
-    const gap = this.#gap && { afterIndex: this.#gap.afterIndex, ageMs: Math.round(clocks.now() - this.#gap.atMs) }
+    // Only a server that looks for gaps learns that one has closed.
+    const known = (this.#isInCharge ? this.#gap : undefined) ?? this.#uploads?.loss
+    const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
     return {
       location,
+      keepMs,
       ...(this.#restorable === undefined ? {} : { index: this.#restorable }),
       lagMs: Math.max(0, Math.round(this.#lagMs())),
       failures,

@@ -28,6 +28,8 @@ interface Source extends Range {
 export class CommittedLog {
   readonly #clocks: Clocks
   readonly #bytesMax: number
+  /** The entries up to here were in the log at the start, so the times of their commits are lost. */
+  readonly recovered: LogIndex
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []
   /** Never empty. The last one has the highest index that was committed. */
@@ -38,13 +40,15 @@ export class CommittedLog {
     this.#state = state
     this.#clocks = clocks
     this.#bytesMax = bytesMax
-    this.#marks = [{ index: state.commitIndex, timeMs: clocks.timeMs(), atMs: clocks.now() }]
+    this.recovered = state.log.lastIndex
+    this.#marks = [{ index: state.commitIndex, timeMs: clocks.timeMs(), atMs: clocks.now(), isLate: true }]
   }
 
   observe(state: Observed): void {
     const before = this.#state
     this.#state = state
     if (state.log.prev.index > before.log.prev.index) this.#keep(before, state.log)
+    if (before.commitIndex < this.recovered && this.recovered < state.commitIndex) this.#mark(this.recovered)
     if (state.commitIndex > before.commitIndex) this.#mark(state.commitIndex)
   }
 
@@ -64,11 +68,21 @@ export class CommittedLog {
   }
 
   #mark(index: LogIndex): void {
-    const timeMs = this.#clocks.timeMs()
-    if (this.#marks.at(-1)?.timeMs === timeMs) this.#marks.pop()
-    // An entry without its mark gets the next one, so it never appears earlier than it was.
-    if (this.#marks.length >= marksMax) this.#marks = this.#marks.filter((_, i) => i % 2 === 0)
-    this.#marks.push({ index, timeMs, atMs: this.#clocks.now() })
+    const mark = { index, timeMs: this.#clocks.timeMs(), atMs: this.#clocks.now() }
+    const isLate = index <= this.recovered || undefined
+    const previous = this.#marks.at(-1)
+    if (previous?.isLate === isLate && previous?.timeMs === mark.timeMs) this.#marks.pop()
+    if (this.#marks.length >= marksMax) this.#thin(mark.atMs)
+    this.#marks.push(isLate ? { ...mark, isLate } : mark)
+  }
+
+  /** Keeps the last mark of each interval, so an entry never appears earlier than it was. */
+  #thin(nowMs: number): void {
+    const intervalMs = Math.max(1, 2 * (nowMs - (this.#marks[0]?.atMs ?? 0)) / marksMax)
+    const intervalOf = (atMs = Infinity): number => Math.floor(atMs / intervalMs)
+    this.#marks = this.#marks.filter(({ atMs, isLate }, i, all) =>
+      isLate || intervalOf(atMs) < intervalOf(all[i + 1]?.atMs)
+    )
   }
 
   #sources(): ReadonlyArray<Source> {
@@ -105,8 +119,8 @@ export class CommittedLog {
       for (const entry of batch) bytes += sizeBytes(entry)
     }
     const within = this.#marks.filter(({ index }) => index >= first && index < end)
-    const { timeMs = this.#clocks.timeMs() } = this.#marks.find(({ index }) => index >= end) ?? {}
-    return { batches, marks: [...within, { index: end, timeMs }] }
+    const next = this.#marks.find(({ index }) => index >= end) ?? { timeMs: this.#clocks.timeMs() }
+    return { batches, marks: [...within, { ...next, index: end }] }
   }
 
   /** Returns the last index that was committed at least `ageMs` ago, or 0. */
@@ -121,9 +135,12 @@ export class CommittedLog {
     return mark === undefined ? 0 : this.#clocks.now() - mark.atMs
   }
 
-  /** Frees the memory for the entries up to `index`. */
-  release(index: LogIndex): void {
+  /** Frees the memory for the entries up to `index`, and for their marks up to `markIndex`. */
+  release(index: LogIndex, markIndex = index): void {
     while (this.#kept[0] !== undefined && this.#kept[0].last <= index) this.#dropOldest()
-    this.#marks = this.#marks.filter((mark, i, all) => mark.index > index || i === all.length - 1)
+    const dropped = this.#marks.findLastIndex((mark) => mark.index <= markIndex)
+    const last = this.#marks[dropped]
+    // One mark stands for the others, in case the archive loses these entries.
+    if (last !== undefined) this.#marks.splice(0, dropped + 1, { ...last, isLate: true })
   }
 }

@@ -31,12 +31,29 @@ export const findMissing = (
   return undefined
 }
 
+/** Entries that a restore can't cross. */
+export interface Gap {
+  readonly afterIndex: LogIndex
+  /** The time from which the archive goes on, in milliseconds since 1970. */
+  readonly timeMs: number
+}
+
+/** Returns the latest gap between two bases. */
+export const findGap = (bases: ReadonlyArray<Base>, ranges: ReadonlyArray<Range>): Gap | undefined => {
+  const stored = covered(ranges)
+  return bases.slice(1)
+    .map(({ index, timeMs }, i) => ({ index, timeMs, afterIndex: reach(stored, bases[i]?.index ?? index) }))
+    .findLast(({ afterIndex, index }) => afterIndex < index)
+}
+
 /** The state of the server, on which the next base depends. */
 export interface Present {
   readonly available: ReadonlyArray<Range>
   readonly commitIndex: LogIndex
   readonly timeMs: number
   readonly keepMs: number
+  /** Another version of a user's program may have applied the entries up to this index. */
+  readonly deployedIndex: LogIndex
 }
 
 /**
@@ -44,11 +61,12 @@ export interface Present {
  *
  * - `First`: it has none.
  * - `Gap`: it lacks entries that the server no longer has.
- * - `Due`: a restore would replay too long, or old data could not expire.
+ * - `Due`: a restore would replay too long, or with two versions of a program, or old data could
+ *   not expire.
  */
 export const baseReason = (
   { bases, logs }: Holdings,
-  { available, commitIndex, keepMs, timeMs }: Present
+  { available, commitIndex, deployedIndex, keepMs, timeMs }: Present
 ): "First" | "Gap" | "Due" | undefined => {
   const latest = bases.at(-1)
   if (latest === undefined) return "First"
@@ -58,5 +76,5 @@ export const baseReason = (
   const ageMs = Math.abs(timeMs - latest.timeMs)
   const logBytes = logs.reduce((sum, { last, sizeBytes }) => last > latest.index ? sum + sizeBytes : sum, 0)
   const isLong = logBytes >= Math.max(logBytesPerBase, latest.sizeBytes / 2) && ageMs >= baseEveryMsMin
-  return isLong || ageMs >= keepMs / 4 ? "Due" : undefined
+  return isLong || latest.index < deployedIndex || ageMs >= keepMs / 4 ? "Due" : undefined
 }

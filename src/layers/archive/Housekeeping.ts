@@ -16,14 +16,20 @@ const concurrency = 4
 
 /** Returns logs without a gap that should become one, ordered by their first indices. */
 export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPart> | undefined => {
+  const ordered = logs.toSorted((a, b) => a.first - b.first)
   for (let merges = 0; merges < mergesMax; merges++) {
-    const small = logs.filter((log) => log.merges === merges && log.sizeBytes < smallLogBytes)
-    const ends = logs.filter((log) => log.merges > merges || log.sizeBytes >= smallLogBytes)
-    for (const { first, last } of ObjectNames.covered(small)) {
-      const run = small.filter((log) => log.first >= first && log.last <= last)
-      const canGrow = !ends.some((log) => log.first <= last + 1 && log.last > last)
-      if (run.length < (canGrow ? mergedCount : 2)) continue
-      return run.toSorted((a, b) => a.first - b.first).slice(0, mergedCount)
+    let run: Array<LogPart> = []
+    let last = 0
+    for (const log of ordered) {
+      const isSmall = log.sizeBytes < smallLogBytes
+      if (log.first > last + 1) run = []
+      if (isSmall && log.merges === merges) {
+        last = Math.max(last, log.last)
+        if (run.push(log) === mergedCount) return run
+      } else if (run.length > 1 && log.last > last && (!isSmall || log.merges > merges)) {
+        // The run can't grow any more.
+        return run
+      }
     }
   }
   return undefined

@@ -40,7 +40,9 @@ export class Job {
     this.failures = 0
     this.problem = ""
     this.#retryMs = -Infinity
-    return failures === 0 ? Effect.void : Effect.annotateLogs(Effect.logInfo("the archive works again"), { failures })
+    return failures === 0
+      ? Effect.void
+      : Effect.annotateLogs(Effect.logInfo(`this server can ${this.#name} again`), { failures })
   }
 
   #fail(cause: Cause.Cause<unknown>): Effect.Effect<void> {

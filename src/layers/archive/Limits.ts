@@ -9,14 +9,17 @@ export const uploadEveryMs = 800
  */
 export const followerEveryMs = 60_000
 
-/** The same patience for a base, whose upload can take the leader long. */
+/** A follower waits longer for a missing base, because the leader may still be uploading it. */
 export const followerBaseMs = 3_600_000
 
 /** A follower looks this often while it keeps many entries, so that it can release them. */
 export const releaseEveryMs = 5000
 
-/** A server that uploads lists the archive this often, and deletes what has expired. */
+/** A server that uploads deletes what has expired this often, and looks for gaps. */
 export const expireEveryMs = 3_600_000
+
+/** Followers fill a gap within this time if they can, so a server checks a new gap again. */
+export const gapCheckMs = 3 * followerEveryMs
 
 /** The longest pauses after failed uploads. Each attempt at a base may take a snapshot. */
 export const retryMsMax = 10_000
@@ -28,7 +31,7 @@ export const stopMsMax = 2000
 /** The memory for entries that the log has dropped and the archive may lack. */
 export const keptBytesMax = 128 << 20
 
-/** Beyond this number of marks, a server drops every second one. */
+/** Beyond this number of marks, a server keeps only half of them. */
 export const marksMax = 1 << 16
 
 /** The entries that a server encodes without a pause, and those of one upload. */

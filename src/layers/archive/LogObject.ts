@@ -3,7 +3,7 @@
  *
  * ```
  * object = magic "TITANARC" · version u8 · count u32 · mark × count · (length u32 · block)… · CRC u32 of all other bytes
- * mark   = index u48 · timeMs u48                                                           (big-endian)
+ * mark   = index u48 · timeMs u48 · isLate u8                                               (big-endian)
  * ```
  *
  * A block has the format of the log (`wire/EntryCodec.ts`). Entries have no time of day, so the
@@ -22,6 +22,8 @@ import * as ObjectNames from "./ObjectNames.ts"
 export interface Mark {
   readonly index: LogIndex
   readonly timeMs: number
+  /** True if a restart has lost the real times of these entries, which may be much earlier. */
+  readonly isLate?: true
 }
 
 export interface Content {
@@ -34,7 +36,7 @@ export interface Content {
 const magic = "TITANARC"
 const version = 1
 const headBytes = 13
-const markBytes = 12
+const markBytes = 13
 const crcBytes = 4
 
 const u32 = (value: number): Buffer => {
@@ -48,9 +50,10 @@ const encodeHead = (marks: ReadonlyArray<Mark>): Buffer => {
   head.write(magic, "latin1")
   head.writeUInt8(version, 8)
   head.writeUInt32BE(marks.length, 9)
-  for (const [i, { index, timeMs }] of marks.entries()) {
+  for (const [i, { index, isLate, timeMs }] of marks.entries()) {
     head.writeUIntBE(index, headBytes + markBytes * i, 6)
     head.writeUIntBE(timeMs, headBytes + markBytes * i + 6, 6)
+    head.writeUInt8(isLate ? 1 : 0, headBytes + markBytes * i + 12)
   }
   return head
 }
@@ -111,7 +114,8 @@ const decode = (bytes: Buffer): Content | string => {
   const marks: Array<Mark> = []
   let at = headBytes
   for (let left = bytes.readUInt32BE(9); left > 0; left--, at += markBytes) {
-    marks.push({ index: bytes.readUIntBE(at, 6), timeMs: bytes.readUIntBE(at + 6, 6) })
+    const mark = { index: bytes.readUIntBE(at, 6), timeMs: bytes.readUIntBE(at + 6, 6) }
+    marks.push(bytes[at + 12] === 1 ? { ...mark, isLate: true } : mark)
   }
   const batches: Array<ReadonlyArray<Entry>> = []
   while (at < end) {

@@ -5,12 +5,14 @@
  * ```
  * HISTORY/base/INDEX-TIME.snapshot                         a backup, as `titan snapshot save` writes it
  * HISTORY/log/LAST-FIRST-EARLIEST-LATEST-MERGES-CRC.log    committed entries (`LogObject.ts`)
+ * HISTORY/moved/next                                       servers go on in HISTORY-2, then HISTORY-3
  * ```
  *
  * HISTORY is the cluster's id and its timeline, so a restored or recreated cluster has a folder of
  * its own. Times are milliseconds since 1970. Logs may overlap, because several servers upload.
  * Overlapping logs agree on their entries, because all of these are committed.
  */
+import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { Archive, ArchiveError, Listed } from "../../services/Archive.ts"
@@ -49,7 +51,7 @@ export const history = (clusterId: string, timeline: string | undefined): string
 const digits = (value: number): string => String(value).padStart(15, "0")
 
 /** The empty history is for a location that is the folder of one history. */
-const folder = (history: string, kind: "base" | "log"): string => history === "" ? kind : `${history}/${kind}`
+const folder = (history: string, kind: "base" | "log" | "moved"): string => history === "" ? kind : `${history}/${kind}`
 
 export const ofBase = (history: string, { index, timeMs }: Pick<Base, "index" | "timeMs">): string =>
   `${folder(history, "base")}/${digits(index)}-${timeMs}.snapshot`
@@ -58,6 +60,16 @@ export const ofLog = (history: string, log: LogDescription): string => {
   const fields = [digits(log.last), log.first, log.earliestMs, log.latestMs, log.merges, log.lastCrc.toString(16)]
   return `${folder(history, "log")}/${fields.join("-")}.log`
 }
+
+export const ofMove = (history: string): string => `${folder(history, "moved")}/next`
+
+/** Returns the first folder of a cluster that servers have not left. */
+export const current = Effect.fnUntraced(function*(archive: Archive["Service"], first: string) {
+  for (let number = 1;; number++) {
+    const history = number === 1 ? first : `${first}-${number}`
+    if ((yield* Stream.runCount(archive.list(folder(history, "moved")))) === 0) return history
+  }
+})
 
 const parseBase = (listed: Listed): Base | undefined => {
   const found = /\/(\d{15})-(\d{1,16})\.snapshot$/.exec(listed.name)

@@ -3,6 +3,7 @@ import type { LogIndex } from "../../domain/Entry.ts"
 import { ArchiveError } from "../../services/Archive.ts"
 import { listed } from "../../services/text/Wording.ts"
 import { skewMsMax } from "./CommitTimes.ts"
+import type { Range } from "./ObjectNames.ts"
 import * as Periods from "./Periods.ts"
 import { formatTime, type Listing, type Period } from "./Periods.ts"
 
@@ -135,3 +136,12 @@ export const ambiguous = (location: string, moment: Moment, indices: ReadonlyArr
       `differed. Use --at-revision with ${listed(shown.map(String), "or")}`
   )
 }
+
+/** The error for a time that may lie within entries whose times are lost. */
+export const undated = (location: string, moment: Moment, { first, last }: Range): ArchiveError =>
+  notRestorable(
+    `${location} can't tell which of the revisions ${first} to ${last} were committed by ${describeMoment(moment)}, ` +
+      `because their server restarted before it uploaded them. Use --at-revision: ${
+        first - 1
+      } has none of them, and ${last} has all`
+  )

@@ -26,7 +26,8 @@ export interface Parts {
 const verified = (reader: SnapshotReader): Stream.Stream<Uint8Array, StorageError | ArchiveError> =>
   Stream.suspend(() => {
     const checker = SnapshotFormat.checker(reader.snapshot.sizeBytes)
-    const message = "this server's snapshot is damaged, so it was not uploaded; run titan snapshot take after a write"
+    const message =
+      "this server's snapshot is damaged, so it was not uploaded; write anything and run titan snapshot take, which replaces it only after a write"
     const check = Effect.suspend(() =>
       checker.end()._tag === "Whole" ? Effect.void : Effect.fail(new ArchiveError({ reason: "Damaged", message }))
     )
@@ -45,6 +46,8 @@ export class Uploads implements Holdings.Holdings {
   #latestBase = { name: "", sinceMs: 0 }
   bases: ReadonlyArray<ObjectNames.Base> = []
   logs: ReadonlyArray<ObjectNames.LogPart> = []
+  /** Objects that somebody else has deleted. */
+  loss: Holdings.Gap | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -57,10 +60,10 @@ export class Uploads implements Holdings.Holdings {
   }
 
   /**
-   * Lists the archive. Fails if it has another log of this cluster. `lastIndex` is asked after the
-   * lists, and returns an index beyond which nothing can be committed.
+   * Lists the archive. Returns false if it has another log of this cluster. `lastIndex` is asked
+   * after the lists, and returns an index beyond which nothing can be committed.
    */
-  list(lastIndex: () => LogIndex): Effect.Effect<void, ArchiveError> {
+  list(lastIndex: () => LogIndex): Effect.Effect<boolean, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, committed, history } = this.#parts
       const before = new Set<object>([...this.bases, ...this.logs])
@@ -72,20 +75,48 @@ export class Uploads implements Holdings.Holdings {
         return entry === undefined || LogObject.crcOf(entry) === lastCrc
       }
       const end = Math.max(bases.at(-1)?.index ?? 0, logs.at(-1)?.last ?? 0)
-      if (end > lastIndex() || !logs.slice(-2).every(isOwn)) return yield* this.#otherLog()
+      if (end > lastIndex() || !logs.slice(-2).every(isOwn)) return false
       // A base or a merge of this server may have ended while the lists were on their way.
       const added = <A extends { readonly name: string }>(known: ReadonlyArray<A>, listed: ReadonlyArray<A>) =>
         known.filter((one) => !before.has(one) && !listed.some(({ name }) => name === one.name))
-      this.#useBases([...bases, ...added(this.bases, bases)])
+      const known = this.bases
+      this.#useBases([...bases, ...added(known, bases)])
+      // Servers never delete the latest base.
+      if ((this.bases.at(-1)?.index ?? 0) < (known.at(-1)?.index ?? 0)) yield* this.#noteLoss(known[0]?.index ?? 0)
       this.logs = [...logs, ...added(this.logs, logs)].filter(({ name }) => !this.#damaged.has(name))
+      return true
     })
   }
 
-  #otherLog(): ArchiveError {
+  #noteLoss(afterIndex: LogIndex): Effect.Effect<void> {
+    this.loss = { afterIndex, timeMs: this.#parts.clocks.timeMs() }
+    return Effect.logError(
+      `the latest snapshot has disappeared from ${this.location}, so earlier moments may be lost. ` +
+        "Check the mount and the lifecycle rules of the archive"
+    )
+  }
+
+  get location(): string {
+    return `${this.#parts.archive.location}/${this.#parts.history}`
+  }
+
+  /** Notes in the archive that this history has ended, so that a restart doesn't return to it. */
+  leave(): Effect.Effect<void, ArchiveError> {
     const { archive, history } = this.#parts
-    const message = `${archive.location}/${history} has entries that this server lacks, so it uploads nothing. ` +
-      "If the server was started from a copy of its directory, give it another archive"
-    return new ArchiveError({ reason: "Failed", message })
+    return archive.put(ObjectNames.ofMove(history), 1, Stream.succeed(Uint8Array.of(10)))
+  }
+
+  /** Lists the whole history, and returns its latest gap that this server can't fill. */
+  findGap(): Effect.Effect<Holdings.Gap | undefined, ArchiveError> {
+    return Effect.suspend(() => {
+      const { archive, committed, history } = this.#parts
+      const { bases } = this
+      const available = committed.ranges
+      return bases.length < 2 ? Effect.undefined : Effect.map(
+        Stream.runCollect(ObjectNames.logs(archive, history)),
+        (logs) => Holdings.findGap(bases, [...logs.filter(({ name }) => !this.#damaged.has(name)), ...available])
+      )
+    })
   }
 
   /** Returns the first entries that this server has and the archive needs. */

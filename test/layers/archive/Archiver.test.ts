@@ -1,9 +1,13 @@
 /** What the servers of a test cluster upload, and when. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
+import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
+import * as ArchiveReader from "../../../src/layers/archive/ArchiveReader.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
+import * as StateMachine from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import * as Archived from "../../simulation/archivedCluster.ts"
 
@@ -11,16 +15,21 @@ const { whileTimePasses } = TestCluster
 
 const silently = Effect.provideService(References.MinimumLogLevel, "None")
 
+const counter = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (a, b) => a + b })
+
+const hourMs = 3_600_000
+
 const settings = { snapshotEntries: 10, snapshotGrowthPercent: 0, logTailEntriesMax: 2 }
 
 const start = Effect.fnUntraced(function*(options: Partial<Archived.Options> = {}) {
   const started = yield* Archived.start({ size: 3, seed: 1, settings, skipIdleTime: true, ...options })
   const store = KeyValueClient.make(started.cluster.client)
   /** Returns the revision of the last write. */
-  const put = Effect.fnUntraced(function*(count = 1, value = "") {
+  const putAll = Effect.fnUntraced(function*(count: number, value: string) {
     for (let i = 1; i < count; i++) yield* store.put("k", value)
     return (yield* store.put("k", value)).revision
-  }, whileTimePasses)
+  })
+  const put = (count = 1, value = "") => whileTimePasses(putAll(count, value))
   yield* put()
   yield* TestClock.adjust("2 seconds")
   const ends = Effect.map(Archived.periodsIn(started.archive), (periods) => periods.map(({ last }) => last))
@@ -35,8 +44,14 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       const revision = yield* put(3)
       yield* TestClock.adjust(900)
       assert.deepStrictEqual(yield* ends, [revision])
-      assert.deepStrictEqual(status(leader), { location: "memory", index: revision, lagMs: 0, failures: 0 })
-      yield* TestClock.adjust("3 minutes")
+      assert.deepStrictEqual(status(leader), {
+        location: "memory",
+        keepMs: Archived.dayMs,
+        index: revision,
+        lagMs: 0,
+        failures: 0
+      })
+      yield* TestClock.adjust("5 minutes")
       requests.length = 0
       yield* TestClock.adjust("1 hour")
       assert.deepStrictEqual(requests, [`${leader} list`, `${leader} list`])
@@ -69,7 +84,7 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
   it.effect("has a reported gap and a new base if the entries don't fit into memory", () =>
     Effect.gen(function*() {
       const limited = { ...settings, snapshotBytes: 1 << 20, logBytesMax: 32 << 20 }
-      const { cluster, ends, faults, put, status } = yield* start({ size: 1, settings: limited })
+      const { cluster, ends, faults, kill, put, restart, status } = yield* start({ size: 1, settings: limited })
       const [before = 0] = yield* ends
       faults.isFull = true
       let revision = 0
@@ -82,16 +97,69 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       assert.deepStrictEqual(yield* ends, [before, revision])
       assert.deepInclude(status("n1"), { index: revision, lagMs: 0, failures: 0 })
       assert.strictEqual(status("n1").gap?.afterIndex, before)
+      yield* Effect.andThen(kill("n1"), restart("n1"))
+      yield* TestClock.adjust("10 seconds")
+      assert.strictEqual(status("n1").gap?.afterIndex, before)
     }).pipe(silently))
 
   it.effect("gets the last writes of a server that stops", () =>
     Effect.gen(function*() {
-      const { ends, put, stop } = yield* start({ size: 1 })
-      const revision = yield* put(5)
+      const { ends, faults, put, stop } = yield* start({ size: 1 })
+      faults.cutOff = ["n1"]
+      const revision = yield* Effect.tap(put(5), () => TestClock.adjust("2 seconds"))
+      faults.cutOff = []
       assert.notDeepEqual(yield* ends, [revision])
       yield* stop("n1")
       assert.deepStrictEqual(yield* ends, [revision])
-    }))
+    }).pipe(silently))
+
+  it.effect("begins again and reports the loss if somebody empties it", () =>
+    Effect.gen(function*() {
+      const { archive, ends, put, status } = yield* start({ size: 1 })
+      archive.objects.clear()
+      yield* TestClock.adjust("1 minute")
+      const revision = yield* Effect.tap(put(), () => TestClock.adjust("2 seconds"))
+      assert.deepStrictEqual(yield* ends, [revision])
+      assert.isDefined(status("n1").gap)
+    }).pipe(silently))
+
+  it.effect("expires objects and keeps its lag while it is too full for the base after a gap", () =>
+    Effect.gen(function*() {
+      const { faults, kill, names, put, restart, status } = yield* start({ size: 1, keepMs: 4 * hourMs })
+      for (let i = 0; i < 3; i++) yield* Effect.andThen(put(), TestClock.adjust(hourMs + 1000))
+      faults.isFull = true
+      yield* Effect.andThen(put(30), kill("n1"))
+      yield* restart("n1")
+      yield* TestClock.adjust(6 * hourMs)
+      assert.lengthOf(names(".snapshot"), 1)
+      assert.closeTo(status("n1").lagMs, 6 * hourMs, 10_000)
+    }).pipe(silently))
+
+  it.effect.each([[{}, 1], [{ counter }, 2]] as const)(
+    "gets a base after a restart only with own machines: case %#",
+    ([machines, bases]) =>
+      Effect.gen(function*() {
+        const { names, put, restart, stop } = yield* start({ size: 1, machines })
+        yield* Effect.andThen(put(), stop("n1"))
+        yield* Effect.andThen(restart("n1"), TestClock.adjust("5 seconds"))
+        yield* Effect.andThen(put(), TestClock.adjust("5 seconds"))
+        assert.lengthOf(names(".snapshot"), bases)
+      })
+  )
+
+  it.effect("refuses a time among entries whose times a restart has lost", () =>
+    Effect.gen(function*() {
+      const { archive, ends, faults, kill, put, restart } = yield* start({ size: 1, settings: {} })
+      const [before = 0] = yield* ends
+      faults.cutOff = ["n1"]
+      const revision = yield* Effect.tap(put(5), () => TestClock.adjust("10 minutes"))
+      const timeMs = yield* Clock.currentTimeMillis
+      yield* Effect.andThen(kill("n1"), TestClock.adjust("1 second"))
+      faults.cutOff = []
+      yield* Effect.andThen(restart("n1"), TestClock.adjust("5 seconds"))
+      const { message } = yield* Effect.flip(ArchiveReader.open(archive, { timeMs }))
+      assert.include(message, `--at-revision: ${before} has none of them, and ${revision} has all`)
+    }).pipe(silently))
 
   it.effect("has its small logs merged, and a damaged one replaced", () =>
     Effect.gen(function*() {
@@ -113,7 +181,6 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
 
   it.effect("keeps the time that it should, also if the clock jumps by a year", () =>
     Effect.gen(function*() {
-      const hourMs = 3_600_000
       const { archive, cluster, put } = yield* start({ size: 1, keepMs: 4 * hourMs })
       const revisions: Array<number> = []
       for (let hour = 0; hour < 10; hour++) {
@@ -142,12 +209,12 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
     }).pipe(silently))
 
   it.effect.each([0, 10])(
-    "gets nothing from a copy of a server that has written %i other entries",
+    "has a new history for a copy of a server that has written %i other entries",
     (count) =>
       Effect.gen(function*() {
         // The same seed gives the same timeline, as a copy of the directory does.
         const copy = yield* start({ size: 1, settings: {} })
-        const { archive, put, stop } = yield* start({ size: 1, settings: {} })
+        const { archive, ends, put, stop } = yield* start({ size: 1, settings: {} })
         yield* put(5, "original")
         yield* stop("n1")
         copy.faults.cutOff = ["n1"]
@@ -158,8 +225,12 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
         copy.faults.cutOff = []
         yield* copy.restart("n1")
         yield* Effect.andThen(copy.put(), TestClock.adjust("5 seconds"))
-        assert.deepStrictEqual(copy.archive.objects, archive.objects)
-        assert.match(copy.status("n1").problem ?? "", /has entries that this server lacks/)
+        yield* Effect.andThen(copy.kill("n1"), copy.restart("n1"))
+        const revision = yield* Effect.tap(copy.put(10), () => TestClock.adjust("5 seconds"))
+        assert.includeDeepMembers([...copy.archive.objects], [...archive.objects])
+        const [history = ""] = yield* archive.folders
+        assert.deepStrictEqual(yield* copy.archive.folders, [history, `${history}-2`])
+        assert.deepStrictEqual(yield* copy.ends, [...yield* ends, revision])
       }).pipe(silently)
   )
 })

@@ -8,7 +8,10 @@ const prepare = (length: number) => {
   const entries = Array.from({ length }, (_, i) => ({ term: 1, index: i + 1, payload: noop }))
   const log = Log.append(Log.empty(origin), entries)
   const clock = { ms: 0 }
-  const committed = new CommittedLog({ log, commitIndex: 0 }, { timeMs: () => clock.ms, now: () => clock.ms })
+  const committed = new CommittedLog({ log: Log.empty(origin), commitIndex: 0 }, {
+    timeMs: () => clock.ms,
+    now: () => clock.ms
+  })
   const commit = (commitIndex: number, ms: number) => {
     clock.ms = ms
     committed.observe({ log, commitIndex })
@@ -35,13 +38,13 @@ describe("the committed log", () => {
     assert.deepStrictEqual(marks, [[3, 100], [5, 200]])
   })
 
-  it("bounds its marks, and dates no entry too early", () => {
+  it("bounds its marks, and dates no entry too early or much too late", () => {
     const count = marksMax + 10
     const { commit, committed } = prepare(count)
     for (let index = 1; index <= count; index++) commit(index, index)
     const { marks } = committed.read({ first: 1, last: count })
     assert.isBelow(marks.length, marksMax)
-    assert.isTrue(marks.every(({ index, timeMs }) => timeMs === index))
+    assert.isTrue(marks.every(({ index, timeMs }, i) => timeMs === index && index - (marks[i - 1]?.index ?? 0) <= 2))
     assert.strictEqual(marks.at(-1)?.index, count)
   })
 })
