@@ -61,10 +61,10 @@ export const make = (bucket: Bucket): Archive["Service"] => {
   return {
     location,
     put: (name, sizeBytes, bytes) => {
-      const call: Upload.Call = (request, read) => Effect.mapError(requests.call(request, read), failed("write", name))
+      const target = { call: requests.call, name, sizeBytes, failed: failed("write", name) }
       return Effect.andThen(
         Objects.checkName(name),
-        Upload.put(call, name, sizeBytes, Objects.sized(name, sizeBytes, bytes))
+        Upload.put(target, Objects.sized(name, sizeBytes, bytes))
       )
     },
     get: (name) =>

@@ -1,10 +1,12 @@
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, onTestFinished, vi } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import Crypto from "node:crypto"
 import * as ArchiveLocation from "../../../src/layers/archive/ArchiveLocation.ts"
 import { silenceMsMax } from "../../../src/layers/archive/s3/Exchange.ts"
 import { partBytesFor } from "../../../src/layers/archive/s3/Upload.ts"
@@ -40,7 +42,7 @@ const test = (title: string, body: (s3: Effect.Success<typeof prepare>, time: Ti
         Effect.callback<void>((resume) => {
           const ms = Duration.toMillis(duration)
           const end = () => resume(Effect.void)
-          if (ms < 2000) {
+          if (ms !== 2000 && ms !== silenceMsMax) {
             pausesMs.push(ms)
             end()
           } else limits.set(end, ms)
@@ -64,6 +66,11 @@ const some = (content: string): Fault => (response, request) => {
 const atCompletion = (fault: Fault): Fault => (response, request) =>
   request.method === "POST" && request.query.has("uploadId") && fault(response, request)
 
+/** Returns `count` times the same fault. */
+const times = (count: number, fault: Fault): ReadonlyArray<Fault> => Array.from({ length: count }, () => fault)
+
+const slowDown = refusal(503, "SlowDown")
+
 describe("an archive in S3", () => archiveContract(Effect.map(prepare, ({ archive }) => archive)))
 
 describe("a request to S3", () => {
@@ -75,6 +82,31 @@ describe("a request to S3", () => {
       assert.deepStrictEqual([key, headers["x-amz-security-token"]], [`${prefix}/a/1`, "the-token"])
       assert.match(headers.authorization ?? "", /Credential=the-key\/\d{8}\/eu-west-1\/s3\/.*x-amz-content-sha256/)
       assert.notInclude(JSON.stringify(headers), "the-secret")
+    })
+  )
+
+  test(
+    "has the MD5 of an object or a part, which Object Lock requires",
+    Effect.fnUntraced(function*(s3) {
+      for (const content of ["", "x", large]) yield* put(s3.archive, "a/1", content)
+      const puts = s3.received.filter(({ method }) => method === "PUT")
+      assert.isAbove(puts.length, 3)
+      for (const { body, headers } of puts) {
+        assert.strictEqual(headers["content-md5"], Crypto.hash("md5", body, "base64"))
+      }
+    })
+  )
+
+  test(
+    "has no MD5 where Node refuses to compute it",
+    Effect.fnUntraced(function*(s3) {
+      const { createHash } = Crypto
+      const spy = vi.spyOn(Crypto, "createHash")
+        .mockImplementation((name) => name === "md5" ? assert.fail("disabled for FIPS") : createHash(name))
+      onTestFinished(() => spy.mockRestore())
+      yield* put(s3.archive, "a/1", "x")
+      assert.deepStrictEqual(s3.received.map(({ headers }) => headers["content-md5"]), [undefined])
+      assert.deepInclude(spy.mock.calls, ["md5"])
     })
   )
 
@@ -187,6 +219,38 @@ describe("an upload in parts", () => {
   )
 
   test(
+    "retries a part and its completion for minutes, and then gives up",
+    Effect.fnUntraced(function*(s3, { pausesMs }) {
+      const atPart: Fault = (response, request) =>
+        request.query.get("partNumber") === "2" && slowDown(response, request)
+      s3.faults.push(...times(24, atPart))
+      assert.include((yield* Effect.flip(put(s3.archive, "a/1", large))).message, "SlowDown")
+      assert.closeTo(pausesMs.reduce((sum, ms) => sum + ms), 210_000, 90_000)
+      s3.faults.push(...times(23, atPart), ...times(23, atCompletion(slowDown)))
+      yield* put(s3.archive, "a/1", large)
+      assert.deepStrictEqual([s3.faults.length, s3.objects.get(`${prefix}/a/1`)?.equals(large)], [0, true])
+    })
+  )
+
+  test(
+    "succeeds after a lost answer to its completion, if the object has the right size",
+    Effect.fnUntraced(function*(s3) {
+      const lose = (stored: Buffer | undefined) => {
+        s3.faults.push(atCompletion((response) => {
+          s3.uploads.clear()
+          if (stored !== undefined) s3.objects.set(`${prefix}/a/1`, stored)
+          response.destroy()
+        }))
+        return put(s3.archive, "a/1", large)
+      }
+      for (const stored of [undefined, large.subarray(1)]) {
+        assert.match((yield* Effect.flip(lose(stored))).message, /NoSuchUpload.*lifecycle rule/)
+      }
+      yield* lose(large)
+    })
+  )
+
+  test(
     "is aborted if its completion is refused",
     Effect.fnUntraced(function*(s3) {
       s3.faults.push(atCompletion(refusal(200, "InvalidPart")))
@@ -199,16 +263,16 @@ describe("an upload in parts", () => {
     "reads little ahead, and lets its server stop while S3 hangs",
     Effect.fnUntraced(function*(s3, { expire }) {
       const { lines, logged } = warnings()
-      const hangs = Promise.withResolvers<void>()
+      const hangs = Latch.makeUnsafe()
       s3.faults.push(
         (_, { method }) => method === "PUT",
-        (_, { method }) => method === "PUT" && hangs.resolve(),
+        (_, { method }) => method === "PUT" && hangs.openUnsafe(),
         (_, { method }) => method === "DELETE" && expire(2000)
       )
       let read = 0
       const bytes = Stream.fromEffectRepeat(Effect.as(Effect.sync(() => read++), large))
       const putting = yield* Effect.forkChild(logged(s3.archive.put("a/1", 100 * large.length, bytes)))
-      yield* Effect.promise(() => hangs.promise)
+      yield* hangs.await
       yield* Fiber.interrupt(putting)
       assert.isAtMost(read, 4)
       assert.include(lines.join(), "lifecycle rule")
@@ -247,6 +311,22 @@ describe("a download from S3", () => {
         s3.received.slice(2).map(({ headers }) => headers.range),
         [4, 8, 12, 16, 20, 24, 24].map((at) => `bytes=${at}-`)
       )
+    })
+  )
+
+  test(
+    "is resumed for minutes if the object is large",
+    Effect.fnUntraced(function*(s3) {
+      const long = "x".repeat(9 << 20)
+      s3.objects.set(`${prefix}/a/1`, Buffer.from(long))
+      let end: (() => unknown) | undefined
+      const breaks: Fault = (response, request) => {
+        some(long)(response, request)
+        end = () => response.socket?.end()
+      }
+      s3.faults.push(breaks, ...times(22, slowDown))
+      assert.lengthOf(yield* read(s3.archive, () => void end?.()), long.length)
+      assert.isEmpty(s3.faults)
     })
   )
 

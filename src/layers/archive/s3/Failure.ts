@@ -47,6 +47,7 @@ const renewToken = "Renew AWS_SESSION_TOKEN with its keys and restart, or use ke
 
 const adviceByCode: ReadonlyMap<string, string> = new Map([
   ["NoSuchBucket", "Create the bucket, or correct its name"],
+  ["NoSuchUpload", "The upload was aborted. Check that no lifecycle rule or tool aborts uploads within a day"],
   ["InvalidAccessKeyId", "Check AWS_ACCESS_KEY_ID, and AWS_SESSION_TOKEN if the key is temporary"],
   ["SignatureDoesNotMatch", "Check AWS_SECRET_ACCESS_KEY"],
   ["ExpiredToken", renewToken],

@@ -10,15 +10,18 @@ import type { IncomingHttpHeaders } from "node:http"
 import * as Bucket from "./Bucket.ts"
 import * as Exchange from "./Exchange.ts"
 import * as Failure from "./Failure.ts"
+import * as Md5 from "./Md5.ts"
 import * as Xml from "./Xml.ts"
 
 export interface Request {
-  readonly method: "GET" | "PUT" | "POST" | "DELETE"
+  readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE"
   /** The object. Without it, the request is for the bucket. */
   readonly name?: string
   readonly query?: Bucket.Query
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: Uint8Array<ArrayBuffer>
+  /** Retries for minutes instead of seconds, because a failure would waste a large transfer. */
+  readonly isPatient?: boolean
 }
 
 /** Returns the value that an answer must have, or `undefined` if it lacks it. */
@@ -33,16 +36,25 @@ export interface Requests {
 
 export const attemptsMax = 5
 
+/** The pauses between these attempts add up to between two and five minutes. */
+const patientAttemptsMax = 24
+
 const firstPauseMs = 250
+const pauseMsMax = 15_000
 
 /** A page of a list has at most 1000 keys of 1 KiB, which escapes can make six times as long. */
 const answerBytesMax = 8 << 20
 
 /** Waits before the next attempt, or fails if there is none. Jitter keeps servers out of step. */
-export const backOff = (failure: Failure.Failure, attempts: number): Effect.Effect<void, Failure.Failure> =>
-  failure.isTransient && attempts < attemptsMax
-    ? Effect.flatMap(Random.next, (share) => Effect.sleep(firstPauseMs * 2 ** (attempts - 1) * (1 + share) / 2))
-    : Effect.fail(failure)
+export const backOff = (
+  failure: Failure.Failure,
+  attempts: number,
+  isPatient = false
+): Effect.Effect<void, Failure.Failure> => {
+  if (!failure.isTransient || attempts >= (isPatient ? patientAttemptsMax : attemptsMax)) return Effect.fail(failure)
+  const pauseMs = Math.min(pauseMsMax, firstPauseMs * 2 ** (attempts - 1))
+  return Effect.flatMap(Random.next, (share) => Effect.sleep(pauseMs * (1 + share) / 2))
+}
 
 const textOf = ({ body }: Exchange.Answer): Effect.Effect<string, Failure.Failure> =>
   Effect.suspend(() => {
@@ -66,11 +78,12 @@ export const make = (bucket: Bucket.Bucket): Requests => {
     const signed = yield* Effect.promise(async () => {
       // The signature covers the hash, so S3 refuses a damaged body. Another thread computes it.
       const hash = Buffer.from(await crypto.subtle.digest("SHA-256", body)).toString("hex")
+      const md5 = method === "PUT" ? await Md5.headerOf(body) : {}
       return new AwsV4Signer({
         ...Redacted.value(bucket.credentials),
         method,
         url: url.href,
-        headers: { ...headers, "x-amz-content-sha256": hash },
+        headers: { ...headers, ...md5, "x-amz-content-sha256": hash },
         service: "s3",
         region: bucket.region,
         cache
@@ -94,7 +107,8 @@ export const make = (bucket: Bucket.Bucket): Requests => {
   const call = <A>(request: Request, read: Read<A>, attempts = 1): Effect.Effect<A, Failure.Failure> =>
     Effect.catch(
       attempt(request, read),
-      (failure) => Effect.flatMap(backOff(failure, attempts), () => call(request, read, attempts + 1))
+      (failure) =>
+        Effect.flatMap(backOff(failure, attempts, request.isPatient), () => call(request, read, attempts + 1))
     )
 
   return { open, call }

@@ -5,10 +5,18 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { ArchiveError } from "../../../services/Archive.ts"
 import * as Objects from "../Objects.ts"
+import type { Failure } from "./Failure.ts"
 import type * as Requests from "./Requests.ts"
 import * as Xml from "./Xml.ts"
 
-export type Call = <A>(request: Requests.Request, read: Requests.Read<A>) => Effect.Effect<A, ArchiveError>
+type Call = Requests.Requests["call"]
+
+export interface Target {
+  readonly call: Call
+  readonly name: string
+  readonly sizeBytes: number
+  readonly failed: (failure: Failure) => ArchiveError
+}
 
 /** S3 requires 5 MiB for all parts but the last, and allows 10,000 parts. */
 const partBytesMin = 8 << 20
@@ -35,39 +43,63 @@ const abort = (call: Call, name: string, uploadId: string): Effect.Effect<void> 
     )
   )
 
+const hasObject = ({ call, name, sizeBytes }: Target): Effect.Effect<boolean> =>
+  call({ method: "HEAD", name, isPatient: true }, (_, headers) => Number(headers["content-length"]) === sizeBytes)
+    .pipe(Effect.orElseSucceed(() => false))
+
+/** If the answer to a completion is lost, its retry finds no upload, although the object exists. */
+const complete = (target: Target, uploadId: string, parts: ReadonlyArray<string>): Effect.Effect<void, Failure> => {
+  const { call, name } = target
+  const root = "CompleteMultipartUpload"
+  const body = Buffer.from(`<${root} xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${parts.join("")}</${root}>`)
+  const headers = { "content-type": "application/xml" }
+  return call(
+    { method: "POST", name, query: { uploadId }, headers, body, isPatient: true },
+    (xml) => Xml.all(xml, `${root}Result`)[0]
+  ).pipe(
+    Effect.catch((failure) =>
+      failure.code === "NoSuchUpload"
+        ? Effect.flatMap(hasObject(target), (has) => has ? Effect.void : Effect.fail(failure))
+        : Effect.fail(failure)
+    ),
+    Effect.asVoid
+  )
+}
+
 const putInParts = Effect.fnUntraced(
-  function*<E>(call: Call, name: string, parts: Stream.Stream<Buffer<ArrayBuffer>, E>) {
+  function*<E>(target: Target, parts: Stream.Stream<Buffer<ArrayBuffer>, E>) {
+    const { call, failed, name } = target
     const uploadId = yield* Effect.acquireRelease(
-      call({ method: "POST", name, query: { uploads: "" } }, (xml) => Xml.text(xml, "UploadId")),
+      Effect.mapError(
+        call({ method: "POST", name, query: { uploads: "" } }, (xml) => Xml.text(xml, "UploadId")),
+        failed
+      ),
       (id, exit) => Exit.isSuccess(exit) ? Effect.void : abort(call, name, id),
       { interruptible: true }
     )
     const stored = yield* Stream.runCollect(Stream.mapEffect(Stream.zipWithIndex(parts), ([body, i]) =>
-      Effect.map(
-        call({ method: "PUT", name, query: { partNumber: String(i + 1), uploadId }, body }, readEtag),
-        (etag) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>${Xml.escape(etag)}</ETag></Part>`
+      Effect.mapBoth(
+        call({ method: "PUT", name, query: { partNumber: String(i + 1), uploadId }, body, isPatient: true }, readEtag),
+        {
+          onFailure: failed,
+          onSuccess: (etag) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>${Xml.escape(etag)}</ETag></Part>`
+        }
       ), { concurrency: partsAtOnce }))
-    const root = "CompleteMultipartUpload"
-    const body = Buffer.from(`<${root} xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${stored.join("")}</${root}>`)
-    yield* call(
-      { method: "POST", name, query: { uploadId }, headers: { "content-type": "application/xml" }, body },
-      (xml) => Xml.all(xml, `${root}Result`)[0]
-    )
+    yield* Effect.mapError(complete(target, uploadId, stored), failed)
   },
   Effect.scoped
 )
 
 /** `bytes` has exactly `sizeBytes`, or fails. The object appears only after `bytes` has ended. */
 export const put = <E>(
-  call: Call,
-  name: string,
-  sizeBytes: number,
+  target: Target,
   bytes: Stream.Stream<Uint8Array, E>
 ): Effect.Effect<void, ArchiveError | E> => {
+  const { call, failed, name, sizeBytes } = target
   const partBytes = partBytesFor(sizeBytes)
   const parts = Objects.inParts(bytes, sizeBytes, partBytes)
-  return sizeBytes > partBytes ? putInParts(call, name, parts) : Effect.flatMap(
+  return sizeBytes > partBytes ? putInParts(target, parts) : Effect.flatMap(
     Stream.runCollect(parts),
-    ([body = Buffer.alloc(0)]) => Effect.asVoid(call({ method: "PUT", name, body }, readEtag))
+    ([body = Buffer.alloc(0)]) => Effect.asVoid(Effect.mapError(call({ method: "PUT", name, body }, readEtag), failed))
   )
 }
