@@ -187,6 +187,8 @@ const namesIn = ({ call }: Place, path: string): Effect.Effect<ReadonlyArray<str
 const list = Effect.fnUntraced(function*(place: Place, folder: string, after: string) {
   const { call, location } = place
   const path = yield* pathOf(place, folder)
+  // An unrelated folder of the location may have a file with this name, such as `log`.
+  if ((yield* call("list", path, () => unlessMissing(stat(path))))?.isDirectory() === false) return []
   const seen = new Set<string>()
   const listed: Array<Listed> = []
   // A file that vanishes may have been merged into a new one, without which the list has a gap.

@@ -1,6 +1,7 @@
 import { assert, describe, it, onTestFinished, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { randomUUID } from "node:crypto"
@@ -55,12 +56,18 @@ describe("an archive in a directory", () => {
     Effect.gen(function*() {
       const { archive, root } = yield* prepare
       writeFileSync(join(root, "share"), "")
-      for (
-        const { message, reason } of [yield* Effect.flip(archive.folders), yield* Effect.flip(put(archive, "a/1", ""))]
-      ) {
+      for (const call of [archive.folders, namesIn(archive, "a"), put(archive, "a/1", "")]) {
+        const { message, reason } = yield* Effect.flip(call)
         assert.strictEqual(reason, "Failed")
         assert.include(message, "not a directory")
       }
+    }))
+
+  it.effect("lists nothing in a folder whose name is that of a file", () =>
+    Effect.gen(function*() {
+      const { archive } = yield* prepare
+      yield* put(archive, "other/log", "x")
+      assert.isEmpty(yield* namesIn(archive, "other/log"))
     }))
 
   it.effect("syncs new folders, then the file, and then its name", () =>
@@ -121,20 +128,21 @@ describe("an archive in a directory", () => {
     Effect.gen(function*() {
       const { archive, path } = yield* prepare
       yield* put(archive, "a/1", "x")
-      const [hangs, ends] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      const hangs = Latch.makeUnsafe()
+      const ends = Latch.makeUnsafe()
       yield* onSync(() => {
-        hangs.resolve()
-        return ends.promise
+        hangs.openUnsafe()
+        return Effect.runPromise(ends.await)
       })
       const stopped = yield* Effect.forkDetach(put(archive, "a/2", "x"))
-      yield* Effect.promise(() => hangs.promise)
+      yield* hangs.await
       const waiting = yield* Effect.forkChild(Effect.flip(ArchiveDirectory.make(path).remove("a/1")))
       stopped.interruptUnsafe()
       yield* TestClock.adjust("2 seconds")
       assert.isDefined(stopped.pollUnsafe())
       yield* TestClock.adjust("1 minute")
       assert.include((yield* Fiber.join(waiting)).message, `${path} has not answered for 60 s`)
-      ends.resolve()
+      yield* ends.open
       assert.strictEqual(yield* textOf(archive, "a/1"), "x")
     }))
 })
