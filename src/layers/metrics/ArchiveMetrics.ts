@@ -4,12 +4,12 @@ import { gauge, type Metric } from "./Metric.ts"
 export const all: ReadonlyArray<Metric> = [
   gauge(
     "titan_archive_lag_seconds",
-    "How long the oldest committed entry that the archive lacks has waited; a follower counts from when it should upload",
+    "How long the oldest committed entry that the archive lacks has waited; a follower leaves out two minutes",
     ({ status: { archive } }) => archive && archive.lagMs / 1000
   ),
   gauge(
     "titan_archive_index",
-    "The latest index that the archive can restore, as far as this server knows",
+    "The latest revision that the archive can restore, as far as this server knows",
     ({ status }) => status.archive?.index
   ),
   gauge(
@@ -19,7 +19,7 @@ export const all: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_archive_gap_age_seconds",
-    "Time since this server found that the archive lacks entries for good; absent if it has found no gap since its start",
+    "Time since this server found that the archive permanently lacks entries; absent if it has found no gap since its start",
     ({ status: { archive } }) => archive?.gap && archive.gap.ageMs / 1000
   )
 ]

@@ -1,4 +1,4 @@
-/** Removes the parts of other teams, and the archive's location, from the status of a server. */
+/** Removes other teams' parts, and the places of backups and the archive, from a status. */
 import * as Struct from "effect/Struct"
 import * as Rights from "../machine/Rights.ts"
 import { type Limit, partLimitedBy } from "../status/LimitAdvice.ts"
@@ -8,9 +8,13 @@ import { type Difference, storeName, unnamed } from "../status/StateComparison.t
 const touches = (rights: Rights.Caller["rights"], part: Rights.Part | Rights.Problem): boolean =>
   !("problem" in part) && rights.some((right) => right.kind === "everything" || Rights.overlap(right, part))
 
+/** The cause of a failure names buckets, paths and hosts. */
+const withoutCause = <A extends { readonly problem?: string }>(report: A): A =>
+  report.problem === undefined ? report : { ...report, problem: "a limited token can't see the cause" }
+
 /** Returns the status with only the state machines, limits and quotas of the caller's parts. */
 export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status => {
-  const { archive, comparison, limits, machines } = status
+  const { archive, backups, comparison, limits, machines } = status
   const isVisible = (machine: string): boolean => {
     const { kind, name } = Rights.partOfMachine(machine)
     return Rights.coverNamed(rights, "read", kind, name)
@@ -31,7 +35,8 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
     }))
   return {
     ...status,
-    ...(archive && { archive: Struct.omit(archive, ["location"]) }),
+    ...(archive && { archive: Struct.omit(withoutCause(archive), ["location"]) }),
+    ...(backups && { backups: withoutCause(backups) }),
     ...(comparison && {
       comparison: { ...comparison, diverged: masked(comparison.diverged), disputed: masked(comparison.disputed) }
     }),

@@ -31,7 +31,7 @@ export const problems = {
     threshold: 60_000,
     text: "the archive is {time} behind the log of {servers}",
     advice:
-      "a restore would lose the writes of this time. This passes after the upload of a large snapshot; if it lasts, the archive or the network to it is too slow",
+      "a restore would lose the writes of this time. This is normal while a large snapshot is uploaded; if it lasts, the archive or the network to it is too slow",
     alerts: ["TitanArchiveLags"]
   },
   archiveGap: {
@@ -46,6 +46,7 @@ export const problems = {
   archivesDiffer: {
     ...ofArchive,
     text: "the archives differ: {values}",
-    advice: "give all servers the same --archive, so that uploads go on at once after a change of leader"
+    advice:
+      "give all servers the same --archive, so that uploads go on at once after a change of leader, and the same --archive-keep, because the shortest one decides"
   }
 } as const

@@ -181,17 +181,28 @@ const archiveGaps = (statuses: Statuses): Findings => {
   return [...new Set(gaps.map(({ afterIndex }) => afterIndex))].map((index) => {
     const same = gaps.filter(({ afterIndex }) => afterIndex === index)
     const time = duration(Math.max(...same.map(({ ageMs }) => ageMs)))
-    return finding("archiveGap", idsOf(same), { detail: ` after index ${index}`, time })
+    return finding("archiveGap", idsOf(same), { detail: ` after revision ${index}`, time })
   })
+}
+
+const keepUnits = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1000]] as const
+
+/** Doesn't round, so that two values never have the same text. */
+const describeKeep = ({ archive }: ServerStatus): string => {
+  const keepMs = archive?.keepMs ?? 0
+  const [unit, unitMs] = keepUnits.find(([, ms]) => keepMs % ms === 0) ?? ["ms", 1]
+  return `--archive-keep ${keepMs / unitMs}${unit}`
 }
 
 /** A limited token sees no locations, so only a missing archive shows. */
 const archives = (statuses: Statuses): Findings => {
   const isHidden = statuses.some(({ archive }) => archive !== undefined && archive.location === undefined)
-  return differences("archivesDiffer", statuses, ({ archive }) => {
+  const places = differences("archivesDiffer", statuses, ({ archive }) => {
     if (archive === undefined) return "none"
     return isHidden ? "an archive" : archive.location ?? ""
   })
+  const keeping = statuses.filter(({ archive }) => archive?.keepMs !== undefined)
+  return [...places, ...differences("archivesDiffer", keeping, describeKeep)]
 }
 
 const count = (name: Counted) => ({ recent }: ServerStatus): number => recent?.[name] ?? 0

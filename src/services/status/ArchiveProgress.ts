@@ -5,14 +5,14 @@ import type { ServerStatus } from "./ServerStatus.ts"
 export interface ArchiveProgress {
   /** `undefined` for a limited token. */
   readonly location: string | undefined
-  /** The latest index that can be restored. `undefined` until a server knows one. */
+  /** The latest revision that can be restored. `undefined` until a server knows one. */
   readonly index: number | undefined
   readonly lagMs: number
 }
 
 /**
- * Returns one result for each archive. The longest lag counts, because a follower reports none
- * while the leader should upload.
+ * Returns one result for each archive. The longest lag counts, because a follower leaves out two
+ * minutes.
  */
 export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<ArchiveProgress> => {
   const reports = statuses.flatMap(({ archive }) => archive ?? [])
@@ -27,8 +27,8 @@ export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Ar
   })
 }
 
-/** Example: "the archive s3://acme/titan has a lag of 400 ms, and can restore up to index 57". */
+/** Example: "the archive s3://acme has a lag of 400 ms, and can restore up to revision 57". */
 export const describe = ({ index, lagMs, location }: ArchiveProgress): string =>
   `the archive${location === undefined ? "" : ` ${location}`} has a lag of ${duration(lagMs)}, and ${
-    index === undefined ? "no server knows yet what it can restore" : `can restore up to index ${index}`
+    index === undefined ? "no server knows yet what it can restore" : `can restore up to revision ${index}`
   }`

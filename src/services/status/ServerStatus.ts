@@ -111,12 +111,14 @@ const addedFields = {
     problem: Schema.optionalKey(Schema.String)
   })),
   /**
-   * Its uploads, if it has an archive. `index` is the latest that can be restored, and `lagMs` how
-   * long the next committed entry has waited. `gap` is the latest place at which entries are
-   * missing. `failures` and `problem` are as in `backups`. A limited token doesn't see `location`.
+   * Its uploads, if it has an archive. `index` is the latest revision that can be restored, and
+   * `lagMs` how long the next committed entry has waited. `gap` is the latest place at which
+   * entries are missing. `keepMs` is its `--archive-keep`. `failures` and `problem` are as in
+   * `backups`. A limited token sees no `location`, and in both only a general `problem`.
    */
   archive: Schema.optionalKey(Schema.Struct({
     location: Schema.optionalKey(Schema.String),
+    keepMs: Schema.optionalKey(Schema.Finite),
     index: Schema.optionalKey(Schema.Int),
     lagMs: Schema.Finite,
     failures: Schema.Int,

@@ -21,7 +21,7 @@ describe("the archive in the status", () => {
   it("has the longest lag and the highest index of all servers", () => {
     assert.include(
       StatusTable.text(survey([{ ...good, index: 57, lagMs: 400 }, { ...good, index: 30 }, good])).split("\n"),
-      "the archive s3://b/p has a lag of 400 ms, and can restore up to index 57"
+      "the archive s3://b/p has a lag of 400 ms, and can restore up to revision 57"
     )
     assert.notInclude(StatusTable.text(survey([undefined, undefined, undefined])), "archive")
   })
@@ -29,6 +29,26 @@ describe("the archive in the status", () => {
   it("has no location for a limited token", () => {
     const status = visibleStatus({ ...FakeNode.make("n1").status, archive: good }, { name: "shop", rights: [] })
     assert.deepStrictEqual(report(status, () => undefined).archive, hidden)
+  })
+
+  it("has no cause of a failure for a limited token, because causes name paths and hosts", () => {
+    const failing = { failures: 1, problem: "could not write s3://b/p/log" }
+    const backups = { everyMs: 1, ageMs: 1, ...failing }
+    const status = { ...FakeNode.make("n1").status, archive: { ...good, ...failing }, backups }
+    const visible = visibleStatus(status, { name: "shop", rights: [] })
+    const problem = "a limited token can't see the cause"
+    assert.deepStrictEqual([visible.archive?.problem, visible.backups], [problem, { ...backups, problem }])
+  })
+
+  it("reports servers that keep the archive for different times", () => {
+    const keeping = (days: number) => ({ ...good, keepMs: days * 86_400_000 })
+    assert.isEmpty(texts(keeping(30), keeping(30), good))
+    assert.deepStrictEqual(texts(keeping(30), keeping(7), keeping(30)), [
+      "the archives differ: --archive-keep 30d (n1 and n3), --archive-keep 7d (n2)"
+    ])
+    assert.deepStrictEqual(texts(keeping(30), { ...good, keepMs: 30 * 86_400_000 + 60_000 }, good), [
+      "the archives differ: --archive-keep 30d (n1), --archive-keep 43201min (n2)"
+    ])
   })
 
   it("has one problem for uploads that lag or fail", () => {
@@ -44,7 +64,7 @@ describe("the archive in the status", () => {
   it("reports a gap once, for a day", () => {
     const gap = (ageMs: number) => ({ ...good, gap: { afterIndex: 7, ageMs } })
     assert.deepStrictEqual(texts(gap(5000), gap(1000), gap(86_400_000)), [
-      "the archive has a gap after index 7, which n1 and n2 found 5 s ago"
+      "the archive has a gap after revision 7, which n1 and n2 found 5 s ago"
     ])
   })
 

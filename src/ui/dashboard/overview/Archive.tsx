@@ -18,7 +18,7 @@ export const Archive = ({ view }: { readonly view: ClusterView }): VNode => (
             <dd>{lagMs < 1000 ? "under 1 s" : wholeDuration(lagMs)}</dd>
           </div>
           <div>
-            <dt>Can restore up to index</dt>
+            <dt>Can restore up to revision</dt>
             <dd>{index ?? "–"}</dd>
           </div>
         </dl>
