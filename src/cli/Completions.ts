@@ -29,6 +29,7 @@ const help: Completions.FlagDescriptor = {
 /** Types of arguments, by their names. */
 const paths: Readonly<Record<string, Completions.ArgumentType>> = {
   FILE: { _tag: "Path", pathType: "file" },
+  "FILE|LOCATION": { _tag: "Path", pathType: "either" },
   DIR: { _tag: "Path", pathType: "directory" }
 }
 

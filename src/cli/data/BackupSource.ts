@@ -56,9 +56,8 @@ const describeOtherDirectory = async (path: string): Promise<string | undefined>
   if (!names.some((name) => name.endsWith(".wal"))) {
     return hasSnapshots ? `${path} is a directory with backups, and no archive. Name a file in it` : undefined
   }
-  return `${path} is the data directory of a server, and no archive. ${
-    hasSnapshots ? "Name a .snapshot file in it, or use" : "Use"
-  } titan inspect or titan recover`
+  const advice = hasSnapshots ? "Name a .snapshot file in it, read it" : "Read it"
+  return `${path} is the data directory of a server, and no archive. ${advice} with titan inspect, or use titan recover`
 }
 
 /** Runs `use` with the archive at `location`, and converts the errors of the archive. */
