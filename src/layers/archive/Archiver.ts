@@ -13,7 +13,6 @@ import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { listPeers, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import { type Archive, ArchiveError } from "../../services/Archive.ts"
 import { bootMs } from "../../services/BootClock.ts"
-import { databaseOf } from "../../services/machine/MachineNames.ts"
 import { isSettled } from "../../services/node/Leadership.ts"
 import type { Watching } from "../../services/node/Observers.ts"
 import type { RaftNode } from "../../services/NodeService.ts"
@@ -55,8 +54,6 @@ class Archiver {
   #uploads: Uploads | undefined
   /** The time of the latest list, and the term if this server led. A failure makes it invalid. */
   #listed: { readonly atMs: number; readonly term: Term | undefined; readonly isValid: boolean } | undefined
-  /** A restart may have changed their rules, unlike those of Titan's machines. */
-  #hasOwnMachines = false
   #restorable: LogIndex | undefined
   #needsBase: { readonly sinceMs: number; readonly isUrgent: boolean } | undefined
   #gap: Holdings.Gap | undefined
@@ -103,8 +100,7 @@ class Archiver {
   readonly #open = Effect.fnUntraced({ self: this }, function*() {
     const { archive, node, watching: { hasTimelines: hasTimeline, state } } = this.#parts
     if (this.#uploads !== undefined) return this.#uploads
-    const { clusterId, machines = [], timeline } = yield* node.status
-    this.#hasOwnMachines = !hasTimeline || machines.some(({ name }) => databaseOf(name) === undefined)
+    const { clusterId, timeline } = yield* node.status
     if (mustMove(state()) || state().lastApplied === 0 || (hasTimeline && timeline === undefined)) {
       return leads(state()) && this.#committed.ageAfter(0) > Limits.retryMsMax ? yield* notBegun() : undefined
     }
@@ -175,7 +171,7 @@ class Archiver {
       commitIndex: state.commitIndex,
       timeMs: clocks.timeMs(),
       keepMs,
-      deployedIndex: this.#hasOwnMachines ? Math.min(this.#committed.recovered, state.lastApplied) : 0
+      deployedIndex: watching.hasOwnMachines ? Math.min(this.#committed.recovered, state.lastApplied) : 0
     }
     const reason = Holdings.baseReason(uploads, present)
     const isUrgent = reason !== "Due"

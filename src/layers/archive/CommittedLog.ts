@@ -28,7 +28,7 @@ interface Source extends Range {
 export class CommittedLog {
   readonly #clocks: Clocks
   readonly #bytesMax: number
-  /** The entries up to here were in the log at the start, so the times of their commits are lost. */
+  /** The entries up to here were in the log at the start, so their times are lost. */
   readonly recovered: LogIndex
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []

@@ -36,9 +36,9 @@ export const problems = {
   },
   archiveGap: {
     ...ofArchive,
-    // In milliseconds. A gap never closes, so the problem ends by its age.
+    // In milliseconds. A gap rarely closes, so the problem ends by its age.
     threshold: 86_400_000,
-    text: "the archive has a gap{detail}, which {servers} found {time} ago",
+    text: "the archive has a gap{detail} from {time} ago, as {servers} found",
     advice:
       "the moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status on the archive to see the times, and look for failed or slow uploads in the logs",
     alerts: ["TitanArchiveGap"]
@@ -47,6 +47,6 @@ export const problems = {
     ...ofArchive,
     text: "the archives differ: {values}",
     advice:
-      "give all servers the same --archive, so that uploads go on at once after a change of leader, and the same --archive-keep, because the shortest one decides"
+      "give all servers the same --archive, because a leader without it delays uploads by minutes and snapshots by an hour, and the same --archive-keep, because the shortest one decides"
   }
 } as const

@@ -171,7 +171,7 @@ const uploads = ({ archive, id }: ServerStatus): Findings => {
   const isLate = lagMs > problems.archiveLags.threshold
   const time = duration(lagMs)
   if (failures === 0) return isLate ? [finding("archiveLags", [id], { time })] : []
-  return [finding("archiveFails", [id], { detail: ` (${problem})${isLate ? `, and it is ${time} behind` : ""}` })]
+  return [finding("archiveFails", [id], { detail: `${isLate ? `, and are ${time} behind` : ""} (${problem})` })]
 }
 
 /** Several servers may have found the same gap. */

@@ -8,6 +8,7 @@ import type * as Scope from "effect/Scope"
 import { isUnknown } from "../../domain/Configuration.ts"
 import { isEmpty } from "../../domain/NewServer.ts"
 import * as NodeState from "../../domain/NodeState.ts"
+import { databaseOf } from "../machine/MachineNames.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import { hasLasted, LeaderlessClock } from "../status/LeaderlessClock.ts"
 import type { LogProgress } from "../status/LogProgress.ts"
@@ -48,6 +49,8 @@ const findOutage = (
 export interface Watching {
   readonly state: () => NodeState.NodeState
   readonly hasTimelines: boolean
+  /** True if a restart may change the rules of a machine, unlike those of Titan's machines. */
+  readonly hasOwnMachines: boolean
   /** Calls `watcher` after each turn until the scope closes. It must be quick, and never throw. */
   readonly watch: (watcher: (latest: NodeState.NodeState) => void) => Effect.Effect<void, never, Scope.Scope>
 }
@@ -92,6 +95,8 @@ export const make = Effect.fnUntraced(function*(
   const watching: Watching = {
     state: node.state,
     hasTimelines: machine.timelines !== undefined,
+    hasOwnMachines: machine.timelines === undefined ||
+      Object.keys(machine.machines?.supported ?? {}).some((name) => databaseOf(name) === undefined),
     watch: (watcher) =>
       Effect.acquireRelease(
         Effect.sync(() => void watchers.add(watcher)),

@@ -11,24 +11,23 @@ export interface ArchiveProgress {
 }
 
 /**
- * Returns one result for each archive. The longest lag counts, because a follower leaves out two
- * minutes.
+ * Returns one result for each archive. Only the servers that know the latest upload tell its lag.
+ * The longest one counts, because a follower leaves out two minutes.
  */
 export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<ArchiveProgress> => {
   const reports = statuses.flatMap(({ archive }) => archive ?? [])
   return [...new Set(reports.map(({ location }) => location))].map((location) => {
     const same = reports.filter((one) => one.location === location)
     const indices = same.flatMap(({ index }) => index ?? [])
-    return {
-      location,
-      index: indices.length === 0 ? undefined : Math.max(...indices),
-      lagMs: Math.max(...same.map(({ lagMs }) => lagMs))
-    }
+    const index = indices.length === 0 ? undefined : Math.max(...indices)
+    return { location, index, lagMs: Math.max(...same.map((one) => one.index === index ? one.lagMs : 0)) }
   })
 }
 
 /** Example: "the archive s3://acme has a lag of 400 ms, and can restore up to revision 57". */
 export const describe = ({ index, lagMs, location }: ArchiveProgress): string =>
-  `the archive${location === undefined ? "" : ` ${location}`} has a lag of ${duration(lagMs)}, and ${
-    index === undefined ? "no server knows yet what it can restore" : `can restore up to revision ${index}`
+  `the archive${location === undefined ? "" : ` ${location}`} ${
+    index === undefined
+      ? "can't restore anything yet, as far as the servers know"
+      : `has a lag of ${duration(lagMs)}, and can restore up to revision ${index}`
   }`

@@ -18,9 +18,11 @@ const survey = (reports: Reports) =>
 const texts = (...reports: Reports): ReadonlyArray<string> => judge(survey(reports)).map(({ text }) => text)
 
 describe("the archive in the status", () => {
-  it("has the longest lag and the highest index of all servers", () => {
+  it("has the highest index of all servers, and the lag of those that know it", () => {
     assert.include(
-      StatusTable.text(survey([{ ...good, index: 57, lagMs: 400 }, { ...good, index: 30 }, good])).split("\n"),
+      StatusTable.text(survey([{ ...good, index: 57, lagMs: 400 }, { ...good, index: 30, lagMs: 9000 }, good])).split(
+        "\n"
+      ),
       "the archive s3://b/p has a lag of 400 ms, and can restore up to revision 57"
     )
     assert.notInclude(StatusTable.text(survey([undefined, undefined, undefined])), "archive")
@@ -57,14 +59,14 @@ describe("the archive in the status", () => {
       "the archive is 90 s behind the log of n1"
     ])
     assert.deepStrictEqual(texts({ ...good, lagMs: 90_000, failures: 3, problem: "no room" }, good, good), [
-      "the uploads of n1 to the archive fail (no room), and it is 90 s behind"
+      "the uploads of n1 to the archive fail, and are 90 s behind (no room)"
     ])
   })
 
   it("reports a gap once, for a day", () => {
     const gap = (ageMs: number) => ({ ...good, gap: { afterIndex: 7, ageMs } })
     assert.deepStrictEqual(texts(gap(5000), gap(1000), gap(86_400_000)), [
-      "the archive has a gap after revision 7, which n1 and n2 found 5 s ago"
+      "the archive has a gap after revision 7 from 5 s ago, as n1 and n2 found"
     ])
   })
 
