@@ -58,7 +58,7 @@ export class StorageError extends Schema.TaggedError<StorageError>()("StorageErr
   reason: Schema.Literals(["Locked", "Foreign", "Corrupt", "Unsupported", "DiskFull", "Failed"]),
   path: Schema.String,
   message: Schema.String,
-  /** The problem without the advice, if a file of the log is unreadable. */
+  /** The problem without the advice, for an unreadable log or a program that doesn't fit it. */
   problem: Schema.optionalKey(Schema.String)
 }) {}
 

@@ -9,16 +9,13 @@ import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"
 import * as BackupSource from "./BackupSource.ts"
 
-const describeGap = ({ first, last }: Range): string =>
-  first === last ? `revision ${first}` : `revisions ${first} to ${last}`
-
 const toText = ({ damaged, gaps, location, objects, periods, sizeBytes }: ArchiveCheck.Report): string =>
   Table.format([
     ["history", location],
     ...(periods.length === 0 ? [["restorable", "nothing, because there is no intact snapshot"]] : []),
     ...periods.flatMap((period) => [
       ["restorable", Periods.describe(period)],
-      ...gaps.filter(({ first }) => first === period.last + 1).map((gap) => ["gap", describeGap(gap)])
+      ...gaps.filter(({ first }) => first === period.last + 1).map((gap) => ["gap", Periods.describeRange(gap)])
     ]),
     ...damaged.map(({ problem }) => ["damaged", problem]),
     ["objects", `${objects}, ${byteSize(sizeBytes)}`],
@@ -37,6 +34,19 @@ const toJson = (report: ArchiveCheck.Report) => ({
   gaps: report.gaps.map(revisions)
 })
 
+/** Returns the reason why a restore can't reach the last archived write, if there is one. */
+const endProblem = ({ gaps, location, periods }: ArchiveCheck.Report): string | undefined => {
+  const last = periods.at(-1)?.last
+  const advice = "so check again. Otherwise save a backup if the cluster still runs"
+  if (last === undefined) {
+    return `${location} can't restore anything, because it has no snapshot. A server may still be uploading the ` +
+      `first one, ${advice}`
+  }
+  const gap = gaps.find(({ first }) => first > last)
+  return gap && `${location} can't restore ${Periods.describeRange(gap)}, because a log is missing. A server may be ` +
+      `merging logs or uploading a snapshot right now, ${advice}`
+}
+
 export const run = (location: string, isJson: boolean): Effect.Effect<void, CommandFailed> =>
   BackupSource.withArchive(location, (archive) =>
     Effect.gen(function*() {
@@ -44,8 +54,11 @@ export const run = (location: string, isJson: boolean): Effect.Effect<void, Comm
       const json = { location: archive.location, histories: reports.map(toJson) }
       yield* Console.log(isJson ? JSON.stringify(json) : reports.map(toText).join("\n\n"))
       const count = reports.reduce((sum, { damaged }) => sum + damaged.length, 0)
-      if (count === 0) return
-      const message = `${archive.location} has ${counted(count, "damaged object")}. The listed periods need ` +
-        "none of them. Check the storage of the archive, and save a backup if the cluster still runs"
+      const latest = reports.at(-1)
+      const message = count > 0
+        ? `${archive.location} has ${counted(count, "damaged object")}. You can still restore the listed periods. ` +
+          "Check the storage of the archive, and save a backup if the cluster still runs"
+        : latest && endProblem(latest)
+      if (message === undefined) return
       return yield* new CommandFailed({ exitCode: failed, message, tag: "ArchiveError" })
     }))

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { readdir, stat } from "node:fs/promises"
 import * as ArchiveLocation from "../../layers/archive/ArchiveLocation.ts"
 import * as Histories from "../../layers/archive/Histories.ts"
-import { summarize } from "../../layers/kv/store/Summary.ts"
+import { notReplayed, summarize } from "../../layers/kv/store/Summary.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import { Archive, ArchiveError } from "../../services/Archive.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
@@ -25,12 +25,19 @@ export const kindOf = (path: string): Effect.Effect<"archive" | "file" | "missin
     return /^\s*(?:s3:|[a-z][a-z0-9+.-]+:\/)/i.test(path) ? "archive" : "missing"
   })
 
+const isAbsent = (path: string): Effect.Effect<boolean> =>
+  Effect.promise(() => stat(path).then(() => false, (error) => Object(error).code === "ENOENT"))
+
 /**
  * Reads the whole backup: verifies its checksum, and decodes every session and key like a server
  * that starts from it.
  */
 export const examine = Effect.fnUntraced(function*(path: string, spare?: string) {
   const name = path === "-" ? "standard input" : path
+  if (path !== "-" && (yield* isAbsent(path))) {
+    const message = `there is no backup file or archive at ${path}. Check the path`
+    return yield* new CommandFailed({ exitCode: failed, message, tag: "StorageError" })
+  }
   const beginning = yield* WrongFileTypes.readFirstBytes(path)
   const backup = yield* Effect.mapError(BackupFile.open(path, spare), (error) => {
     const problem = error.reason === "Corrupt" ? WrongFileTypes.describeOtherFile(beginning) : undefined
@@ -45,7 +52,9 @@ export const examine = Effect.fnUntraced(function*(path: string, spare?: string)
 export const unsupported = (name: string, problem: string): CommandFailed =>
   new CommandFailed({
     exitCode: failed,
-    message: `${name} is undamaged, but servers of this version cannot start from it: ${problem}`,
+    message: `${name} is undamaged, but ${
+      problem === notReplayed ? problem : `servers of this version cannot start from it: ${problem}`
+    }`,
     tag: "Unsupported"
   })
 

@@ -8,9 +8,10 @@ import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { resolve } from "node:path"
+import { dirname, resolve } from "node:path"
 import { termAt } from "../../domain/Numbering.ts"
 import * as ArchiveReader from "../../layers/archive/ArchiveReader.ts"
+import * as ObjectNames from "../../layers/archive/ObjectNames.ts"
 import { formatTime } from "../../layers/archive/Periods.ts"
 import { locationOf } from "../../layers/archive/RestorePlan.ts"
 import { timelineLevel } from "../../layers/kv/v2/Messages.ts"
@@ -45,11 +46,12 @@ const dayMs = 86_400_000
 
 /**
  * Returns the time of the restore, on which all servers must agree. A single server takes it from
- * its clock.
+ * its clock, and so does the first server from an archive. Several servers from a file have no
+ * default, because existing scripts restore each of them separately.
  */
-const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, servers: number) {
+const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseClock: boolean) {
   const nowMs = yield* Clock.currentTimeMillis
-  if (Option.isNone(restoredAt)) return servers === 1 ? nowMs : undefined
+  if (Option.isNone(restoredAt)) return mayUseClock ? nowMs : undefined
   const timeMs = restoredAt.value.getTime()
   // With a later time, the cluster would use up revisions. With the time of an earlier restore, it
   // would repeat them.
@@ -79,11 +81,11 @@ const repetition = Effect.map(
 )
 
 /** Returns the command that restores `id` into the same cluster. */
-const commandFor = (id: string, source: string, { restoredAt, skipRevisions }: Flags, peers: string): string =>
+const commandFor = (id: string, source: string, { restoredAtMs, skippedIndices }: Target, peers: string): string =>
   [
     `titan snapshot restore ${source}`,
-    ...(Option.isNone(restoredAt) ? [] : [`--restored-at ${timeText(restoredAt.value.getTime())}`]),
-    ...(skipRevisions === RestoreFiles.skippedIndicesDefault ? [] : [`--skip-revisions ${skipRevisions}`]),
+    ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
+    ...(skippedIndices === RestoreFiles.skippedIndicesDefault ? [] : [`--skip-revisions ${skippedIndices}`]),
     `--id ${id} --data-dir DIR ${peers}`
   ].join(" ")
 
@@ -106,6 +108,9 @@ interface Restored {
   readonly state: string
   /** The arguments that choose the same state for the other servers, and a word for them. */
   readonly source: { readonly kind: "file" | "revision"; readonly arguments: string }
+  /** The location of the chosen history, and the one that its servers had as `--archive`. */
+  readonly history?: string
+  readonly archive?: string | undefined
   readonly needsReplay: boolean
   readonly json: object
 }
@@ -125,6 +130,12 @@ const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target:
   } satisfies Restored
 })
 
+/** Returns `undefined` for a renamed copy of a history, whose parent is probably no archive. */
+const archiveOf = (location: string, { folder, head, history }: ArchiveReader.Opened): string | undefined => {
+  if (history !== "") return location
+  return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
+}
+
 const fromArchive = (given: string, moment: ArchiveReader.Moment, target: Target) =>
   BackupSource.withArchive(given, (archive) =>
     ArchiveReader.read(
@@ -143,32 +154,42 @@ const fromArchive = (given: string, moment: ArchiveReader.Moment, target: Target
           machines: machines(),
           state: `state that cluster ${opened.head.clusterId} had at revision ${revision}, as of ${time}`,
           source: { kind: "revision", arguments: `${shellWord(location)} --at-revision ${revision}` },
+          history: location,
+          archive: archiveOf(archive.location, opened),
           needsReplay: revision > opened.snapshot.last.index,
           json: { machines: machines(), archive: { location, revision, time } }
         } satisfies Restored
       })
     ))
 
-const describe = (restored: Restored, flags: Flags, { nodeId: id, urls }: Target): string => {
-  const { clusterId, directory, hasStore, index, machines, needsReplay, source, state } = restored
+const describe = (restored: Restored, target: Target): string => {
+  const { nodeId: id, urls } = target
+  const { archive, clusterId, directory, hasStore, history, index, machines, needsReplay, source, state } = restored
   const others = [...urls.keys()].filter((one) => one !== id)
   const members = Array.from(urls, ([one, url]) => `${one}=${url}`)
   const peers = members.map((member) => `--peer ${member}`).join(" ")
   const databases = machines.flatMap((machine) => databaseOf(machine) ?? [])
   const given = [peers, `--data-dir ${shellWord(directory)}`, ...databases.map((name) => `--database ${name}`)]
+  if (archive !== undefined) given.push(`--archive ${shellWord(archive)}`)
+  const which = others.length === 0 ? "it" : `each server with its own --id and --data-dir. For ${id}`
   const start = !hasStore || machines.length > databases.length
     ? `Start your program as server ${id} in ${directory}, because the ${
       source.kind === "file" ? "backup" : "archive"
-    } has the state of its own state machines. Its peers are ${members.join(" ")}`
-    : `Start ${others.length === 0 ? "it" : "them all"}: titan serve --id ${id} ${given.join(" ")}`
+    } has the state of its own state machines. Its peers are ${members.join(" ")}${
+      archive === undefined ? "" : `, and its archive is ${archive}`
+    }`
+    : `Start ${which}: titan serve --id ${id} ${given.join(" ")}`
   return [
     `${id} is a server of the new cluster ${clusterId}, in ${directory}, with the ${state}. ` +
     `Its first write gets a revision above ${index}.`,
+    ...(history === undefined ? [] : [`The state comes from the history ${history}.`]),
     "",
     "Next:",
     ...(others.length === 0 ? [] : [
-      `  Restore ${listed(others)} from the same ${source.kind}, each into its own directory:`,
-      ...others.map((one) => `    ${commandFor(one, source.arguments, flags, peers)}`)
+      `  Restore ${listed(others)} from the same ${source.kind}${
+        target.restoredAtMs === undefined ? "" : " and with the same --restored-at"
+      }, each into its own directory:`,
+      ...others.map((one) => `    ${commandFor(one, source.arguments, target, peers)}`)
     ]),
     `  ${start}`,
     ...(needsReplay ? ["  At its first start, a server replays the archived log before it answers."] : []),
@@ -187,7 +208,7 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
         "s3:// location that the servers have as --archive"
     )
   }
-  const restoredAtMs = yield* chooseTime(flags, urls.size)
+  const restoredAtMs = yield* chooseTime(flags, urls.size === 1 || kind === "archive")
   const problem = permissionProblem() ?? DisposableFolders.problem(flags.directory, "--data-dir")
   if (problem !== undefined) return yield* usageError(problem)
   const target = { directory: flags.directory, nodeId: id, urls, skippedIndices: flags.skipRevisions, restoredAtMs }
@@ -195,8 +216,9 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
     ? yield* fromArchive(flags.file, moment, target)
     : yield* fromFile(flags, target)
   const { clusterId, directory, index } = restored
-  const json = { directory, id, clusterId, voters: [...urls.keys()].toSorted(), index, ...restored.json }
-  yield* Console.log(flags.json ? JSON.stringify(json) : describe(restored, flags, target))
+  const time = restoredAtMs === undefined ? {} : { restoredAt: timeText(restoredAtMs) }
+  const json = { directory, id, clusterId, voters: [...urls.keys()].toSorted(), index, ...time, ...restored.json }
+  yield* Console.log(flags.json ? JSON.stringify(json) : describe(restored, target))
   if (urls.size > 1 && Moment.isRelative(flags)) {
     yield* StandardError.warn(
       `this --at means another time on each run, so restore the other servers from ${restored.source.arguments}`
@@ -231,7 +253,7 @@ export const command = Command.make(
     restoredAt: Flag.Date("restored-at").pipe(
       Flag.optional,
       Flag.withDescription(
-        "The present time, such as 2026-12-21T03:00:00Z, the same for all servers. Revisions and fencing tokens are then higher than those of every cluster that was restored before, even from the same backup; default for a single server: its clock"
+        "The present time, such as 2026-12-21T03:00:00Z, the same for all servers. Revisions and fencing tokens are then higher than those of every cluster that was restored before, even from the same backup; default for a single server, and for the first one from an archive: this machine's clock"
       )
     ),
     json: PlainFlag.json

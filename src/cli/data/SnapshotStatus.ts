@@ -60,6 +60,6 @@ export const command = Command.make(
 )
   .pipe(
     Command.withDescription(
-      "Read a backup completely and describe its content, or verify every object of an archive and list the times and revisions that it can restore. Exit code 1: the data is damaged, is not a backup or an archive, or is from a later version; the output gives the position of the damage"
+      "Read a backup completely and describe its content, or verify every object of an archive and list the times and revisions that it can restore. Exit code 1: the data is damaged, is not a backup or an archive, or is from a later version, or the end of the archive's latest history can't be restored; the output gives the position of the damage"
     )
   )

@@ -11,6 +11,7 @@ import { mkdtemp, open, rm } from "node:fs/promises"
 import { dirname, join } from "node:path"
 import * as ArchiveReader from "../../layers/archive/ArchiveReader.ts"
 import { formatTime } from "../../layers/archive/Periods.ts"
+import { locationOf } from "../../layers/archive/RestorePlan.ts"
 import { Exporter } from "../../layers/sql/engine/Exporter.ts"
 import { machinePrefix } from "../../layers/sql/model/Limits.ts"
 import { attempt } from "../../layers/storage/BackupFile.ts"
@@ -88,51 +89,57 @@ const copy = (from: string, to: string, missing: ReadonlyArray<string> = []): vo
   }
 }
 
-const save = Effect.fnUntraced(function*({ mayOverwrite, name, path }: Options, opened: ArchiveReader.Opened) {
-  const folder = yield* Effect.acquireRelease(
-    io(path, () => mkdtemp(join(dirname(path), ".titan-export-"))),
-    (made) => Effect.ignore(io(path, () => rm(made, { recursive: true, force: true })))
-  )
-  const machine = machinePrefix + name
-  const skipped = new SkippedMachines(machine)
-  const content = yield* download(opened, join(folder, "source"), skipped)
-  for (const head of yield* LocalReplay.machinesIn(content)) skipped.open(head)
-  const time = formatTime(opened.timeMs)
-  const { index } = (opened.log ?? opened.snapshot).last
-  const machines = [...skipped.opened.keys()]
-  if (!machines.includes(machine)) return yield* noDatabase(name, machines, `${time} (revision ${index})`)
-  const { doubts } = skipped
-  const serious = doubts.find(({ hasSchema }) => !hasSchema)
-  if (serious !== undefined) {
-    const message = `${path} was not written, because its rows could be wrong: ${describeDoubt(serious)}. ` +
-      `Use --at-revision ${serious.index - 1}, or ${withProgram}`
-    return yield* failure(failed, "Unsupported", message)
-  }
-  const { file, revision } = yield* LocalReplay.run({ content, folder, machine, machines })
-  const temporary = join(folder, "export")
-  const handle = yield* Effect.acquireRelease(
-    io(path, () => open(temporary, "wx", 0o600)),
-    (made) => Effect.promise(() => made.close())
-  )
-  yield* io(path, async () => copy(file, temporary))
-  const { size } = yield* io(path, () => handle.sync().then(() => handle.stat()))
-  yield* publish(temporary, path, mayOverwrite)
-  for (const problem of opened.damage()) yield* StandardError.warn(problem)
-  for (const doubt of doubts) {
-    yield* StandardError.warn(
-      `${describeDoubt(doubt)}. If that machine has storeCommandOf, rows may be wrong: ${withProgram}`
+const save = Effect.fnUntraced(
+  function*({ location, mayOverwrite, name, path }: Options, opened: ArchiveReader.Opened) {
+    const folder = yield* Effect.acquireRelease(
+      io(path, () => mkdtemp(join(dirname(path), ".titan-export-"))),
+      (made) => Effect.ignore(io(path, () => rm(made, { recursive: true, force: true })))
     )
-  }
-  return {
-    json: { database: name, file: path, revision, sizeBytes: size, at: time, atRevision: index },
-    text: `saved database ${name} at revision ${revision}, as it was at ${time}, in ${path}: ${byteSize(size)}`
-  }
-}, Effect.scoped)
+    const machine = machinePrefix + name
+    const skipped = new SkippedMachines(machine)
+    const content = yield* download(opened, join(folder, "source"), skipped)
+    for (const head of yield* LocalReplay.machinesIn(content)) skipped.open(head)
+    const time = formatTime(opened.timeMs)
+    const { index } = (opened.log ?? opened.snapshot).last
+    const machines = [...skipped.opened.keys()]
+    if (!machines.includes(machine)) return yield* noDatabase(name, machines, `${time} (revision ${index})`)
+    const { doubts } = skipped
+    const serious = doubts.find(({ hasSchema }) => !hasSchema)
+    if (serious !== undefined) {
+      const message = `${path} was not written, because its rows could be wrong: ${describeDoubt(serious)}. ` +
+        `Use --at-revision ${serious.index - 1}, or ${withProgram}`
+      return yield* failure(failed, "Unsupported", message)
+    }
+    const { file, revision } = yield* LocalReplay.run({ content, folder, machine, machines })
+    const temporary = join(folder, "export")
+    const handle = yield* Effect.acquireRelease(
+      io(path, () => open(temporary, "wx", 0o600)),
+      (made) => Effect.promise(() => made.close())
+    )
+    yield* io(path, async () => copy(file, temporary))
+    const { size } = yield* io(path, () => handle.sync().then(() => handle.stat()))
+    yield* publish(temporary, path, mayOverwrite)
+    for (const problem of opened.damage()) yield* StandardError.warn(problem)
+    for (const doubt of doubts) {
+      yield* StandardError.warn(
+        `${describeDoubt(doubt)}. If that machine has storeCommandOf, rows may be wrong: ${withProgram}`
+      )
+    }
+    const history = locationOf(location, opened.history)
+    return {
+      json: { database: name, file: path, revision, sizeBytes: size, at: time, atRevision: index, location: history },
+      text: `saved database ${name} as it was at revision ${index} (${time}) in ${path}: ${byteSize(size)}\n` +
+        `The database comes from the history ${history}. Its last change until then has revision ${revision}.`
+    }
+  },
+  Effect.scoped
+)
 
 export const run = (options: Options) =>
   BackupSource.withArchive(
     options.location,
-    (archive) => ArchiveReader.read(archive, options.moment, (opened) => save(options, opened))
+    (archive) =>
+      ArchiveReader.read(archive, options.moment, (opened) => save({ ...options, location: archive.location }, opened))
   ).pipe(
     Effect.catchTag("StorageError", ({ _tag, message }: StorageError) =>
       Effect.fail(failure(failed, _tag, `${options.path} was not written: ${message}`))),

@@ -11,6 +11,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
+import { basename } from "node:path"
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import { type Archive, ArchiveError } from "../../services/Archive.ts"
 import { StorageError } from "../../services/Storage.ts"
@@ -30,6 +31,8 @@ export interface Opened extends Restore.Source {
   /** Present even without entries, so that a restore doesn't depend on the choice of the base. */
   readonly log: NonNullable<Restore.Source["log"]>
   readonly history: string
+  /** Is the same for `LOCATION` and `LOCATION/HISTORY`, unlike `history`. */
+  readonly folder: string
   /** A time by which the last entry was committed. */
   readonly timeMs: number
   /** Returns a message for each damaged object that the reader has avoided so far. */
@@ -91,7 +94,7 @@ const indicesAt = Effect.fnUntraced(function*(state: State, period: Periods.Peri
   return CommitTimes.indicesAt(spans, { first: start + 1, last: period.last }, timeMs)
 })
 
-/** Fails if entries after `index` may be earlier than the moment, although their marks are later. */
+/** Fails if entries after `index` may be earlier than the moment, despite their later marks. */
 const checkDated = Effect.fnUntraced(
   function*(state: State, { logs }: Periods.Period, index: LogIndex, moment: Moment) {
     let undated = index
@@ -203,6 +206,7 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
     contentBytes,
     log: { last: { term, index }, entries },
     history: state.listing.history,
+    folder: basename(locationOf(state)),
     timeMs: Math.min(timeMs, moment.timeMs ?? Infinity),
     damage: () => [...state.damage.values()]
   }

@@ -41,7 +41,9 @@ export const open = Effect.fnUntraced(function*(
   if (opening === undefined) return yield* damaged(early.length, "it ends within its head")
   if (opening._tag !== "Head") return yield* invalid(path, opening)
   const { bytes: contentAt, head } = opening
-  if (head.last.index !== index) return yield* damaged(0, `it has index ${head.last.index}, unlike its name`)
+  if (head.last.index !== index) {
+    return yield* damaged(0, `its head has index ${head.last.index}, but its name has index ${index}`)
+  }
   const contentEnd = sizeBytes - SnapshotFormat.trailerBytes
   if (contentEnd < contentAt) return yield* damaged(sizeBytes, "it ends before its trailer")
   const content = Stream.suspend(() => {

@@ -92,5 +92,8 @@ const dateMsMax = 8.64e15
 /** Formats a time so that `--at` reads the same millisecond. */
 export const formatTime = (timeMs: number): string => timeText(Math.min(timeMs, dateMsMax))
 
+export const describeRange = ({ first, last }: Range): string =>
+  first === last ? `revision ${first}` : `revisions ${first} to ${last}`
+
 export const describe = ({ first, fromMs, last, toMs }: Period): string =>
   `${formatTime(fromMs)} to ${formatTime(toMs)} (revisions ${first} to ${last})`

@@ -46,8 +46,11 @@ const possible = (location: string, listings: ReadonlyArray<Listing>): string =>
     return lines.map((line) => `\n  ${listings.length > 1 ? `${locationOf(location, listing.history)}: ` : ""}${line}`)
   }).join("")
 
+const flagOf = ({ timeMs }: Moment): string => timeMs === undefined ? "--at-revision" : "--at"
+
 /** Says why none of the periods covers the moment. */
-const whyNot = (listings: ReadonlyArray<Listing>, { index, timeMs }: Moment): string => {
+const whyNot = (listings: ReadonlyArray<Listing>, moment: Moment): string => {
+  const { index, timeMs } = moment
   const periods = listings.flatMap(Periods.of)
   if (periods.length === 0) return "a restore needs a snapshot, which a running cluster uploads by itself"
   if (periods.every(({ first, fromMs }) => timeMs === undefined ? (index ?? 0) < first : timeMs < fromMs)) {
@@ -56,23 +59,37 @@ const whyNot = (listings: ReadonlyArray<Listing>, { index, timeMs }: Moment): st
   const isAfter = periods.every(({ last, toMs }) => timeMs === undefined ? (index ?? 0) > last : timeMs > toMs)
   const isComplete = listings.every((listing) => Periods.of(listing).at(-1)?.last === Periods.lastIndex(listing))
   return isAfter && isComplete
-    ? `nothing later is archived. Leave out ${timeMs === undefined ? "--at-revision" : "--at"} to restore all of it`
+    ? `nothing later is archived. Leave out ${flagOf(moment)} to restore all archived writes`
     : "the archive has a gap there"
 }
 
 const outside = (location: string, listings: ReadonlyArray<Listing>, moment: Moment, why: string): string =>
-  `${location} can't restore ${describeMoment(moment)}: ${why}. It can restore:${possible(location, listings)}`
+  `${location} can't restore ${describeMoment(moment)}: ${why}. You can restore these periods:${
+    possible(location, listings)
+  }`
 
-/** Returns the history that ends last, and those that overlap with it. */
-const latest = (listings: ReadonlyArray<Listing>): ReadonlyArray<Listing> => {
-  const timed = listings.map((listing) => ({ listing, ...Periods.timesOf(listing) }))
-  const last = timed.reduce((a, b) => b.toMs > a.toMs ? b : a)
-  return timed.filter(({ toMs }) => toMs >= last.fromMs).map(({ listing }) => listing)
+/** Says which history is the last to end before the moment, unless one has a gap there. */
+const endBefore = (location: string, listings: ReadonlyArray<Listing>, moment: Moment): string | undefined => {
+  const at = moment.timeMs ?? moment.index ?? 0
+  const isTime = moment.timeMs !== undefined
+  const begun = listings.flatMap((listing) => {
+    const periods = Periods.of(listing)
+    const first = periods[0]
+    const last = periods.at(-1)
+    if (first === undefined || last === undefined || at < (isTime ? first.fromMs : first.first)) return []
+    return [{ listing, end: isTime ? last.toMs : last.last, isComplete: last.last === Periods.lastIndex(listing) }]
+  })
+  const latest = begun.toSorted((a, b) => a.end - b.end).at(-1)
+  if (latest === undefined || latest.end >= at || !latest.isComplete) return undefined
+  const end = describeMoment(isTime ? { timeMs: latest.end } : { index: latest.end })
+  return `the history ${locationOf(location, latest.listing.history)} ends at ${end}. ` +
+    `To restore all its writes, use that location without ${flagOf(moment)}`
 }
 
 /**
  * Chooses among histories that have objects. Damage plays no part here, so that it never leads to
- * the data of another cluster.
+ * the data of another cluster. The latest history is no default, because after the loss of all
+ * disks it belongs to a new, empty cluster.
  */
 export const chooseHistory = (
   location: string,
@@ -82,14 +99,15 @@ export const chooseHistory = (
   if (listings.length <= 1) return listings[0] ?? empty(location)
   const isEnd = moment.timeMs === undefined && moment.index === undefined
   const fitting = isEnd
-    ? latest(listings)
+    ? listings
     : listings.filter((listing) => Periods.of(listing).some((period) => covers(period, moment)))
   if (fitting.length <= 1) {
-    return fitting[0] ?? notRestorable(outside(location, listings, moment, whyNot(listings, moment)))
+    const why = (): string => endBefore(location, listings, moment) ?? whyNot(listings, moment)
+    return fitting[0] ?? notRestorable(outside(location, listings, moment, why()))
   }
-  const what = isEnd ? "that ran at the same time" : `with ${describeMoment(moment)}`
+  const what = isEnd ? "" : ` with ${describeMoment(moment)}`
   return notRestorable(
-    `${location} has the histories of several clusters ${what}. Use one of these locations instead:${
+    `${location} has the histories of several clusters${what}. Use one of these locations instead:${
       possible(location, fitting)
     }`
   )
@@ -116,10 +134,13 @@ export const choosePeriods = (
   if (last === undefined) return refuse([`${location} can't restore anything`, why()].join(": "))
   if (moment.timeMs === undefined && moment.index === undefined) {
     const end = Periods.lastIndex(listing)
-    return last.last === end ? [last] : refuse(
-      `${location} goes up to revision ${end}, but ${damage.size === 0 ? "a gap" : "damage"} keeps its end out of ` +
-        `reach. The last revision that can be restored is ${last.last}. To accept the loss of later writes, use ` +
-        `--at-revision ${last.last}`
+    if (last.last === end) return [last]
+    const next = intact.logs.reduce((low, { first }) => first > last.last ? Math.min(low, first) : low, end + 1)
+    const lack = damage.size === 0 ? "lacks" : "has no intact copy of"
+    const missing = Periods.describeRange({ first: last.last + 1, last: next - 1 })
+    return refuse(
+      `${location} goes up to revision ${end}, but ${lack} ${missing}. To accept the loss of all writes after ` +
+        `revision ${last.last}, use --at-revision ${last.last}`
     )
   }
   const fitting = periods.filter((period) => covers(period, moment))

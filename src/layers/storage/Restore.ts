@@ -40,7 +40,7 @@ import { createHash } from "node:crypto"
 import * as Path from "node:path"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../../domain/Entry.ts"
-import type { Raised } from "../../domain/Levels.ts"
+import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { firstIndexAt, lostIndicesMax, termAt } from "../../domain/Numbering.ts"
 import { refusing } from "../../services/machine/StartupCheck.ts"
@@ -61,6 +61,8 @@ import * as Segment from "./wal/Segment.ts"
 /** A backup, and the committed entries that follow it. Each stream is read once. */
 export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
   readonly contentBytes?: number | undefined
+  /** The name of the history in an archive. Histories may share a cluster id and indices. */
+  readonly folder?: string | undefined
   readonly log?: {
     readonly last: EntryId
     /** Exactly the entries after `snapshot.last`, up to `last`. */
@@ -140,7 +142,7 @@ interface Beginning {
   readonly last: EntryId
   readonly configuration: Configuration.Configuration
   /** Absent if it is 0. A replay may raise it. */
-  readonly level?: Raised
+  readonly level?: Levels.Raised
   /** Present if entries follow the backup. */
   readonly replay?: ReplayContent.Head
 }
@@ -164,16 +166,27 @@ export const planBeginning = (
 }
 
 /**
- * Returns a cluster id that is the same on every server restored from this backup with this list of
+ * Returns true if 0.2.0 and earlier can't start from a backup of this level. Without `levelMin`,
+ * the machine is a user's, and counts its own levels.
+ */
+const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
+  (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= Levels.ownMachinesLevel
+
+/**
+ * Returns a cluster id that is the same on every server restored from this state with this list of
  * servers and this time.
  */
 const deriveClusterId = (
-  { head, log, snapshot }: Source,
+  { folder, head, log, snapshot }: Source,
   { last, level }: Beginning,
-  { restoredAtMs, urls }: Options
+  { levelMin = 0, restoredAtMs, urls }: Options
 ): string => {
   const servers = Array.from(urls, ([id, url]) => `${id}=${url}`).toSorted()
-  const what = ["restored", head.clusterId, last.term, last.index, servers]
+  // With a time, `last.index` says nothing about the state. Earlier versions hash only that,
+  // and all versions must agree on the backups that all of them can restore.
+  const isNew = log !== undefined || needsLevel5(snapshot.level?.level, levelMin)
+  const state = isNew ? [(log ?? snapshot).last.index, folder ?? ""] : []
+  const what = ["restored", head.clusterId, last.term, last.index, servers, ...state]
   // Earlier versions keep the level of the backup, and the servers must agree on it. They
   // restore no archives, whose backups may have different levels.
   const isRaised = log === undefined && level !== undefined && level !== snapshot.level

@@ -20,12 +20,26 @@ export const replaceCommands =
   "replace the commands with a snapshot: start all servers with the version that ran here last, stop sending commands, take a snapshot on every server "
   + "(titan snapshot take, or takeSnapshots of a RaftClient), stop all servers, and start them with this version"
 
-/** Returns the defect that stops a node before a command that it would lose or misread. */
+/** Stops a node before a command that it would lose or misread. */
+export class CommandUnreadable extends Error {
+  readonly #problem: string
+
+  constructor(problem: string) {
+    super(
+      `${problem}. Another version of the program wrote it, so this server stopped before applying it. Start it with that `
+        + `version. To run this version on all servers, ${replaceCommands}`
+    )
+    this.#problem = problem
+  }
+
+  /** The message without the advice. */
+  get problem(): string {
+    return this.#problem
+  }
+}
+
 export const stoppedAt = (index: LogIndex, problem: string): Error =>
-  new Error(
-    `the command of entry ${index} ${problem}. Another version of the program wrote it, so this server stopped before applying it. Start it with that `
-      + `version. To run this version on all servers, ${replaceCommands}`
-  )
+  new CommandUnreadable(`the command of entry ${index} ${problem}`)
 
 type Writers = ReadonlyArray<SchemaNotes.Writer>
 

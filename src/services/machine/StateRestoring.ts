@@ -16,7 +16,8 @@ export const refused = (problem: string, advice: string): StorageError =>
   new StorageError({
     reason: "Unsupported",
     path: "state machine",
-    message: `${problem}. Nothing was changed. ${advice}`
+    message: `${problem}. Nothing was changed. ${advice}`,
+    problem
   })
 
 export const keepState =

@@ -40,26 +40,32 @@ const openingProblem = (
   parts: Parts,
   { level, name }: Pick<NamedContent.Head, "level" | "name">,
   index: LogIndex
-): string | undefined => {
+): Pick<StorageError, "message" | "problem"> | undefined => {
   const part = parts.get(name)
   const advice = "Start this server with the program that the other servers run"
   const database = databaseOf(name)
   if (part === undefined && database !== undefined) {
-    return `the cluster has the database ${database} since entry ${index}, and this server does not have it. Start it with `
+    // Has no `problem`, because this advice also holds for a replay.
+    const message =
+      `the cluster has the database ${database} since entry ${index}, and this server does not have it. Start it with `
       + `${databaseSetting(database)}. A database can't be removed or renamed, because its statements are in the log`
+    return { message }
   }
   if (part === undefined) {
-    return `the cluster has the state machine ${name} since entry ${index}, and this program does not have it. ${advice}, `
-      + `whose option machines contains ${name}. A machine can't be removed or renamed, because its commands are in the log`
+    const problem = `the cluster has the state machine ${name} since entry ${index}, and this program does not have it`
+    const message = `${problem}. ${advice}, whose option machines contains ${name}. `
+      + "A machine can't be removed or renamed, because its commands are in the log"
+    return { message, problem }
   }
-  return level <= part.supported
-    ? undefined
-    : `the cluster uses feature level ${level} of the state machine ${name} since entry ${index}, and this program supports only level ${part.supported}. ${advice}`
+  if (level <= part.supported) return undefined
+  const problem =
+    `the cluster uses feature level ${level} of the state machine ${name} since entry ${index}, and this program supports only level ${part.supported}`
+  return { message: `${problem}. ${advice}`, problem }
 }
 
 const requireOpening = (parts: Parts, opening: Pick<NamedContent.Head, "level" | "name">, index: LogIndex): void => {
-  const message = openingProblem(parts, opening, index)
-  if (message !== undefined) throw new StorageError({ reason: "Unsupported", path: "state machine", message })
+  const found = openingProblem(parts, opening, index)
+  if (found !== undefined) throw new StorageError({ reason: "Unsupported", path: "state machine", ...found })
 }
 
 /** The commands of one machine, and their positions in the batch. */

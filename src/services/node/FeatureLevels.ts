@@ -49,12 +49,13 @@ const levelProblem = (machine: Machine, { index, level }: Levels.Raised): string
     ? undefined
     : `the cluster has used feature level ${
       Levels.describe(level)
-    } since entry ${index}, and this program supports only level ${
-      supportedBy(machine)
-    }. Start this server with the version of the program that the other servers run`
+    } since entry ${index}, and this program supports only level ${supportedBy(machine)}`
 
-const unsupported = (message: string): StorageError =>
-  new StorageError({ reason: "Unsupported", path: "state machine", message })
+const withAdvice = (problem: string): string =>
+  `${problem}. Start this server with the version of the program that the other servers run`
+
+const unsupported = (problem: string): StorageError =>
+  new StorageError({ reason: "Unsupported", path: "state machine", message: withAdvice(problem), problem })
 
 /** Restores the machine from the state of a snapshot, and tells it the level of the snapshot. */
 export const restore = <E>(
@@ -223,7 +224,7 @@ export class FeatureLevels {
     this.#known = levels
     const raised = levels.at(-1)
     const problem = raised === undefined ? undefined : levelProblem(this.#machine, raised)
-    if (problem !== undefined) throw new Error(problem)
+    if (problem !== undefined) throw new Error(withAdvice(problem))
     this.#transport.useLevels?.({
       supported: supportedBy(this.#machine),
       inForce: Levels.latest(levels),

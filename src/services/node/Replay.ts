@@ -18,7 +18,6 @@ import * as CommandGuard from "../machine/CommandGuard.ts"
 import * as CommandLevels from "../machine/CommandLevels.ts"
 import type { NodeAccess } from "../machine/EarlyWork.ts"
 import { owning } from "../machine/OwnedResults.ts"
-import { describe } from "../machine/Reply.ts"
 import { commandIn } from "../machine/SchemaNotes.ts"
 import { findFormat } from "../machine/StartupCheck.ts"
 import { restoring } from "../machine/StateRestoring.ts"
@@ -29,6 +28,7 @@ import { restoreContent, type Restored } from "./Applier.ts"
 import { Batch, entriesMaxAfter, untilLevel } from "./EntryBatch.ts"
 import * as FeatureLevels from "./FeatureLevels.ts"
 import * as ReplayContent from "./ReplayContent.ts"
+import * as ReplayErrors from "./ReplayErrors.ts"
 import * as SessionContent from "./SessionContent.ts"
 
 type Machine = StateMachine["Service"]
@@ -108,17 +108,6 @@ const lostFile = new StorageError({
   message: "the file of a database was damaged during the replay of the restored entries. Check the disk, and try again"
 })
 
-/** Machines have no typed errors. They die if they can't read a state or a command. */
-const failingAtDefects = <A>(replay: Effect.Effect<A, StorageError>): Effect.Effect<A, StorageError> =>
-  Effect.catchDefect(replay, (defect) =>
-    Effect.fail(
-      defect instanceof StorageError ? defect : new StorageError({
-        reason: "Unsupported",
-        path: "state machine",
-        message: `the replay of the restored entries stopped, and begins again at the next start: ${describe(defect)}`
-      })
-    ))
-
 /** Brings the machine to the state after the last entry of `source`. */
 export const apply = Effect.fnUntraced(
   function*(given: Machine, source: Source) {
@@ -158,7 +147,7 @@ export const apply = Effect.fnUntraced(
     return { ...state, levelMin: head.levelMin }
   },
   Effect.scoped,
-  failingAtDefects
+  ReplayErrors.explained
 )
 
 const otherStorage = (path: string): StorageError =>
@@ -189,5 +178,5 @@ export const run = Effect.fnUntraced(
     return { last, sessions, isInitial: false, ...atLevel, snapshot } satisfies Restored
   },
   Effect.scoped,
-  failingAtDefects
+  ReplayErrors.explained
 )

@@ -1,7 +1,7 @@
 /** Tests `titan snapshot restore` and `status` with an archive in a directory. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { existsSync, readFileSync, writeFileSync } from "node:fs"
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { command, type Entry } from "../../../src/domain/Entry.ts"
 import * as ArchiveDirectory from "../../../src/layers/archive/ArchiveDirectory.ts"
@@ -45,15 +45,57 @@ describe("an archive", () => {
     Effect.gen(function*() {
       const { damage, location, restore } = yield* prepare
       const first = yield* restore("n1", location, "--at", "10 minutes ago")
-      assert.include(first.stdout, `titan snapshot restore ${location}/h --at-revision 6 --id n2`, first.stderr)
-      assert.match(first.stdout, /at revision 6, as of 20.*Z\..* --database shop\n.* replays/s)
+      const time = /--restored-at (\S+)/.exec(first.stdout)?.[1] ?? ""
+      assert.include(first.stdout, `restore ${location}/h --at-revision 6 --restored-at ${time} --id n2`, first.stderr)
+      assert.include(first.stdout, `history ${location}/h.`)
+      assert.include(first.stdout, "For n1: titan serve --id n1")
+      assert.notInclude(first.stderr, "can repeat")
+      assert.match(first.stdout, /at revision 6, as of 20.*Z\..* --database shop --archive \S+archive\n.* replays/s)
       assert.include(first.stderr, "another time on each run")
       damage()
-      const second = yield* restore("n2", `${location}/h`, "--at-revision", "6", "--json")
+      const second = yield* restore("n2", `${location}/h`, "--at-revision", "6", "--restored-at", time, "--json")
       const { archive, clusterId, machines } = JSON.parse(second.stdout)
       assert.include(first.stdout, `new cluster ${clusterId},`)
       assert.deepStrictEqual([archive.revision, machines], [6, ["sql.shop"]])
       assert.include(second.stderr, ".snapshot is damaged")
+    }))
+
+  it.live("gives another history another cluster, and its location to the new servers", () =>
+    Effect.gen(function*() {
+      const { location, restore } = yield* prepare
+      const flags = ["--at-revision", "6", "--restored-at", new Date().toISOString()]
+      const { clusterId } = JSON.parse((yield* restore("n1", location, ...flags, "--json")).stdout)
+      renameSync(join(location, "h"), join(location, "c.2"))
+      const { stdout } = yield* restore("n2", join(location, "c.2/"), ...flags)
+      assert.notInclude(stdout, clusterId)
+      assert.include(stdout, `--archive ${location}\n`)
+    }))
+
+  it.live("has a status with exit code 1 if the end of the latest history can't be restored", () =>
+    Effect.gen(function*() {
+      const { location } = yield* prepare
+      const fails = Effect.fnUntraced(function*(path: string, message: RegExp) {
+        const { code, stderr } = yield* Titan.runHere(["snapshot", "status", path])
+        assert.match(stderr, message)
+        assert.strictEqual(code, 1)
+      })
+      const archive = ArchiveDirectory.make(location)
+      yield* writer(archive).log(10, [Date.now()])
+      yield* fails(location, /h can't restore revisions 8 to 10, .* merg/)
+      yield* writer(archive, "new").log(20, [Date.now() + 1000])
+      yield* fails(location, /new can't restore anything, .* uploading/)
+      yield* fails(join(location, "none"), /there is no backup file or archive at \S+none\./)
+      yield* writer(archive, "new").base(19, Date.now(), storeAt(19))
+      assert.strictEqual((yield* Titan.runHere(["snapshot", "status", location])).code, 0)
+    }))
+
+  it.live("leaves a snapshot that is no backup before its replay, in any version", () =>
+    Effect.gen(function*() {
+      const { directory, location, restore } = yield* prepare
+      yield* restore("n1", location)
+      const name = readdirSync(join(directory, "n1")).find((one) => one.endsWith(".snapshot")) ?? ""
+      const { stderr } = yield* Titan.runHere(["snapshot", "status", join(directory, "n1", name)])
+      assert.include(stderr, "is undamaged, but it is no backup yet")
     }))
 
   it.live("needs the user's program if its log opens another state machine", () =>

@@ -84,7 +84,10 @@ describe("titan sql --export --archive", () => {
       assert.deepStrictEqual(items(), ["tea"])
       yield* run("shop", "--at-revision", `${base.snapshot.last.index}`)
       assert.deepStrictEqual(items(), [])
-      assert.match((yield* run("shop")).stdout, /^saved database shop at revision \d+, as it was at 2026-01-01T/)
+      assert.match(
+        (yield* run("shop")).stdout,
+        /^saved database shop as it was at revision \d+ \(2026-01-01T.* history \S+\/h\. Its last change .* revision \d+/s
+      )
       assert.deepStrictEqual(items(), ["milk"])
       assert.strictEqual(Fs.statSync(file).mode & 0o777, 0o600)
       assert.strictEqual(Fs.readFileSync(file)[18], 1, "the file needs no WAL")

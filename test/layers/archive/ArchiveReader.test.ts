@@ -76,7 +76,7 @@ describe("ArchiveReader", () => {
       const { archive, base, log } = yield* whole
       yield* log(18, [18_000])
       yield* base(20, 20_250)
-      const periods = ". It can restore:\n" +
+      const periods = ". You can restore these periods:\n" +
         "  1970-01-01T00:00:05Z to 1970-01-01T00:00:14Z (revisions 5 to 14)\n" +
         "  1970-01-01T00:00:20.250Z to 1970-01-01T00:00:20.250Z (revisions 20 to 20)"
       const cases = [
@@ -84,8 +84,8 @@ describe("ArchiveReader", () => {
         [{ index: 4 }, "the archive begins later"],
         [{ timeMs: 14_001 }, "the archive has a gap there"],
         [{ index: 18 }, "the archive has a gap there"],
-        [{ timeMs: 20_251 }, "nothing later is archived. Leave out --at to restore all of it"],
-        [{ index: 21 }, "nothing later is archived. Leave out --at-revision to restore all of it"]
+        [{ timeMs: 20_251 }, "nothing later is archived. Leave out --at to restore all archived writes"],
+        [{ index: 21 }, "nothing later is archived. Leave out --at-revision to restore all archived writes"]
       ] as const
       for (const [moment, why] of cases) {
         assert.match(yield* refusal(archive, moment), /^NotRestorable: memory\/h can't restore /)
@@ -99,14 +99,20 @@ describe("ArchiveReader", () => {
     Effect.gen(function*() {
       const { archive, log } = yield* whole
       yield* log(16, [16_000])
-      assert.match(yield* refusal(archive), /^NotRestorable: .* up to revision 16, but a gap .* --at-revision 14$/)
+      assert.match(
+        yield* refusal(archive),
+        /^NotRestorable: .* up to revision 16, but lacks revision 15\. .* --at-revision 14$/
+      )
     }))
 
   it.effect("never restores across a damaged log, unless another one has its entries", () =>
     Effect.gen(function*() {
       const { archive, damage, log, logs } = yield* whole
       damage(logs[1])
-      assert.match(yield* refusal(archive), /^Damaged: .* damage keeps .* --at-revision 10\n.*\.log is damaged/)
+      assert.match(
+        yield* refusal(archive),
+        /^Damaged: .* no intact copy of revision 11\. .* --at-revision 10\n.*\.log is damaged/
+      )
       assert.match(yield* refusal(archive, { timeMs: 9500 }), /^Damaged: .* needs an object that is damaged/)
       assert.strictEqual(yield* restore(archive, { index: 8 }), "state 5 to 8")
       yield* log(11, [11_001])
@@ -131,6 +137,7 @@ describe("ArchiveReader", () => {
         Effect.map(Stream.runHead(content), (head) => assert.match(String(Object(head).value), /^state 5/))
       yield* ArchiveReader.read(archive, {}, failsEarly)
       damage(bases[0])
+      assert.include(yield* refusal(archive), "its head has index 11, but its name has index 12")
       assert.match(yield* refusal(archive), /^Damaged: memory\/h can't restore anything.*(\n.* is damaged .*){3}$/)
     }))
 
@@ -182,7 +189,13 @@ describe("ArchiveReader", () => {
       const later = writer(archive, "a")
       yield* later.base(100, 20_000)
       yield* later.log(101, [21_000])
-      assert.strictEqual(yield* restore(archive), "state 100 to 101")
+      assert.match(yield* refusal(archive), /several clusters\. Use .*\n {2}memory\/a: .*\n {2}memory\/h: /)
+      for (const [timeMs, end] of [[15_000, "h ends at 1970-01-01T00:00:14Z"], [22_000, "a ends at"]] as const) {
+        assert.match(
+          yield* refusal(archive, { timeMs }),
+          new RegExp(`history memory/${end}.* location without --at\\.`)
+        )
+      }
       assert.strictEqual(yield* restore(archive, { timeMs: 13_000 }), "state 10 to 13")
       assert.match(yield* refusal(archive, { index: 50 }), /\n {2}memory\/a: .*\n {2}memory\/h: /)
       yield* later.base(99, 12_500)

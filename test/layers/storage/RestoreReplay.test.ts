@@ -46,6 +46,11 @@ const failure = (reason: StorageError["reason"]) => new StorageError({ reason, p
 
 const lastIndexOf = ({ log, snapshot }: Restore.Source): number => (log ?? snapshot).last.index
 
+const assertAdvice = (message: string): void => {
+  assert.match(message, /[^.]\. Start the version of the program that ran at that time, or .* --at-revision$/)
+  assert.notMatch(message, /Error:|other servers|every server/)
+}
+
 describe("a replay", () => {
   it.live(
     "leads to the bytes of the cluster's own snapshot, with keys, sessions, jobs and timers",
@@ -98,6 +103,29 @@ describe("a replay", () => {
       for (const base of bases) assert.deepStrictEqual(yield* begun(cluster.upTo(base)), expected)
     }))
 
+  it.live("gives different states different clusters, also with the same time", () =>
+    Effect.gen(function*() {
+      const cluster = yield* record(store)
+      const backupAfter = (key: string) =>
+        Effect.andThen(KeyValueClient.make(cluster.client).put(key, ""), cluster.backup)
+      const one = yield* backupAfter("a")
+      const other = yield* backupAfter("b")
+      const restoredAtMs = Date.now()
+      const countIds = (...sources: ReadonlyArray<Restore.Source>) =>
+        Effect.forEach(sources, (source) => Effect.flatMap(restored(source, { restoredAtMs }), LostQuorum.read)).pipe(
+          Effect.map((all) => new Set(all.map(({ identity }) => identity.clusterId)).size)
+        )
+      const end = cluster.upTo(one)
+      assert.strictEqual(yield* countIds(end, cluster.upTo(one, lastIndexOf(one)), { ...end, folder: "other" }), 3)
+      assert.strictEqual(yield* countIds(one, other), 2)
+      // Released versions restore these too, and must compute the same id.
+      const atLevel4 = (source: Restore.Source) => ({
+        ...source,
+        snapshot: { ...source.snapshot, level: { level: 4, index: 1 } }
+      })
+      assert.strictEqual(yield* countIds(atLevel4(one), atLevel4(other)), 1)
+    }))
+
   it.live("follows a level that rises in the entries, and then begins at the lowest level", () =>
     Effect.gen(function*() {
       const base = yield* sourceIn(yield* copyOf("store-2"))
@@ -112,7 +140,9 @@ describe("a replay", () => {
       })
       assert.deepStrictEqual(yield* levelAfter(4, 3), { level: 4, index: index + 2 })
       assert.deepStrictEqual(yield* levelAfter(3, 4), { level: 4, index: index + 2 + options.skippedIndices })
-      assert.match((yield* Effect.flip(levelAfter(99, 3))).message, /has used feature level 99 since entry/)
+      const { message } = yield* Effect.flip(levelAfter(99, 3))
+      assert.match(message, /has used feature level 99 since entry/)
+      assertAdvice(message)
     }))
 
   it.live("names a missing machine, and succeeds with the right program", () =>
@@ -128,6 +158,7 @@ describe("a replay", () => {
       const again = yield* restored(sourceOf(first, entries, entries.at(-1)?.index ?? 0))
       const { message } = yield* Effect.flip(open(again, store))
       assert.match(message, /has the state machine total since entry \d+, and this program does not have it/)
+      assertAdvice(message)
       assert.strictEqual(yield* Total.on((yield* open(again, machines)).client, "total").read(), 105)
     }))
 
@@ -149,6 +180,7 @@ describe("a replay", () => {
         const directory = yield* restored(cluster.upTo(base), { levelMin: 0 })
         const error = yield* Effect.flip(open(directory, of(Changed)))
         assert.match(error.message, /^the replay of the restored entries stopped.*the command of entry \d+/)
+        assertAdvice(error.message)
         assert.strictEqual(yield* Total.on((yield* open(directory, of(Total))).client, name).read(), 121)
       }))
   }

@@ -20,7 +20,9 @@ export interface Summary {
   readonly machines?: ReadonlyArray<string>
 }
 
-const notReplayed = "it is no backup yet, because it has entries from an archive that only its own server can replay. "
+/** This problem is the same for all versions of the program. */
+export const notReplayed =
+  "it is no backup yet, because it has entries from an archive that only its own server can replay. "
   + "Start that server once, or restore from the archive"
 
 /**
