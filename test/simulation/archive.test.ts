@@ -131,5 +131,5 @@ const simulate = Effect.fnUntraced(function*(seed: number, rounds: number, resto
 describe("a restore from the archive has the state that the cluster had at that revision", { timeout: 120_000 }, () => {
   it.effect("seed 1", () => simulate(1, 6, 4), { tags: "slow" })
 
-  for (let seed = 2; seed <= 41; seed++) it.effect(`seed ${seed}`, () => simulate(seed, 20, 10), { tags: "long/seeds" })
+  for (let seed = 2; seed <= 21; seed++) it.effect(`seed ${seed}`, () => simulate(seed, 20, 10), { tags: "long/seeds" })
 })

@@ -70,6 +70,17 @@ const start = Effect.gen(function*() {
 })
 
 describe("titan sql --export --archive", () => {
+  it.live("reads the directory archive-1", () =>
+    Effect.gen(function*() {
+      const file = join(yield* temporaryDirectory, "shop.db")
+      const location = join(import.meta.dirname, "../../fixtures/archive-1")
+      for (const [at, items] of [[["--at", "2026-12-31T01:44:22Z"], ["tea", "milk"]], [[], ["tea"]]] as const) {
+        yield* Titan.runHere(["sql", "shop", "--export", file, "--overwrite", "--archive", location, ...at])
+        using database = new DatabaseSync(file, { readOnly: true })
+        assert.deepStrictEqual(database.prepare("select item from orders").all().map(({ item }) => item), [...items])
+      }
+    }))
+
   it.live("saves the rows of a time, of a revision and of the end, or nothing", () =>
     Effect.gen(function*() {
       const { archive, backup, file, folder, items, location, run, shop, timeOf } = yield* start

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
+import * as ArchiveMemory from "../../../src/layers/archive/ArchiveMemory.ts"
 import * as ArchiveReader from "../../../src/layers/archive/ArchiveReader.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
@@ -56,6 +57,25 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       yield* TestClock.adjust("1 hour")
       assert.deepStrictEqual(requests, [`${leader} list`, `${leader} list`])
     }))
+
+  it.effect("gets the requests and bytes that the manual states for a month", () =>
+    Effect.gen(function*() {
+      const memory = ArchiveMemory.make()
+      let bytes = 0
+      const archive: typeof memory = {
+        ...memory,
+        put: (name, sizeBytes, content) =>
+          Effect.andThen(Effect.sync(() => bytes += sizeBytes), memory.put(name, sizeBytes, content))
+      }
+      const { put, requests } = yield* start({ archive, settings: {} })
+      requests.length = bytes = 0
+      for (let i = 0; i < 7200; i++) yield* Effect.andThen(put(1, "x".repeat(100)), TestClock.adjust(500))
+      const inMonth = (method: string) => 720 * requests.filter((one) => one.endsWith(method)).length
+      const stored = [...memory.objects.values()].reduce((sum, { length }) => sum + length, 0)
+      const millions = ["put", "get", "remove", "list"].map((method) => (inMonth(method) / 1e6).toFixed(1))
+      const gigabytes = [bytes, stored].map((inHour) => (720 * inHour / 1e9).toFixed(1))
+      assert.deepStrictEqual([millions, gigabytes], [["3.4", "3.4", "3.4", "0.3"], ["2.3", "0.8"]])
+    }), { tags: "long/seeds", timeout: 600_000 })
 
   it.effect("gets compacted entries from the next leader, and shows its lag while it is away", () =>
     Effect.gen(function*() {
