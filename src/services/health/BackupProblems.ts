@@ -38,7 +38,7 @@ export const problems = {
     ...ofArchive,
     // In milliseconds. A gap rarely closes, so the problem ends by its age.
     threshold: 86_400_000,
-    text: "the archive has a gap{detail} from {time} ago, as {servers} found",
+    text: "the archive has a gap{detail}, which {servers} found {time} ago",
     advice:
       "the moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status on the archive to see the times, and look for failed or slow uploads in the logs",
     alerts: ["TitanArchiveGap"]

@@ -66,7 +66,7 @@ describe("the archive in the status", () => {
   it("reports a gap once, for a day", () => {
     const gap = (ageMs: number) => ({ ...good, gap: { afterIndex: 7, ageMs } })
     assert.deepStrictEqual(texts(gap(5000), gap(1000), gap(86_400_000)), [
-      "the archive has a gap after revision 7 from 5 s ago, as n1 and n2 found"
+      "the archive has a gap after revision 7, which n1 and n2 found 5 s ago"
     ])
   })
 
