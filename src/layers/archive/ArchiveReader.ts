@@ -188,7 +188,7 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
   const toStorageError = ({ message, reason }: ArchiveError): StorageError =>
     new StorageError({ reason: reason === "Damaged" ? "Corrupt" : "Failed", path, message })
   const opened = yield* Effect.tapError(ArchivedSnapshot.open(state.archive, base), note(state, base.name))
-  const { contentBytes, head } = opened
+  const { head } = opened
   const noting = Stream.tapError(opened.content, note(state, base.name))
   const ended = Effect.sync(() => void (state.unverified = undefined))
   const content = Stream.suspend(() => state.unverified = noting).pipe(
@@ -203,7 +203,6 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
     head,
     snapshot: { ...SnapshotFormat.described(head), sizeBytes: base.sizeBytes },
     content,
-    contentBytes,
     log: { last: { term, index }, entries },
     history: state.listing.history,
     folder: basename(locationOf(state)),

@@ -8,7 +8,6 @@ import type { Base } from "./ObjectNames.ts"
 
 export interface Opened {
   readonly head: SnapshotFormat.Head
-  readonly contentBytes: number
   /** Downloads the sessions and the state. Fails after the last byte if the checksum is wrong. */
   readonly content: Stream.Stream<Uint8Array, ArchiveError>
 }
@@ -64,5 +63,5 @@ export const open = Effect.fnUntraced(function*(
       Stream.concat(Stream.fromEffectDrain(verify))
     )
   })
-  return { head, contentBytes: contentEnd - contentAt, content }
+  return { head, content }
 })

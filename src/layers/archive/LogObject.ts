@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
-import type { Entry, LogIndex } from "../../domain/Entry.ts"
+import { type Entry, type LogIndex, noop } from "../../domain/Entry.ts"
 import { type Archive, ArchiveError } from "../../services/Archive.ts"
 import * as EntryCodec from "../wire/EntryCodec.ts"
 import * as ObjectNames from "./ObjectNames.ts"
@@ -58,7 +58,9 @@ const encodeHead = (marks: ReadonlyArray<Mark>): Buffer => {
   return head
 }
 
-export const crcOf = (entry: Entry): number => crc32(EntryCodec.encodeEntries([entry]))
+/** Leaves out a configuration, because another version may write other JSON for it. */
+export const crcOf = (entry: Entry): number =>
+  crc32(EntryCodec.encodeEntries([entry.payload._tag === "Configuration" ? { ...entry, payload: noop } : entry]))
 
 const describe = ({ batches, marks }: Content, merges: number): ObjectNames.LogDescription => {
   const first = batches[0]?.[0]

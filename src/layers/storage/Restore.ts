@@ -60,7 +60,6 @@ import * as Segment from "./wal/Segment.ts"
 
 /** A backup, and the committed entries that follow it. Each stream is read once. */
 export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
-  readonly contentBytes?: number | undefined
   /** The name of the history in an archive. Histories may share a cluster id and indices. */
   readonly folder?: string | undefined
   readonly log?: {
@@ -234,7 +233,7 @@ export const contentOf = (
 
 /** Writes this state, with the content of the source, to the storage of a server. */
 export const begin = Effect.fnUntraced(function*(
-  source: Pick<Source, "content" | "contentBytes" | "log">,
+  source: Pick<Source, "content" | "log">,
   beginning: Beginning
 ) {
   const { configuration, last } = beginning

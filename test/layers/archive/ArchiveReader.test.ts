@@ -9,9 +9,8 @@ import type { Archive } from "../../../src/services/Archive.ts"
 import { entryAt, flipped, snapshotAt, writer } from "./archivedObjects.ts"
 
 /** Returns the state of the base and the last index, after it has checked all entries between. */
-const consume = Effect.fnUntraced(function*({ content, contentBytes, log, snapshot }: ArchiveReader.Opened) {
+const consume = Effect.fnUntraced(function*({ content, log, snapshot }: ArchiveReader.Opened) {
   const state = Buffer.concat(yield* Stream.runCollect(content)).toString()
-  assert.strictEqual(state.length, contentBytes)
   const entries = (yield* Stream.runCollect(log.entries)).flat()
   const { index } = snapshot.last
   const expected = Array.from({ length: log.last.index - index }, (_, i) => index + 1 + i)

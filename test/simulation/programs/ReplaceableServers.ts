@@ -52,12 +52,11 @@ export class ReplaceableServers extends Servers {
 
   /** Writes what `titan snapshot restore` writes. */
   #restore(disk: StorageMemory.Disk, { content, log, snapshot }: Backup): Effect.Effect<void> {
-    const contentBytes = content.reduce((sum, { length }) => sum + length, 0)
     const urls = new Map(this.ids.map((id) => [id, `http://${id}`]))
     const skippedIndices = Restore.skippedIndicesDefault
     const options = { urls, skippedIndices, restoredAtMs: this.nextMs, levelMin: timelineLevel }
     const beginning = Restore.planBeginning({ snapshot, log }, options)
-    return Restore.begin({ content: Stream.fromIterable(content), contentBytes, log }, beginning).pipe(
+    return Restore.begin({ content: Stream.fromIterable(content), log }, beginning).pipe(
       Effect.provide(StorageMemory.layer({ disk }), { local: true }),
       Effect.orDie
     )
