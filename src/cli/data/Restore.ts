@@ -169,7 +169,12 @@ const describe = (restored: Restored, target: Target): string => {
   const members = Array.from(urls, ([one, url]) => `${one}=${url}`)
   const peers = members.map((member) => `--peer ${member}`).join(" ")
   const databases = machines.flatMap((machine) => databaseOf(machine) ?? [])
-  const given = [peers, `--data-dir ${shellWord(directory)}`, ...databases.map((name) => `--database ${name}`)]
+  const given = [
+    `--id ${id}`,
+    peers,
+    `--data-dir ${shellWord(directory)}`,
+    ...databases.map((name) => `--database ${name}`)
+  ]
   if (archive !== undefined) given.push(`--archive ${shellWord(archive)}`)
   const which = others.length === 0 ? "it" : `each server with its own --id and --data-dir. For ${id}`
   const start = !hasStore || machines.length > databases.length
@@ -178,7 +183,7 @@ const describe = (restored: Restored, target: Target): string => {
     } has the state of its own state machines. Its peers are ${members.join(" ")}${
       archive === undefined ? "" : `, and its archive is ${archive}`
     }`
-    : `Start ${which}: titan serve --id ${id} ${given.join(" ")}`
+    : `Start ${which}: ${["titan serve", ...given].join(" ")}`
   return [
     `${id} is a server of the new cluster ${clusterId}, in ${directory}, with the ${state}. ` +
     `Its first write gets a revision above ${index}.`,

@@ -66,7 +66,7 @@ const noDatabase = (name: string, machines: Iterable<string>, moment: string): C
 const describeDoubt = ({ index, machine }: Doubt): string =>
   `the transaction at revision ${index} uses keys or jobs, and follows commands of the state machine ${machine}, which only your program has`
 
-const withProgram = "run titan snapshot restore, start your program in the new directory, and export from there"
+const withProgram = "restore a server from the archive, start your program in the new directory, and export from there"
 
 const refuseCall = (name: string) => ({ problem: `it needs your program's function ${name}(), so ${withProgram}` })
 

@@ -25,7 +25,9 @@ const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
 const titanName = "titan/level"
 
 /** Tells the machine the level that is in force. */
-export const tell = ({ levels, onTitanLevel }: Machine, { index, level }: Levels.Raised): void => {
+export const tell = (machine: Machine, { index, level }: Levels.Raised): void => {
+  // The published declarations would show this pattern, but have no internal members.
+  const { levels, onTitanLevel } = machine
   if (Levels.ofMachine(level) > 0) levels?.onLevel?.(Levels.ofMachine(level), index)
   if (Levels.ofTitan(level) > 0) onTitanLevel?.(Levels.ofTitan(level), index)
 }
