@@ -104,7 +104,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     meaning:
       "The cluster works, and no write waits for the archive. But a restore from it can't return to the moments that it lacks.",
     steps: [
-      "Run titan snapshot status LOCATION with the archive's location, to see which times can be restored.",
+      "Run titan snapshot status LOCATION to see which times can be restored.",
       "Until the cause is removed, save a backup with titan snapshot save."
     ],
     page: "docs/how-to/backup.md"
