@@ -13,7 +13,7 @@ import * as Workshop from "./Workshop.ts"
 const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
 const tutorialsInCi = /\/(?:node|steps)\.md$/
-const longGuides = /^docs\/how-to\/(?:lost-quorum|monitor|teams|test-in-memory|upgrade)\.md$/
+const longGuides = /^docs\/how-to\/(?:job-queue|lost-quorum|monitor|teams|test-in-memory|timeouts|tls|upgrade)\.md$/
 
 /** These pages take longest, so CI leaves them to the long checks. */
 const isLong = ({ path }: Pages.Page) =>

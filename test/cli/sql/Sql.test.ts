@@ -73,7 +73,7 @@ describe("titan sql", () => {
       assert.include((yield* run("pragma foreign_keys = off;", "")).stderr, "refers to a missing row of p")
       assert.deepInclude(yield* run("pragma foreign_keys = off;", parents), { stdout: "ran 12,002 statements" })
       assert.match((yield* run("delete from c;", "")).stdout, /^24,000 rows changed, revision [1-9]/)
-    }), { tags: "slow" })
+    }), { tags: "long/faults" })
 
   it.live.each(
     [

@@ -143,17 +143,21 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       assert.isDefined(status("n1").gap)
     }).pipe(silently))
 
-  it.effect("expires objects and keeps its lag while it is too full for the base after a gap", () =>
-    Effect.gen(function*() {
-      const { faults, kill, names, put, restart, status } = yield* start({ size: 1, keepMs: 4 * hourMs })
-      for (let i = 0; i < 3; i++) yield* Effect.andThen(put(), TestClock.adjust(hourMs + 1000))
-      faults.isFull = true
-      yield* Effect.andThen(put(30), kill("n1"))
-      yield* restart("n1")
-      yield* TestClock.adjust(6 * hourMs)
-      assert.lengthOf(names(".snapshot"), 1)
-      assert.closeTo(status("n1").lagMs, 6 * hourMs, 10_000)
-    }).pipe(silently))
+  it.effect(
+    "expires objects and keeps its lag while it is too full for the base after a gap",
+    () =>
+      Effect.gen(function*() {
+        const { faults, kill, names, put, restart, status } = yield* start({ size: 1, keepMs: 4 * hourMs })
+        for (let i = 0; i < 3; i++) yield* Effect.andThen(put(), TestClock.adjust(hourMs + 1000))
+        faults.isFull = true
+        yield* Effect.andThen(put(30), kill("n1"))
+        yield* restart("n1")
+        yield* TestClock.adjust(6 * hourMs)
+        assert.lengthOf(names(".snapshot"), 1)
+        assert.closeTo(status("n1").lagMs, 6 * hourMs, 10_000)
+      }).pipe(silently),
+    { tags: "long/seeds" }
+  )
 
   it.effect.each([[{}, 1], [{ counter }, 2]] as const)(
     "gets a base after a restart only with own machines: case %#",
@@ -197,7 +201,7 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
         yield* whileTimePasses(KeyValueClient.make(client).range("k")).pipe(Effect.map(({ items }) => items[0])),
         { revision }
       )
-    }).pipe(silently))
+    }).pipe(silently), { tags: "long/seeds" })
 
   it.effect("keeps the time that it should, also if the clock jumps by a year", () =>
     Effect.gen(function*() {
@@ -214,7 +218,7 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       yield* put()
       yield* TestClock.adjust(hourMs)
       assert.isAtMost(yield* first, revisions[9] ?? 0)
-    }).pipe(silently))
+    }).pipe(silently), { tags: "long/seeds" })
 
   it.effect("keeps the history of another cluster with the same id", () =>
     Effect.gen(function*() {
@@ -226,7 +230,7 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       for (let hour = 0; hour < 4; hour++) yield* Effect.andThen(other.put(), TestClock.adjust("61 minutes"))
       assert.includeDeepMembers([...archive.objects], before)
       assert.lengthOf(yield* archive.folders, 2)
-    }).pipe(silently))
+    }).pipe(silently), { tags: "long/seeds" })
 
   it.effect.each([0, 10])(
     "has a new history for a copy of a server that has written %i other entries",

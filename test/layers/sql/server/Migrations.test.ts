@@ -110,25 +110,29 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
       assert.strictEqual(await stepsOf(titan), "one two")
     }))
 
-  it.live("refuse one that was changed or renamed, until the statement of the error has run", () =>
-    withServers(1, async ({ start }) => {
-      const text = `${first["1-steps.sql"]} -- a comment`
-      const lists = [[first], [{ "1-steps": text }, /was changed/], [
-        { "it's": text },
-        /under the name 1-steps/
-      ]] as const
-      for (const [list, problem] of lists) {
-        if (problem !== undefined) {
+  it.live(
+    "refuse one that was changed or renamed, until the statement of the error has run",
+    () =>
+      withServers(1, async ({ start }) => {
+        const text = `${first["1-steps.sql"]} -- a comment`
+        const lists = [[first], [{ "1-steps": text }, /was changed/], [
+          { "it's": text },
+          /under the name 1-steps/
+        ]] as const
+        for (const [list, problem] of lists) {
+          if (problem !== undefined) {
+            await using titan = await start("n1", list)
+            await using other = connect({ endpoints: [titan.url], deadlineMs })
+            const { message } = await failure(stepsOf(titan))
+            assert.match(message, problem)
+            await other.database("shop").run(/update titan_migrations [^;]*/.exec(message)?.[0] ?? "")
+          }
           await using titan = await start("n1", list)
-          await using other = connect({ endpoints: [titan.url], deadlineMs })
-          const { message } = await failure(stepsOf(titan))
-          assert.match(message, problem)
-          await other.database("shop").run(/update titan_migrations [^;]*/.exec(message)?.[0] ?? "")
+          assert.strictEqual(await stepsOf(titan), "one")
         }
-        await using titan = await start("n1", list)
-        assert.strictEqual(await stepsOf(titan), "one")
-      }
-    }))
+      }),
+    { tags: "long/faults" }
+  )
 
   it.live("skip an empty one, and apply it with a warning once it is filled", () =>
     withServers(1, async ({ lines, start }) => {
