@@ -19,6 +19,7 @@ import type { NodeId } from "../domain/NodeId.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
 import * as ErrorIdentity from "./ErrorIdentity.ts"
 import type { Writes } from "./Measures.ts"
+import type { PageStorage } from "./SharedPages.ts"
 
 export type { HardState, Install, Start, Write } from "../domain/Command.ts"
 export type { Entry, EntryId, LogIndex, Payload, Term } from "../domain/Entry.ts"
@@ -194,6 +195,12 @@ export interface SnapshotWriter {
    * is not valid, this discards it and returns the reason; otherwise it returns `undefined`.
    */
   readonly finish: Effect.Effect<string | undefined, StorageError>
+  /**
+   * Returns the size of the finished snapshot. A leader that leaves out pages announces another.
+   *
+   * @internal
+   */
+  readonly sizeBytes?: () => number
 }
 
 /**
@@ -337,6 +344,12 @@ export class Storage extends Context.Service<Storage, {
    * optional property.
    */
   readonly checkSnapshot?: Effect.Effect<string | undefined>
+  /**
+   * Present if snapshots share the pages of databases.
+   *
+   * @internal
+   */
+  readonly pages?: PageStorage
   /**
    * Decodes a block of entries in the snapshot of a restore (`node/ReplayContent.ts`).
    *

@@ -33,6 +33,7 @@ class Disk {
         this.#names.set(change.name, { now: Buffer.alloc(0), durable: Buffer.alloc(0) })
         return
       case "Write":
+      case "Truncate":
         if (contents !== undefined) contents.now = written(contents.now, change)
         return
       case "Rename":
@@ -69,7 +70,7 @@ class Disk {
   }
 }
 
-const written = (bytes: Buffer, change: Change & { readonly _tag: "Write" }): Buffer =>
+const written = (bytes: Buffer, change: Change): Buffer =>
   applyChange(new Map([[change.name, bytes]]), change).get(change.name) ?? bytes
 
 const sectorBytes = 512

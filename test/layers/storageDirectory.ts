@@ -70,7 +70,7 @@ type Callback = (error: NodeJS.ErrnoException | null, ...rest: ReadonlyArray<unk
 type Call = (...args: ReadonlyArray<unknown>) => void
 
 /** Replaces a call of node:fs. The replacement of `write` also gets what `writev` writes. */
-const replaceCall = (name: "open" | "write" | "rename" | "unlink" | "fdatasync" | "fsync", call: Call) => {
+const replaceCall = (name: "open" | "write" | "rename" | "unlink" | "truncate" | "fdatasync" | "fsync", call: Call) => {
   const writev = (fd: number, pieces: ReadonlyArray<Uint8Array>, position: number, done: Callback): void => {
     const bytes = Buffer.concat(pieces)
     call(fd, bytes, 0, bytes.length, position, done)
@@ -146,7 +146,7 @@ export const holding = (name: "unlink") =>
 
 /** Returns true if `fs.open` creates a file with these flags. */
 export const isCreating = (flags: unknown): boolean =>
-  typeof flags === "number" ? (flags & Fs.constants.O_CREAT) !== 0 : flags === "wx" || flags === "w"
+  typeof flags === "number" ? (flags & Fs.constants.O_CREAT) !== 0 : String(flags).startsWith("w")
 
 /** Returns true if writes to a file opened with these flags are synced. */
 export const isSynchronous = (flags: unknown): boolean =>
@@ -156,6 +156,7 @@ export const isSynchronous = (flags: unknown): boolean =>
 export type Change =
   | { readonly _tag: "Create"; readonly name: string }
   | { readonly _tag: "Write"; readonly name: string; readonly position: number; readonly bytes: Buffer }
+  | { readonly _tag: "Truncate"; readonly name: string; readonly length: number }
   | { readonly _tag: "Rename"; readonly name: string; readonly to: string }
   | { readonly _tag: "Delete"; readonly name: string }
   | { readonly _tag: "Sync"; readonly name: string }
@@ -173,13 +174,15 @@ export const watchChanges = Effect.map(
         writev: Fs.writev,
         rename: Fs.rename,
         unlink: Fs.unlink,
+        truncate: Fs.truncate,
         fdatasync: Fs.fdatasync,
         fsync: Fs.fsync
       }
       const call = { ...originals } as unknown as Record<keyof typeof originals, Call>
       replaceCall("open", (path, flags, mode, done) => {
         const name = Path.basename(String(path))
-        if (isCreating(flags)) changes.push({ _tag: "Create", name })
+        const isKept = typeof flags === "number" && Fs.existsSync(String(path))
+        if (isCreating(flags) && !isKept) changes.push({ _tag: "Create", name })
         const opened: Callback = (error, fd) => {
           if (error === null) names.set(Number(fd), name)
           synchronous.delete(Number(fd))
@@ -209,6 +212,11 @@ export const watchChanges = Effect.map(
       replaceCall("unlink", (path, done) => {
         changes.push({ _tag: "Delete", name: Path.basename(String(path)) })
         call.unlink(path, done)
+      })
+      replaceCall("truncate", (path, length, done) => {
+        changes.push({ _tag: "Truncate", name: Path.basename(String(path)), length: Number(length) })
+        // Node's own function would open the file without a mode, which the replacement expects.
+        Fs.promises.truncate(String(path), Number(length)).then(() => (done as Callback)(null), done as Callback)
       })
       for (const name of ["fdatasync", "fsync"] as const) {
         replaceCall(name, (fd, done) => {
@@ -243,6 +251,8 @@ export const applyChange = (image: Image, change: Change): Image => {
       return after.set(change.name, Buffer.alloc(0))
     case "Write":
       return after.set(change.name, writeInto(bytes, change.position, change.bytes))
+    case "Truncate":
+      return after.set(change.name, bytes.subarray(0, change.length))
     case "Rename":
       after.delete(change.name)
       return after.set(change.to, bytes)

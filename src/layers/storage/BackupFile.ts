@@ -10,8 +10,8 @@
  * trailer  = length of the content · CRC of every byte before it                                         `SnapshotFormat.ts`
  * ```
  *
- * The format equals a server's own snapshots, so a `.snapshot` file from the directory of a lost
- * server is a backup, too. A file that a client of etcd has saved contains a backup
+ * A `.snapshot` file from the directory of a lost server is a backup, too; one with databases needs
+ * the file `pages` beside it. A file that a client of etcd has saved contains a backup
  * (`EtcdFile.ts`).
  *
  * A backup is written as `FILE.partial`, synced, checked and renamed, and then the directory is
@@ -22,7 +22,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { createReadStream } from "node:fs"
+import { createReadStream, existsSync } from "node:fs"
 import { type FileHandle, mkdtemp, open as openFile, rename, rm, stat } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import * as Path from "node:path"
@@ -31,7 +31,9 @@ import { StorageError } from "../../services/Storage.ts"
 import * as EtcdFile from "../wire/EtcdFile.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as BackupTarget from "./BackupTarget.ts"
-import { failed } from "./SnapshotRecovery.ts"
+import { fileName as pagesName } from "./pages/PageStore.ts"
+import * as SnapshotReading from "./SnapshotReading.ts"
+import { checkPath, failed } from "./SnapshotRecovery.ts"
 
 /** A complete, verified backup. */
 export interface Backup {
@@ -259,6 +261,24 @@ const openRereadable = async (path: string, spare: string | undefined): Promise<
   }
 }
 
+/** Opens a server's own snapshot, whose pages are in another file. */
+const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<Backup, StorageError, Scope.Scope> {
+  const pages = path === "-" ? undefined : Path.join(Path.dirname(path), pagesName)
+  if (pages === undefined || !existsSync(pages)) {
+    const message =
+      `${path} is a snapshot from a data directory, and needs the file ${pagesName} of that directory beside it. `
+      + "Copy both, or use a file of titan snapshot save"
+    return yield* failed(path, message)
+  }
+  const found = yield* checkPath(path)
+  if (typeof found === "string") {
+    return yield* new StorageError({ reason: "Corrupt", path, message: `${found}. Use another backup` })
+  }
+  const { content, snapshot } = yield* SnapshotReading.open(path, found)
+  const contentBytes = snapshot.sizeBytes - (found.layout?.contentAt ?? 0) - SnapshotFormat.trailerBytes
+  return { path, head: found.head, snapshot, contentBytes, content }
+})
+
 /**
  * Reads the file at `path`, or standard input (`-`), to its end, and fails unless it is a complete
  * backup. A pipe is copied into the temporary folder, or else into the folder `spare`.
@@ -277,6 +297,9 @@ export const open = Effect.fnUntraced(
     const first = SnapshotFormat.checker(size)
     yield* Stream.runDrain(readPieces(part, first))
     const checked = first.end()
+    if (checked._tag === "Unsupported" && checked.version === SnapshotFormat.sharedVersion) {
+      return yield* openShared(path)
+    }
     if (checked._tag === "Unsupported") return yield* unsupported(path, `${path} is a backup`, checked.version)
     if (checked._tag === "Damaged") {
       const message =

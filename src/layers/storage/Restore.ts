@@ -52,6 +52,7 @@ import * as RestoredId from "../wire/RestoredId.ts"
 import type { Backup } from "./BackupFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
 import * as LostQuorum from "./LostQuorum.ts"
+import { fileName as pagesName } from "./pages/PageStore.ts"
 import * as StorageFile from "./StorageFile.ts"
 import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
@@ -104,7 +105,7 @@ export const indexMax = 2 ** 47
  */
 const isOtherFile = (name: string): boolean => name === "lost+found" || name === "lock" || name.startsWith(".")
 
-const isSnapshot = (name: string): boolean => /^\d{15}-\d+\.snapshot$/.test(name)
+const isSnapshot = (name: string): boolean => name === pagesName || /^\d{15}-\d+\.snapshot$/.test(name)
 const isSegment = (name: string): boolean => name.endsWith(".wal")
 
 /**

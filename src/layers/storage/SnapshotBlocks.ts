@@ -135,6 +135,23 @@ export class Blocks {
     )
   }
 
+  /** Returns a function that reads verified bytes. It keeps one block for the next small read. */
+  reading(): Read {
+    let kept: { readonly block: number; readonly bytes: Uint8Array } | undefined
+    return Effect.fnUntraced({ self: this }, function*(this: Blocks, offset, length) {
+      const all = Buffer.allocUnsafe(length)
+      for (let filled = 0; filled < length;) {
+        const block = Math.floor((offset + filled) / blockBytes)
+        const { bytes } = kept = kept?.block === block ? kept : { block, bytes: yield* this.#verified(block) }
+        const part = bytes.subarray((offset + filled) % blockBytes).subarray(0, length - filled)
+        if (part.length === 0) return yield* corrupt(this.#path, damageIn(block))
+        all.set(part, filled)
+        filled += part.length
+      }
+      return all
+    })
+  }
+
   /** Returns the last `bytes` of the content, which begins at `contentAt`. */
   content(contentAt: number, bytes: number): Stream.Stream<Uint8Array, StorageError> {
     const end = this.#checksums.sizeBytes - SnapshotFormat.trailerBytes

@@ -7,6 +7,7 @@
  * - `<index>-<term>.received`: complete and durable, sent by a leader, not installed yet.
  * - `<index>-<term>.<n>.partial`: still being written.
  * - `<index>-<term>.checksums`: lets a server with databases skip parts (`SnapshotBlocks.ts`).
+ * - `pages`: the pages of databases, which these files share (`pages/PageStore.ts`).
  *
  * Each file is written as `.partial`, synced and renamed, and then the directory is synced. Only
  * after that are older snapshots deleted. So a crash leaves either the old or the new snapshot as
@@ -23,113 +24,48 @@
  * uses that one. If the log is complete, the state can be rebuilt from it. Otherwise this server
  * has lost its state, and recovery reports it; the log stays, with everything that it promised to
  * other servers.
- *
- * Files are read and written in small pieces and synced every few MiB, because one long sync at the
- * end would delay the syncs of the log.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
-import { Buffer } from "node:buffer"
 import * as Path from "node:path"
 import { type EntryId, origin } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
+import type { PageStorage } from "../../services/SharedPages.ts"
 import { type Identity, type SnapshotWriter, Storage, type StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
-import { unsyncedBytesMax } from "./Limits.ts"
+import { Claims } from "./pages/Claims.ts"
+import type { PageStore } from "./pages/PageStore.ts"
+import type { Run } from "./pages/Run.ts"
+import * as SharedSnapshot from "./pages/SharedSnapshot.ts"
+import { Upkeep } from "./pages/Upkeep.ts"
+import * as PartialSnapshot from "./PartialSnapshot.ts"
 import * as SnapshotBlocks from "./SnapshotBlocks.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
+import * as SnapshotReceiving from "./SnapshotReceiving.ts"
 import { failed, fileStem, type Found, isOlder, type Layout, remove } from "./SnapshotRecovery.ts"
+import * as SnapshotSaving from "./SnapshotSaving.ts"
 import type { WhileFull } from "./wal/DiskSpace.ts"
 import * as File from "./wal/File.ts"
 
-/** The size of one write. Each one wakes a thread, which takes longer than copying 64 KiB. */
-const writeBytes = 1 << 18
-
-/** A file that is being written under a `.partial` name. */
-interface PartialFile {
-  readonly path: string
-  readonly fd: number
-  position: number
-  unsyncedBytes: number
-  /** False once the file was deleted or renamed. */
-  isThere: boolean
-  /** Present if the storage verifies blocks. */
-  readonly checksums: SnapshotBlocks.Checksums | undefined
-}
-
-/** A complete snapshot file. */
+/** A complete snapshot file. It holds its pages. */
 interface Complete {
   readonly snapshot: Snapshot
   readonly layout: Layout | undefined
 }
 
-const completed = ({ checksums }: PartialFile, snapshot: Snapshot, contentAt: number): Complete => ({
-  snapshot,
-  layout: checksums && { checksums, contentAt }
-})
+const release = (complete: Complete | undefined): void =>
+  SharedSnapshot.release(complete?.layout?.shared ?? { runs: [] })
 
-const grow = Effect.fnUntraced(function*(file: PartialFile, bytes: Uint8Array) {
-  yield* File.write(file.fd, file.path, bytes, file.position)
-  file.checksums?.add(bytes)
-  file.position += bytes.length
-  file.unsyncedBytes += bytes.length
-  if (file.unsyncedBytes < unsyncedBytesMax) return
-  yield* File.syncData(file.fd, file.path)
-  file.unsyncedBytes = 0
-})
-
-const begin = (state: State, last: EntryId): Effect.Effect<PartialFile, StorageError> =>
+const begin = (
+  state: State,
+  last: EntryId
+): Effect.Effect<PartialSnapshot.PartialSnapshot, StorageError, Scope.Scope> =>
   Effect.suspend(() => {
     const path = snapshotPath(state, last, `${++state.partials}.partial`)
-    const checksums = state.isInBlocks === true ? new SnapshotBlocks.Checksums() : undefined
-    return Effect.map(
-      File.open(path, "wx"),
-      (fd) => ({ path, fd, position: 0, unsyncedBytes: 0, isThere: true, checksums })
-    )
+    return PartialSnapshot.begin({ path, store: state.store, isInBlocks: state.isInBlocks === true })
   })
-
-const end = (file: PartialFile): Effect.Effect<void> =>
-  Effect.andThen(File.close(file.fd), Effect.suspend(() => file.isThere ? remove(file.path) : Effect.void))
-
-/**
- * Writes head, content and trailer, and returns the offset of the content. The content is collected
- * into writes of equal size.
- */
-const writeAll = Effect.fnUntraced(function*(
-  file: PartialFile,
-  head: SnapshotFormat.Head,
-  content: Stream.Stream<Uint8Array>
-) {
-  const encoder = SnapshotFormat.encoder(head)
-  const collected = Buffer.allocUnsafeSlow(writeBytes)
-  let filled = 0
-  const flush = Effect.suspend(() => {
-    if (filled === 0) return Effect.void
-    const bytes = collected.subarray(0, filled)
-    filled = 0
-    encoder.add(bytes)
-    return grow(file, bytes)
-  })
-  yield* grow(file, encoder.head)
-  yield* Stream.runForEach(
-    content,
-    Effect.fnUntraced(function*(bytes) {
-      for (let at = 0; at < bytes.length;) {
-        const part = bytes.subarray(at, at + writeBytes - filled)
-        collected.set(part, filled)
-        filled += part.length
-        at += part.length
-        if (filled === writeBytes) yield* flush
-      }
-    })
-  )
-  yield* flush
-  yield* grow(file, encoder.trailer())
-  yield* File.sync(file.fd, file.path)
-  return encoder.head.length
-})
 
 /** The snapshots of a directory, after recovery. */
 export interface Snapshots {
@@ -147,6 +83,7 @@ export interface Snapshots {
   readonly discard: Storage["Service"]["discardSnapshot"]
   /** Makes the received snapshot that ends at `last` the latest one, unless a later one exists. */
   readonly install: (last: EntryId) => Effect.Effect<void, StorageError>
+  readonly pages: Omit<PageStorage, "receiveSnapshot">
 }
 
 interface State {
@@ -168,6 +105,11 @@ interface State {
   names: ReadonlyArray<string>
   readonly received: Map<string, Complete>
   partials: number
+  readonly store: PageStore
+  readonly claims: Claims
+  readonly upkeep: Upkeep
+  /** See `SnapshotSaving.Options`. */
+  readonly known: WeakMap<object, Run> | undefined
 }
 
 const snapshotPath = ({ directory }: State, last: EntryId, kind: string): string =>
@@ -187,6 +129,7 @@ const publish = Effect.fnUntraced(function*(
   const { layout, snapshot } = complete
   const latest = state.latest?.snapshot
   if (latest !== undefined && latest.last.index > snapshot.last.index) {
+    release(complete)
     yield* remove(from)
     return latest
   }
@@ -194,6 +137,9 @@ const publish = Effect.fnUntraced(function*(
   yield* whileFull(File.rename(from, path))
   yield* File.syncDirectory(directory)
   if (layout !== undefined) yield* SnapshotBlocks.store(path, layout.checksums)
+  // Only now may the slots of the previous snapshot be written again.
+  release(state.latest)
+  state.claims.dropAll()
   state.latest = complete
   const old = state.names.filter((name) => isOlder(name, snapshot.last))
   state.names = [...new Set([...state.names.filter((name) => !old.includes(name)), Path.basename(path)])]
@@ -201,7 +147,8 @@ const publish = Effect.fnUntraced(function*(
     layout === undefined
       ? remove(older)
       : Effect.andThen(remove(older), Effect.ignore(File.unlink(SnapshotBlocks.pathOf(older))))
-  yield* Effect.forkIn(Effect.forEach(old, (name) => removeOld(Path.join(directory, name))), scope)
+  const removed = Effect.forEach(old, (name) => removeOld(Path.join(directory, name)))
+  yield* Effect.forkIn(Effect.andThen(removed, state.store.truncate), scope)
   return snapshot
 })
 
@@ -210,27 +157,33 @@ const keepReceived = Effect.fnUntraced(function*(state: State, from: string, com
   const { snapshot } = complete
   yield* File.rename(from, snapshotPath(state, snapshot.last, "received"))
   yield* File.syncDirectory(state.directory)
+  release(state.received.get(fileStem(snapshot.last)))
   state.received.set(fileStem(snapshot.last), complete)
   return snapshot
 })
 
+/** Renames a complete file. Unless the disk has refused that, it may have either name. */
+const rename = (state: State, name: typeof publish, file: PartialSnapshot.PartialSnapshot, complete: Complete) =>
+  Effect.suspend(() => {
+    file.isThere = false
+    return Effect.tapError(
+      name(state, file.path, complete),
+      (error) => error.reason === "DiskFull" ? Effect.sync(() => void (file.isThere = true)) : Effect.void
+    )
+  })
+
 /** Writes a snapshot of this server's own state and renames its file with `name`. */
-const saveBy = (state: State, name: typeof publish): Snapshots["save"] => (of, content) =>
-  Effect.acquireUseRelease(
-    begin(state, of.last),
-    Effect.fnUntraced(function*(file) {
-      const { clusterId, nodeId } = state.identity
-      const described = SnapshotFormat.described(of)
-      const contentAt = yield* writeAll(file, { clusterId, takenBy: nodeId, ...described }, content)
-      const snapshot: Snapshot = { ...described, sizeBytes: file.position }
-      const named = Effect.suspend(() => {
-        file.isThere = false
-        return name(state, file.path, completed(file, snapshot, contentAt))
-      })
-      return yield* Effect.uninterruptible(state.naming.withPermit(named))
-    }),
-    end
-  )
+const saveBy = (state: State, name: typeof publish): Snapshots["save"] =>
+  Effect.fnUntraced(function*(of, content) {
+    const file = yield* begin(state, of.last)
+    const { clusterId, nodeId } = state.identity
+    const described = SnapshotFormat.described(of)
+    const head = { clusterId, takenBy: nodeId, ...described }
+    const options = { known: state.known, limit: state.upkeep.takeLimit() }
+    const { layout, sizeBytes } = yield* SnapshotSaving.save(file, head, content, options)
+    const named = rename(state, name, file, { snapshot: { ...described, sizeBytes }, layout })
+    return yield* Effect.uninterruptible(state.naming.withPermit(named))
+  }, Effect.scoped)
 
 /**
  * Opens the latest snapshot until the scope closes. A later snapshot only unlinks the file, so
@@ -241,7 +194,7 @@ const openLatest = (state: State): Snapshots["open"] =>
     const { latest } = state
     return latest === undefined
       ? Effect.undefined
-      : SnapshotReading.open(snapshotPath(state, latest.snapshot.last, "snapshot"), latest.snapshot, latest.layout)
+      : SnapshotReading.open(snapshotPath(state, latest.snapshot.last, "snapshot"), { ...latest, store: state.store })
   }))
 
 /** Checks the snapshot that the start has found, for as long as it is the latest one. */
@@ -260,36 +213,29 @@ const checkFound = (state: State): Snapshots["check"] => {
 
 const receive = (state: State): Snapshots["receive"] =>
   Effect.fnUntraced(function*(snapshot) {
-    const file = yield* Effect.acquireRelease(begin(state, snapshot.last), end)
-    const checker = SnapshotFormat.checker(snapshot.sizeBytes)
+    const file = yield* begin(state, snapshot.last)
+    const receiving = SnapshotReceiving.make(file, snapshot.sizeBytes, state.claims)
     let isFinished = false
+    let { sizeBytes } = snapshot
     const finished = failed(file.path, "the snapshot is finished: nothing more can be written to it")
-
-    const write = (bytes: Uint8Array) =>
-      Effect.suspend(() => {
-        if (isFinished) return Effect.fail(finished)
-        checker.add(bytes)
-        // A snapshot longer than announced will be refused, so the excess is not written.
-        return grow(file, bytes.subarray(0, snapshot.sizeBytes - file.position))
-      })
 
     const finish = Effect.gen(function*() {
       if (isFinished) return yield* finished
       isFinished = true
-      const checked = checker.end()
+      const checked = receiving.end()
       const problem = SnapshotFormat.mismatch(checked, snapshot, state.identity.clusterId)
-      if (problem !== undefined || checked._tag !== "Whole") {
-        file.isThere = false
-        yield* remove(file.path)
-        return problem
-      }
-      yield* File.sync(file.fd, file.path)
-      file.isThere = false
-      yield* keepReceived(state, file.path, completed(file, snapshot, checked.contentAt))
+      if (problem !== undefined || checked._tag !== "Whole") return yield* Effect.as(file.abandon, problem)
+      const { layout } = yield* file.complete(checked.contentAt)
+      ;({ sizeBytes } = checked.snapshot)
+      yield* rename(state, keepReceived, file, { snapshot: { ...snapshot, sizeBytes }, layout })
       return undefined
     })
 
-    return { write, finish: state.naming.withPermit(Effect.uninterruptible(finish)) } satisfies SnapshotWriter
+    return {
+      write: (bytes) => Effect.suspend(() => isFinished ? Effect.fail(finished) : receiving.write(bytes)),
+      finish: state.naming.withPermit(Effect.uninterruptible(finish)),
+      sizeBytes: () => sizeBytes
+    } satisfies SnapshotWriter
   })
 
 const install = (state: State): Snapshots["install"] => (last) =>
@@ -304,9 +250,10 @@ const install = (state: State): Snapshots["install"] => (last) =>
 const discard = (state: State): Snapshots["discard"] => (last) =>
   Effect.uninterruptible(
     state.naming.withPermit(
-      Effect.suspend(() =>
-        state.received.delete(fileStem(last)) ? remove(snapshotPath(state, last, "received")) : Effect.void
-      )
+      Effect.suspend(() => {
+        release(state.received.get(fileStem(last)))
+        return state.received.delete(fileStem(last)) ? remove(snapshotPath(state, last, "received")) : Effect.void
+      })
     )
   )
 
@@ -347,7 +294,12 @@ export const make = (
   const names = found.names.filter((name) => !isOlder(name, latest?.last ?? origin))
   const naming = Semaphore.makeUnsafe(1)
   const complete = latest && { snapshot: latest, layout: found.layout }
-  const state: State = { ...options, naming, latest: complete, names, received: new Map(), partials: 0 }
+  const { store } = found
+  if (latest === undefined) SharedSnapshot.release(found.layout?.shared ?? { runs: [] })
+  const claims = new Claims(store)
+  const upkeep = new Upkeep(store, () => state.latest?.layout?.shared)
+  const pages = { store, claims, upkeep, known: options.isInBlocks === true ? new WeakMap() : undefined }
+  const state: State = { ...options, ...pages, naming, latest: complete, names, received: new Map(), partials: 0 }
   return {
     latest: () => state.latest?.snapshot,
     save: saveBy(state, publish),
@@ -356,6 +308,7 @@ export const make = (
     check: checkFound(state),
     receive: receive(state),
     discard: discard(state),
-    install: install(state)
+    install: install(state),
+    pages: { ...upkeep.members, claim: (transfer, keys) => claims.claim(transfer, keys) }
   }
 }

@@ -3,12 +3,16 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import type { Snapshot } from "../../domain/Snapshot.ts"
+import * as SharedPages from "../../services/SharedPages.ts"
 import * as SnapshotSeek from "../../services/SnapshotSeek.ts"
-import type { SnapshotReader, StorageError } from "../../services/Storage.ts"
+import { type SnapshotReader, StorageError } from "../../services/Storage.ts"
+import { trailerBytes } from "../wire/SnapshotFormat.ts"
 import { checkedBytesPerSecond } from "./Limits.ts"
+import * as Difference from "./pages/Difference.ts"
+import type { PageStore } from "./pages/PageStore.ts"
+import * as SharedSnapshot from "./pages/SharedSnapshot.ts"
 import { blockBytes, Blocks, type Checksums, corrupt, damageIn, describe, type Read } from "./SnapshotBlocks.ts"
-import { check, failed, type Layout, pieceBytes, unsupported } from "./SnapshotRecovery.ts"
+import { check, type Examined, failed, type Layout, pieceBytes, unsupported } from "./SnapshotRecovery.ts"
 import * as File from "./wal/File.ts"
 
 /** A file that is open for reading. */
@@ -42,16 +46,24 @@ const reading = (file: Opened, sizeBytes: number): Read =>
     })
   })
 
+/** `endOfPiece` says where the piece ends that begins at a byte. */
+const between = (
+  read: Read,
+  from: number,
+  end: number,
+  endOfPiece: (at: number) => number
+): SnapshotReader["content"] =>
+  Stream.unfold(from, (at) =>
+    at < end
+      ? Effect.map(read(at, Math.min(endOfPiece(at), end) - at), (bytes) => [bytes, at + bytes.length] as const)
+      : Effect.undefined)
+
 const afterCheck = (path: string, read: Read, sizeBytes: number): SnapshotReader["content"] =>
   Stream.unwrap(Effect.gen(function*() {
     const checked = yield* check(read, sizeBytes)
     if (checked._tag === "Unsupported") return yield* unsupported(path, checked.version)
     if (checked._tag === "Damaged") return yield* corrupt(path, checked)
-    const end = checked.contentAt + checked.contentBytes
-    return Stream.unfold(checked.contentAt, (at) =>
-      at < end
-        ? Effect.map(read(at, Math.min(pieceBytes, end - at)), (bytes) => [bytes, at + bytes.length] as const)
-        : Effect.undefined)
+    return between(read, checked.contentAt, checked.contentAt + checked.contentBytes, (at) => at + pieceBytes)
   }))
 
 const inBlocks = (path: string, read: Read, { checksums, contentAt }: Layout): SnapshotReader["content"] => {
@@ -59,17 +71,48 @@ const inBlocks = (path: string, read: Read, { checksums, contentAt }: Layout): S
   return SnapshotSeek.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
 }
 
+/** Keeps the pages until the scope closes, even if a later snapshot doesn't need them. */
+const openShared = Effect.fnUntraced(function*(
+  file: Opened,
+  { checksums, contentAt }: Layout,
+  shared: SharedSnapshot.Shared,
+  store: PageStore
+) {
+  const { path } = file
+  yield* Effect.acquireRelease(
+    Effect.sync(() => SharedSnapshot.hold(shared)),
+    () => Effect.sync(() => SharedSnapshot.release(shared))
+  )
+  // Callers know a snapshot by its own path.
+  const pages = yield* Effect.mapError(
+    opened(store.path),
+    (error) => new StorageError({ ...error, message: error.message, path })
+  )
+  const readFile = new Blocks(path, reading(file, checksums.sizeBytes), checksums).reading()
+  const source: SharedSnapshot.Source = { path, shared, store, fd: pages.fd, readFile }
+  const all = SharedSnapshot.whole(source)
+  const read: Read = (offset, length) =>
+    Effect.suspend(() => pages.isOpen ? all.read(offset, length) : Effect.fail(failed(path, `${path} was closed`)))
+  SharedPages.attachList(read, () => Difference.listOf(source))
+  const end = all.sizeBytes - trailerBytes
+  // A start reads no page beyond those that it needs, because one of them may be damaged.
+  const endOfPiece = (at: number): number => Math.min(all.endOfPart(at), at + 2 * pieceBytes)
+  const ending = (bytes: number): SnapshotReader["content"] =>
+    between(read, Math.max(contentAt, end - bytes), end, endOfPiece)
+  return { content: SnapshotSeek.attach(ending(Infinity), ending), read }
+})
+
 /** Opens a snapshot. Without `layout`, its content begins with a check of the whole file. */
-export const open = (
+export const open = Effect.fnUntraced(function*(
   path: string,
-  snapshot: Snapshot,
-  layout: Layout | undefined
-): Effect.Effect<SnapshotReader, StorageError, Scope.Scope> =>
-  Effect.map(opened(path), (file) => {
-    const read = reading(file, snapshot.sizeBytes)
-    const content = layout === undefined ? afterCheck(path, read, snapshot.sizeBytes) : inBlocks(path, read, layout)
-    return { snapshot, content, read }
-  })
+  { layout, snapshot, store }: Pick<Examined, "layout" | "snapshot" | "store">
+): Effect.fn.Return<SnapshotReader, StorageError, Scope.Scope> {
+  const file = yield* opened(path)
+  if (layout?.shared !== undefined) return { snapshot, ...yield* openShared(file, layout, layout.shared, store) }
+  const read = reading(file, snapshot.sizeBytes)
+  const content = layout === undefined ? afterCheck(path, read, snapshot.sizeBytes) : inBlocks(path, read, layout)
+  return { snapshot, content, read }
+})
 
 /** Verifies all blocks slowly, while `isWanted` returns true. Describes the first damage. */
 export const findDamage = (

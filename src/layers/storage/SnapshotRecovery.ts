@@ -9,6 +9,8 @@ import { type EntryId, origin } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import { type Identity, StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
+import { PageStore } from "./pages/PageStore.ts"
+import * as SharedSnapshot from "./pages/SharedSnapshot.ts"
 import * as SnapshotBlocks from "./SnapshotBlocks.ts"
 import * as File from "./wal/File.ts"
 import type { Log } from "./wal/Recovery.ts"
@@ -46,7 +48,7 @@ export const check = Effect.fnUntraced(function*(
   sizeBytes: number,
   checksums?: SnapshotBlocks.Checksums
 ) {
-  const checker = SnapshotFormat.checker(sizeBytes)
+  const checker = SnapshotFormat.checker(sizeBytes, SnapshotFormat.sharedVersion)
   for (let at = 0; at < sizeBytes; at += pieceBytes) {
     const bytes = yield* read(at, Math.min(pieceBytes, sizeBytes - at))
     checker.add(bytes)
@@ -62,6 +64,8 @@ export interface Layout {
   readonly contentAt: number
   /** True if only the first and the last block have been verified. */
   readonly isUnchecked?: boolean
+  /** Present if the pages of its databases are in the file `pages`. */
+  readonly shared?: SharedSnapshot.Shared | undefined
 }
 
 /**
@@ -76,7 +80,7 @@ const checkEnds = Effect.fnUntraced(function*(path: string, read: SnapshotBlocks
   const crcBlock = Math.floor(Math.max(0, sizeBytes - SnapshotFormat.trailerBytes) / SnapshotBlocks.blockBytes)
   for (let block = crcBlock; block < blocks.count; block++) if (!(yield* blocks.intact(block))) return undefined
   const first = yield* blocks.intact(0)
-  const opening = first && SnapshotFormat.decodeHead(Buffer.from(first))
+  const opening = first && SnapshotFormat.decodeHead(Buffer.from(first), SnapshotFormat.sharedVersion)
   if (opening?._tag !== "Head") return undefined
   const { bytes: contentAt, head } = opening
   const snapshot: Snapshot = { ...SnapshotFormat.described(head), sizeBytes }
@@ -90,21 +94,47 @@ export interface InBlocks {
   readonly maySkip: (snapshot: Snapshot) => boolean
 }
 
+/** A snapshot file that can be used. */
+export interface Examined {
+  readonly head: SnapshotFormat.Head
+  readonly snapshot: Snapshot
+  readonly layout: Layout | undefined
+  readonly store: PageStore
+}
+
+/** Adds the pages of a shared file. They are verified unless the file itself has been skipped. */
+const withPages = Effect.fnUntraced(function*(path: string, read: SnapshotBlocks.Read, file: Examined, layout: Layout) {
+  const { head, snapshot, store } = file
+  const blocks = new SnapshotBlocks.Blocks(path, read, layout.checksums)
+  const shared = yield* SharedSnapshot.load(blocks.reading(), snapshot.sizeBytes, store.slots)
+  const isReadable = layout.isUnchecked === true || (yield* Effect.isSuccess(store.check(false)))
+  if (!isReadable) return `${path} needs ${store.path}, which is missing or can't be opened`
+  const [damaged] = store.slots.damaged
+  if (damaged !== undefined) return SharedSnapshot.describeDamage(store, damaged)
+  const sizeBytes = SharedSnapshot.sizeOf(shared)
+  return { head, snapshot: { ...snapshot, sizeBytes }, layout: { ...layout, shared }, store } satisfies Examined
+})
+
 const checkFile = Effect.fnUntraced(function*(fd: number, path: string, inBlocks: InBlocks | undefined) {
   const piece = Buffer.allocUnsafeSlow(Math.max(pieceBytes, SnapshotBlocks.blockBytes))
   const read: SnapshotBlocks.Read = (offset, length) => File.readInto(fd, path, piece.subarray(0, length), offset)
   const sizeBytes = yield* File.fileSize(fd, path)
+  const isShared = SnapshotFormat.isShared(yield* File.read(fd, path, SharedSnapshot.openingBytes))
   const ends = inBlocks && (yield* checkEnds(path, read, sizeBytes))
-  if (ends !== undefined && inBlocks?.maySkip(ends.snapshot) === true) return ends
-  const checksums = inBlocks && new SnapshotBlocks.Checksums()
-  const checked = yield* check(read, sizeBytes, checksums)
-  if (checked._tag !== "Whole") return checked
-  const layout: Layout | undefined = checksums && { checksums, contentAt: checked.contentAt }
-  return { ...checked, layout }
+  const checksums = inBlocks !== undefined || isShared ? new SnapshotBlocks.Checksums() : undefined
+  const isSkipped = ends !== undefined && inBlocks?.maySkip(ends.snapshot) === true
+  const checked = isSkipped ? ends : yield* check(read, sizeBytes, checksums)
+  if (checked._tag === "Unsupported") return yield* unsupported(path, checked.version)
+  if (checked._tag === "Damaged") return SnapshotBlocks.describe(path, checked)
+  const layout = "layout" in checked ? checked.layout : checksums && { checksums, contentAt: checked.contentAt }
+  const store = new PageStore(Path.dirname(path))
+  const file: Examined = { head: checked.head, snapshot: checked.snapshot, layout, store }
+  return isShared && layout !== undefined ? yield* withPages(path, read, file, layout) : file
 })
 
-const withFile = <A, E>(path: string, use: (fd: number) => Effect.Effect<A, E>): Effect.Effect<A, E | StorageError> =>
-  Effect.acquireUseRelease(File.open(path, "r"), use, File.close)
+/** Returns the snapshot at `path`, or a description of its damage. */
+export const checkPath = (path: string, inBlocks?: InBlocks): Effect.Effect<Examined | string, StorageError> =>
+  Effect.acquireUseRelease(File.open(path, "r"), (fd) => checkFile(fd, path, inBlocks), File.close)
 
 /** The snapshots in a directory. Examining them changes nothing on disk. */
 export interface Found {
@@ -112,6 +142,8 @@ export interface Found {
   readonly latest: Snapshot | undefined
   /** The layout of `latest`, for a storage that verifies blocks. */
   readonly layout?: Layout | undefined
+  /** The pages of `latest`. */
+  readonly store: PageStore
   /** Why each snapshot later than `latest` can't be used. */
   readonly problems: ReadonlyArray<string>
   /** The names of all snapshot files. */
@@ -139,13 +171,12 @@ export const unsupported = (path: string, version: number): StorageError =>
 
 /** Returns the snapshot at `path`, or a description of the problem if it can't be used. */
 const examineOne = Effect.fnUntraced(function*(path: string, identity: Identity, inBlocks: InBlocks | undefined) {
-  const checked = yield* withFile(path, (fd) => checkFile(fd, path, inBlocks))
-  if (checked._tag === "Unsupported") return yield* unsupported(path, checked.version)
-  if (checked._tag === "Damaged") return SnapshotBlocks.describe(path, checked)
-  const { head, layout, snapshot } = checked
+  const checked = yield* checkPath(path, inBlocks)
+  if (typeof checked === "string") return checked
+  const { head, layout, snapshot, store } = checked
   if (head.clusterId !== identity.clusterId) return yield* foreign(path, head.clusterId, identity)
   return `${fileStem(snapshot.last)}.snapshot` === Path.basename(path)
-    ? { snapshot, layout }
+    ? { snapshot, layout, store }
     : SnapshotBlocks.describe(path, {
       at: 0,
       problem: `it ends at index ${snapshot.last.index}, which does not match its name`
@@ -162,12 +193,12 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   const problems: Array<string> = []
   // A start deletes older snapshots, so the latest one must be known to be intact.
   const careful = inBlocks !== undefined && names.length > 1 ? { maySkip: () => false } : inBlocks
-  let latest: { readonly snapshot: Snapshot; readonly layout: Layout | undefined } | undefined
+  let latest: Omit<Examined, "head"> | undefined
   for (const name of names.toReversed()) {
     const path = Path.join(directory, name)
     const found = yield* Effect.catchIf(
       examineOne(path, identity, careful),
-      (error) => error.reason === "Failed",
+      (error) => error.reason === "Failed" || error.reason === "Corrupt",
       (error) => Effect.succeed(error.message)
     )
     if (typeof found !== "string") {
@@ -178,7 +209,8 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   }
   const kept = latest && SnapshotBlocks.pathOf(`${fileStem(latest.snapshot.last)}.snapshot`)
   const leftovers = all.filter((name) => isLeftover(name) && name !== kept)
-  return { latest: latest?.snapshot, layout: latest?.layout, problems, names, leftovers } satisfies Found
+  const store = latest?.store ?? new PageStore(directory)
+  return { latest: latest?.snapshot, layout: latest?.layout, store, problems, names, leftovers } satisfies Found
 })
 
 /** The relation between the log and the snapshots of a directory. */

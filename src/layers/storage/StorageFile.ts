@@ -13,6 +13,7 @@
  * - `SnapshotFile.ts`, `SnapshotRecovery.ts`: the snapshot files, what a crash can leave of them,
  *   and which one a server then uses
  * - `SnapshotReading.ts`, `SnapshotBlocks.ts`: reading a snapshot, or only parts of it
+ * - `pages/`: the pages of databases, which snapshots share
  *
  * The reasons for this design are in `docs/decisions/0002-write-ahead-log.md`, `0005-snapshots.md`
  * and `0007-lost-disks.md`.
@@ -39,6 +40,7 @@ import * as DisksFile from "./DisksFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
 import { segmentBytesDefault, segmentBytesMax, slowWriteMsDefault } from "./Limits.ts"
 import * as MachineFile from "./MachineFile.ts"
+import { pagesOnceOpen } from "./pages/Upkeep.ts"
 import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
@@ -341,6 +343,9 @@ const segmentBytesOf = (options: Options): number => {
   return Math.min(Math.max(wantedBytes, segmentBytesMin), segmentBytesMax)
 }
 
+const notRecovered = (directory: string): StorageError =>
+  failed(directory, `${directory} is not recovered yet: call recover first`)
+
 const platformProblem = (): string | undefined =>
   process.platform === "win32" ? withoutDirectorySync : File.permissionProblem()
 
@@ -373,11 +378,10 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const whenRecovered = <A, R>(
     use: (opened: Opened) => Effect.Effect<A, StorageError, R>
   ): Effect.Effect<A, StorageError, R> =>
-    Effect.suspend(() =>
-      opened === undefined
-        ? Effect.fail(failed(directory, `${directory} is not recovered yet: call recover first`))
-        : use(opened)
-    )
+    Effect.suspend(() => opened === undefined ? Effect.fail(notRecovered(directory)) : use(opened))
+
+  const receiveSnapshot: Storage["Service"]["receiveSnapshot"] = (snapshot) =>
+    whenRecovered(({ snapshots }) => snapshots.receive(snapshot))
 
   return Storage.of({
     identity,
@@ -402,7 +406,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
     openSnapshot: whenRecovered(({ snapshots }) => snapshots.open),
     ...(verifying === "Blocks" && { checkSnapshot: Effect.suspend(() => opened?.snapshots.check ?? Effect.undefined) }),
     decodeEntries,
-    receiveSnapshot: (snapshot) => whenRecovered(({ snapshots }) => snapshots.receive(snapshot)),
+    ...(verifying !== "Whole" && { pages: pagesOnceOpen(() => opened?.snapshots.pages, receiveSnapshot) }),
+    receiveSnapshot,
     discardSnapshot: (last) => whenRecovered(({ snapshots }) => snapshots.discard(last)),
     compact: (start) =>
       whenRecovered((opened) =>

@@ -10,7 +10,7 @@
  *
  * The version is 1 until the cluster has raised its feature level, and 2 from then on. Both have
  * the same format, but the state in the content may be unknown to programs that only read version
- * 1.
+ * 1. Version 3 exists only on a server's disk (`storage/pages/SharedSnapshot.ts`).
  *
  * The length of the content is in the trailer, because it is known only at the end. Magic, version,
  * CRC and length of the head are at the same offsets in every version, so that an unknown version
@@ -29,17 +29,21 @@ import type { Raised } from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import { ConfigurationData, fromData, problem as configurationProblem, toData } from "./ConfigurationCodec.ts"
+import { joining } from "./Crc32.ts"
 
 const magic = "TITANSNP"
 const versionWithoutLevel = 1
-/** The latest version that this program reads. */
+/** The latest version of a complete snapshot that this program reads. */
 export const version = 2
+/** The version of a file that shares its pages with other snapshots. */
+export const sharedVersion = 3
 const fixedBytes = 20
 /**
  * More than the head of any snapshot has. It limits the memory that is used for a file that may be
  * anything.
  */
 const jsonBytesMax = 1 << 20
+export const headBytesMax = fixedBytes + jsonBytesMax
 const crcBytes = 4
 export const trailerBytes = 6 + crcBytes
 
@@ -91,12 +95,34 @@ const encodeHead = ({ clusterId, takenBy, ...of }: Head): Buffer => {
   return head
 }
 
+/** Returns the bytes that replace the first ones of `begun`, a whole head, in a shared file. */
+export const asShared = (begun: Buffer): Uint8Array => {
+  if (begun.length < fixedBytes) return new Uint8Array()
+  const head = Buffer.from(begun.subarray(0, fixedBytes + begun.readUInt32BE(16)))
+  head.writeUInt32BE(sharedVersion, 8)
+  head.writeUInt32BE(headCrc(head), 12)
+  return head.subarray(0, 16)
+}
+
+/** Returns true if the first bytes of a file say that it is a shared one. */
+export const isShared = (begun: Buffer): boolean => begun.length >= 12 && begun.readUInt32BE(8) === sharedVersion
+
+/** `crc` is that of all bytes before the trailer. */
+export const trailerOf = (contentBytes: number, crc: number): Uint8Array => {
+  const trailer = Buffer.alloc(trailerBytes)
+  trailer.writeUIntBE(contentBytes, 0, 6)
+  trailer.writeUInt32BE(crc32(trailer.subarray(0, 6), crc), 6)
+  return trailer
+}
+
 /** Creates the head and the trailer around the content of one snapshot. */
 export interface Encoder {
   /** Precedes the content. */
   readonly head: Uint8Array
   /** Adds the next bytes of the content to the checksum. */
   readonly add: (content: Uint8Array) => void
+  /** Does the same for bytes of which only the number and the CRC are at hand. */
+  readonly skip: (length: number, crc: number) => void
   /** Returns the bytes that follow the content, once all of it was added. */
   readonly trailer: () => Uint8Array
 }
@@ -111,12 +137,11 @@ export const encoder = (of: Head): Encoder => {
       crc = crc32(content, crc)
       contentBytes += content.length
     },
-    trailer: () => {
-      const trailer = Buffer.alloc(trailerBytes)
-      trailer.writeUIntBE(contentBytes, 0, 6)
-      trailer.writeUInt32BE(crc32(trailer.subarray(0, 6), crc), 6)
-      return trailer
-    }
+    skip: (length, skipped) => {
+      crc = joining(length)(crc, skipped)
+      contentBytes += length
+    },
+    trailer: () => trailerOf(contentBytes, crc)
   }
 }
 
@@ -145,16 +170,16 @@ type Opening =
 const damaged = (at: number, problem: string) => ({ _tag: "Damaged", at, problem }) as const
 
 /** Decodes the head at the beginning of `bytes`. Returns `undefined` if more bytes are needed. */
-export const decodeHead = (bytes: Buffer): Opening | undefined => {
+export const decodeHead = (bytes: Buffer, versionMax: number = version): Opening | undefined => {
   if (bytes.length < fixedBytes) return undefined
   if (bytes.toString("latin1", 0, 8) !== magic) return damaged(0, "it does not begin like a snapshot")
   const end = fixedBytes + bytes.readUInt32BE(16)
-  if (end > fixedBytes + jsonBytesMax) return damaged(16, `its head claims ${end} bytes`)
+  if (end > headBytesMax) return damaged(16, `its head claims ${end} bytes`)
   if (bytes.length < end) return undefined
   const head = bytes.subarray(0, end)
   if (head.readUInt32BE(12) !== headCrc(head)) return damaged(0, "its head does not match its CRC")
   const found = head.readUInt32BE(8)
-  if (found !== version && found !== versionWithoutLevel) return { _tag: "Unsupported", version: found }
+  if (found < versionWithoutLevel || found > versionMax) return { _tag: "Unsupported", version: found }
   try {
     const json = decodeJson(head.toString("utf8", fixedBytes))
     const problem = configurationProblem(json.configuration)
@@ -170,12 +195,14 @@ export const decodeHead = (bytes: Buffer): Opening | undefined => {
 /** Checks the bytes of a snapshot, piece by piece in order. */
 export interface Checker {
   readonly add: (bytes: Uint8Array) => void
+  /** Adds bytes of the content of which only the number and the CRC are at hand. */
+  readonly skip: (length: number, crc: number) => void
   /** Returns the result for all bytes that were added. */
   readonly end: () => Checked
 }
 
 /** Creates a checker for a snapshot of `sizeBytes`. */
-export const checker = (sizeBytes: number): Checker => {
+export const checker = (sizeBytes: number, versionMax: number = version): Checker => {
   const crcAt = sizeBytes - crcBytes
   const trailerAt = sizeBytes - trailerBytes
   const trailer = Buffer.alloc(trailerBytes)
@@ -187,7 +214,7 @@ export const checker = (sizeBytes: number): Checker => {
   const add = (bytes: Uint8Array): void => {
     if (opening === undefined) {
       early = Buffer.concat([early, bytes])
-      opening = decodeHead(early)
+      opening = decodeHead(early, versionMax)
       if (opening !== undefined) early = Buffer.alloc(0)
     }
     if (at < crcAt) crc = crc32(bytes.subarray(0, crcAt - at), crc)
@@ -196,6 +223,11 @@ export const checker = (sizeBytes: number): Checker => {
       trailer.set(bytes.subarray(from, sizeBytes - at), Math.max(0, at - trailerAt))
     }
     at += bytes.length
+  }
+
+  const skip = (length: number, skipped: number): void => {
+    crc = joining(length)(crc, skipped)
+    at += length
   }
 
   const end = (): Checked => {
@@ -216,7 +248,7 @@ export const checker = (sizeBytes: number): Checker => {
     return { _tag: "Whole", head, snapshot, contentAt, contentBytes }
   }
 
-  return { add, end }
+  return { add, skip, end }
 }
 
 const name = ({ index, term }: EntryId): string => `index ${index} of term ${term}`

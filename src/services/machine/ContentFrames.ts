@@ -10,8 +10,8 @@ export const framed = (bytes: Uint8Array): Uint8Array => {
   return frame
 }
 
-/** A frame with more bytes is written in two pieces. */
-const copiedBytesMax = 64 << 10
+/** A frame with a page or more is written in two pieces, so that a storage can recognize it. */
+const copiedBytesMax = 4095
 
 /** Returns the frame in consecutive pieces. A large one has `bytes` itself, and no copy. */
 export const framedInPieces = (bytes: Uint8Array): ReadonlyArray<Uint8Array> => {

@@ -10,6 +10,8 @@ export type Demand = "Growth" | "Reserve" | "None"
 export interface Footprint {
   /** The size of the machine's part of a snapshot that is taken now. */
   readonly snapshotBytes: number
+  /** The part of that which needs no new room if the storage shares pages. */
+  readonly sharedBytes?: number
   /** The room that deleting its data takes. */
   readonly reserveBytes: number
   /** The room that `release` would make. */
@@ -49,6 +51,8 @@ export interface DiskAccess {
   readonly budget: () => Budget | undefined
   /** Returns when the node has made as much room as it can. */
   readonly reclaim: Effect.Effect<void>
+  /** Returns true if snapshots take room only for the pages that have changed. */
+  readonly sharesPages: () => boolean
   /** Reports a write that did not fit even after `reclaim`. */
   readonly onRefused: () => void
 }

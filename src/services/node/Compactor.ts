@@ -20,6 +20,7 @@ import type { Footprint } from "../machine/DiskUse.ts"
 import { SnapshotPostponed } from "../machine/SnapshotPostponed.ts"
 import type { Counts } from "../Measures.ts"
 import { SnapshotFailed } from "../RaftErrors.ts"
+import { allowReuse } from "../SharedPages.ts"
 import type { Storage, StorageError } from "../Storage.ts"
 import type { Applier } from "./Applier.ts"
 
@@ -45,7 +46,7 @@ const saving = (save: Storage["Service"]["saveSnapshot"]) =>
       failure = defect instanceof SnapshotPostponed ? defect : new SnapshotFailed({ message: String(defect) })
     }))
   return Effect.catchCause(
-    save(of, watched),
+    save(of, allowReuse(watched)),
     (cause): Effect.Effect<never, StorageError | SnapshotFailed> =>
       failure === undefined ? Effect.failCause(cause) : Effect.fail(failure)
   )

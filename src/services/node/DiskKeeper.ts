@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Budget, DiskAccess, DiskUse, Footprint } from "../machine/DiskUse.ts"
+import type { PageStorage } from "../SharedPages.ts"
 import type { Space } from "../Storage.ts"
 import * as DiskPlan from "./DiskPlan.ts"
 
@@ -18,6 +19,7 @@ export interface Parts {
   readonly lastApplied: () => number
   /** The size of the latest snapshot. */
   readonly latestBytes: () => number
+  readonly pages?: PageStorage | undefined
   /** The size of the requests that are accepted, but not applied yet. */
   readonly waitingBytes: () => number
   /** Takes a snapshot, and deletes the log before it except for a tail. */
@@ -48,7 +50,7 @@ export class DiskKeeper implements DiskAccess {
   readonly #parts: Parts
   readonly #woken = Latch.makeUnsafe()
   #space: Space | undefined
-  /** The size of the latest snapshot when `#space` was measured. */
+  /** The room that the latest snapshot took when `#space` was measured. */
   #latestBytes = 0
   #plan: DiskPlan.Plan | undefined
   /** The room of the plan that later commands have not taken. */
@@ -91,8 +93,10 @@ export class DiskKeeper implements DiskAccess {
     const historyBytes = this.#historyBytes()
     let sum: Footprint = { snapshotBytes: this.#otherBytes, reserveBytes: 0, looseBytes: 0, isChanging: false }
     for (const user of this.#parts.use?.users ?? []) sum = DiskPlan.add(sum, user.footprint(historyBytes))
-    return sum
+    return this.sharesPages() ? sum : { ...sum, sharedBytes: 0 }
   }
+
+  readonly sharesPages = (): boolean => this.#parts.pages?.isInUse() === true
 
   /** Takes room for a command. With `Later`, the node may still make some. */
   admit(command: Uint8Array): "Fits" | "Later" | "Full" {
@@ -151,7 +155,7 @@ export class DiskKeeper implements DiskAccess {
     Effect.map(this.#parts.space, (space) => {
       if (space === undefined) return this.#plan
       this.#space = space
-      this.#latestBytes = this.#parts.latestBytes()
+      this.#latestBytes = this.#parts.latestBytes() + (this.#parts.pages?.spareBytes() ?? 0)
       this.#plan = DiskPlan.make(space, this.footprint(), this.#latestBytes)
       this.#leftBytes = this.#plan.roomBytes - copies * this.#parts.waitingBytes()
       return this.#plan
@@ -178,7 +182,7 @@ export class DiskKeeper implements DiskAccess {
 
   #maySnapshot({ freeBytes }: Space, { gainBytes, marginBytes }: DiskPlan.Plan): boolean {
     if (gainBytes === 0 && !this.#mayHaveShrunk(marginBytes)) return false
-    if (gainBytes > 0 && freeBytes > this.footprint().snapshotBytes) return true
+    if (gainBytes > 0 && freeBytes > DiskPlan.writtenBytesOf(this.footprint())) return true
     if (this.#parts.now() < this.#doubtedAtMs + doubtfulMs) return false
     this.#doubtedAtMs = this.#parts.now()
     return true

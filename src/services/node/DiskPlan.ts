@@ -33,24 +33,29 @@ export const keptBytesOf = (space: Space, snapshotBytes: number): number =>
 
 export const add = (a: Footprint, b: Footprint): Footprint => ({
   snapshotBytes: a.snapshotBytes + b.snapshotBytes,
+  sharedBytes: (a.sharedBytes ?? 0) + (b.sharedBytes ?? 0),
   reserveBytes: a.reserveBytes + b.reserveBytes,
   looseBytes: a.looseBytes + b.looseBytes,
   isChanging: a.isChanging || b.isChanging,
   isSettling: a.isSettling === true || b.isSettling === true
 })
 
-/** `latestBytes` is the size of the snapshot on the disk. */
+/** Returns the new room that the next snapshot takes. */
+export const writtenBytesOf = ({ sharedBytes = 0, snapshotBytes }: Footprint): number => snapshotBytes - sharedBytes
+
+/** `latestBytes` is the room that the snapshot takes on the disk. */
 export const make = (space: Space, footprint: Footprint, latestBytes: number): Plan => {
   const { freeBytes, hasNextSegment, oldLogBytes, segmentBytes } = space
   const { snapshotBytes } = footprint
+  const writtenBytes = writtenBytesOf(footprint)
   const marginBytes = Math.min(Math.max(segmentBytes, marginBytesMin), marginBytesMax)
   // The tail keeps the whole segment in which it begins.
   const trimmedBytes = Math.max(0, oldLogBytes - keptBytesOf(space, latestBytes) - segmentBytes)
   const freedBytes = latestBytes + trimmedBytes - snapshotBytes
   // If the next snapshot takes more than it frees, the one after it must still fit.
-  const heldBytes = snapshotBytes + Math.max(0, -freedBytes) + (hasNextSegment ? 0 : segmentBytes) + marginBytes
+  const heldBytes = writtenBytes + Math.max(0, -freedBytes) + (hasNextSegment ? 0 : segmentBytes) + marginBytes
   const reserveBytes = footprint.reserveBytes + segmentBytes + marginBytes
-  const isWorthIt = freedBytes >= Math.max(marginBytes / 4, Math.min(snapshotBytes / 16, reserveBytes / 4))
+  const isWorthIt = freedBytes >= Math.max(marginBytes / 4, Math.min(writtenBytes / 16, reserveBytes / 4))
   const roomBytes = freeBytes - heldBytes - reserveBytes
   return { heldBytes, reserveBytes, roomBytes, marginBytes, gainBytes: isWorthIt ? freedBytes : 0 }
 }

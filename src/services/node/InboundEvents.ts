@@ -23,6 +23,7 @@ export const delivery = (
   const { from, message } = event
   if (message._tag === "AppendEntries") progress.heard(message, state().term)
   if (message._tag === "InstallSnapshotResponse") comparisons.receive(from, message)
+  if (message._tag === "InstallSnapshotResponse") receiver.onNote(from, message)
   if (message._tag === "InstallSnapshot") receiver.onRequest(from, message)
   else if (message._tag === "InstallSnapshotResponse") sender.onResponse(from, message)
   else offer({ _tag: "Received", from, message })

@@ -17,10 +17,13 @@ import { isBelievable } from "../../domain/Step.ts"
 import type { Counts } from "../Measures.ts"
 import type { Receiving } from "../status/NodeStatus.ts"
 import type { SnapshotWriter, Storage, StorageError } from "../Storage.ts"
-import type { InstallSnapshot, InstallSnapshotResult, Transport } from "../Transport.ts"
+import type { InstallSnapshot, InstallSnapshotResult, PeerMessage, Transport } from "../Transport.ts"
+import * as PageQuestions from "./PageQuestions.ts"
 
 export interface SnapshotReceiver {
   readonly onRequest: (from: NodeId, request: InstallSnapshot) => void
+  /** Ignores all messages but a leader's questions about pages. */
+  readonly onNote: (from: NodeId, message: PeerMessage) => void
   readonly receiving: () => Receiving | undefined
   readonly run: Effect.Effect<never, StorageError>
 }
@@ -142,14 +145,20 @@ class IncomingSnapshot {
       this.#completed = whole.key
       this.#parts.counts.snapshotsReceived++
       yield* Effect.annotateLogs(Effect.logInfo("received a snapshot"), fields)
-      this.#parts.offer({ _tag: "SnapshotReceived", from, term, snapshot })
+      const sizeBytes = whole.writer.sizeBytes?.() ?? snapshot.sizeBytes
+      this.#parts.offer({ _tag: "SnapshotReceived", from, term, snapshot: { ...snapshot, sizeBytes } })
       return "Received" as const
     })
   }
 }
 
+interface Request {
+  readonly from: NodeId
+  readonly request: InstallSnapshot | PageQuestions.Question
+}
+
 export const make = Effect.fnUntraced(function*(parts: Parts) {
-  const requests = yield* Queue.dropping<{ readonly from: NodeId; readonly request: InstallSnapshot }>(waitingMax)
+  const requests = yield* Queue.dropping<Request>(waitingMax)
   let incoming: IncomingSnapshot | undefined
 
   const respond = Effect.fnUntraced(function*(into: IncomingSnapshot) {
@@ -161,6 +170,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     // The sender has stopped, so free the partial file and its descriptor.
     if (next === undefined) return yield* into.drop
     const { from, request } = next
+    if ("keys" in request) return yield* parts.transport.send(from, yield* PageQuestions.answer(parts.storage, request))
     const result = yield* into.take(from, request).pipe(
       Effect.catchIf((error) => error.reason === "DiskFull", (error) => into.giveUp(error))
     )
@@ -174,6 +184,10 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
       if (!isBelievable(parts.state(), request.term)) return
       parts.offer({ _tag: "SnapshotPieceReceived", from, term: request.term })
       Queue.offerUnsafe(requests, { from, request })
+    },
+    onNote: (from, message) => {
+      const request = PageQuestions.questions.decode(message)
+      if (request !== undefined) Queue.offerUnsafe(requests, { from, request })
     },
     receiving: () => incoming?.partial?.receiving,
     run: Effect.scoped(Effect.flatMap(Effect.scope, (around) => {

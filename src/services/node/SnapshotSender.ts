@@ -20,11 +20,14 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { hasDiverged, type NodeState } from "../../domain/NodeState.ts"
 import type { Settings } from "../../domain/Settings.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
+import { bound } from "../BoundService.ts"
 import type { Counts } from "../Measures.ts"
 import { monotonicMs } from "../MonotonicClock.ts"
+import * as SharedPages from "../SharedPages.ts"
 import type { Sending } from "../status/NodeStatus.ts"
 import type { SnapshotReader, Storage, StorageError } from "../Storage.ts"
-import type { InstallSnapshotResponse, Transport } from "../Transport.ts"
+import type { InstallSnapshotResponse, InstallSnapshotResult, Transport } from "../Transport.ts"
+import * as PageQuestions from "./PageQuestions.ts"
 import { silentTimeouts } from "./SnapshotReceiver.ts"
 import { SnapshotWindow } from "./SnapshotWindow.ts"
 
@@ -74,13 +77,31 @@ const pieceBytesOf = ({ electionTimeoutMsMax, snapshotBytesPerSecondMax, snapsho
   return Math.min(snapshotChunkBytes, Math.ceil(snapshotBytesPerSecondMax * pauseMsMax / 1000))
 }
 
+/** The bytes of one transfer. A difference lacks the pages that the follower has. */
+interface File extends Pick<SnapshotReader, "snapshot" | "read"> {
+  readonly isDifference: boolean
+}
+
+/** `result` is the follower's answer, or `undefined` after a silence. */
+const isWorthBeginningAgain = (
+  state: NodeState,
+  { isDifference, snapshot }: File,
+  { acknowledged }: SnapshotWindow,
+  result: InstallSnapshotResult | undefined
+): boolean => {
+  const hasNothing = result?._tag === "Expects" && result.offset === 0
+  // A follower that has dropped the transfer has kept its pages, and new questions find them.
+  if (hasNothing && isDifference && acknowledged > 0) return true
+  return (hasNothing || result === undefined) && isOutdated(state, snapshot.last.index)
+}
+
 const nothing: Uint8Array = new Uint8Array(0)
 
 /**
  * Sends one file to one follower, in one term. Ends when the follower has all of it, when the file
  * is damaged, or when the core wants something else.
  */
-const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, reader: SnapshotReader) {
+const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, reader: File) {
   const { state, transport } = parts
   const { settings, term } = state()
   const { snapshotBytesPerSecondMax } = settings
@@ -138,8 +159,7 @@ const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, r
     }
     const result = yield* answerBy(maySend ? pausedUntilMs : silentAtMs)
     if (result === undefined && maySend) continue
-    const isAtStart = result === undefined || (result._tag === "Expects" && result.offset === 0)
-    if (isAtStart && isOutdated(state(), last.index)) return "Outdated"
+    if (isWorthBeginningAgain(state(), reader, window, result)) return "Outdated"
     if (result === undefined) {
       window.silent()
       hasAsked = false
@@ -168,16 +188,34 @@ const onDamaged = Effect.fnUntraced(function*(parts: Parts, { to }: Transfer, re
   if (!isWhole) yield* parts.renew
 })
 
+/** Leaves out the pages that the follower has. Returns `undefined` if it doesn't answer. */
+const chooseFile = Effect.fnUntraced(
+  function*({ state, transport }: Parts, transfer: Transfer, reader: SnapshotReader) {
+    const { answers: responses, to } = transfer
+    const { snapshot } = reader
+    transfer.sending = { to, index: snapshot.last.index, offset: 0, sizeBytes: snapshot.sizeBytes }
+    const asking = { transport, state, to, responses, pieceBytes: pieceBytesOf(state().settings) }
+    const list = SharedPages.listOf(reader.read)
+    const has = list === undefined ? "Never" : yield* PageQuestions.askAll(asking, list, snapshot.last.index)
+    if (has === undefined) return undefined
+    if (list === undefined || has === "Never") return { ...bound(reader), isDifference: false } satisfies File
+    const { read, sizeBytes } = list.without(has)
+    return { snapshot: { ...snapshot, sizeBytes }, read, isDifference: true } satisfies File
+  }
+)
+
 /** Sends the latest file once, starting where the follower is. */
 const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer) {
   // The follower would get the wrong state, which could then outvote the right one.
   if (hasDiverged(parts.state())) return "Missing"
   const reader = yield* parts.storage.openSnapshot
   if (reader === undefined) return "Missing"
-  const { last, sizeBytes } = reader.snapshot
+  const file = yield* chooseFile(parts, transfer, reader)
+  if (file === undefined) return "Outdated"
+  const { last, sizeBytes } = file.snapshot
   const fields = { node: parts.state().id, peer: transfer.to, index: last.index, bytes: sizeBytes }
   yield* Effect.annotateLogs(Effect.logInfo("sends a snapshot to a follower"), fields)
-  const outcome = yield* sendFile(parts, transfer, reader).pipe(
+  const outcome = yield* sendFile(parts, transfer, file).pipe(
     // A file that cannot be read counts as damaged, like one with a wrong checksum.
     Effect.catchIf((error) => error.reason === "Corrupt", () => Effect.succeed("Damaged" as const))
   )

@@ -39,10 +39,10 @@ const damaged = Effect.gen(function*() {
     database.migrate("create table files (bytes); insert into files values (zeroblob(1000000)), (zeroblob(1000000))")
   )
   yield* Effect.provide(Effect.andThen(filling, Effect.flatMap(RaftNode, (node) => node.takeSnapshot)), server)
-  const path = join(directory, Fs.readdirSync(directory).findLast((name) => name.endsWith(".snapshot")) ?? "")
+  const path = join(directory, "pages")
   const bytes = Fs.readFileSync(path)
-  // Each database has its changes for watches, and then as many bytes of pages.
-  const at = Math.floor(bytes.length * 3 / 8)
+  // Only the first page of a database has this text, and that of the first one is written first.
+  const at = bytes.indexOf("SQLite format 3")
   bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at)
   Fs.writeFileSync(path, bytes)
   const removeFiles = Effect.sync(() => Fs.rmSync(join(directory, "sql"), { recursive: true }))

@@ -218,13 +218,13 @@ describe("StorageFile refuses, and does not change, a directory", () => {
     Effect.gen(function*() {
       const { directory, image } = yield* stopped(5)
       const later = changed(image, nameOf(1, 6), (bytes) => {
-        bytes.writeUInt32BE(3, 8)
+        bytes.writeUInt32BE(4, 8)
         const end = 20 + bytes.readUInt32BE(16)
         bytes.writeUInt32BE(crc32(bytes.subarray(16, end), crc32(bytes.subarray(0, 12))), 12)
       })
       const error = yield* refused(directory, later)
       assert.strictEqual(error.reason, "Unsupported")
-      assert.include(error.message, "format version 3")
+      assert.include(error.message, "format version 4")
     }))
 
   it.live("with a snapshot of another cluster", () =>

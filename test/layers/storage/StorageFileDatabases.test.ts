@@ -11,12 +11,16 @@ import { fileIn, startShop } from "../../fixtures/databases.ts"
 import { quietly, temporaryDirectory } from "../storageDirectory.ts"
 
 describe("a directory with a database", () => {
-  it.live.each([1, 2, 3].flatMap((format) => [[format, "with"], [format, "without"]] as const))(
-    "has the rows, keys and changes of databases-$0, $1 its SQLite file",
+  it.live.each(
+    ["databases-1", "databases-2", "databases-3", "pages-1"].flatMap((format) =>
+      [[format, "with"], [format, "without"]] as const
+    )
+  )(
+    "has the rows, keys and changes of $0, $1 its SQLite file",
     ([format, having]) =>
       Effect.gen(function*() {
         const directory = yield* temporaryDirectory
-        cpSync(join(import.meta.dirname, `../../fixtures/databases-${format}`), directory, { recursive: true })
+        cpSync(join(import.meta.dirname, `../../fixtures/${format}`), directory, { recursive: true })
         if (having === "without") rmSync(fileIn(directory))
         // The first start converts a database of statements. The second takes a snapshot of pages.
         const order = (item: string) =>

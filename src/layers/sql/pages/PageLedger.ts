@@ -6,6 +6,7 @@
 import type { Buffer } from "node:buffer"
 import { isSame, type Version } from "../model/Messages.ts"
 import { checksumOf, firstPage, pageBytes, type Part, type Patch, stampAt } from "./ChangedPages.ts"
+import { PageVersions } from "./PageVersions.ts"
 import { RecentBytes } from "./RecentBytes.ts"
 import { Uint32List } from "./Uint32List.ts"
 
@@ -53,6 +54,12 @@ export class PageLedger {
   isShared = true
   staged: Staged | undefined
   recent = new RecentBytes()
+  /** This server's own notes, which are no part of the replicated state. */
+  readonly #versions = new PageVersions()
+
+  get versions(): PageVersions {
+    return this.#versions
+  }
 
   get usedBytes(): number {
     return (this.size - this.freePages) * pageBytes
@@ -107,6 +114,7 @@ export class PageLedger {
       const set = (number: number, checksum: number): void => {
         sum ^= this.checksums.get(number) ^ checksum
         this.checksums.set(number, checksum)
+        this.#versions.onChanged(number)
       }
       for (let i = 0; i < (earlier?.pages.length ?? 0); i++) {
         set(earlier?.pages.get(i) ?? 0, earlier?.checksums.get(i) ?? 0)

@@ -13,6 +13,7 @@ const footprintOf = ({ pages: { copy, history, ledger }, statements }: Replica, 
   const stagedBytes = staged?.changes.reduce((sum, { length }) => sum + length, staged.pages.length * pageBytes) ?? 0
   return {
     snapshotBytes: fileBytes + history.bytes + Math.min(recent.end, distanceMax) + stagedBytes,
+    sharedBytes: statements === undefined ? ledger.versions.sharedPages(size) * pageBytes : 0,
     reserveBytes: reserveOf(usedBytes, fileBytes),
     // The history is in its file, and the node holds room for it in two snapshots.
     looseBytes: 3 * history.excessOver(historyBytes) + (copy?.file.walBytes ?? 0),

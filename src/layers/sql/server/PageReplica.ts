@@ -233,8 +233,9 @@ export class PageReplica {
     if (own.index !== stamp.index || own.sum !== stamp.sum) this.#lose(copy, foreign)
   }
 
-  #requestSnapshot(): void {
-    this.#parts.fork(Effect.flatMap(Deferred.await(this.#parts.node), ({ requestSnapshot }) => requestSnapshot))
+  #requestSnapshot(isWanted: (node: NodeAccess) => boolean = () => true): void {
+    const { fork, node } = this.#parts
+    fork(Effect.flatMap(Deferred.await(node), (access) => isWanted(access) ? access.requestSnapshot : Effect.void))
   }
 
   /** The size of the log doesn't limit the rows that a start has to unpack, so this does. */
@@ -254,6 +255,7 @@ export class PageReplica {
     this.#applied.push(index)
     this.observer?.onApplied({ term, serial })
     if (end === undefined) return received
+    if (this.ledger.versions.becomesDue()) this.#requestSnapshot(({ disk }) => disk?.sharesPages() === true)
     if (step.part.isPacked === true) this.#countUnpacked(changes)
     const isUnrecorded = end.isUnrecorded === true && end.size !== undefined
     if (isUnrecorded || changes.some(({ length }) => length === 0)) this.history.clear(keyOf(index))
@@ -315,7 +317,12 @@ export class PageReplica {
     this.#applied.splice(0, this.#applied.findLastIndex((index) => node.commandAt(index) === undefined) + 1)
     this.#unpackedAtSnapshot = this.#unpackedBytes
     const ledger = this.ledger.copy()
-    const pages = Stream.catchCause(copy.pages(view, ledger), (cause) => {
+    const names = ledger.isShared ? this.ledger.versions.capture(ledger.size, this.ledger.staged) : undefined
+    const all = Stream.onEnd(
+      SnapshotContent.pagesOf(copy.slices(view, ledger), names),
+      Effect.sync(() => names?.onSaved())
+    )
+    const pages = Stream.catchCause(all, (cause) => {
       if (!Cause.hasDies(cause)) return Stream.failCause(cause)
       const error = Object(Cause.squash(cause))
       if (error.name !== "Error") this.#lose(copy, error)
@@ -338,6 +345,7 @@ export class PageReplica {
     const { copy } = this
     const { fork, node, present } = this.#parts
     this.ledger = ledger
+    ledger.versions.beginWith(ledger.size)
     this.#applied = []
     if (copy === undefined || !this.fits(ledger, isInLog)) return this.rebuild()
     const { index } = copy.file.stamp

@@ -10,6 +10,7 @@ import { Buffer } from "node:buffer"
 import { checksumOf, pageBytes, unstamp } from "../pages/ChangedPages.ts"
 import { Damaged, PageFile, type View } from "../pages/PageFile.ts"
 import type { PageLedger } from "../pages/PageLedger.ts"
+import { slicePages } from "../pages/PageVersions.ts"
 import type { Files } from "./Files.ts"
 import { type Host, type HostError, inProcess, inThread } from "./SqliteProcess.ts"
 
@@ -20,9 +21,6 @@ const syncPauseMs = 10
 
 /** A process that stands still is ended after so long, and a further second for each MB of WAL. */
 const checkpointMsMin = 10_000
-
-/** So many pages are read together. */
-const slicePages = 64
 
 /** Yields the first number and the count of each slice of so many pages. */
 function* slices(pages: number, from: number): Generator<readonly [number, number]> {
@@ -36,6 +34,14 @@ const deleted = Effect.die(new Damaged(deletion))
 const abandoned = "a large transaction was abandoned during this snapshot; the next one will succeed"
 
 const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageBytes, (i + 1) * pageBytes)
+
+/** Some consecutive pages. The result of `read` is valid until the next slice is read. */
+export interface Slice {
+  readonly isStaged: boolean
+  /** The position among the committed slices, or the staged ones. */
+  readonly position: number
+  readonly read: Effect.Effect<Uint8Array>
+}
 
 export class ReplicaFile {
   readonly file: PageFile
@@ -186,38 +192,36 @@ export class ReplicaFile {
     })
   }
 
-  /**
-   * Returns the present pages, and then the staged ones. The caller must hold this copy. Each slice
-   * is valid until the next one is pulled.
-   */
-  pages(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Uint8Array> {
+  /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
+  slices(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Slice> {
     const room = Buffer.alloc(slicePages * pageBytes)
-    const committed = Stream.mapEffect(
-      Stream.fromIterable(slices(size, 1), { chunkSize: 1 }),
-      ([first, count]) =>
-        Effect.map(this.#readMain(first, count, room), (slice) => {
-          for (let i = 0; i < count; i++) {
-            view.readRecent(first + i, pageIn(slice, i))
-            const isRight = !isShared || checksumOf(pageIn(slice, i)) === checksums.get(first + i)
-            if (!isRight) throw new Damaged(`page ${first + i} has a wrong checksum`)
-          }
-          return slice
-        })
-    )
-    const unfinished = Stream.mapEffect(
-      Stream.fromIterable(slices(staged?.pages.length ?? 0, 0), { chunkSize: 1 }),
-      ([first, count]) => {
-        const slice = room.subarray(0, count * pageBytes)
-        view.readStaged(first, slice)
+    const readCommitted = ([first, count]: readonly [number, number]): Effect.Effect<Uint8Array> =>
+      Effect.map(this.#readMain(first, count, room), (slice) => {
         for (let i = 0; i < count; i++) {
-          if (checksumOf(pageIn(slice, i)) !== staged?.checksums.get(first + i)) return Effect.die(new Error(abandoned))
+          view.readRecent(first + i, pageIn(slice, i))
+          const isRight = !isShared || checksumOf(pageIn(slice, i)) === checksums.get(first + i)
+          if (!isRight) throw new Damaged(`page ${first + i} has a wrong checksum`)
         }
-        return Effect.as(Effect.yieldNow, slice)
+        return slice
+      })
+    const readStaged = ([first, count]: readonly [number, number]): Effect.Effect<Uint8Array> => {
+      const slice = room.subarray(0, count * pageBytes)
+      view.readStaged(first, slice)
+      for (let i = 0; i < count; i++) {
+        if (checksumOf(pageIn(slice, i)) !== staged?.checksums.get(first + i)) return Effect.die(new Error(abandoned))
       }
-    )
+      return Effect.as(Effect.yieldNow, slice)
+    }
+    const all = (isStaged: boolean, ranges: Iterable<readonly [number, number]>): Stream.Stream<Slice> =>
+      Stream.map(Stream.fromIterable(ranges, { chunkSize: 1 }), (range, position) => ({
+        isStaged,
+        position,
+        read: Effect.suspend(() => isStaged ? readStaged(range) : readCommitted(range))
+      }))
     // After a power loss, a file that is behind the snapshot would have to be rebuilt.
     const synced = Effect.suspend(() => this.file.flush() ? this.#files.sync(this.file.descriptors.wal) : Effect.void)
-    return Stream.concat(Stream.fromEffectDrain(synced), Stream.concat(committed, unfinished))
+    const both = Stream.concat(all(false, slices(size, 1)), all(true, slices(staged?.pages.length ?? 0, 0)))
+    return Stream.concat(Stream.fromEffectDrain(synced), both)
   }
 
   /** All readers of this process must be closed. */

@@ -10,13 +10,16 @@ import * as Effect from "effect/Effect"
 import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import { Reuse } from "../../../services/SharedPages.ts"
 import { toBuffer } from "../../wire/Buffers.ts"
 import { bytes, count, flag, type Format, struct, type TypeOf, union } from "../../wire/Encoding.ts"
 import { Output } from "../../wire/MessageBytes.ts"
 import { codecOf, version } from "../model/Messages.ts"
 import type { Block, ChangeHistory } from "../pages/ChangeHistory.ts"
 import { PageLedger } from "../pages/PageLedger.ts"
+import type { Captured } from "../pages/PageVersions.ts"
 import { Uint32List } from "../pages/Uint32List.ts"
+import type { Slice } from "./ReplicaFile.ts"
 
 const format = 2
 
@@ -72,7 +75,7 @@ const listsOf = ({ checksums, staged }: PageLedger): ReadonlyArray<Uint32List> =
 const numbersPerPiece = 16 << 10
 const recentPerPiece = 64 << 10
 
-function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint): Generator<Piece> {
+function* piecesOf(ledger: PageLedger): Generator<Piece> {
   const { freePages, isShared, revision, size, staged, stamp } = ledger
   yield {
     _tag: "Ledger",
@@ -96,26 +99,50 @@ function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint
   for (let at = 0; at < kept.length; at += recentPerPiece) {
     yield { _tag: "Recent", bytes: kept.subarray(at, at + recentPerPiece) }
   }
-  for (const block of blocks) {
-    const stored = block.read()
-    if (stored !== undefined) yield { _tag: "Changes", key: block.key, previous: block.previous, bytes: stored }
-  }
-  yield { _tag: "LastChange", key: last }
 }
 
-/** Takes the history as it is now. `ledger` must not change any more. */
+function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint, reuse: Reuse): Generator<Uint8Array> {
+  for (const one of piecesOf(ledger)) yield framed(one)
+  for (const block of blocks) {
+    const standIn = reuse.standIn(block)
+    const stored = standIn === undefined ? block.read() : undefined
+    if (standIn !== undefined) yield standIn
+    if (stored === undefined) continue
+    yield reuse.named(framed({ _tag: "Changes", key: block.key, previous: block.previous, bytes: stored }), {
+      name: block
+    })
+  }
+  yield framed({ _tag: "LastChange", key: last })
+}
+
+/**
+ * Returns the pieces with the pages. It reads only the slices that the storage lacks. Without
+ * `names`, it reads all of them.
+ */
+export const pagesOf = (slices: Stream.Stream<Slice>, names: Captured | undefined): Stream.Stream<Uint8Array> =>
+  Stream.mapEffect(slices, ({ isStaged, position, read }) =>
+    Effect.flatMap(Reuse, (reuse) => {
+      const name = isStaged ? names?.staged(position) : names?.committed(position)
+      const standIn = name && reuse.standIn(name.name)
+      if (standIn !== undefined) return Effect.succeed(standIn)
+      const fresh = Effect.map(read, (some) => framed({ _tag: "Pages", bytes: some }))
+      return name === undefined ? fresh : Effect.map(fresh, (one) => reuse.named(one, name))
+    }))
+
+/** Takes the history as it is now. `ledger` must not change any more. `pages` is from `pagesOf`. */
 export const write = (
   ledger: PageLedger,
   history: ChangeHistory,
   pages: Stream.Stream<Uint8Array>
 ): Stream.Stream<Uint8Array> => {
-  const state = stateOf(ledger, history.blocksAfter(-1n), history.last)
-  const all = Stream.concat(
-    Stream.fromIterable(state, { chunkSize: 4 }),
-    Stream.map(pages, (some): Piece => ({ _tag: "Pages", bytes: some }))
+  const blocks = history.blocksAfter(-1n)
+  const { last } = history
+  const state = Effect.map(
+    Reuse,
+    (reuse) => Stream.fromIterable(stateOf(ledger, blocks, last, reuse), { chunkSize: 4 })
   )
   const head = Uint8Array.of(ledger.recent.end === 0 ? format : formatWithRecent)
-  return Stream.concat(Stream.succeed(head), Stream.map(all, framed))
+  return Stream.succeed(head).pipe(Stream.concat(Stream.unwrap(state)), Stream.concat(pages))
 }
 
 const piecesIn = <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Piece, E> =>

@@ -211,6 +211,9 @@ export const sync = (fd: number, path: string) => command("sync", path, (done) =
 /** Makes written data durable, and only the metadata that is needed to read it. */
 export const syncData = (fd: number, path: string) => command("sync", path, (done) => Fs.fdatasync(fd, done))
 
+export const truncate = (path: string, length: number) =>
+  command("shorten", path, (done) => Fs.truncate(path, length, done))
+
 export const rename = (from: string, to: string) => command("rename to", to, (done) => Fs.rename(from, to, done))
 
 /** Resolves the symbolic links in `path`. Returns `undefined` if nothing exists there. */

@@ -18,7 +18,7 @@ const start = Effect.gen(function*() {
     path,
     isInThread: true,
     usage: { bytesMax: 1 << 20 },
-    node: { disk: { budget: () => budget, reclaim: Effect.void, onRefused: () => {} } },
+    node: { disk: { budget: () => budget, reclaim: Effect.void, sharesPages: () => false, onRefused: () => {} } },
     now: () => clock.currentTimeMillisUnsafe(),
     fork: yield* FiberSet.makeRuntime<never, unknown, never>()
   })

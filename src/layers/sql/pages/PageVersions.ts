@@ -1,0 +1,102 @@
+/**
+ * Knows which pages have changed since the last snapshot. It names each slice of pages, and a slice
+ * keeps its name while none of them changes. So a snapshot need not read it (`SharedPages.ts`).
+ */
+import type { PieceName } from "../../../services/SharedPages.ts"
+import { Uint32List } from "./Uint32List.ts"
+
+/** So many pages are read together, and are one piece of a snapshot. */
+export const slicePages = 64
+
+/** A smaller database takes its snapshots only when the log needs one. These pages have 128 MiB. */
+const replacedPagesMin = 32 << 10
+
+const isSet = (bits: Uint32List, page: number): boolean => (bits.get((page - 1) >>> 5) & (1 << (page - 1))) !== 0
+
+/** The names of the slices in one snapshot. */
+export interface Captured {
+  readonly committed: (slice: number) => PieceName | undefined
+  readonly staged: (slice: number) => PieceName | undefined
+  /** Call it when the storage has got all pages. */
+  readonly onSaved: () => void
+}
+
+export class PageVersions {
+  /** A bit for each page that has changed since the last capture. */
+  #changed = new Uint32List()
+  #names: ReadonlyArray<{ readonly pages: number }> = []
+  /** The pages of a transaction only grow in number, so its full slices never change. */
+  readonly #stagedNames = new WeakMap<object, Array<object>>()
+  /** The number of pages at the last capture, and in the latest snapshot. */
+  #capturedSize = 0
+  #savedSize = 0
+  /** The pages of the last capture that have changed since. */
+  #replaced = 0
+  /** The same for captures that have not become a snapshot. */
+  #replacedEarlier = 0
+  #wasDue = false
+
+  /** A replaced page keeps its room until the next snapshot, so their number is limited. */
+  get #replacedMax(): number {
+    return Math.max(Math.ceil(this.#savedSize / 5), replacedPagesMin)
+  }
+
+  /** Returns true once for each capture, when so many pages are replaced that a snapshot is due. */
+  becomesDue(): boolean {
+    if (this.#wasDue || this.#replaced < this.#replacedMax) return false
+    return this.#wasDue = true
+  }
+
+  /** Returns how many of `size` pages the next snapshot shares, if it comes when it is due. */
+  sharedPages(size: number): number {
+    const replaced = Math.max(this.#replaced + this.#replacedEarlier, this.#replacedMax)
+    return Math.max(0, Math.min(this.#savedSize, size) - replaced)
+  }
+
+  /** Notes that the latest snapshot has these pages, whose names are unknown. */
+  beginWith(size: number): void {
+    this.#capturedSize = this.#savedSize = size
+  }
+
+  onChanged(page: number): void {
+    if (isSet(this.#changed, page)) return
+    this.#changed.set((page - 1) >>> 5, this.#changed.get((page - 1) >>> 5) | (1 << (page - 1)))
+    if (page <= this.#capturedSize) this.#replaced++
+  }
+
+  #nameOfStaged(transaction: object, slice: number): PieceName {
+    const names = this.#stagedNames.get(transaction) ?? []
+    this.#stagedNames.set(transaction, names)
+    return { name: names[slice] ??= {} }
+  }
+
+  /** `size` is the number of pages, and `staged` the unfinished transaction. */
+  capture(size: number, staged: { readonly pages: Uint32List } | undefined): Captured {
+    const changed = this.#changed
+    const earlier = this.#names
+    const names = this.#names = Array.from({ length: Math.ceil(size / slicePages) }, (_, slice) => {
+      const pages = Math.min(slicePages, size - slice * slicePages)
+      const isSame = earlier[slice]?.pages === pages && changed.get(2 * slice) === 0 && changed.get(2 * slice + 1) === 0
+      return (isSame ? earlier[slice] : undefined) ?? { pages }
+    })
+    const fullSlices = Math.floor((staged?.pages.length ?? 0) / slicePages)
+    this.#changed = new Uint32List()
+    this.#capturedSize = size
+    this.#replacedEarlier += this.#replaced
+    this.#replaced = 0
+    this.#wasDue = false
+    return {
+      committed: (slice) => {
+        const name = names[slice]
+        const before = earlier[slice]
+        const isSame = (page: number): boolean => page > 0 && !isSet(changed, slice * slicePages + page)
+        return name && { name, earlier: before && { name: before, isSame } }
+      },
+      staged: (slice) => staged !== undefined && slice < fullSlices ? this.#nameOfStaged(staged, slice) : undefined,
+      onSaved: () => {
+        this.#savedSize = size
+        this.#replacedEarlier = 0
+      }
+    }
+  }
+}

@@ -1,0 +1,54 @@
+/** Cuts bytes that arrive in pieces of any size into the parts that a plan asks for. */
+import { Buffer } from "node:buffer"
+
+/** The next part. A whole one comes in one piece, which the plan gets too. */
+export interface Part<Kind> {
+  readonly kind: Kind
+  readonly bytes: number
+  readonly isWhole: boolean
+}
+
+export type Plan<Kind, Result = void> = Generator<Part<Kind>, Result, Buffer>
+
+const nothing = Buffer.alloc(0)
+
+export class Cutter<Kind> {
+  readonly #plan: Plan<Kind>
+  /** The kind of everything after the end of the plan. */
+  readonly #rest: Part<Kind>
+  #part: Part<Kind>
+  #doneBytes = 0
+  #collected: Buffer | undefined
+
+  constructor(plan: Plan<Kind>, rest: Kind) {
+    this.#plan = plan
+    this.#rest = { kind: rest, bytes: Infinity, isWhole: false }
+    this.#part = this.#after(nothing)
+  }
+
+  #after(whole: Uint8Array): Part<Kind> {
+    this.#doneBytes = 0
+    this.#collected = undefined
+    return this.#plan.next(Buffer.from(whole.buffer, whole.byteOffset, whole.length)).value ?? this.#rest
+  }
+
+  /** Yields views that are valid until the next one. A piece that is one part is yielded itself. */
+  *cut(piece: Uint8Array): Generator<readonly [Kind, Uint8Array]> {
+    for (let at = 0; at < piece.length;) {
+      const { bytes, isWhole, kind } = this.#part
+      const count = Math.min(bytes - this.#doneBytes, piece.length - at)
+      const some = count === piece.length ? piece : piece.subarray(at, at + count)
+      if (isWhole && count < bytes) (this.#collected ??= Buffer.allocUnsafe(bytes)).set(some, this.#doneBytes)
+      at += count
+      this.#doneBytes += count
+      const ready = this.#collected ?? some
+      if (!isWhole || this.#doneBytes === bytes) yield [kind, ready]
+      if (this.#doneBytes === bytes) this.#part = this.#after(ready)
+    }
+  }
+
+  /** Returns the bytes of a whole part that has not ended. */
+  get unfinished(): Uint8Array {
+    return this.#collected?.subarray(0, this.#doneBytes) ?? nothing
+  }
+}

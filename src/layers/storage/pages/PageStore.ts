@@ -1,0 +1,160 @@
+/**
+ * The file `pages`, in which all snapshots of a directory keep the pages of databases. It has slots
+ * of 4096 bytes and nothing else; the snapshots have their keys.
+ *
+ * A slot is written only while no snapshot needs it, and synced before the next snapshot gets its
+ * name. So a crash can't hurt the latest snapshot.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
+import { Buffer } from "node:buffer"
+import { constants } from "node:fs"
+import * as Path from "node:path"
+import { crc32 } from "node:zlib"
+import type { StorageError } from "../../../services/Storage.ts"
+import { checkedBytesPerSecond, unsyncedBytesMax } from "../Limits.ts"
+import * as File from "../wal/File.ts"
+import { pageBytes, Slots } from "./Slots.ts"
+
+export const fileName = "pages"
+
+/** So many pages are handled between two system calls, which takes about a millisecond. */
+export const slicePages = 64
+
+/** Reading so many slots in vain costs less than another system call. */
+const gapMax = 4
+
+export const pageIn = <B extends Uint8Array>(pages: B, i: number): B =>
+  pages.subarray(i * pageBytes, (i + 1) * pageBytes) as B
+
+/** Divides slots into groups that one system call can cover, each in ascending order. */
+const neighbours = (slots: Iterable<number>, gap: number): ReadonlyArray<ReadonlyArray<number>> => {
+  const groups: Array<Array<number>> = []
+  for (const slot of [...new Set(slots)].toSorted((a, b) => a - b)) {
+    const group = groups.at(-1)
+    if (group !== undefined && slot <= (group.at(-1) ?? 0) + 1 + gap) group.push(slot)
+    else groups.push([slot])
+  }
+  return groups
+}
+
+export class PageStore {
+  readonly path: string
+  readonly slots = new Slots()
+  /** The length of the file in slots, once it was opened for writing or measured. */
+  fileSlots = 0
+  #unsynced: Array<number> = []
+  /** Keeps `truncate` from cutting off a write. */
+  readonly #writing = Semaphore.makeUnsafe(1)
+
+  constructor(directory: string) {
+    this.path = Path.join(directory, fileName)
+  }
+
+  #open(flags: string | number): Effect.Effect<number, StorageError, Scope.Scope> {
+    return Effect.acquireRelease(File.open(this.path, flags), File.close)
+  }
+
+  readonly openToRead: Effect.Effect<number, StorageError, Scope.Scope> = Effect.suspend(() => this.#open("r"))
+
+  /** Creates the file if necessary. The pages beyond its end count as damaged from then on. */
+  readonly openToWrite: Effect.Effect<number, StorageError, Scope.Scope> = Effect.gen({ self: this }, function*() {
+    const fd = yield* this.#open(constants.O_RDWR | constants.O_CREAT)
+    yield* this.#writing.withPermit(Effect.map(File.fileSize(fd, this.path), (bytes) => {
+      this.fileSlots = Math.floor(bytes / pageBytes)
+      for (let slot = this.fileSlots, { end } = this.slots; slot < end; slot++) this.slots.judge(slot, false)
+    }))
+    if (this.fileSlots === 0) yield* File.syncDirectory(Path.dirname(this.path))
+    return fd
+  })
+
+  /** Returns the content of each slot. It is short if the file ends, or the disk can't read it. */
+  readonly readUnverified = Effect.fnUntraced(function*(this: PageStore, fd: number, slots: Iterable<number>) {
+    const pages = new Map<number, Buffer>()
+    for (const group of neighbours(slots, gapMax)) {
+      const first = group[0] ?? 0
+      const room = Buffer.allocUnsafeSlow(((group.at(-1) ?? 0) + 1 - first) * pageBytes)
+      const reading = File.readInto(fd, this.path, room, first * pageBytes)
+      const bytes = yield* Effect.orElseSucceed(reading, () => Buffer.alloc(0))
+      for (const slot of group) pages.set(slot, pageIn(bytes, slot - first))
+    }
+    return pages
+  })
+
+  /** Returns the intact pages in these slots, and notes the others as damaged. */
+  read(fd: number, slots: ReadonlyArray<number>): Effect.Effect<ReadonlyMap<number, Buffer>> {
+    const verify = (pages: Map<number, Buffer>): ReadonlyMap<number, Buffer> => {
+      for (const [slot, page] of pages) {
+        const isIntact = page.length === pageBytes && crc32(page) === this.slots.crcOf(slot)
+        this.slots.judge(slot, isIntact)
+        if (!isIntact) pages.delete(slot)
+      }
+      return pages
+    }
+    const hold = (): ReadonlyArray<number> => {
+      const filled = slots.filter((slot) => this.slots.stateOf(slot) !== "Empty")
+      for (const slot of filled) this.slots.hold(slot)
+      return filled
+    }
+    return Effect.acquireUseRelease(
+      Effect.sync(hold),
+      (held) => Effect.map(this.readUnverified(fd, held), verify),
+      (held) => Effect.sync(() => held.forEach((slot) => this.slots.release(slot)))
+    )
+  }
+
+  /** Reads those of the slots that this process has not seen yet, so that their state is known. */
+  verify(fd: number, slots: ReadonlyArray<number>): Effect.Effect<unknown> {
+    return Effect.suspend(() => this.read(fd, slots.filter((slot) => this.slots.stateOf(slot) === "Unverified")))
+  }
+
+  /** Writes pages into the empty slots that the caller holds. */
+  readonly write = Effect.fnUntraced(function*(
+    this: PageStore,
+    fd: number,
+    pages: ReadonlyMap<number, { readonly page: Uint8Array; readonly key: Buffer }>
+  ) {
+    for (const group of neighbours(pages.keys(), 0)) {
+      const bytes = Buffer.concat(group.flatMap((slot) => pages.get(slot)?.page ?? []))
+      yield* this.#writing.withPermit(Effect.suspend(() => {
+        // A write that fails may have made the file longer too.
+        this.fileSlots = Math.max(this.fileSlots, (group.at(-1) ?? 0) + 1)
+        return File.write(fd, this.path, bytes, (group[0] ?? 0) * pageBytes)
+      }))
+    }
+    for (const [slot, { key }] of pages) {
+      this.slots.fill(slot, key, "Verified")
+      this.#unsynced.push(slot)
+    }
+    if (this.#unsynced.length * pageBytes >= unsyncedBytesMax) yield* this.sync(fd)
+  })
+
+  /** After a failed sync the system may show pages that the disk lacks, so none is trusted. */
+  sync(fd: number): Effect.Effect<void, StorageError> {
+    return Effect.uninterruptible(Effect.suspend(() => {
+      const written = this.#unsynced.splice(0)
+      const distrust = (): void => [...written, ...this.#unsynced].forEach((slot) => this.slots.judge(slot, false))
+      return Effect.tapError(File.syncData(fd, this.path), () => Effect.sync(distrust))
+    }))
+  }
+
+  /** Gives the free slots at the end back to the disk. A failure only wastes room. */
+  readonly truncate: Effect.Effect<void> = this.#writing.withPermit(Effect.suspend(() => {
+    const end = this.fileSlots === 0 ? 0 : this.slots.end
+    if (end >= this.fileSlots) return Effect.void
+    this.fileSlots = end
+    return Effect.ignore(File.truncate(this.path, end * pageBytes))
+  }))
+
+  /** Reads all pages in use, and notes the damaged ones. */
+  readonly check = Effect.fnUntraced(function*(this: PageStore, isSlow: boolean) {
+    const { end } = this.slots
+    if (end === 0) return
+    const fd = yield* this.openToRead
+    for (let first = 0; first < end; first += slicePages) {
+      yield* this.read(fd, Array.from({ length: slicePages }, (_, i) => first + i))
+      if (isSlow) yield* Effect.sleep(1000 * slicePages * pageBytes / checkedBytesPerSecond)
+    }
+  }, Effect.scoped)
+}

@@ -1,0 +1,110 @@
+/**
+ * A run is a piece of a snapshot that is stored as pages. Zeros before its first byte fill the
+ * first page, because the pages of a database are at the end of their piece.
+ */
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import { crc32 } from "node:zlib"
+import { joining } from "../../wire/Crc32.ts"
+import { pageIn, type PageStore, slicePages } from "./PageStore.ts"
+import { keyOf, pageBytes, type Slots } from "./Slots.ts"
+
+export const pagesFor = (bytes: number): number => Math.ceil(bytes / pageBytes)
+
+/** A longer piece stays in the snapshot's own file, so that no run takes much memory. */
+export const runBytesMax = 16 << 20
+
+const joinPage = joining(pageBytes)
+
+export class Run {
+  readonly #table: Slots
+  readonly bytes: number
+  /** The slot of each page. The run holds them until its last user has released it. */
+  readonly slots: Array<number> = []
+  #users = 1
+  #crc: number | undefined
+
+  constructor(table: Slots, bytes: number) {
+    this.#table = table
+    this.bytes = bytes
+  }
+
+  /** The number of zeros before the first byte. */
+  get padding(): number {
+    return pagesFor(this.bytes) * pageBytes - this.bytes
+  }
+
+  /** The CRC of the bytes. */
+  get crc(): number {
+    return this.#crc ??= joining(this.bytes)(
+      crc32(new Uint8Array(this.padding)),
+      this.slots.reduce((crc, slot) => joinPage(crc, this.#table.crcOf(slot)), 0)
+    )
+  }
+
+  get isStored(): boolean {
+    return this.#users > 0
+  }
+
+  add(slot: number): void {
+    this.#table.hold(slot)
+    this.slots.push(slot)
+  }
+
+  hold(): void {
+    this.#users++
+  }
+
+  release(): void {
+    if (--this.#users === 0) { for (const slot of this.slots) this.#table.release(slot) }
+  }
+}
+
+export interface Filling {
+  readonly store: PageStore
+  readonly fd: number
+  /** Pages in this slot or a higher one are written again, to a lower one. */
+  readonly limit: number
+  /** Returns the slot in which a page was before, if it hasn't changed. That saves its SHA-256. */
+  readonly earlierSlot?: ((page: number) => number | undefined) | undefined
+}
+
+const findSlot = ({ earlierSlot, limit, store: { slots } }: Filling, page: Uint8Array, position: number) => {
+  const crc = crc32(page)
+  const earlier = earlierSlot?.(position)
+  const isUsable = earlier !== undefined && earlier < limit && !slots.damaged.has(earlier)
+  const key = isUsable && slots.crcOf(earlier) === crc ? Buffer.from(slots.keyOf(earlier)) : keyOf(page, crc)
+  return { page, key, slot: slots.find(key, limit) }
+}
+
+const fillSlice = Effect.fnUntraced(function*(run: Run, pages: ReadonlyArray<Uint8Array>, filling: Filling) {
+  const { fd, limit, store } = filling
+  const found = pages.map((page, i) => findSlot(filling, page, run.slots.length + i))
+  yield* store.verify(fd, found.flatMap(({ slot }) => slot ?? []))
+  const fresh = new Map<number, { readonly page: Uint8Array; readonly key: Buffer }>()
+  for (const { key, page } of found) {
+    // The slot may have turned out damaged, or may have been freed meanwhile.
+    const known = store.slots.find(key, limit)
+    if (known !== undefined && store.slots.stateOf(known) === "Verified") run.add(known)
+    else {
+      const slot = store.slots.allocate()
+      run.slots.push(slot)
+      fresh.set(slot, { page, key })
+    }
+  }
+  yield* fresh.size === 0 ? Effect.yieldNow : store.write(fd, fresh)
+})
+
+/** Gives an empty run its pages, and writes those that the store lacks. */
+export const fill = Effect.fnUntraced(function*(run: Run, bytes: Uint8Array, filling: Filling) {
+  const leading = pageBytes - run.padding
+  const whole = bytes.subarray(leading)
+  const pages = Array.from(
+    { length: pagesFor(run.bytes) },
+    (_, i) => i > 0 ? pageIn(whole, i - 1) : Buffer.concat([new Uint8Array(run.padding), bytes.subarray(0, leading)])
+  )
+  // One more, so that the usual piece of a database is one slice.
+  for (let first = 0; first < pages.length; first += slicePages + 1) {
+    yield* fillSlice(run, pages.slice(first, first + slicePages + 1), filling)
+  }
+})

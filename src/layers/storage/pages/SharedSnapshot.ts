@@ -1,0 +1,164 @@
+/**
+ * A snapshot whose runs are in the file `pages`. Its own file has version 3 of `SnapshotFormat.ts`,
+ * and only exists on a server's disk. Readers get the snapshot as it was saved.
+ *
+ * ```
+ * file  = plain · table · trailer                                                      (big-endian)
+ * plain = the snapshot without its runs, and with version 3 in its head
+ * table = the first 16 bytes of the snapshot · run… · length of plain u48
+ * run   = its position in plain u48 · length u32 · (slot u32 · key)…       `Run.ts`, `Slots.ts`
+ * ```
+ */
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import { type Encoded, keyBytes } from "../../../services/SharedPages.ts"
+import { StorageError } from "../../../services/Storage.ts"
+import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
+import type { Read } from "../SnapshotBlocks.ts"
+import type { PageStore } from "./PageStore.ts"
+import { pagesFor, Run } from "./Run.ts"
+import { pageBytes, type Slots } from "./Slots.ts"
+
+export const openingBytes = 16
+const runHeadBytes = 10
+const entryBytes = 4 + keyBytes
+
+export interface Placed {
+  /** The number of plain bytes before the run. */
+  readonly plainAt: number
+  readonly run: Run
+}
+
+export interface Shared {
+  /** The first bytes of the snapshot, which differ from those of the file. */
+  readonly opening: Uint8Array
+  readonly plainBytes: number
+  readonly runs: ReadonlyArray<Placed>
+}
+
+export const sizeOf = ({ plainBytes, runs }: Shared): number =>
+  runs.reduce((sum, { run }) => sum + run.bytes, plainBytes)
+
+export const hold = ({ runs }: Pick<Shared, "runs">): void => runs.forEach(({ run }) => run.hold())
+
+export const release = ({ runs }: Pick<Shared, "runs">): void => runs.forEach(({ run }) => run.release())
+
+/** Yields the table in pieces. */
+export function* encodeTable({ opening, plainBytes, runs }: Shared, slots: Slots): Generator<Uint8Array> {
+  yield opening
+  for (const { plainAt, run } of runs) {
+    const bytes = Buffer.allocUnsafe(runHeadBytes + entryBytes * run.slots.length)
+    let at = bytes.writeUInt32BE(run.bytes, bytes.writeUIntBE(plainAt, 0, 6))
+    for (const slot of run.slots) {
+      bytes.set(slots.keyOf(slot), bytes.writeUInt32BE(slot, at))
+      at += entryBytes
+    }
+    yield bytes
+  }
+  const end = Buffer.alloc(6)
+  end.writeUIntBE(plainBytes, 0, 6)
+  yield end
+}
+
+/** Reads the table of a file, and enters its pages into `slots`. `read` must verify the bytes. */
+export const load = Effect.fnUntraced(function*(read: Read, fileBytes: number, slots: Slots) {
+  const end = fileBytes - SnapshotFormat.trailerBytes - 6
+  const plainBytes = Buffer.from(yield* read(end, 6)).readUIntBE(0, 6)
+  const stored = yield* read(plainBytes, end - plainBytes)
+  const table = Buffer.from(stored.buffer, stored.byteOffset, stored.length)
+  const runs: Array<Placed> = []
+  for (let at = openingBytes; at < table.length;) {
+    const run = new Run(slots, table.readUInt32BE(at + 6))
+    runs.push({ plainAt: table.readUIntBE(at, 6), run })
+    for (at += runHeadBytes; run.slots.length < pagesFor(run.bytes); at += entryBytes) {
+      const slot = table.readUInt32BE(at)
+      run.add(slot)
+      if (slots.stateOf(slot) === "Empty") slots.fill(slot, table.subarray(at + 4, at + entryBytes), "Unverified")
+    }
+  }
+  return { opening: Uint8Array.from(table.subarray(0, openingBytes)), plainBytes, runs } satisfies Shared
+})
+
+export type Bytes = Encoded<StorageError>
+
+export interface Joined extends Bytes {
+  /** Returns the end of the part that has this byte. */
+  readonly endOfPart: (offset: number) => number
+}
+
+/** Returns the parts as one sequence of bytes. Each part is only asked for bytes that it has. */
+export const joined = (parts: ReadonlyArray<Bytes>): Joined => {
+  let sizeBytes = 0
+  const ends = parts.map((part) => sizeBytes += part.sizeBytes)
+  const partAt = (offset: number): number => {
+    let low = 0
+    let high = parts.length
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if ((ends[middle] ?? 0) > offset) high = middle
+      else low = middle + 1
+    }
+    return low
+  }
+  const read = Effect.fnUntraced(function*(offset: number, length: number) {
+    const all = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, sizeBytes - offset)))
+    for (let filled = 0, i = partAt(offset); filled < all.length; i++) {
+      const at = offset + filled
+      const count = Math.min(all.length - filled, (ends[i] ?? 0) - at)
+      all.set(yield* (parts[i] as Bytes).read(at - (ends[i - 1] ?? 0), count), filled)
+      filled += count
+    }
+    return all
+  })
+  return { sizeBytes, read, endOfPart: (offset) => ends[partAt(offset)] ?? sizeBytes }
+}
+
+export const describeDamage = ({ path }: PageStore, slot: number): string =>
+  `${path} is damaged at byte ${slot * pageBytes}: the page that begins here does not match its CRC`
+
+/** An open snapshot, whose runs the reader holds. */
+export interface Source {
+  readonly path: string
+  readonly shared: Shared
+  readonly store: PageStore
+  /** The descriptor of the store's file. */
+  readonly fd: number
+  /** Reads and verifies the snapshot's own file. */
+  readonly readFile: Read
+}
+
+/** Returns the pages in these slots, without the first `padding` bytes. */
+export const pagesIn = ({ fd, path, store }: Source, slots: ReadonlyArray<number>, padding = 0): Bytes => ({
+  sizeBytes: slots.length * pageBytes - padding,
+  read: Effect.fnUntraced(function*(offset, length) {
+    const from = padding + offset
+    const wanted = slots.slice(Math.floor(from / pageBytes), pagesFor(from + length))
+    const pages = yield* store.read(fd, wanted)
+    const damaged = wanted.find((slot) => !pages.has(slot))
+    if (damaged !== undefined) {
+      const message = `${
+        describeDamage(store, damaged)
+      }. The server repairs it from its database or from the leader: try again later`
+      return yield* new StorageError({ reason: "Corrupt", path, message })
+    }
+    return Buffer.concat(wanted.flatMap((slot) => pages.get(slot) ?? [])).subarray(from % pageBytes).subarray(0, length)
+  })
+})
+
+/** Returns the plain bytes before run `i`, or after the last run. */
+export const plainBefore = ({ readFile, shared: { opening, plainBytes, runs } }: Source, i: number): Bytes => {
+  const from = runs[i - 1]?.plainAt ?? 0
+  const restored = (bytes: Uint8Array, at: number): Uint8Array =>
+    at >= openingBytes ? bytes : Buffer.concat([opening.subarray(at), bytes.subarray(openingBytes - at)], bytes.length)
+  return {
+    sizeBytes: (runs[i]?.plainAt ?? plainBytes) - from,
+    read: (offset, length) => Effect.map(readFile(from + offset, length), (bytes) => restored(bytes, from + offset))
+  }
+}
+
+/** Returns the snapshot as it was saved. */
+export const whole = (source: Source): Joined => {
+  const { runs } = source.shared
+  const parts = runs.flatMap(({ run }, i) => [plainBefore(source, i), pagesIn(source, run.slots, run.padding)])
+  return joined([...parts, plainBefore(source, runs.length)])
+}

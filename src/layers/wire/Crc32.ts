@@ -1,0 +1,28 @@
+/** Computes the CRC-32 of joined byte strings from their own CRCs, without their bytes. */
+
+/** A CRC is a polynomial modulo this one. Its highest bit stands for x⁰. */
+const modulus = 0xedb88320
+const one = 2 ** 31
+
+const multiply = (a: number, b: number): number => {
+  let product = 0
+  for (let bit = one, term = b; bit > 0; bit >>>= 1) {
+    if ((a & bit) !== 0) product ^= term
+    term = (term >>> 1) ^ ((term & 1) === 0 ? 0 : modulus)
+  }
+  return product >>> 0
+}
+
+/**
+ * Returns a function that takes the CRCs of two strings, of which the second has `length` bytes,
+ * and returns the CRC of both. Given the CRCs of the first and of both, it returns the second's.
+ */
+export const joining = (length: number): (first: number, second: number) => number => {
+  // Each further byte multiplies the first CRC by x⁸.
+  let factor = one
+  for (let left = length, square = one >>> 8; left > 0; left = Math.floor(left / 2)) {
+    if (left % 2 === 1) factor = multiply(factor, square)
+    square = multiply(square, square)
+  }
+  return (first, second) => (multiply(first, factor) ^ second) >>> 0
+}

@@ -1,0 +1,82 @@
+/**
+ * The interfaces of a storage whose snapshots share the pages of databases
+ * (`docs/decisions/0021-shared-pages.md`). The bytes of a snapshot are the same with any storage.
+ */
+import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
+
+/** A key names a page by its content, in the same way on every server. */
+export const keyBytes = 24
+
+/** Identifies one piece of a snapshot's content. The same name must always mean the same bytes. */
+export interface PieceName {
+  readonly name: object
+  /** A piece that began with mostly the same pages. Page 0 is what precedes the whole pages. */
+  readonly earlier?: { readonly name: object; readonly isSame: (page: number) => boolean } | undefined
+}
+
+/** Lets a database leave unread what the storage has from an earlier snapshot. */
+export interface Reuse {
+  /** Returns a piece without content that stands for a stored one. It must reach the storage. */
+  readonly standIn: (name: object) => Uint8Array | undefined
+  /** Returns `piece`, which the storage then knows by that name. */
+  readonly named: (piece: Uint8Array, name: PieceName) => Uint8Array
+}
+
+/** The storage provides this while it runs a content that `allowReuse` has marked. */
+export const Reuse = Context.Reference<Reuse>("titan/PageReuse", {
+  defaultValue: () => ({ standIn: () => undefined, named: (piece) => piece })
+})
+
+const reusable = new WeakSet<object>()
+
+/** Marks this very stream, so that a decorator of the storage that reads it gets all its bytes. */
+export const allowReuse = (content: Stream.Stream<Uint8Array>): Stream.Stream<Uint8Array> => {
+  reusable.add(content)
+  return content
+}
+
+export const allowsReuse = (content: Stream.Stream<Uint8Array>): boolean => reusable.has(content)
+
+export interface Encoded<E> {
+  readonly sizeBytes: number
+  readonly read: (offset: number, length: number) => Effect.Effect<Uint8Array, E>
+}
+
+/** The different pages of an open snapshot. */
+export interface PageList<E> {
+  readonly count: number
+  readonly keys: (first: number, count: number) => Uint8Array
+  /** Encodes the snapshot for `receiveSnapshot`, without the pages at which `has` is not 0. */
+  readonly without: (has: Uint8Array) => Encoded<E>
+}
+
+const lists = new WeakMap<object, () => PageList<unknown>>()
+
+/** Ties the list to `read`, so that a decorator that replaces `read` sends whole snapshots. */
+export const attachList = <E>(read: Encoded<E>["read"], list: () => PageList<E>): void => void lists.set(read, list)
+
+export const listOf = <E>(read: Encoded<E>["read"]): PageList<E> | undefined =>
+  lists.get(read)?.() as PageList<E> | undefined
+
+/** See `Storage.pages`. */
+export interface PageStorage {
+  /** The `receiveSnapshot` that takes snapshots without some pages. A decorator's may not. */
+  readonly receiveSnapshot: object
+  /**
+   * Returns a byte for each key, which is 1 if its page is here and intact. These pages stay for
+   * the transfer that `transfer` names. Returns `undefined` if the caller must ask again.
+   */
+  readonly claim: (transfer: string, keys: Uint8Array) => Effect.Effect<Uint8Array | undefined>
+  /** Returns true if the latest snapshot shares its pages. */
+  readonly isInUse: () => boolean
+  /** Verifies all pages at a low pace. */
+  readonly check: Effect.Effect<void>
+  /** Describes a damaged page of the latest snapshot, if any read has met one. */
+  readonly damage: () => string | undefined
+  /** Returns the room that `shrinkNext` would free. */
+  readonly spareBytes: () => number
+  /** Makes the next snapshot move its pages into the gaps of their file. */
+  readonly shrinkNext: () => void
+}
