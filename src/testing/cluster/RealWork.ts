@@ -51,6 +51,10 @@ const isClusterTask = (type: string): boolean => {
   return clock !== undefined && manualClocks.has(clock)
 }
 
+/** No stream claims such a timer, so its place in the code doesn't matter. */
+const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
+  ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
+
 /** A longer chain of `setImmediate` without other work is a loop that polls. */
 const immediatesMax = 100
 
@@ -164,9 +168,14 @@ export class RealWork {
   }
 
   #ofTimer(timer: RealOperations.Resource): RealOperations.Operation | undefined {
-    const { isStream, place } = RealOperations.callerOf(this.#onInit)
     const ofProgram = this.#options.claim?.()
-    const ofSource = this.servers.claim(timer) ?? (isStream ? this.#streamClaim : undefined)
+    const ofServer = this.servers.claim(timer)
+    // A stack trace takes longer than a step of a node, and `TestClock` sets a limit for each step.
+    if ((ofProgram ?? ofServer) === undefined && isLimitOfFiber(timer)) {
+      return RealOperations.ofTimer(timer, "a fiber", undefined)
+    }
+    const { isStream, place } = RealOperations.callerOf(this.#onInit)
+    const ofSource = ofServer ?? (isStream ? this.#streamClaim : undefined)
     const claim: RealOperations.Claim | undefined = ofProgram && ofSource
       ? (...given) => ofProgram(...given) || ofSource(...given)
       : ofProgram ?? ofSource
