@@ -118,6 +118,8 @@ export const make = Effect.fnUntraced(
       start,
       stop,
       takeSnapshots,
+      /** Waits until the output of a server's latest process matches. */
+      printed: (i: number, pattern: RegExp) => Effect.suspend(() => servers[i]?.printed(pattern) ?? assert.fail()),
       restart: (i: number, version: Version, signal?: NodeJS.Signals) =>
         Effect.andThen(stop(i, signal), start(i, version)),
       /** A transfer can fail on a busy machine, so it is repeated. */

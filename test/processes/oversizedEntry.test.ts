@@ -16,37 +16,52 @@ const faulty = releases.find(({ level }) => level === 4) ?? assert.fail()
 const fill = `create table users as with recursive n (i) as (select 1 union all select i + 1 from n where i < 10000)
   select 1 as active, hex(randomblob(512)) as profile from n`
 
+/**
+ * Repeats the update until a server fails to send its entry, and returns that server. On a busy
+ * machine, the leader may change, or the update may reach the time limit of statements.
+ */
+const untilDropped = <E>(
+  printed: (i: number, pattern: RegExp) => Effect.Effect<string>,
+  update: Effect.Effect<Titan.Ended, E>
+) =>
+  Effect.raceFirst(
+    Effect.raceAll([0, 1, 2].map((i) => Effect.as(printed(i, /dropped a message that is too large/), i))),
+    Effect.map(Effect.replicateEffect(update, 4), (ends) =>
+      assert.fail(`no message was dropped: ${JSON.stringify(ends)}`))
+  )
+
 describeWith(["the git history"], "a cluster with an oversized entry", () => {
   for (const protocol of ["frames", "rpc"]) {
     it.live(`replicates it over ${protocol} after an upgrade`, () =>
       Effect.gen(function*() {
         yield* build(faulty)
-        const flags = ["--database", "shop", "--peer-protocol", protocol, "--election-timeout-ms", "1000-2000"]
+        const flags = ["--database", "shop", "--peer-protocol", protocol, ...Titan.patient]
         const cluster = yield* VersionedCluster.make([faulty, faulty, faulty], flags)
         const endpoints = cluster.urls.flatMap((url) => ["--endpoint", url])
-        const run = (timeoutMs: number, ...args: ReadonlyArray<string>): Effect.Effect<unknown> =>
-          Effect.map(Titan.runHere([...args, "--timeout-ms", `${timeoutMs}`, ...endpoints]), ({ code }) => code)
+        const titan = (...args: ReadonlyArray<string>) =>
+          Titan.runHere([...args, "--timeout-ms", "30000", ...endpoints])
+        const succeed = (...args: ReadonlyArray<string>) =>
+          Effect.map(titan(...args), ({ code, stderr }) => assert.strictEqual(code, 0, stderr))
         yield* VersionedCluster.reachLevel(cluster.urls, faulty.level)
-        const leader = yield* cluster.restart(0, faulty)
-        yield* cluster.lead(0)
-        assert.strictEqual(yield* run(30_000, "sql", "shop", fill), 0)
-        yield* Effect.raceFirst(
-          Effect.andThen(run(30_000, "sql", "shop", "update users set active = 1"), Effect.never),
-          leader.printed(/dropped a message that is too large/)
-        )
+        yield* succeed("sql", "shop", fill)
+        const leader = yield* untilDropped(cluster.printed, titan("sql", "shop", "update users set active = 1"))
+        const second = (leader + 1) % 3
+        const third = (leader + 2) % 3
         // This put needs no session, so it follows the entry into the log.
-        const put = yield* Effect.promise(() => fetch(`${cluster.urls[0]}/v1/kv/behind`, { method: "PUT", body: "it" }))
+        const put = yield* Effect.promise(() =>
+          fetch(`${cluster.urls[leader]}/v1/kv/behind`, { method: "PUT", body: "it" })
+        )
         assert.include(yield* Effect.promise(() => put.text()), "OutcomeUnknown")
-        yield* Effect.forEach([1, 2, 0], (i) => cluster.stop(i, "SIGKILL"))
+        yield* Effect.forEach([second, third, leader], (i) => cluster.stop(i, "SIGKILL"))
 
         // Only the server with the entry can win an election among these two.
-        yield* Effect.all([cluster.start(0, current), cluster.start(1, current)], { concurrency: 2 })
-        assert.strictEqual(yield* run(30_000, "sql", "shop", "delete from users where rowid = 1"), 0)
-        assert.strictEqual(yield* run(30_000, "get", "behind"), 0)
+        yield* Effect.all([cluster.start(leader, current), cluster.start(second, current)], { concurrency: 2 })
+        yield* succeed("sql", "shop", "delete from users where rowid = 1")
+        yield* succeed("get", "behind")
 
         // The majority now needs a server that joins no fragments.
-        yield* Effect.all([cluster.start(2, faulty), cluster.stop(1)])
-        assert.strictEqual(yield* run(30_000, "put", "greeting", "hello"), 0)
+        yield* Effect.all([cluster.start(third, faulty), cluster.stop(second)])
+        yield* succeed("put", "greeting", "hello")
       }).pipe(Effect.scoped), 300_000)
   }
 })
