@@ -35,13 +35,16 @@ const withVite = ["test/ui/**/*.test.ts", "test/package.test.ts"]
 /** One more than two cores, because tests with servers wait for a third of their time. */
 const workers = 3
 
+/** Linux copies a worker's page tables for each child process, and huge pages make them shorter. */
+const hugePages = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" }
+
 export default defineConfig({
   ...options,
   test: {
     ...options.test,
     maxWorkers: workers,
-    env: { ...compileCache, TEST_WORKERS: String(workers) },
-    setupFiles: ["test/seedRandom.ts"],
+    env: { ...compileCache, ...hugePages, TEST_WORKERS: String(workers) },
+    setupFiles: ["test/seedRandom.ts", "test/hugePages.ts"],
     globalSetup: ["test/packed.ts"],
     sequence: { sequencer: LongestFirst },
     projects: [
