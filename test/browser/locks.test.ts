@@ -59,6 +59,6 @@ describeInBrowser("the page Locks", () => {
           assert.deepStrictEqual(problems, [])
         }).pipe(Effect.scoped)
       ),
-    180_000
+    { tags: "long/tools", timeout: 180_000 }
   )
 })

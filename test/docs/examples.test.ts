@@ -41,12 +41,14 @@ describe("examples in pages and docstrings", () => {
     assert.deepStrictEqual(TypeScriptExamples.typeErrors(), [])
   })
 
-  for (const { needs, path, title } of examples) {
+  for (const { needs, path, text, title } of examples) {
     if (needs !== "nothing") continue
     if (path.endsWith(".test.ts")) {
+      // The examples in docstrings run the same check with fewer seeds.
+      const isLong = path.startsWith("AGENTS.md") && text.includes("Simulation.check(")
       describe(
         title,
-        { tags: "slow" },
+        { tags: isLong ? "long/tutorials" : "slow" },
         () => run(path).then(() => undefined, (error: unknown) => it("loads", () => Promise.reject(error)))
       )
     } else it(`${title} runs`, () => run(path))

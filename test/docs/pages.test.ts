@@ -12,12 +12,14 @@ import * as Workshop from "./Workshop.ts"
 /** This page replaces servers of the cluster that pages share, so it runs last. */
 const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
-const tutorialsInCi = /\/(?:node|steps)\.md$/
-const longGuides = /^docs\/how-to\/(?:job-queue|lost-quorum|monitor|teams|test-in-memory|timeouts|tls|upgrade)\.md$/
+const tutorialsInCi = /\/node\.md$/
+const longGuides = /\/how-to\/(?:backup|job-queue|lost-quorum|monitor|teams|test-in-memory|timeouts|tls|upgrade)\.md$/
 
 /** These pages take longest, so CI leaves them to the long checks. */
 const isLong = ({ path }: Pages.Page) =>
-  path.startsWith("docs/tutorials/") ? !tutorialsInCi.test(path) : longGuides.test(path)
+  path.startsWith("docs/tutorials/")
+    ? !tutorialsInCi.test(path)
+    : longGuides.test(path) || path === "docs/reference/files.md"
 
 const pages = Pages.all.filter((page) => page.fences.some(Shell.isRun))
 

@@ -127,26 +127,28 @@ describe("Log", () => {
     }
   })
 
-  it("views that branch never affect each other, compacted or not (60 seeds against arrays, up to 10,000 entries)", {
-    tags: "slow"
-  }, () => {
-    for (let seed = 0; seed < 60; seed++) {
-      const below = randomBelow(seed)
-      const start = seed % 10 === 0 ? entriesOf(repeat(1, 9000)) : []
-      const views: Array<View> = [{ log: Log.append(Log.empty(origin), start), oracle: start, prev: origin }]
-      for (let i = 0; i < 40; i++) {
-        const view = views[below(views.length)]
-        if (view !== undefined) views.push(below(3) === 0 ? compacted(view, below) : branched(view, below))
+  for (const [tags, seeds] of [["slow", 15], ["long/seeds", 60]] as const) {
+    it(`views that branch never affect each other, compacted or not (${seeds} seeds, up to 10,000 entries)`, {
+      tags
+    }, () => {
+      for (let seed = 0; seed < seeds; seed++) {
+        const below = randomBelow(seed)
+        const start = seed % 10 === 0 ? entriesOf(repeat(1, 9000)) : []
+        const views: Array<View> = [{ log: Log.append(Log.empty(origin), start), oracle: start, prev: origin }]
+        for (let i = 0; i < 40; i++) {
+          const view = views[below(views.length)]
+          if (view !== undefined) views.push(below(3) === 0 ? compacted(view, below) : branched(view, below))
+        }
+        for (const { log, oracle, prev } of views) {
+          const last = prev.index + oracle.length
+          const probes = Array.from({ length: 20 }, () => prev.index + below(oracle.length + 2))
+          agree(log, oracle, [0, 1, 1024, 1025, prev.index, prev.index + 1, last, last + 1, ...probes], prev)
+        }
+        const [some] = views.slice(-1)
+        if (some !== undefined) assert.deepEqual(contents(some.log), some.oracle)
       }
-      for (const { log, oracle, prev } of views) {
-        const last = prev.index + oracle.length
-        const probes = Array.from({ length: 20 }, () => prev.index + below(oracle.length + 2))
-        agree(log, oracle, [0, 1, 1024, 1025, prev.index, prev.index + 1, last, last + 1, ...probes], prev)
-      }
-      const [some] = views.slice(-1)
-      if (some !== undefined) assert.deepEqual(contents(some.log), some.oracle)
-    }
-  })
+    })
+  }
 
   it("entriesFrom limits the number and the bytes, and returns at least one entry if there is any", () => {
     const log = Log.append(Log.empty(origin), entriesOf(repeat(1, 9)))

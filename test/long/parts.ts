@@ -85,6 +85,8 @@ export const parts: ReadonlyArray<Part> = [
     needs: ["SeaweedFS"],
     commands: tagged("long/faults")
   },
+  { name: "limits", about: "tests that reach the largest sizes and counts", commands: tagged("long/limits") },
+  { name: "cli", about: "more cases of the command line, with real processes", commands: tagged("long/cli") },
   {
     name: "growth",
     about: "all features at a low rate, while heap, buffers, handles and disk must not grow",

@@ -18,7 +18,7 @@ const bound = (name: string): Bounds => {
 const reached = (result: Result): ReadonlyArray<string> => sometimes.filter((name) => result.sometimes[name] > 0)
 
 /** `npm run test:all` searches these bounds. */
-const sample = ["elections", "crashes", "lost-snapshots", "reads", "removals-crashes"]
+const sample = ["elections", "lost-snapshots", "reads", "removals-crashes"]
 
 describe("every state within the bound", () => {
   for (const bounds of named.filter((bounds) => bounds.inTests)) {
@@ -215,7 +215,7 @@ describe("the search", () => {
     assert.deepStrictEqual(numbers(explore(tiny)), numbers(explore(tiny)))
   })
 
-  it("reaches the same with and without symmetry", { tags: "slow" }, () => {
+  it("reaches the same with and without symmetry", { tags: "long/model" }, () => {
     const two = custom({ nodes: 2, crashes: 1, messages: 3, reads: 1 })
     const lost = custom({
       nodes: 2,

@@ -79,6 +79,6 @@ describe("three servers, when two stop one after the other", () => {
           }
         }).pipe(Effect.scoped)
       ),
-    120_000
+    { tags: "long/cli", timeout: 120_000 }
   )
 })

@@ -144,7 +144,7 @@ describe("titan lock", () => {
           assert.strictEqual(series().length, 1)
         }))
       ),
-    waitMsMax
+    { tags: "long/cli", timeout: waitMsMax }
   )
 })
 

@@ -135,7 +135,7 @@ describe("three processes with TLS and tokens", () => {
         assert.deepStrictEqual([read.status, read.text], [200, "v"])
         assert.strictEqual((yield* request(`${url}/ui/cluster`)).status, 401)
       }
-    })), 120_000)
+    })), { tags: "long/faults", timeout: 120_000 })
 
   it.live(
     "serve clients and joining servers with a token of the right role, and never reveal secrets",

@@ -49,7 +49,7 @@ describe("servers with two versions of the peer protocol", () => {
       for (const server of [n1, n2]) {
         for (const words of [old, later]) yield* server.printed(new RegExp(words.replaceAll("\"", "\\\\?\"")))
       }
-    })), 60_000)
+    })), { tags: "long/upgrades", timeout: 60_000 })
 })
 
 describeWith(["the git history"], "servers that number a new cluster from the clock and from 1", () => {

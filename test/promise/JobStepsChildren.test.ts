@@ -89,7 +89,7 @@ describe("a child of a step that fails", () => {
 })
 
 describe("children that add children", () => {
-  it("have 32 levels, together with the flow that has begun them", async () => {
+  it("have 32 levels, together with the flow that has begun them", { tags: "long/limits" }, async () => {
     const { jobs, seen } = await start()
     void jobs.work((
       level,

@@ -229,8 +229,11 @@ describe("servers of three versions that crash, take snapshots and lose messages
   })
 
   for (let seed = 1; seed <= 5; seed++) {
-    it.effect(`reach the same state (seed ${seed})`, () =>
-      Effect.map(walk(seed), (executed) => assert.isAbove(executed, 1)))
+    it.effect(
+      `reach the same state (seed ${seed})`,
+      () => Effect.map(walk(seed), (executed) => assert.isAbove(executed, 1)),
+      { tags: seed <= 2 ? [] : ["long/seeds"] }
+    )
   }
 })
 

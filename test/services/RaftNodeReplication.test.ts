@@ -90,7 +90,7 @@ describe("replication", () => {
       yield* TestClock.adjust("1 second")
       yield* equalLogs(cluster)
       assert.isAbove((yield* cluster.node(away).status).lastApplied, 10_000)
-    }), { tags: "slow", timeout: 60_000 })
+    }), { tags: "long/limits", timeout: 60_000 })
 
   it.effect("a network that loses, duplicates and reorders messages loses no command", () =>
     Effect.gen(function*() {

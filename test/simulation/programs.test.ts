@@ -24,7 +24,7 @@ describe("programs on a simulated cluster", () => {
     )
   }
 
-  for (const [tags, seeds] of [["slow", seedsFrom(1, 8)], ["long/seeds", seedsFrom(9, 150)]] as const) {
+  for (const [tags, seeds] of [["slow", seedsFrom(1, 4)], ["long/seeds", seedsFrom(5, 154)]] as const) {
     it(
       `repeat no finished step and lose no message: ${seeds.length} seeds`,
       { tags, timeout: 240_000 },

@@ -110,7 +110,7 @@ describe("Simulation.check", () => {
       const { runs, totals } = yield* Simulation.check(listMachine((text) => text), texts, { seeds: 2 })
       assert.strictEqual(runs, 2)
       assert.isAbove(totals.committed, 20)
-    }), { tags: "slow" })
+    }), { tags: "long/seeds" })
 
   it.effect("also checks the reads after the last write", () =>
     Effect.gen(function*() {

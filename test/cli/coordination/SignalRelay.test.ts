@@ -91,7 +91,7 @@ describe("a program that is asked to stop", () => {
       for (const signal of signals) assert.strictEqual(yield* codeAfter(signal, "echo begun; exec sleep 60"), 0)
       const failing = "trap 'exit 5' TERM; echo begun; while :; do sleep 0.1; done"
       assert.strictEqual(yield* codeAfter("SIGTERM", failing), 5)
-    }).pipe(Effect.scoped), 120_000)
+    }).pipe(Effect.scoped), { tags: "long/cli", timeout: 120_000 })
 
   it.live("starts no more scheduled runs, and ends with those that last", () =>
     Effect.gen(function*() {
@@ -111,7 +111,7 @@ describe("a program that is asked to stop", () => {
         assert.notMatch(shown.stdout, /interrupted|running|planned/)
         assert.match(shown.stdout, /next run: none: no program has this job$/)
       }
-    }).pipe(Effect.scoped), 120_000)
+    }).pipe(Effect.scoped), { tags: "long/cli", timeout: 120_000 })
 
   it.live("ends the command for a change", () =>
     Effect.gen(function*() {

@@ -133,7 +133,7 @@ describe("titan queue work", () => {
       yield* work(script, "--ttl", "6s")
       yield* until(() => lines().includes("end"))
       assert.deepStrictEqual(lines().slice(-2), ["2", "end"])
-    }).pipe(Effect.scoped), 60_000)
+    }).pipe(Effect.scoped), { tags: "long/cli", timeout: 60_000 })
 
   it.live(
     "returns a job without counting the attempt if a signal stops both it and the command",
@@ -158,7 +158,7 @@ describe("titan queue work", () => {
         const failing = yield* work("kill -TERM $PPID; sleep 0.2; exit 1", "--finish-within", "1min")
         assert.match((yield* failing.ended).stderr, /has failed in attempt 1 of 1/)
       }).pipe(Effect.scoped),
-    60_000
+    { tags: "long/cli", timeout: 60_000 }
   )
 
   it.live(

@@ -178,7 +178,7 @@ describe("a member of a cluster of three", () => {
       const place = `http://127.0.0.1:${port + Number(leader.slice(1)) - 1}`
       assert.strictEqual(answer.headers.get("location"), `${place}/v1/kv/k`)
       assert.strictEqual((yield* foreign.titan("get", "k")).code, 3)
-    }))
+    }), { tags: "long/cli" })
 })
 
 describe("a command without a reachable server", () => {
@@ -254,15 +254,19 @@ describe("titan dev", () => {
       assert.strictEqual(leaders(stdout + stderr), before)
     }))
 
-  it.live("reports a killed server and keeps the others running; the servers stop if titan dev is killed", () =>
-    Effect.gen(function*() {
-      const { cluster, put } = yield* dev
-      const servers = yield* pids(cluster.process.pid)
-      assert.strictEqual(servers.length, 3)
-      process.kill(servers[0] ?? 0, "SIGKILL")
-      yield* cluster.printed(/n[123] was stopped by SIGKILL; the others keep running/)
-      assert.strictEqual((yield* put).code, 0)
-      cluster.process.kill("SIGKILL")
-      yield* gone(servers)
-    }))
+  it.live(
+    "reports a killed server and keeps the others running; the servers stop if titan dev is killed",
+    () =>
+      Effect.gen(function*() {
+        const { cluster, put } = yield* dev
+        const servers = yield* pids(cluster.process.pid)
+        assert.strictEqual(servers.length, 3)
+        process.kill(servers[0] ?? 0, "SIGKILL")
+        yield* cluster.printed(/n[123] was stopped by SIGKILL; the others keep running/)
+        assert.strictEqual((yield* put).code, 0)
+        cluster.process.kill("SIGKILL")
+        yield* gone(servers)
+      }),
+    { tags: "long/cli" }
+  )
 })

@@ -42,94 +42,111 @@ describe("titan serve", () => {
       assert.strictEqual(found, "v")
     }))
 
-  it.live("logs that a server with data ignores a --peer list that differs from its members", () =>
-    Effect.gen(function*() {
-      const port = yield* Titan.freePorts(2)
-      const path = yield* Titan.directory
-      const restarted = Effect.fnUntraced(function*(...ids: ReadonlyArray<string>) {
-        const peers = ids.flatMap((id, i) => ["--peer", `${id}=http://127.0.0.1:${port + i}`])
-        const server = yield* Titan.start([
-          "serve",
-          "--id",
-          "n1",
-          "--data-dir",
-          path,
-          "--log-format",
-          "logfmt",
-          ...peers
-        ])
-        yield* Titan.untilStored(server, port)
-        server.process.kill("SIGTERM")
-        const { stderr, stdout } = yield* server.ended
-        return (stdout + stderr).split("\n").filter((line) => line.includes("--peer differs from the members in force"))
-      })
-      assert.deepStrictEqual(yield* restarted("n1"), [])
-      assert.deepStrictEqual(yield* restarted("n1"), [])
-      const [line = "", ...others] = yield* restarted("n1", "n2")
-      assert.match(line, /--peer differs .* run titan member.* members=n1 .*peers="n1 n2"/)
-      assert.deepStrictEqual(others, [])
-    }))
+  it.live(
+    "logs that a server with data ignores a --peer list that differs from its members",
+    () =>
+      Effect.gen(function*() {
+        const port = yield* Titan.freePorts(2)
+        const path = yield* Titan.directory
+        const restarted = Effect.fnUntraced(function*(...ids: ReadonlyArray<string>) {
+          const peers = ids.flatMap((id, i) => ["--peer", `${id}=http://127.0.0.1:${port + i}`])
+          const server = yield* Titan.start([
+            "serve",
+            "--id",
+            "n1",
+            "--data-dir",
+            path,
+            "--log-format",
+            "logfmt",
+            ...peers
+          ])
+          yield* Titan.untilStored(server, port)
+          server.process.kill("SIGTERM")
+          const { stderr, stdout } = yield* server.ended
+          return (stdout + stderr).split("\n").filter((line) =>
+            line.includes("--peer differs from the members in force")
+          )
+        })
+        assert.deepStrictEqual(yield* restarted("n1"), [])
+        assert.deepStrictEqual(yield* restarted("n1"), [])
+        const [line = "", ...others] = yield* restarted("n1", "n2")
+        assert.match(line, /--peer differs .* run titan member.* members=n1 .*peers="n1 n2"/)
+        assert.deepStrictEqual(others, [])
+      }),
+    { tags: "long/cli" }
+  )
 
-  it.live("is not added if it has started another cluster; the error names that cluster and says how to join", () =>
-    Effect.gen(function*() {
-      const port = yield* Titan.freePorts(2)
-      const path = yield* Titan.directory
-      const url = (n: number) => `http://127.0.0.1:${port + n - 1}`
-      const serve = (n: number, ...how: ReadonlyArray<string>) =>
-        Titan.start(["serve", "--id", `n${n}`, "--data-dir", `${path}/n${n}`, ...how])
-      const n1 = yield* serve(1, "--peer", `n1=${url(1)}`)
-      const n2 = yield* serve(2, "--peer", `n2=${url(2)}`)
-      for (const one of [n1, n2]) yield* one.printed(/leads the cluster/)
-      const titan = (...args: ReadonlyArray<string>) => Titan.runHere([...args, "--endpoint", url(1)])
+  it.live(
+    "is not added if it has started another cluster; the error names that cluster and says how to join",
+    () =>
+      Effect.gen(function*() {
+        const port = yield* Titan.freePorts(2)
+        const path = yield* Titan.directory
+        const url = (n: number) => `http://127.0.0.1:${port + n - 1}`
+        const serve = (n: number, ...how: ReadonlyArray<string>) =>
+          Titan.start(["serve", "--id", `n${n}`, "--data-dir", `${path}/n${n}`, ...how])
+        const n1 = yield* serve(1, "--peer", `n1=${url(1)}`)
+        const n2 = yield* serve(2, "--peer", `n2=${url(2)}`)
+        for (const one of [n1, n2]) yield* one.printed(/leads the cluster/)
+        const titan = (...args: ReadonlyArray<string>) => Titan.runHere([...args, "--endpoint", url(1)])
 
-      const refused = yield* titan("member", "add", "n2", url(2))
-      assert.strictEqual(refused.code, 3)
-      assert.match(refused.stderr, /n2 was not added: it belongs to another cluster, [0-9a-f]{16}, with the voters n2/)
-      const advice = `stop n2, delete its data directory, and start it with --join ${
-        url(1)
-      } and only its own URL in --peer`
-      assert.include(refused.stderr, advice)
-      assert.notInclude((yield* titan("member", "list")).stdout, "n2")
+        const refused = yield* titan("member", "add", "n2", url(2))
+        assert.strictEqual(refused.code, 3)
+        assert.match(
+          refused.stderr,
+          /n2 was not added: it belongs to another cluster, [0-9a-f]{16}, with the voters n2/
+        )
+        const advice = `stop n2, delete its data directory, and start it with --join ${
+          url(1)
+        } and only its own URL in --peer`
+        assert.include(refused.stderr, advice)
+        assert.notInclude((yield* titan("member", "list")).stdout, "n2")
 
-      n2.process.kill("SIGTERM")
-      yield* n2.ended
-      rmSync(`${path}/n2`, { recursive: true })
-      yield* serve(2, "--listen", new URL(url(2)).host, "--join", url(1))
-      const added = yield* titan("member", "add", "n2", url(2), "--timeout-ms", "30000")
-      assert.deepStrictEqual([added.code, added.stderr], [0, ""])
-      assert.include(added.stdout, "n2 is a voter; 2 voters (n1 n2)")
-    }))
+        n2.process.kill("SIGTERM")
+        yield* n2.ended
+        rmSync(`${path}/n2`, { recursive: true })
+        yield* serve(2, "--listen", new URL(url(2)).host, "--join", url(1))
+        const added = yield* titan("member", "add", "n2", url(2), "--timeout-ms", "30000")
+        assert.deepStrictEqual([added.code, added.stderr], [0, ""])
+        assert.include(added.stdout, "n2 is a voter; 2 voters (n1 n2)")
+      }),
+    { tags: "long/cli" }
+  )
 
-  it.live("advises to replace a voter that returns with an empty directory and another list, and never to add it", () =>
-    Effect.gen(function*() {
-      const port = yield* Titan.freePorts(3)
-      const path = yield* Titan.directory
-      const url = (n: number) => `http://127.0.0.1:${port + n - 1}`
-      const serve = (n: number, of: number) => {
-        const peers = Array.from({ length: of }, (_, i) => ["--peer", `n${i + 1}=${url(i + 1)}`]).flat()
-        return Titan.start(["serve", "--id", `n${n}`, "--data-dir", `${path}/n${n}`, ...peers, ...timing])
-      }
-      const lost = yield* serve(1, 3)
-      yield* serve(2, 3)
-      yield* serve(3, 3)
-      const titan = (...args: ReadonlyArray<string>) =>
-        Titan.runHere([...args, "--endpoint", url(2), "--endpoint", url(3), "--timeout-ms", "30000"])
-      assert.strictEqual((yield* titan("put", "k", "v")).code, 0)
-      yield* Effect.repeat(titan("member", "list"), { until: ({ stdout }) => !stdout.includes("not yet") })
-      lost.process.kill("SIGKILL")
-      yield* lost.ended
-      rmSync(`${path}/n1`, { recursive: true })
+  it.live(
+    "advises to replace a voter that returns with an empty directory and another list, and never to add it",
+    () =>
+      Effect.gen(function*() {
+        const port = yield* Titan.freePorts(3)
+        const path = yield* Titan.directory
+        const url = (n: number) => `http://127.0.0.1:${port + n - 1}`
+        const serve = (n: number, of: number) => {
+          const peers = Array.from({ length: of }, (_, i) => ["--peer", `n${i + 1}=${url(i + 1)}`]).flat()
+          return Titan.start(["serve", "--id", `n${n}`, "--data-dir", `${path}/n${n}`, ...peers, ...timing])
+        }
+        const lost = yield* serve(1, 3)
+        yield* serve(2, 3)
+        yield* serve(3, 3)
+        const titan = (...args: ReadonlyArray<string>) =>
+          Titan.runHere([...args, "--endpoint", url(2), "--endpoint", url(3), "--timeout-ms", "30000"])
+        assert.strictEqual((yield* titan("put", "k", "v")).code, 0)
+        yield* Effect.repeat(titan("member", "list"), { until: ({ stdout }) => !stdout.includes("not yet") })
+        lost.process.kill("SIGKILL")
+        yield* lost.ended
+        rmSync(`${path}/n1`, { recursive: true })
 
-      const { code, stderr, stdout } = yield* Effect.flatMap(serve(1, 2), ({ ended }) => ended)
-      assert.strictEqual(code, 1)
-      assert.notInclude(stdout + stderr, "titan member add")
-      assert.match(stdout + stderr, /existing cluster.* has a member n1 already.* titan member replace n1 NEW=URL/)
-      const added = yield* Effect.repeat(titan("member", "add", "n1", url(1)), {
-        until: ({ stdout }) => stdout.includes("does not hear from it")
-      })
-      assert.strictEqual(added.code, 0)
-      assert.match(added.stdout, /^n1 is a voter; .*run titan member replace n1 NEW=URL$/m)
-    }))
+        const { code, stderr, stdout } = yield* Effect.flatMap(serve(1, 2), ({ ended }) => ended)
+        assert.strictEqual(code, 1)
+        assert.notInclude(stdout + stderr, "titan member add")
+        assert.match(stdout + stderr, /existing cluster.* has a member n1 already.* titan member replace n1 NEW=URL/)
+        const added = yield* Effect.repeat(titan("member", "add", "n1", url(1)), {
+          until: ({ stdout }) => stdout.includes("does not hear from it")
+        })
+        assert.strictEqual(added.code, 0)
+        assert.match(added.stdout, /^n1 is a voter; .*run titan member replace n1 NEW=URL$/m)
+      }),
+    { tags: "long/cli" }
+  )
 
   it.live("refuses a directory of a cluster with another name, and shows both names", () =>
     Effect.gen(function*() {

@@ -73,7 +73,7 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       const found = `select rowid as id from a where a match 'tee' and lang = 2
         union all select rowid from b where b match 'tea' union all select rowid from shapes`
       assert.strictEqual((yield* sql(found, "--csv")).stdout, "id\n7\n8\n9")
-    }))
+    }), { tags: "long/cli" })
 
   it.live("take a file or dump that violates a foreign key, and warn", () =>
     Effect.gen(function*() {
@@ -92,7 +92,7 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
         assert.include(stderr, "the table b has 1 reference to missing rows of a")
         assert.strictEqual(code, 0)
       }
-    }))
+    }), { tags: "long/cli" })
 
   it.live("name a wrong database instead of blaming the file", () =>
     Effect.gen(function*() {
@@ -200,7 +200,7 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       yield* sql("drop table c")
       assert.deepInclude(yield* sql("--import", local, "--overwrite"), { code: 0 })
       assert.strictEqual((yield* sql("select * from a", "--csv")).stdout, "v\n2020-01-01")
-    }))
+    }), { tags: "long/cli" })
 
   it.live("replace a file only with --overwrite, and only by a complete export", () =>
     Effect.gen(function*() {

@@ -51,25 +51,29 @@ describe("titan get and list with --consistency", () => {
       assert.strictEqual((yield* titan("get", "none", "--consistency", "stale")).code, 3)
     }))
 
-  it.live("work at every server of three for follower reads, and for stale reads from the revision just written", () =>
-    Effect.gen(function*() {
-      const port = yield* Titan.freePorts(3)
-      const path = yield* Titan.directory
-      const cluster = yield* Titan.start(["dev", "--port", String(port), "--data-dir", path, ...Titan.patient])
-      yield* cluster.printed(/Ctrl-C stops all/)
-      const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
-      const written = yield* Titan.runHere(["put", "k", "v", "--json", ...urls.flatMap((url) => ["--endpoint", url])])
-      const { revision } = JSON.parse(written.stdout) as { revision: number }
-      for (const url of urls) {
-        for (const query of ["follower", `stale&min-index=${revision}`]) {
-          const answer = yield* Effect.promise(() =>
-            fetch(`${url}/v1/kv/k?consistency=${query}`, { redirect: "manual" })
-          )
-          assert.strictEqual(answer.status, 200)
-          assert.strictEqual(yield* Effect.promise(() => answer.text()), "v")
+  it.live(
+    "work at every server of three for follower reads, and for stale reads from the revision just written",
+    () =>
+      Effect.gen(function*() {
+        const port = yield* Titan.freePorts(3)
+        const path = yield* Titan.directory
+        const cluster = yield* Titan.start(["dev", "--port", String(port), "--data-dir", path, ...Titan.patient])
+        yield* cluster.printed(/Ctrl-C stops all/)
+        const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
+        const written = yield* Titan.runHere(["put", "k", "v", "--json", ...urls.flatMap((url) => ["--endpoint", url])])
+        const { revision } = JSON.parse(written.stdout) as { revision: number }
+        for (const url of urls) {
+          for (const query of ["follower", `stale&min-index=${revision}`]) {
+            const answer = yield* Effect.promise(() =>
+              fetch(`${url}/v1/kv/k?consistency=${query}`, { redirect: "manual" })
+            )
+            assert.strictEqual(answer.status, 200)
+            assert.strictEqual(yield* Effect.promise(() => answer.text()), "v")
+          }
         }
-      }
-    }))
+      }),
+    { tags: "long/cli" }
+  )
 
   it.live("exit with 4 and name the min-index if no server applies it in time", () =>
     Effect.gen(function*() {

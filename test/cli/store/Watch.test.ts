@@ -122,6 +122,6 @@ describe("titan watch", () => {
         const rest = yield* start("--after", all[2]?.position ?? "")
         assert.deepStrictEqual(values(yield* rest.printed(/"MjA="/)).map(text), ["2", "20"])
       }).pipe(Effect.scoped),
-    60_000
+    { tags: "long/cli", timeout: 60_000 }
   )
 })

@@ -11,9 +11,9 @@ import * as CronJob from "../../../src/layers/cron/CronJob.ts"
 import { randomBelow } from "../../domain/Given.ts"
 import * as Copies from "./cronCopies.ts"
 
-const seeds = Array.from({ length: 12 }, (_, i) => i + 1)
+const runs = [{ seeds: [1, 2, 3], tags: [] }, { seeds: [4, 5, 6, 7, 8, 9, 10, 11, 12], tags: ["long/seeds"] }]
 
-describe("a job whose copies and servers crash", () => {
+describe.each(runs)("a job whose copies and servers crash", ({ seeds, tags }) => {
   it.effect.each(seeds)("starts each run once, with seed %i", (seed) =>
     Effect.gen(function*() {
       const below = randomBelow(seed)
@@ -56,5 +56,5 @@ describe("a job whose copies and servers crash", () => {
       for (const { label, status } of missing) {
         assert.deepStrictEqual([status, copies.some(({ id }) => id === label)], ["interrupted", false])
       }
-    }))
+    }), { tags })
 })

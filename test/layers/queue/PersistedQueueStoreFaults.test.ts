@@ -12,9 +12,9 @@ import * as Queue from "../../../src/layers/queue/PersistedQueueStore.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { cuttable } from "../coordination/programs.ts"
 import { warnings } from "../warnings.ts"
-import { alsoAtLevels, fill, inBackground, startCluster, startProgram } from "./QueueProcesses.ts"
+import { alsoAtLevelsTagged, fill, inBackground, startCluster, startProgram } from "./QueueProcesses.ts"
 
-const it = alsoAtLevels(2)
+const it = alsoAtLevelsTagged("long/upgrades", 2)
 
 const { whileTimePasses } = TestCluster
 

@@ -103,14 +103,18 @@ const run = Effect.fnUntraced(function*(seed: number) {
 
 describe("with random workers and crashes", () => {
   for (const seed of [1, 2, 3, 4]) {
-    it.effect(`every job is completed once or fails after its last attempt (seed ${seed})`, () =>
-      Effect.gen(function*() {
-        const { completions, failed, runs } = yield* Random.withSeed(run(seed), seed)
-        const ended = [...completions, ...failed.map(({ id }) => id)].toSorted((a, b) => Number(a) - Number(b))
-        assert.deepStrictEqual(ended, Array.from({ length: jobs }, (_, i) => String(i)))
-        assert.isTrue(completions.every((id) => runs.get(id)?.isDone))
-        assert.isTrue(failed.every(({ attempts }) => attempts === maxAttempts))
-        for (const { attempts } of runs.values()) assert.isAtMost(Math.max(...attempts), maxAttempts)
-      }))
+    it.effect(
+      `every job is completed once or fails after its last attempt (seed ${seed})`,
+      () =>
+        Effect.gen(function*() {
+          const { completions, failed, runs } = yield* Random.withSeed(run(seed), seed)
+          const ended = [...completions, ...failed.map(({ id }) => id)].toSorted((a, b) => Number(a) - Number(b))
+          assert.deepStrictEqual(ended, Array.from({ length: jobs }, (_, i) => String(i)))
+          assert.isTrue(completions.every((id) => runs.get(id)?.isDone))
+          assert.isTrue(failed.every(({ attempts }) => attempts === maxAttempts))
+          for (const { attempts } of runs.values()) assert.isAtMost(Math.max(...attempts), maxAttempts)
+        }),
+      { tags: seed === 1 ? [] : ["long/seeds"] }
+    )
   }
 })

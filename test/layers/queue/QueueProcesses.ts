@@ -101,11 +101,14 @@ const Level = Context.Reference("test/queues/Level", { defaultValue: () => level
  * Returns an `it` whose tests also run with servers of these earlier feature levels, for which the
  * client executes the rules of queues.
  */
-export const alsoAtLevels = (...levels: ReadonlyArray<number>) => ({
+export const alsoAtLevels = (...levels: ReadonlyArray<number>) => alsoAtLevelsTagged("slow", ...levels)
+
+/** Like `alsoAtLevels`, with `tags` for the tests at the earlier levels. */
+export const alsoAtLevelsTagged = (tags: string, ...levels: ReadonlyArray<number>) => ({
   effect: <E>(title: string, test: () => Effect.Effect<void, E, Scope.Scope>): void => {
     it.effect(title, test)
     for (const level of levels) {
-      it.effect(`${title} (level ${level})`, () => Effect.provideService(test(), Level, level), { tags: "slow" })
+      it.effect(`${title} (level ${level})`, () => Effect.provideService(test(), Level, level), { tags })
     }
   }
 })

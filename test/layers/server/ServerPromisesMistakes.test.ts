@@ -86,31 +86,39 @@ describe("mistakes of a first cluster", () => {
       await replicated(url(2), "a")
     }))
 
-  it.live("a list that has grown is reported, and the new servers join as their messages say", () =>
-    play(async ({ peers, start, url, warnings }) => {
-      const alone = await start(1, { peers: peers(1) })
-      await alone.put("a", "1")
-      await alone.close()
-      assert.notInclude(warnings(), "is ignored")
-      await (await start(1)).get("a")
-      assert.include(warnings(), `To add n2 and n3, start each with an empty data directory, join ${url(1)}`)
-      assert.include(await stopped(start(2)), `start it with the option join: ["${url(1)}"]`)
-      await start(2, { peers: { n2: url(2) }, join: [url(1)] })
-      await replicated(url(2), "a")
-    }))
+  it.live(
+    "a list that has grown is reported, and the new servers join as their messages say",
+    () =>
+      play(async ({ peers, start, url, warnings }) => {
+        const alone = await start(1, { peers: peers(1) })
+        await alone.put("a", "1")
+        await alone.close()
+        assert.notInclude(warnings(), "is ignored")
+        await (await start(1)).get("a")
+        assert.include(warnings(), `To add n2 and n3, start each with an empty data directory, join ${url(1)}`)
+        assert.include(await stopped(start(2)), `start it with the option join: ["${url(1)}"]`)
+        await start(2, { peers: { n2: url(2) }, join: [url(1)] })
+        await replicated(url(2), "a")
+      }),
+    { tags: "long/faults" }
+  )
 
-  it.live("new servers begin their cluster once leftover data is deleted and a typo is corrected", () =>
-    play(async ({ disk, peers, start, url }) => {
-      const leftover = await start(1, { peers: peers(1) })
-      await leftover.put("old", "1")
-      const withTypo = start(2, { peers: { ...peers(3), n3: url(4) } })
-      assert.include(await stopped(withTypo), "If n1 has only leftover data that you do not need, stop it, empty its")
-      await leftover.close()
-      rmSync(disk(1), { recursive: true })
-      const [n1] = await Promise.all([start(1), start(2), start(3)])
-      await n1.put("a", "1")
-      await replicated(url(2), "a")
-    }))
+  it.live(
+    "new servers begin their cluster once leftover data is deleted and a typo is corrected",
+    () =>
+      play(async ({ disk, peers, start, url }) => {
+        const leftover = await start(1, { peers: peers(1) })
+        await leftover.put("old", "1")
+        const withTypo = start(2, { peers: { ...peers(3), n3: url(4) } })
+        assert.include(await stopped(withTypo), "If n1 has only leftover data that you do not need, stop it, empty its")
+        await leftover.close()
+        rmSync(disk(1), { recursive: true })
+        const [n1] = await Promise.all([start(1), start(2), start(3)])
+        await n1.put("a", "1")
+        await replicated(url(2), "a")
+      }),
+    { tags: "long/faults" }
+  )
 
   it.live("a server with the data of another cluster reports that it ignores join", () =>
     play(async ({ start, url, warnings }) => {

@@ -237,7 +237,7 @@ describe("StorageFile, after a power loss", () => {
             assert.strictEqual(print({ ...recovered, latest: recovered.snapshot.last }), print(before), crash.what)
           ))
       }
-    }).pipe(quietly), 120_000)
+    }).pipe(quietly), { tags: "long/faults", timeout: 120_000 })
 
   it.live("and a second one during the repair, finds the same state", () =>
     Effect.gen(function*() {

@@ -132,7 +132,7 @@ describe("timers", () => {
     assert.deepStrictEqual(fire(1), [1])
   })
 
-  it("refuse one more than their limit, but still replace one", { tags: "slow" }, () => {
+  it("refuse one more than their limit, but still replace one", { tags: "long/limits" }, () => {
     const { timers } = timersOf(Schema.Int)
     const timer = { atMs: 1, command: 1 }
     for (let i = 0; i < timersMax; i++) timers.change({ [`t${i}`]: timer })

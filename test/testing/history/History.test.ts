@@ -328,7 +328,7 @@ describe("the model", () => {
 
   it(
     "decides 2,000 requests of 6 clients to one key, a tenth of unknown outcome, right or wrong",
-    { tags: "slow" },
+    { tags: "long/limits" },
     () => {
       const history = drawHistory(drawing(1), { requests: 2000, clients: 6, keys: 1, unknownPercent: 10, values: 0 })
       assert.deepStrictEqual(KeyValueModel.check(history, { statesMax: 20_000 }), [])

@@ -34,14 +34,16 @@ const forgetful: Workload = {
 }
 
 describe("simulated clusters with several state machines", () => {
-  it("break no property under faults", { tags: "slow" }, () => {
-    const workload = MachinesWorkload.workloadOf({ orders: totals, ledger: totals })
-    const { failure, totals: counts } = Simulation.hunt(workload, {
-      seeds: Array.from({ length: 5 }, (_, i) => i + 1)
+  for (const [tags, seeds] of [["slow", 2], ["long/seeds", 5]] as const) {
+    it(`break no property under faults: ${seeds} seeds`, { tags }, () => {
+      const workload = MachinesWorkload.workloadOf({ orders: totals, ledger: totals })
+      const { failure, totals: counts } = Simulation.hunt(workload, {
+        seeds: Array.from({ length: seeds }, (_, i) => i + 1)
+      })
+      assert.strictEqual(failure === undefined ? "" : Simulation.format(failure, { replay: "" }), "")
+      assert.isAbove(counts.done, 20 * seeds)
     })
-    assert.strictEqual(failure === undefined ? "" : Simulation.format(failure, { replay: "" }), "")
-    assert.isAbove(counts.done, 100)
-  })
+  }
 
   it("find a machine that loses its state", () => {
     const workload = MachinesWorkload.workloadOf({ orders: totals, ledger: forgetful })

@@ -70,7 +70,7 @@ describe("the memory of values", () => {
     assert.isBelow(state.values.heldBytes, 18 << 20)
   })
 
-  it("frees pages soon if the store once had many more keys", { tags: "slow" }, () => {
+  it("frees pages soon if the store once had many more keys", { tags: "long/limits" }, () => {
     const state = new State()
     const former = 400_000
     for (let n = 0; n < former; n++) put(state, `former-${n}`, "", n + 1)

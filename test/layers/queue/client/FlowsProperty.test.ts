@@ -102,6 +102,8 @@ const check = Effect.gen(function*() {
 
 describe("random flows", () => {
   for (const seed of [1, 2, 3]) {
-    it.effect(`end as the model says, and leave nothing (seed ${seed})`, () => Random.withSeed(check, seed))
+    it.effect(`end as the model says, and leave nothing (seed ${seed})`, () => Random.withSeed(check, seed), {
+      tags: seed === 1 ? [] : ["long/seeds"]
+    })
   }
 })

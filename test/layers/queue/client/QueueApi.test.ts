@@ -15,9 +15,9 @@ import { LeaderClock } from "../../../../src/layers/queue/client/LeaderClock.ts"
 import { cleanup } from "../../../../src/layers/queue/client/RetryAndRemove.ts"
 import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startQueues as start } from "../QueueProcesses.ts"
+import { alsoAtLevelsTagged, inBackground, startQueues as start } from "../QueueProcesses.ts"
 
-const it = alsoAtLevels(2)
+const it = alsoAtLevelsTagged("long/upgrades", 2)
 
 describe("the result of a job", () => {
   it.effect("returns the result of a job, and keeps it for a while", () =>

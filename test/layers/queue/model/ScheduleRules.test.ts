@@ -121,7 +121,7 @@ describe("a schedule", () => {
         setClock(86_400_000)
         assert.strictEqual(yield* waitingAfter(5000), 1)
       }),
-    { tags: "slow" }
+    { tags: "long/limits" }
   )
 
   it.effect("repeats no time after the clock was set back a little", () =>

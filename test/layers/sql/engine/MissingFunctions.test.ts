@@ -24,7 +24,11 @@ const uses = [
   ["slug", "create table lines (a, token default (random()), b as (slug(a)))"]
 ] as const
 
+/** CI runs an aggregate, an operator, and a name that SQLite doesn't have. */
+const sample: ReadonlySet<string> = new Set(["sum", "regexp", "slug"])
+
 describe.each(uses)("a schema with the program's function %s", (name, schema) => {
+  const tags = sample.has(name) ? [] : ["long/faults"]
   const additionsWith = (deterministic: boolean) =>
     UserFunctions.make({ functions: { [name]: { deterministic, call } } })
   const count = (shop: Database.Database) =>
@@ -51,7 +55,7 @@ describe.each(uses)("a schema with the program's function %s", (name, schema) =>
       const { shop } = yield* startShop(directory, additionsWith(true))
       assert.strictEqual((yield* shop.run("insert into lines (a) values (3)")).changes, 1)
       assert.strictEqual(yield* count(shop), 1)
-    }).pipe(quietly))
+    }).pipe(quietly), { tags })
 
   it.live.each(name === "like" ? ["not deterministic"] : ["gone", "not deterministic"])(
     "opens, and can be dropped, if that is %s",
@@ -63,7 +67,8 @@ describe.each(uses)("a schema with the program's function %s", (name, schema) =>
         const { message } = yield* Effect.flip(shop.run("insert into lines (a) values (3)"))
         assert.include(message.toLowerCase(), `${name}()`)
         yield* shop.run("drop table lines")
-      }).pipe(quietly)
+      }).pipe(quietly),
+    { tags }
   )
 })
 

@@ -79,7 +79,7 @@ describe("the history", () => {
       assert.deepEqual(after(history, 0), [133, range(134, 200)])
       assert.deepEqual(after(history, 198), [198, [199, 200]])
       assert.isBelow(Fs.statSync(path).size, 1.3 * historyBytesMax)
-    }), { tags: "slow" })
+    }), { tags: "long/limits" })
 
   it.effect("tells a watch that it has missed the changes of a damaged block", () =>
     Effect.gen(function*() {

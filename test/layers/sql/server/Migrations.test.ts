@@ -69,22 +69,26 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
       assert.match((await failure(other.database("shop").all("select * from nope"))).message, /no such table: nope$/)
     }))
 
-  it.live("say why a call has waited in vain, and need no leader once they are applied", () =>
-    withServers(2, async ({ start }) => {
-      {
-        await using alone = await start("n1", first, { client: { deadlineMs: 50 } })
-        const error = await failure(stepsOf(alone))
-        assert.deepInclude(error, { _tag: "DeadlineExceeded" })
-        assert.match(error.message, /the migrations of the database shop are not applied yet/)
-      }
-      {
-        await using n1 = await start("n1", first)
-        await using _ = await start("n2", first)
-        assert.strictEqual(await stepsOf(n1), "one")
-      }
-      await using alone = await start("n1", first)
-      assert.strictEqual(await stepsOf(alone, "stale"), "one")
-    }))
+  it.live(
+    "say why a call has waited in vain, and need no leader once they are applied",
+    () =>
+      withServers(2, async ({ start }) => {
+        {
+          await using alone = await start("n1", first, { client: { deadlineMs: 50 } })
+          const error = await failure(stepsOf(alone))
+          assert.deepInclude(error, { _tag: "DeadlineExceeded" })
+          assert.match(error.message, /the migrations of the database shop are not applied yet/)
+        }
+        {
+          await using n1 = await start("n1", first)
+          await using _ = await start("n2", first)
+          assert.strictEqual(await stepsOf(n1), "one")
+        }
+        await using alone = await start("n1", first)
+        assert.strictEqual(await stepsOf(alone, "stale"), "one")
+      }),
+    { tags: "long/faults" }
+  )
 
   it.live("stop at one that fails, which changes nothing and can be corrected", () =>
     withServers(1, async ({ lines, start }) => {
@@ -134,18 +138,24 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
     { tags: "long/faults" }
   )
 
-  it.live("skip an empty one, and apply it with a warning once it is filled", () =>
-    withServers(1, async ({ lines, start }) => {
-      for (const [text, steps] of [["-- fill me\n", "one three"], [step("two"), "one three two"]] as const) {
-        await using titan = await start("n1", { ...first, 2: text, 3: step("three") })
-        assert.strictEqual(await stepsOf(titan), steps)
-      }
-      assert.deepStrictEqual(
-        lines.flatMap(({ fields, level, message }) => level === "warn" && fields["migration"] === "2" ? [message] : []),
-        [
-          "skips a migration that has no statements",
-          "applied a migration after 3, although a new database would run it before that one"
-        ]
-      )
-    }))
+  it.live(
+    "skip an empty one, and apply it with a warning once it is filled",
+    () =>
+      withServers(1, async ({ lines, start }) => {
+        for (const [text, steps] of [["-- fill me\n", "one three"], [step("two"), "one three two"]] as const) {
+          await using titan = await start("n1", { ...first, 2: text, 3: step("three") })
+          assert.strictEqual(await stepsOf(titan), steps)
+        }
+        assert.deepStrictEqual(
+          lines.flatMap(({ fields, level, message }) =>
+            level === "warn" && fields["migration"] === "2" ? [message] : []
+          ),
+          [
+            "skips a migration that has no statements",
+            "applied a migration after 3, although a new database would run it before that one"
+          ]
+        )
+      }),
+    { tags: "long/faults" }
+  )
 })

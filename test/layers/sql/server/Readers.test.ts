@@ -165,7 +165,7 @@ describe("in processes", { tags: "slow" }, () => {
       assert.deepEqual(yield* read("select id from t where id in (1, 2)"), [1, 2])
       assert.deepEqual(yield* read("select id from small order by v desc"), [2, 1])
       assert.isTrue(reports.every((one) => one.pollUnsafe() === undefined))
-    }))
+    }), { tags: "long/faults" })
 
   it.live.skipIf(process.platform !== "linux")(
     "a read runs again if its process is killed",
