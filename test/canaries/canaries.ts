@@ -28,6 +28,7 @@ import { canaries as log } from "./canaries-log.ts"
 import { canaries as machines } from "./canaries-machines.ts"
 import { canaries as membership } from "./canaries-membership.ts"
 import { inModel } from "./canaries-model.ts"
+import { canaries as pages } from "./canaries-pages.ts"
 import { canaries as programs } from "./canaries-programs.ts"
 import { canaries as progress } from "./canaries-progress.ts"
 import { canaries as queues } from "./canaries-queues.ts"
@@ -107,6 +108,7 @@ const single: ReadonlyArray<Canary> = [
   ...steps,
   ...driver,
   ...snapshots,
+  ...pages,
   ...steady,
   ...store,
   ...timelines,

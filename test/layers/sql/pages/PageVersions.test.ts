@@ -1,4 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
+import { emptyPart } from "../../../../src/layers/sql/pages/ChangedPages.ts"
+import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
 import { PageVersions } from "../../../../src/layers/sql/pages/PageVersions.ts"
 import { Uint32List } from "../../../../src/layers/sql/pages/Uint32List.ts"
 
@@ -7,6 +9,30 @@ const change = (versions: PageVersions, first: number, last: number) => {
 }
 
 describe("PageVersions", () => {
+  it("renames the slices whose pages a commit has changed or cut off, even with the same checksum", () => {
+    const ledger = new PageLedger()
+    const apply = (number: number, size?: number) => {
+      const end = size === undefined ? {} : { end: { reply: new Uint8Array(), size } }
+      const command = { base: ledger.staged?.version ?? ledger.version, serial: 1 }
+      ledger.apply({ index: 1, term: 1 }, command, { ...emptyPart, ...end }, [{
+        number,
+        checksum: 0,
+        isNew: true,
+        at: 0
+      }])
+    }
+    const names = () => {
+      const { committed } = ledger.versions.capture(ledger.size, undefined)
+      return [0, 1, 2, 3].map((slice) => committed(slice)?.name)
+    }
+    apply(256, 256)
+    const before = names()
+    apply(65)
+    apply(1, 255)
+    apply(1, 256)
+    assert.deepEqual(names().map((name, slice) => name === before[slice]), [false, false, true, false])
+  })
+
   it("makes one snapshot due once a fifth of the pages is replaced, however many are added", () => {
     const versions = new PageVersions()
     versions.beginWith(500_000)
