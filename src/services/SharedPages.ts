@@ -73,10 +73,12 @@ export interface PageStorage {
   readonly isInUse: () => boolean
   /** Verifies all pages at a low pace. */
   readonly check: Effect.Effect<void>
-  /** Describes a damaged page of the latest snapshot, if any read has met one. */
+  /** Waits until a read has met a damaged page, since the last wait. */
+  readonly damageFound: Effect.Effect<void>
+  /** Describes a page of the latest snapshot that is known to be damaged. */
   readonly damage: () => string | undefined
-  /** Returns the room that `shrinkNext` would free. */
+  /** Returns the room that `shrink` would free. */
   readonly spareBytes: () => number
-  /** Makes the next snapshot move its pages into the gaps of their file. */
-  readonly shrinkNext: () => void
+  /** Moves pages into the gaps of their file. After a failure, the gaps stay. */
+  readonly shrink: Effect.Effect<void>
 }

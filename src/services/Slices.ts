@@ -10,6 +10,16 @@ export const inSlices = (slice: () => boolean): Effect.Effect<void> => {
   return next
 }
 
+/** Calls `work` for each number below `count`, with so many numbers in one slice. */
+export const eachInSlices = (count: number, perSlice: number, work: (i: number) => void): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    let i = 0
+    return inSlices(() => {
+      for (const end = Math.min(count, i + perSlice); i < end; i++) work(i)
+      return i < count
+    })
+  })
+
 /**
  * Returns an effect that lets at most `max` callers go on in one turn of the event loop, in order.
  * Use it before work that thousands of clients can ask for in the same moment.

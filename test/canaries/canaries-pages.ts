@@ -37,8 +37,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PG4",
     bug: "the next snapshot shares a page that is known to be damaged",
     file: "src/layers/storage/SnapshotSaving.ts",
-    find: " || damaged.has(slot)",
-    replace: "",
+    find: "damaged.has(slot)",
+    replace: "false",
     property: /is written again after/
   },
   {
@@ -73,8 +73,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PG8",
     bug: "a follower that restarts forgets the pages of an interrupted transfer",
     file: "src/layers/storage/pages/Claims.ts",
-    find: "if (slots.isFree(slot)) this.#unsearched.push(slot)",
-    replace: "void slot",
+    find: "#searched = 0",
+    replace: "#searched = Infinity",
     property: /after an interruption/
   },
   {

@@ -245,20 +245,33 @@ const snapshotAt = (path: string) =>
     }
   }))
 
+const snapshotsIn = (folder: string): Effect.Effect<ReadonlyArray<string>, StorageError> =>
+  Effect.map(File.list(folder), (names) => names.filter((name) => /\.(?:snapshot|received)$/.test(name)))
+
+/** A running server deletes a snapshot, and reuses its pages, so the reading then begins again. */
+const attemptsMax = 3
+
+const readSnapshots = Effect.fnUntraced(function*(folder: string) {
+  for (let attempt = 1;; attempt++) {
+    const damages: Array<Damage> = []
+    const found: Array<Effect.Success<ReturnType<typeof snapshotAt>>> = []
+    for (const name of yield* snapshotsIn(folder)) {
+      const one = yield* Effect.result(snapshotAt(Path.join(folder, name)))
+      if (one._tag === "Success") found.push(one.success)
+      else damages.push({ path: name, at: undefined, problem: one.failure.message })
+    }
+    const present = yield* snapshotsIn(folder)
+    if (attempt === attemptsMax || damages.every(({ path }) => present.includes(path))) return { damages, found }
+  }
+})
+
 const snapshot = Command.make(
   "snapshot",
   { directory, json: PlainFlag.json },
   (flags) =>
     failing(Effect.gen(function*() {
       yield* mustExist(flags.directory)
-      const names = (yield* File.list(flags.directory)).filter((name) => /\.(?:snapshot|received)$/.test(name))
-      const damages: Array<Damage> = []
-      const found: Array<Effect.Success<ReturnType<typeof snapshotAt>>> = []
-      for (const name of names) {
-        const one = yield* Effect.result(snapshotAt(Path.join(flags.directory, name)))
-        if (one._tag === "Success") found.push(one.success)
-        else damages.push({ path: name, at: undefined, problem: one.failure.message })
-      }
+      const { damages, found } = yield* readSnapshots(flags.directory)
       const rows = found.map(({ clusterId, file, index, keys, sessions, sizeBytes, term }) =>
         [file, index, term, keys ?? "-", sessions ?? "-", sizeBytes, clusterId].map(String)
       )

@@ -22,7 +22,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { createReadStream, existsSync } from "node:fs"
+import { createReadStream, existsSync, statSync } from "node:fs"
 import { type FileHandle, mkdtemp, open as openFile, rename, rm, stat } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import * as Path from "node:path"
@@ -270,11 +270,17 @@ const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<B
       + "Copy both, or use a file of titan snapshot save"
     return yield* failed(path, message)
   }
+  const identify = (): number | undefined => statSync(path, { throwIfNoEntry: false })?.ino
+  const inode = identify()
+  // Only the server itself knows who reads its pages, so it may write over them.
+  const unusable = (problem: string): StorageError =>
+    identify() === inode
+      ? new StorageError({ reason: "Corrupt", path, message: `${problem}. Use another backup` })
+      : failed(path, `a running server has replaced ${path} meanwhile. Try again with its latest snapshot`)
   const found = yield* checkPath(path)
-  if (typeof found === "string") {
-    return yield* new StorageError({ reason: "Corrupt", path, message: `${found}. Use another backup` })
-  }
-  const { content, snapshot } = yield* SnapshotReading.open(path, found)
+  if (typeof found === "string") return yield* unusable(found)
+  const { snapshot, ...reader } = yield* SnapshotReading.open(path, found)
+  const content = Stream.mapError(reader.content, () => unusable(`${path} or ${pages} changed while it was being read`))
   const contentBytes = snapshot.sizeBytes - (found.layout?.contentAt ?? 0) - SnapshotFormat.trailerBytes
   return { path, head: found.head, snapshot, contentBytes, content }
 })

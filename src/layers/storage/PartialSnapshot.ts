@@ -144,8 +144,10 @@ export class PartialSnapshot {
     yield* this.addPlain(this.#cutter.unfinished)
     yield* this.flush
     const sharing = this.#sharing
-    const shared = sharing && { opening: sharing.opening, plainBytes: this.#position, runs: this.#runs }
-    if (sharing !== undefined && shared !== undefined) {
+    let shared: SharedSnapshot.Shared | undefined
+    if (sharing !== undefined) {
+      const slots = yield* SharedSnapshot.slotsOf(this.#runs, this.store.slots)
+      shared = { opening: sharing.opening, plainBytes: this.#position, runs: this.#runs, slots }
       yield* this.store.sync(yield* this.openPages)
       for (const piece of SharedSnapshot.encodeTable(shared, this.store.slots)) yield* this.addPlain(piece)
       yield* this.flush
@@ -161,8 +163,8 @@ export class PartialSnapshot {
   readonly abandon: Effect.Effect<void> = Effect.suspend(() => {
     if (!this.isThere) return Effect.void
     this.isThere = false
-    SharedSnapshot.release(this)
-    return Effect.andThen(remove(this.path), this.#pagesFd === undefined ? Effect.void : this.store.truncate)
+    const truncated = this.#pagesFd === undefined ? Effect.void : this.store.truncate
+    return Effect.all([SharedSnapshot.release(this), remove(this.path), truncated], { discard: true })
   })
 }
 

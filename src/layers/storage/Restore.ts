@@ -105,7 +105,7 @@ export const indexMax = 2 ** 47
  */
 const isOtherFile = (name: string): boolean => name === "lost+found" || name === "lock" || name.startsWith(".")
 
-const isSnapshot = (name: string): boolean => name === pagesName || /^\d{15}-\d+\.snapshot$/.test(name)
+const isOfSnapshot = (name: string): boolean => name === pagesName || /^\d{15}-\d+\.snapshot$/.test(name)
 const isSegment = (name: string): boolean => name.endsWith(".wal")
 
 /**
@@ -118,7 +118,7 @@ const clear = Effect.fnUntraced(function*(directory: string, staging: string, ba
   const place = yield* File.realPath(directory)
   const source = yield* File.realPath(backup.path)
   const isSource = (name: string): boolean => Path.join(place ?? directory, name) === source
-  const leftovers = isInterrupted ? names.filter((name) => isSnapshot(name) && !isSource(name)) : []
+  const leftovers = isInterrupted ? names.filter((name) => isOfSnapshot(name) && !isSource(name)) : []
   const others = names.filter((name) => !(isInterrupted && name === Segment.restoringName) && !leftovers.includes(name))
   if (others.length > 0) {
     const some = others.slice(0, 3).join(", ")
@@ -294,7 +294,7 @@ export const restore = Effect.fnUntraced(function*(backup: Source, options: Opti
   yield* Effect.provideService(write(staging, backup, beginning, options), DisposableFolders.IsStaging, true)
   const held = yield* verify(staging, last)
   const names = yield* File.list(staging)
-  for (const isNext of [isSnapshot, isSegment]) {
+  for (const isNext of [isOfSnapshot, isSegment]) {
     for (const name of names.filter(isNext)) yield* File.rename(Path.join(staging, name), Path.join(directory, name))
     yield* File.syncDirectory(directory)
   }

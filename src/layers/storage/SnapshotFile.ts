@@ -19,13 +19,16 @@
  * snapshot whose last entry is not in the log. Nothing else causes that, so recovery knows that it
  * has to complete the reset (`SnapshotRecovery.decide`).
  *
- * A damaged or unreadable snapshot is never used. It stays until a later one is durable, because it
- * may help to repair the disk. If an older, intact snapshot has not been deleted yet, the server
+ * A damaged or unreadable snapshot is never used. Its file stays until a later one is durable,
+ * because it may help to repair the disk. A transfer from the leader uses its intact pages.
+ *
+ * If an older, intact snapshot has not been deleted yet, the server
  * uses that one. If the log is complete, the state can be rebuilt from it. Otherwise this server
  * has lost its state, and recovery reports it; the log stays, with everything that it promised to
  * other servers.
  */
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
@@ -36,10 +39,9 @@ import type { PageStorage } from "../../services/SharedPages.ts"
 import { type Identity, type SnapshotWriter, Storage, type StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import { Claims } from "./pages/Claims.ts"
-import type { PageStore } from "./pages/PageStore.ts"
-import type { Run } from "./pages/Run.ts"
+import { PageStore } from "./pages/PageStore.ts"
 import * as SharedSnapshot from "./pages/SharedSnapshot.ts"
-import { Upkeep } from "./pages/Upkeep.ts"
+import * as Upkeep from "./pages/Upkeep.ts"
 import * as PartialSnapshot from "./PartialSnapshot.ts"
 import * as SnapshotBlocks from "./SnapshotBlocks.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
@@ -55,7 +57,7 @@ interface Complete {
   readonly layout: Layout | undefined
 }
 
-const release = (complete: Complete | undefined): void =>
+const release = (complete: Complete | undefined): Effect.Effect<void> =>
   SharedSnapshot.release(complete?.layout?.shared ?? { runs: [] })
 
 const begin = (
@@ -96,6 +98,8 @@ interface State {
    * follow in the log depend on the snapshot.
    */
   readonly whileFull?: WhileFull
+  /** Ends the log, because a write or a sync has failed in the background. */
+  readonly fail?: (error: StorageError) => Effect.Effect<never, StorageError>
   /** True if the storage verifies blocks as they are read. */
   readonly isInBlocks?: boolean
   /** Held while files are renamed. */
@@ -107,9 +111,9 @@ interface State {
   partials: number
   readonly store: PageStore
   readonly claims: Claims
-  readonly upkeep: Upkeep
-  /** See `SnapshotSaving.Options`. */
-  readonly known: WeakMap<object, Run> | undefined
+  readonly known: SnapshotSaving.KnownRuns | undefined
+  /** Closes large gaps after an installation. Readers wait for it, because they need the room. */
+  shrinking?: Fiber.Fiber<void>
 }
 
 const snapshotPath = ({ directory }: State, last: EntryId, kind: string): string =>
@@ -129,7 +133,7 @@ const publish = Effect.fnUntraced(function*(
   const { layout, snapshot } = complete
   const latest = state.latest?.snapshot
   if (latest !== undefined && latest.last.index > snapshot.last.index) {
-    release(complete)
+    yield* release(complete)
     yield* remove(from)
     return latest
   }
@@ -137,18 +141,17 @@ const publish = Effect.fnUntraced(function*(
   yield* whileFull(File.rename(from, path))
   yield* File.syncDirectory(directory)
   if (layout !== undefined) yield* SnapshotBlocks.store(path, layout.checksums)
-  // Only now may the slots of the previous snapshot be written again.
-  release(state.latest)
-  state.claims.dropAll()
+  const previous = state.latest
   state.latest = complete
+  // Only now may the slots of the previous snapshot be written again.
+  yield* release(previous)
   const old = state.names.filter((name) => isOlder(name, snapshot.last))
   state.names = [...new Set([...state.names.filter((name) => !old.includes(name)), Path.basename(path)])]
   const removeOld = (older: string): Effect.Effect<void> =>
     layout === undefined
       ? remove(older)
       : Effect.andThen(remove(older), Effect.ignore(File.unlink(SnapshotBlocks.pathOf(older))))
-  const removed = Effect.forEach(old, (name) => removeOld(Path.join(directory, name)))
-  yield* Effect.forkIn(Effect.andThen(removed, state.store.truncate), scope)
+  yield* Effect.forkIn(Effect.forEach(old, (name) => removeOld(Path.join(directory, name))), scope)
   return snapshot
 })
 
@@ -157,7 +160,7 @@ const keepReceived = Effect.fnUntraced(function*(state: State, from: string, com
   const { snapshot } = complete
   yield* File.rename(from, snapshotPath(state, snapshot.last, "received"))
   yield* File.syncDirectory(state.directory)
-  release(state.received.get(fileStem(snapshot.last)))
+  yield* release(state.received.get(fileStem(snapshot.last)))
   state.received.set(fileStem(snapshot.last), complete)
   return snapshot
 })
@@ -172,30 +175,72 @@ const rename = (state: State, name: typeof publish, file: PartialSnapshot.Partia
     )
   })
 
+/** The log and the databases need the room more than a transfer does. */
+const freeingIfFull = <A, R>({ claims, store }: State, work: Effect.Effect<A, StorageError, R>) =>
+  Effect.tapError(
+    work,
+    ({ reason }) => reason === "DiskFull" ? Effect.andThen(claims.dropAll, store.truncate) : Effect.void
+  )
+
 /** Writes a snapshot of this server's own state and renames its file with `name`. */
 const saveBy = (state: State, name: typeof publish): Snapshots["save"] =>
-  Effect.fnUntraced(function*(of, content) {
-    const file = yield* begin(state, of.last)
-    const { clusterId, nodeId } = state.identity
-    const described = SnapshotFormat.described(of)
-    const head = { clusterId, takenBy: nodeId, ...described }
-    const options = { known: state.known, limit: state.upkeep.takeLimit() }
-    const { layout, sizeBytes } = yield* SnapshotSaving.save(file, head, content, options)
-    const named = rename(state, name, file, { snapshot: { ...described, sizeBytes }, layout })
-    return yield* Effect.uninterruptible(state.naming.withPermit(named))
-  }, Effect.scoped)
+  Effect.fnUntraced(
+    function*(of, content) {
+      const file = yield* begin(state, of.last)
+      const { clusterId, nodeId } = state.identity
+      const described = SnapshotFormat.described(of)
+      const head = { clusterId, takenBy: nodeId, ...described }
+      const { layout, sizeBytes } = yield* SnapshotSaving.save(file, head, content, state.known)
+      const named = rename(state, name, file, { snapshot: { ...described, sizeBytes }, layout })
+      return yield* Effect.uninterruptible(state.naming.withPermit(named))
+    },
+    Effect.scoped,
+    (saving) => freeingIfFull(state, saving)
+  )
+
+/** Writes the latest snapshot again with its pages in the lowest slots, and shortens their file. */
+const shrink = (state: State): Effect.Effect<void> =>
+  Effect.gen(function*() {
+    const { latest, naming, store } = state
+    const { checksums, contentAt = 0, shared } = latest?.layout ?? {}
+    if (latest === undefined || checksums === undefined || shared === undefined) return
+    const path = snapshotPath(state, latest.snapshot.last, "snapshot")
+    const whileLatest = <A, R>(
+      work: Effect.Effect<A, StorageError, R>
+    ): Effect.Effect<A | undefined, StorageError, R> =>
+      naming.withPermit(Effect.suspend(() => state.latest === latest ? work : Effect.undefined))
+    const source = yield* whileLatest(SnapshotReading.openSource(path, checksums, shared, store))
+    if (source === undefined) return
+    const file = yield* begin(state, latest.snapshot.last)
+    const { layout } = yield* SnapshotSaving.compact(file, source, contentAt)
+    yield* whileLatest(Effect.uninterruptible(rename(state, publish, file, { ...latest, layout })))
+  }).pipe(
+    Effect.scoped,
+    Effect.tapError((error) => error.reason === "Failed" ? state.fail?.(error) ?? Effect.void : Effect.void),
+    Effect.ignore,
+    Effect.andThen(state.store.truncate)
+  )
+
+/** Frees the room that a new snapshot leaves. Returns the fiber that finishes this. */
+const tidy = Effect.fnUntraced(function*(state: State, dropClaims: Effect.Effect<void>) {
+  yield* dropClaims
+  const hasLargeGaps = Upkeep.hasLargeGaps(state.store, state.latest?.layout?.shared)
+  return yield* Effect.forkIn(hasLargeGaps ? shrink(state) : state.store.truncate, state.scope)
+})
 
 /**
  * Opens the latest snapshot until the scope closes. A later snapshot only unlinks the file, so
  * reading can continue.
  */
 const openLatest = (state: State): Snapshots["open"] =>
-  state.naming.withPermit(Effect.suspend(() => {
-    const { latest } = state
-    return latest === undefined
-      ? Effect.undefined
-      : SnapshotReading.open(snapshotPath(state, latest.snapshot.last, "snapshot"), { ...latest, store: state.store })
-  }))
+  Effect.suspend(() => state.shrinking === undefined ? Effect.void : Fiber.await(state.shrinking)).pipe(
+    Effect.andThen(state.naming.withPermit(Effect.suspend(() => {
+      const { latest } = state
+      return latest === undefined
+        ? Effect.undefined
+        : SnapshotReading.open(snapshotPath(state, latest.snapshot.last, "snapshot"), { ...latest, store: state.store })
+    })))
+  )
 
 /** Checks the snapshot that the start has found, for as long as it is the latest one. */
 const checkFound = (state: State): Snapshots["check"] => {
@@ -232,8 +277,9 @@ const receive = (state: State): Snapshots["receive"] =>
     })
 
     return {
-      write: (bytes) => Effect.suspend(() => isFinished ? Effect.fail(finished) : receiving.write(bytes)),
-      finish: state.naming.withPermit(Effect.uninterruptible(finish)),
+      write: (bytes) =>
+        Effect.suspend(() => isFinished ? Effect.fail(finished) : freeingIfFull(state, receiving.write(bytes))),
+      finish: state.naming.withPermit(Effect.uninterruptible(freeingIfFull(state, finish))),
       sizeBytes: () => sizeBytes
     } satisfies SnapshotWriter
   })
@@ -244,15 +290,17 @@ const install = (state: State): Snapshots["install"] => (last) =>
     const path = snapshotPath(state, last, "received")
     if (complete === undefined) return Effect.fail(failed(path, `no snapshot ${fileStem(last)} was received`))
     state.received.delete(fileStem(last))
-    return publish(state, path, complete, state.whileFull)
+    const installed = Effect.andThen(publish(state, path, complete, state.whileFull), tidy(state, state.claims.dropAll))
+    return Effect.map(installed, (fiber) => void (state.shrinking = fiber))
   })))
 
 const discard = (state: State): Snapshots["discard"] => (last) =>
   Effect.uninterruptible(
     state.naming.withPermit(
       Effect.suspend(() => {
-        release(state.received.get(fileStem(last)))
-        return state.received.delete(fileStem(last)) ? remove(snapshotPath(state, last, "received")) : Effect.void
+        const complete = state.received.get(fileStem(last))
+        if (!state.received.delete(fileStem(last))) return Effect.void
+        return Effect.andThen(remove(snapshotPath(state, last, "received")), release(complete))
       })
     )
   )
@@ -287,28 +335,30 @@ export const copyContent = Effect.fnUntraced(function*(
  * Manages the snapshots that recovery found. `latest` is the one in use; older ones are deleted.
  */
 export const make = (
-  options: Pick<State, "directory" | "identity" | "isInBlocks" | "scope" | "whileFull">,
+  options: Pick<State, "directory" | "fail" | "identity" | "isInBlocks" | "scope" | "whileFull">,
   found: Found,
   latest: Snapshot | undefined
 ): Snapshots => {
   const names = found.names.filter((name) => !isOlder(name, latest?.last ?? origin))
   const naming = Semaphore.makeUnsafe(1)
   const complete = latest && { snapshot: latest, layout: found.layout }
-  const { store } = found
-  if (latest === undefined) SharedSnapshot.release(found.layout?.shared ?? { runs: [] })
+  const store = latest === undefined ? new PageStore(options.directory) : found.store
   const claims = new Claims(store)
-  const upkeep = new Upkeep(store, () => state.latest?.layout?.shared)
-  const pages = { store, claims, upkeep, known: options.isInBlocks === true ? new WeakMap() : undefined }
+  const pages = { store, claims, known: options.isInBlocks === true ? new WeakMap() : undefined }
   const state: State = { ...options, ...pages, naming, latest: complete, names, received: new Map(), partials: 0 }
   return {
     latest: () => state.latest?.snapshot,
-    save: saveBy(state, publish),
+    save: (of, content) => Effect.tap(saveBy(state, publish)(of, content), tidy(state, claims.onOwnSnapshot)),
     prepare: saveBy(state, keepReceived),
     open: openLatest(state),
     check: checkFound(state),
     receive: receive(state),
     discard: discard(state),
     install: install(state),
-    pages: { ...upkeep.members, claim: (transfer, keys) => claims.claim(transfer, keys) }
+    pages: {
+      ...Upkeep.membersOf(store, () => state.latest?.layout?.shared),
+      shrink: shrink(state),
+      claim: (transfer, keys) => claims.claim(transfer, keys)
+    }
   }
 }

@@ -71,28 +71,31 @@ const inBlocks = (path: string, read: Read, { checksums, contentAt }: Layout): S
   return SnapshotSeek.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
 }
 
-/** Keeps the pages until the scope closes, even if a later snapshot doesn't need them. */
-const openShared = Effect.fnUntraced(function*(
-  file: Opened,
-  { checksums, contentAt }: Layout,
+/** Opens a shared snapshot. Its pages stay until the scope closes, even after a later snapshot. */
+export const openSource = Effect.fnUntraced(function*(
+  path: string,
+  checksums: Checksums,
   shared: SharedSnapshot.Shared,
   store: PageStore
 ) {
-  const { path } = file
-  yield* Effect.acquireRelease(
-    Effect.sync(() => SharedSnapshot.hold(shared)),
-    () => Effect.sync(() => SharedSnapshot.release(shared))
-  )
+  const file = yield* opened(path)
+  yield* Effect.acquireRelease(Effect.sync(() => SharedSnapshot.hold(shared)), () => SharedSnapshot.release(shared))
   // Callers know a snapshot by its own path.
-  const pages = yield* Effect.mapError(
+  const { fd } = yield* Effect.mapError(
     opened(store.path),
-    (error) => new StorageError({ ...error, message: error.message, path })
+    ({ message, reason }) => new StorageError({ reason, message, path })
   )
   const readFile = new Blocks(path, reading(file, checksums.sizeBytes), checksums).reading()
-  const source: SharedSnapshot.Source = { path, shared, store, fd: pages.fd, readFile }
+  return { path, shared, store, fd, readFile } satisfies SharedSnapshot.Source
+})
+
+const sharedReader = Effect.fnUntraced(function*(source: SharedSnapshot.Source, contentAt: number) {
+  const { path } = source
+  let isOpen = true
+  yield* Effect.addFinalizer(() => Effect.sync(() => void (isOpen = false)))
   const all = SharedSnapshot.whole(source)
   const read: Read = (offset, length) =>
-    Effect.suspend(() => pages.isOpen ? all.read(offset, length) : Effect.fail(failed(path, `${path} was closed`)))
+    Effect.suspend(() => isOpen ? all.read(offset, length) : Effect.fail(failed(path, `${path} was closed`)))
   SharedPages.attachList(read, () => Difference.listOf(source))
   const end = all.sizeBytes - trailerBytes
   // A start reads no page beyond those that it needs, because one of them may be damaged.
@@ -107,9 +110,11 @@ export const open = Effect.fnUntraced(function*(
   path: string,
   { layout, snapshot, store }: Pick<Examined, "layout" | "snapshot" | "store">
 ): Effect.fn.Return<SnapshotReader, StorageError, Scope.Scope> {
-  const file = yield* opened(path)
-  if (layout?.shared !== undefined) return { snapshot, ...yield* openShared(file, layout, layout.shared, store) }
-  const read = reading(file, snapshot.sizeBytes)
+  if (layout?.shared !== undefined) {
+    const source = yield* openSource(path, layout.checksums, layout.shared, store)
+    return { snapshot, ...yield* sharedReader(source, layout.contentAt) }
+  }
+  const read = reading(yield* opened(path), snapshot.sizeBytes)
   const content = layout === undefined ? afterCheck(path, read, snapshot.sizeBytes) : inBlocks(path, read, layout)
   return { snapshot, content, read }
 })

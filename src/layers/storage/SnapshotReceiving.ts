@@ -42,7 +42,6 @@ class ReceivedDifference implements Receiving {
   constructor(file: PartialSnapshot, claims: Claims) {
     this.#file = file
     this.#claims = claims
-    claims.dropEarlier()
   }
 
   readonly #keepPages = Effect.fnUntraced(function*(this: ReceivedDifference, pages: Uint8Array) {
@@ -91,10 +90,9 @@ export const make = (file: PartialSnapshot, sizeBytes: number, claims: Claims): 
     if (chosen !== undefined) return chosen.write(bytes)
     first = Buffer.concat([first, bytes])
     if (first.length < Math.min(magic.length, sizeBytes)) return Effect.void
-    chosen = magic.equals(first.subarray(0, magic.length))
-      ? new ReceivedDifference(file, claims)
-      : whole(file, sizeBytes)
-    return chosen.write(first)
+    const isDifference = magic.equals(first.subarray(0, magic.length))
+    chosen = isDifference ? new ReceivedDifference(file, claims) : whole(file, sizeBytes)
+    return Effect.andThen(isDifference ? claims.dropEarlier : Effect.void, chosen.write(first))
   }
   const tooShort = (): SnapshotFormat.Checked => {
     const checker = SnapshotFormat.checker(sizeBytes)

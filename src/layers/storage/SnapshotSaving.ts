@@ -5,39 +5,37 @@ import * as SharedPages from "../../services/SharedPages.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import { type Run, runBytesMax } from "./pages/Run.ts"
+import { pagesIn, plainBefore, type Source } from "./pages/SharedSnapshot.ts"
 import type { PartialSnapshot } from "./PartialSnapshot.ts"
 
-export interface Options {
-  /** The runs of earlier snapshots, by the names of their pieces. Absent if none may be reused. */
-  readonly known: WeakMap<object, Run> | undefined
-  /** See `Filling.limit`. */
-  readonly limit: number
-}
+/** The runs of earlier snapshots, by the names of their pieces. */
+export type KnownRuns = WeakMap<object, Run>
 
 /** The memory of all stand-ins. Nobody touches it, so the system doesn't have to provide it. */
 let unread: ArrayBuffer | undefined
 
 class Reusing implements SharedPages.Reuse {
   readonly #file: PartialSnapshot
-  readonly #options: Options
+  readonly #known: KnownRuns | undefined
   /** The stand-ins that have not arrived yet. Their runs are held. */
   readonly awaited = new Map<Uint8Array, Run>()
   readonly #names = new WeakMap<Uint8Array, SharedPages.PieceName>()
 
-  constructor(file: PartialSnapshot, options: Options) {
+  constructor(file: PartialSnapshot, known: KnownRuns | undefined) {
     this.#file = file
-    this.#options = options
+    this.#known = known
   }
 
   #stored(name: object | undefined): Run | undefined {
-    const run = name && this.#options.known?.get(name)
-    return run?.isStored === true ? run : undefined
+    let run = name && this.#known?.get(name)
+    while (run?.isStored === false) run = run.moved
+    return run
   }
 
   readonly standIn = (name: object): Uint8Array | undefined => {
     const run = this.#stored(name)
     const { damaged } = this.#file.store.slots
-    if (run === undefined || run.slots.some((slot) => slot >= this.#options.limit || damaged.has(slot))) {
+    if (run === undefined || run.slots.some((slot) => damaged.has(slot))) {
       return undefined
     }
     const piece = new Uint8Array(unread ??= new ArrayBuffer(runBytesMax), 0, run.bytes)
@@ -55,23 +53,25 @@ class Reusing implements SharedPages.Reuse {
     const reused = this.awaited.get(piece)
     this.awaited.delete(piece)
     if (reused !== undefined) return this.#file.addRun(reused)
-    const { known, limit } = this.#options
     const { earlier, name } = this.#names.get(piece) ?? {}
     const earlierSlot = (page: number): number | undefined =>
       earlier?.isSame(page) === true ? this.#stored(earlier.name)?.slots[page] : undefined
-    return Effect.map(this.#file.addPages(piece, { limit, earlierSlot }), (run) => name && known?.set(name, run))
+    return Effect.map(
+      this.#file.addPages(piece, { limit: Infinity, earlierSlot }),
+      (run) => name && this.#known?.set(name, run)
+    )
   }
 }
 
-/** Writes head, content and trailer, and completes the file. */
+/** Writes head, content and trailer, and completes the file. Without `known`, it reuses no run. */
 export const save = Effect.fnUntraced(function*(
   file: PartialSnapshot,
   head: SnapshotFormat.Head,
   content: Stream.Stream<Uint8Array>,
-  options: Options
+  known: KnownRuns | undefined
 ) {
   const encoder = SnapshotFormat.encoder(head)
-  const reusing = new Reusing(file, options)
+  const reusing = new Reusing(file, known)
   yield* Effect.addFinalizer(() => Effect.sync(() => reusing.awaited.forEach((run) => run.release())))
   // This notices a file that was deleted or cut, before any of its pages is reused.
   if (file.store.slots.usedCount > 0) yield* file.openPages
@@ -82,9 +82,33 @@ export const save = Effect.fnUntraced(function*(
     else encoder.skip(reused.bytes, reused.crc)
     return file.add(bytes, reusing.addPages)
   })
-  const mayReuse = options.known !== undefined && SharedPages.allowsReuse(content)
+  const mayReuse = known !== undefined && SharedPages.allowsReuse(content)
   yield* mayReuse ? Effect.provideService(writing, SharedPages.Reuse, reusing) : writing
   if (reusing.awaited.size > 0) return yield* Effect.die(new Error("a piece of a snapshot was lost or copied"))
   yield* file.add(encoder.trailer())
   return yield* file.complete(encoder.head.length)
+})
+
+/** The size of one read of plain bytes. */
+const pieceBytes = 1 << 18
+
+/** Writes a snapshot again, and moves the pages at the end of their file into its gaps. */
+export const compact = Effect.fnUntraced(function*(file: PartialSnapshot, source: Source, contentAt: number) {
+  const { runs, slots: { length: limit } } = source.shared
+  for (let i = 0; i <= runs.length; i++) {
+    const { read, sizeBytes } = plainBefore(source, i)
+    for (let at = 0; at < sizeBytes; at += pieceBytes) {
+      yield* file.addPlain(yield* read(at, Math.min(pieceBytes, sizeBytes - at)))
+    }
+    const run = runs[i]?.run
+    if (run === undefined) break
+    if (run.slots.every((slot) => slot < limit)) {
+      run.hold()
+      yield* file.addRun(run)
+    } else {
+      const bytes = yield* pagesIn(source, run.slots, run.padding).read(0, run.bytes)
+      run.moved = yield* file.addPages(bytes, { limit, earlierSlot: (page) => run.slots[page] })
+    }
+  }
+  return yield* file.complete(contentAt)
 })

@@ -194,7 +194,11 @@ const recover = Effect.fnUntraced(function*(
   const { damage, isReset, snapshot } = SnapshotRecovery.decide(directory, files, found.log)
   const writer = Writer.make(options, yield* Recovery.settle(found))
   const isInBlocks = verifying !== "Whole"
-  const snapshots = SnapshotFile.make({ ...options, isInBlocks, whileFull: writer.whileFull }, files, snapshot)
+  const snapshots = SnapshotFile.make(
+    { ...options, isInBlocks, fail: writer.fail, whileFull: writer.whileFull },
+    files,
+    snapshot
+  )
   const opened: Opened = { writer, snapshots }
   yield* Effect.onError(
     Effect.gen(function*() {
@@ -406,7 +410,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     openSnapshot: whenRecovered(({ snapshots }) => snapshots.open),
     ...(verifying === "Blocks" && { checkSnapshot: Effect.suspend(() => opened?.snapshots.check ?? Effect.undefined) }),
     decodeEntries,
-    ...(verifying !== "Whole" && { pages: pagesOnceOpen(() => opened?.snapshots.pages, receiveSnapshot) }),
+    pages: pagesOnceOpen(() => opened?.snapshots.pages, receiveSnapshot),
     receiveSnapshot,
     discardSnapshot: (last) => whenRecovered(({ snapshots }) => snapshots.discard(last)),
     compact: (start) =>

@@ -22,45 +22,35 @@ interface Given extends Pick<Parts, "transport" | "applier" | "requests" | "offe
 /** The time in which the core handles an event, and the storage deletes the previous snapshot. */
 const settleMs = 20
 
-/** Smaller gaps between shared pages are not worth a further snapshot, even on a full disk. */
-const spareBytesMin = 256 << 10
+/** Smaller gaps between shared pages are not worth closing, even on a full disk. */
+const gapBytesMin = 256 << 10
 
-/** Returns when the storage has deleted what the latest snapshot replaces. */
-const settled = Effect.fnUntraced(function*(compactor: Compactor.Compactor) {
+const trimLog = Effect.fnUntraced(function*(
+  compactor: Compactor.Compactor,
+  { offer, storage: { pages } }: Pick<Given, "offer" | "storage">,
+  tailBytesMax: number
+) {
+  // The compactor reports a failed snapshot, and pauses after it.
+  const isTaken = yield* Effect.isSuccess(compactor.take)
+  offer({ _tag: "TrimLog", tailBytesMax })
+  if (pages !== undefined && pages.spareBytes() > gapBytesMin) yield* pages.shrink
+  if (!isTaken) return
   yield* Effect.sleep(settleMs)
   const done = Deferred.makeUnsafe<void>()
   compactor.offer({ _tag: "Notify", done })
   yield* Deferred.await(done)
 })
 
-const trimLog = Effect.fnUntraced(
-  function*(
-    compactor: Compactor.Compactor,
-    { offer, storage }: Pick<Given, "offer" | "storage">,
-    tailBytesMax: number
-  ) {
-    // The compactor reports a failed snapshot, and pauses after it.
-    const isTaken = yield* Effect.isSuccess(compactor.take)
-    offer({ _tag: "TrimLog", tailBytesMax })
-    if (!isTaken) return
-    yield* settled(compactor)
-    if (storage.pages === undefined) return
-    yield* SnapshotRepair.shrink(storage.pages, compactor, spareBytesMin)
-    yield* settled(compactor)
-  }
-)
-
 export const make = Effect.fnUntraced(function*({ applier, now, requests, use, ...shared }: Given) {
   const { counts } = requests
   const { checkSnapshot, identity: { nodeId }, pages, space } = shared.storage
-  const latestBytes = (): number => shared.state().snapshot.sizeBytes
   const disk: DiskKeeper = new DiskKeeper({
     id: nodeId,
     space: space ?? Effect.undefined,
     use,
     now,
     lastApplied: applier.lastApplied,
-    latestBytes,
+    latestBytes: () => shared.state().snapshot.sizeBytes,
     pages,
     waitingBytes: () => requests.bytes,
     trimLog: (tailBytesMax) => trimLog(compactor, shared, tailBytesMax)
@@ -78,6 +68,6 @@ export const make = Effect.fnUntraced(function*({ applier, now, requests, use, .
   const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
   if (space !== undefined) loops.push(disk.run)
   if (checkSnapshot !== undefined) loops.push(SnapshotRepair.run(nodeId, checkSnapshot, compactor))
-  if (pages !== undefined) loops.push(...SnapshotRepair.loopsFor(nodeId, pages, compactor, latestBytes))
+  if (pages !== undefined) loops.push(...SnapshotRepair.loopsFor(nodeId, pages, compactor))
   return { compactor, disk, sender, receiver, failedCommands, loops }
 })

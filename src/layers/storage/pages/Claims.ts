@@ -5,37 +5,56 @@
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { keyBytes } from "../../../services/SharedPages.ts"
+import { eachInSlices } from "../../../services/Slices.ts"
 import { type PageStore, slicePages } from "./PageStore.ts"
 import { keyOf, pageBytes } from "./Slots.ts"
 
-/** One request searches so many slots, so that the leader gets an answer before it asks again. */
+/** One request reads so many slots, so that the leader gets an answer before it asks again. */
 const searchedMax = 2048
+
+/** So many slots are looked at between two yields. */
+const sliceSlots = 16 << 10
 
 export class Claims {
   readonly #store: PageStore
   #transfer = { name: "", number: 1 }
-  /** The pinned slots whose content is still unknown, from the highest down. */
-  #unsearched: Array<number> | undefined
+  /** The free slots from here on are still unknown. */
+  #searched = 0
+  /** `Fresh` if a page was kept since this server's last snapshot of its own. */
+  #pins: "None" | "Fresh" | "Old" = "None"
 
   constructor(store: PageStore) {
     this.#store = store
   }
 
-  /** Returns true once all free slots of the start are known. */
+  /** Keeps the pages in these free slots. */
+  #adopt(fd: number, free: ReadonlyArray<number>): Effect.Effect<void> {
+    const { slots } = this.#store
+    for (const slot of free) slots.hold(slot)
+    const adopting = Effect.map(this.#store.readUnverified(fd, free), (pages) => {
+      for (const [slot, page] of pages) {
+        if (page.length < pageBytes) continue
+        slots.fill(slot, keyOf(page), "Verified")
+        this.keep(slot)
+      }
+    })
+    return Effect.ensuring(adopting, Effect.sync(() => free.forEach((slot) => slots.release(slot))))
+  }
+
+  /** Returns true once all free slots are known. Later calls then search nothing. */
   readonly #search = Effect.fnUntraced(function*(this: Claims, fd: number) {
-    const { fileSlots, slots } = this.#store
-    if (this.#unsearched === undefined) {
-      this.#unsearched = []
-      for (let slot = fileSlots - 1; slot >= 0; slot--) if (slots.isFree(slot)) this.#unsearched.push(slot)
-      for (const slot of this.#unsearched) this.keep(slot)
+    const store = this.#store
+    for (let count = 0; count < searchedMax && this.#searched < store.fileSlots;) {
+      const end = Math.min(store.fileSlots, this.#searched + sliceSlots)
+      const free: Array<number> = []
+      for (; this.#searched < end && free.length < slicePages; this.#searched++) {
+        if (store.slots.isFree(this.#searched)) free.push(this.#searched)
+      }
+      count += free.length
+      yield* Effect.andThen(this.#adopt(fd, free), Effect.yieldNow)
     }
-    const unsearched = this.#unsearched
-    for (let count = 0; count < searchedMax && unsearched.length > 0; count += slicePages) {
-      const pages = yield* this.#store.readUnverified(fd, unsearched.splice(-slicePages))
-      if (unsearched !== this.#unsearched) break
-      for (const [slot, page] of pages) if (page.length === pageBytes) slots.fill(slot, keyOf(page), "Verified")
-    }
-    return this.#unsearched.length === 0
+    if (this.#searched >= store.fileSlots) this.#searched = Infinity
+    return this.#searched === Infinity
   })
 
   /** See `PageStorage.claim`. Without its file, a server has no pages. */
@@ -65,17 +84,27 @@ export class Claims {
 
   /** Keeps a page until a later transfer doesn't need it. */
   keep(slot: number): void {
+    this.#pins = "Fresh"
     this.#store.slots.pin(slot, this.#transfer.number)
   }
 
-  /** Frees the pages that the latest transfer has not asked for. Call it when that one begins. */
-  dropEarlier(): void {
-    if (this.#unsearched?.length === 0) this.#store.slots.unpinBefore(this.#transfer.number)
+  #dropBefore(transfer: number): Effect.Effect<void> {
+    const { slots } = this.#store
+    if (this.#pins === "None") return Effect.void
+    if (transfer === Infinity) this.#pins = "None"
+    return Effect.uninterruptible(eachInSlices(slots.end, sliceSlots, (slot) => slots.unpinBefore(slot, transfer)))
   }
 
-  /** Frees all kept pages, because this server has a new snapshot. */
-  dropAll(): void {
-    this.#unsearched = []
-    this.#store.slots.unpinBefore(Infinity)
-  }
+  /** Frees the pages that the latest transfer has not asked for. Run it when that one begins. */
+  readonly dropEarlier: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(this.#transfer.number))
+
+  /** Frees all kept pages, because their snapshot is installed, or the disk is full. */
+  readonly dropAll: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(Infinity))
+
+  /** A transfer may be running, so its pages stay until the second snapshot after the last one. */
+  readonly onOwnSnapshot: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.#pins !== "Fresh") return this.dropAll
+    this.#pins = "Old"
+    return Effect.void
+  })
 }

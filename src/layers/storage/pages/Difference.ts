@@ -16,7 +16,7 @@ import type { StorageError } from "../../../services/Storage.ts"
 import type { Plan } from "./Cutter.ts"
 import { slicePages } from "./PageStore.ts"
 import { pagesFor, runBytesMax } from "./Run.ts"
-import { type Bytes, joined, pagesIn, plainBefore, sizeOf, type Source } from "./SharedSnapshot.ts"
+import { type Bytes, joined, pagesIn, plainBefore, plainBytesBefore, sizeOf, type Source } from "./SharedSnapshot.ts"
 import { pageBytes } from "./Slots.ts"
 
 export const magic = Buffer.from("TITANDIF")
@@ -35,35 +35,40 @@ const numbers = (long: number, short: number): Bytes =>
     return bytes
   })
 
-const keysIn = ({ store }: Source, slots: ReadonlyArray<number>): Uint8Array =>
-  Buffer.concat(slots.map((slot) => store.slots.keyOf(slot)))
+const keysIn = ({ store }: Source, slots: Iterable<number>): Uint8Array =>
+  Buffer.concat(Array.from(slots, (slot) => store.slots.keyOf(slot)))
 
-const encode = (source: Source, sent: ReadonlyArray<number>): Bytes => {
+const inOrder = (...parts: ReadonlyArray<Bytes>): Bytes =>
+  joined(parts.map(({ sizeBytes }) => sizeBytes), (i) => parts[i] as Bytes)
+
+const partOf = (source: Source, i: number): Bytes => {
+  const { bytes = 0, slots = [] } = source.shared.runs[i]?.run ?? {}
+  const plain = plainBefore(source, i)
+  return inOrder(numbers(plain.sizeBytes, bytes), plain, computed(slots.length * keyBytes, () => keysIn(source, slots)))
+}
+
+const encode = (source: Source, has: Uint8Array): Bytes => {
   const { shared } = source
-  const parts = Array.from({ length: shared.runs.length + 1 }, (_, i) => {
-    const { bytes = 0, slots = [] } = shared.runs[i]?.run ?? {}
-    const plain = plainBefore(source, i)
-    return [numbers(plain.sizeBytes, bytes), plain, computed(slots.length * keyBytes, () => keysIn(source, slots))]
-  })
-  const head = [computed(magic.length, () => magic), numbers(sizeOf(shared), sent.length)]
-  return joined([...head, pagesIn(source, sent), ...parts.flat()])
+  const lacking = new Uint32Array(shared.slots.length)
+  let count = 0
+  for (let i = 0; i < lacking.length; i++) if (has[i] === 0) lacking[count++] = shared.slots[i] ?? 0
+  const sizes = Array.from(
+    { length: shared.runs.length + 1 },
+    (_, i) => numbersBytes + plainBytesBefore(shared, i) + keyBytes * (shared.runs[i]?.run.slots.length ?? 0)
+  )
+  return inOrder(
+    computed(magic.length, () => magic),
+    numbers(sizeOf(shared), count),
+    pagesIn(source, lacking.subarray(0, count)),
+    joined(sizes, (i) => partOf(source, i))
+  )
 }
 
-export const listOf = (source: Source): PageList<StorageError> => {
-  const isListed = new Uint8Array(source.store.slots.end)
-  const listed: Array<number> = []
-  for (const { run } of source.shared.runs) {
-    for (const slot of run.slots) {
-      if (isListed[slot] === 0) listed.push(slot)
-      isListed[slot] = 1
-    }
-  }
-  return {
-    count: listed.length,
-    keys: (first, count) => keysIn(source, listed.slice(first, first + count)),
-    without: (has) => encode(source, listed.filter((_, i) => has[i] === 0))
-  }
-}
+export const listOf = (source: Source): PageList<StorageError> => ({
+  count: source.shared.slots.length,
+  keys: (first, count) => keysIn(source, source.shared.slots.subarray(first, first + count)),
+  without: (has) => encode(source, has)
+})
 
 export type Kind = "Other" | "Pages" | "Plain" | { readonly keysOfBytes: number }
 

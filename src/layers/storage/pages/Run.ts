@@ -23,6 +23,8 @@ export class Run {
   readonly slots: Array<number> = []
   #users = 1
   #crc: number | undefined
+  /** A copy of this run in lower slots. */
+  moved: Run | undefined
 
   constructor(table: Slots, bytes: number) {
     this.#table = table
@@ -72,7 +74,7 @@ export interface Filling {
 const findSlot = ({ earlierSlot, limit, store: { slots } }: Filling, page: Uint8Array, position: number) => {
   const crc = crc32(page)
   const earlier = earlierSlot?.(position)
-  const isUsable = earlier !== undefined && earlier < limit && !slots.damaged.has(earlier)
+  const isUsable = earlier !== undefined && !slots.damaged.has(earlier)
   const key = isUsable && slots.crcOf(earlier) === crc ? Buffer.from(slots.keyOf(earlier)) : keyOf(page, crc)
   return { page, key, slot: slots.find(key, limit) }
 }

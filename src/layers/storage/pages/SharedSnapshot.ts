@@ -12,6 +12,7 @@
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { type Encoded, keyBytes } from "../../../services/SharedPages.ts"
+import { eachInSlices } from "../../../services/Slices.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import type { Read } from "../SnapshotBlocks.ts"
@@ -34,6 +35,8 @@ export interface Shared {
   readonly opening: Uint8Array
   readonly plainBytes: number
   readonly runs: ReadonlyArray<Placed>
+  /** Each slot of the runs once. */
+  readonly slots: Uint32Array
 }
 
 export const sizeOf = ({ plainBytes, runs }: Shared): number =>
@@ -41,7 +44,25 @@ export const sizeOf = ({ plainBytes, runs }: Shared): number =>
 
 export const hold = ({ runs }: Pick<Shared, "runs">): void => runs.forEach(({ run }) => run.hold())
 
-export const release = ({ runs }: Pick<Shared, "runs">): void => runs.forEach(({ run }) => run.release())
+/** So many runs are handled between two yields. */
+const sliceRuns = 128
+
+export const release = ({ runs }: Pick<Shared, "runs">): Effect.Effect<void> =>
+  Effect.uninterruptible(eachInSlices(runs.length, sliceRuns, (i) => runs[i]?.run.release()))
+
+/** Returns `Shared.slots`. */
+export const slotsOf = Effect.fnUntraced(function*(runs: Shared["runs"], { end }: Slots) {
+  const isListed = new Uint8Array(end)
+  const listed = new Uint32Array(end)
+  let count = 0
+  yield* eachInSlices(runs.length, sliceRuns, (i) => {
+    for (const slot of runs[i]?.run.slots ?? []) {
+      if (isListed[slot] === 0) listed[count++] = slot
+      isListed[slot] = 1
+    }
+  })
+  return listed.subarray(0, count)
+})
 
 /** Yields the table in pieces. */
 export function* encodeTable({ opening, plainBytes, runs }: Shared, slots: Slots): Generator<Uint8Array> {
@@ -76,7 +97,8 @@ export const load = Effect.fnUntraced(function*(read: Read, fileBytes: number, s
       if (slots.stateOf(slot) === "Empty") slots.fill(slot, table.subarray(at + 4, at + entryBytes), "Unverified")
     }
   }
-  return { opening: Uint8Array.from(table.subarray(0, openingBytes)), plainBytes, runs } satisfies Shared
+  const opening = Uint8Array.from(table.subarray(0, openingBytes))
+  return { opening, plainBytes, runs, slots: yield* slotsOf(runs, slots) } satisfies Shared
 })
 
 export type Bytes = Encoded<StorageError>
@@ -86,13 +108,16 @@ export interface Joined extends Bytes {
   readonly endOfPart: (offset: number) => number
 }
 
-/** Returns the parts as one sequence of bytes. Each part is only asked for bytes that it has. */
-export const joined = (parts: ReadonlyArray<Bytes>): Joined => {
+/**
+ * Returns the parts as one sequence of bytes. `partOf` makes a part when it is read, because a
+ * large snapshot has very many. Each part is only asked for bytes that it has.
+ */
+export const joined = (sizes: ReadonlyArray<number>, partOf: (i: number) => Bytes): Joined => {
   let sizeBytes = 0
-  const ends = parts.map((part) => sizeBytes += part.sizeBytes)
+  const ends = sizes.map((size) => sizeBytes += size)
   const partAt = (offset: number): number => {
     let low = 0
-    let high = parts.length
+    let high = ends.length
     while (low < high) {
       const middle = (low + high) >> 1
       if ((ends[middle] ?? 0) > offset) high = middle
@@ -105,7 +130,7 @@ export const joined = (parts: ReadonlyArray<Bytes>): Joined => {
     for (let filled = 0, i = partAt(offset); filled < all.length; i++) {
       const at = offset + filled
       const count = Math.min(all.length - filled, (ends[i] ?? 0) - at)
-      all.set(yield* (parts[i] as Bytes).read(at - (ends[i - 1] ?? 0), count), filled)
+      all.set(yield* partOf(i).read(at - (ends[i - 1] ?? 0), count), filled)
       filled += count
     }
     return all
@@ -114,7 +139,7 @@ export const joined = (parts: ReadonlyArray<Bytes>): Joined => {
 }
 
 export const describeDamage = ({ path }: PageStore, slot: number): string =>
-  `${path} is damaged at byte ${slot * pageBytes}: the page that begins here does not match its CRC`
+  `${path} is damaged at byte ${slot * pageBytes}: the page that begins here can't be read, or does not match its CRC`
 
 /** An open snapshot, whose runs the reader holds. */
 export interface Source {
@@ -128,30 +153,38 @@ export interface Source {
 }
 
 /** Returns the pages in these slots, without the first `padding` bytes. */
-export const pagesIn = ({ fd, path, store }: Source, slots: ReadonlyArray<number>, padding = 0): Bytes => ({
+export const pagesIn = (
+  { fd, path, store }: Source,
+  slots: ReadonlyArray<number> | Uint32Array,
+  padding = 0
+): Bytes => ({
   sizeBytes: slots.length * pageBytes - padding,
   read: Effect.fnUntraced(function*(offset, length) {
     const from = padding + offset
-    const wanted = slots.slice(Math.floor(from / pageBytes), pagesFor(from + length))
+    const wanted = Array.from(slots.slice(Math.floor(from / pageBytes), pagesFor(from + length)))
     const pages = yield* store.read(fd, wanted)
     const damaged = wanted.find((slot) => !pages.has(slot))
     if (damaged !== undefined) {
       const message = `${
         describeDamage(store, damaged)
-      }. The server repairs it from its database or from the leader: try again later`
+      }. The server repairs it from its database, or gets it from the leader after a restart`
       return yield* new StorageError({ reason: "Corrupt", path, message })
     }
     return Buffer.concat(wanted.flatMap((slot) => pages.get(slot) ?? [])).subarray(from % pageBytes).subarray(0, length)
   })
 })
 
+export const plainBytesBefore = ({ plainBytes, runs }: Shared, i: number): number =>
+  (runs[i]?.plainAt ?? plainBytes) - (runs[i - 1]?.plainAt ?? 0)
+
 /** Returns the plain bytes before run `i`, or after the last run. */
-export const plainBefore = ({ readFile, shared: { opening, plainBytes, runs } }: Source, i: number): Bytes => {
+export const plainBefore = ({ readFile, shared }: Source, i: number): Bytes => {
+  const { opening, runs } = shared
   const from = runs[i - 1]?.plainAt ?? 0
   const restored = (bytes: Uint8Array, at: number): Uint8Array =>
     at >= openingBytes ? bytes : Buffer.concat([opening.subarray(at), bytes.subarray(openingBytes - at)], bytes.length)
   return {
-    sizeBytes: (runs[i]?.plainAt ?? plainBytes) - from,
+    sizeBytes: plainBytesBefore(shared, i),
     read: (offset, length) => Effect.map(readFile(from + offset, length), (bytes) => restored(bytes, from + offset))
   }
 }
@@ -159,6 +192,10 @@ export const plainBefore = ({ readFile, shared: { opening, plainBytes, runs } }:
 /** Returns the snapshot as it was saved. */
 export const whole = (source: Source): Joined => {
   const { runs } = source.shared
-  const parts = runs.flatMap(({ run }, i) => [plainBefore(source, i), pagesIn(source, run.slots, run.padding)])
-  return joined([...parts, plainBefore(source, runs.length)])
+  const sizes: Array<number> = []
+  for (let i = 0; i <= runs.length; i++) sizes.push(plainBytesBefore(source.shared, i), runs[i]?.run.bytes ?? 0)
+  return joined(sizes, (part) => {
+    const { padding, slots = [] } = runs[part >> 1]?.run ?? {}
+    return part % 2 === 0 ? plainBefore(source, part >> 1) : pagesIn(source, slots, padding)
+  })
 }

@@ -2,6 +2,7 @@
  * Knows which page is in each slot of the file `pages`, and who needs it. It lives in memory: each
  * start fills it from the latest snapshot.
  */
+import * as Latch from "effect/Latch"
 import { Buffer } from "node:buffer"
 import { hash } from "node:crypto"
 import { crc32 } from "node:zlib"
@@ -23,64 +24,82 @@ export type State = typeof states[number]
 /** The number is fixed, because enlarging a hash table of millions would block the server. */
 const buckets = 1 << 20
 
-const bucketOf = (key: Buffer): number => key.readUInt32BE(4) % buckets
+/** The slots are in groups of this many, because copying one large array would block it too. */
+const groupBits = 14
+const groupSlots = 1 << groupBits
 
-const enlarged = (numbers: Uint32Array, length: number): Uint32Array => {
-  const larger = new Uint32Array(length)
-  larger.set(numbers)
-  return larger
+/**
+ * The numbers of a slot. `pin` is the number of the transfer for which its page stays, or 0, and
+ * counts as one user. `next` continues a chain of the hash table, with a slot plus 1, or 0.
+ */
+const fields = { state: 0, users: 1, pin: 2, next: 3 } as const
+type Field = typeof fields[keyof typeof fields]
+
+interface Group {
+  readonly keys: Buffer
+  readonly numbers: Uint32Array
 }
 
+const keyAt = (slot: number): number => (slot % groupSlots) * keyBytes
+
 export class Slots {
-  #keys = Buffer.alloc(0)
-  #states: Uint32Array = new Uint32Array()
-  #users: Uint32Array = new Uint32Array()
-  /** The number of the transfer for which a page stays, or 0. A pin counts as one user. */
-  #pins: Uint32Array = new Uint32Array()
-  /** The chains of a hash table. They have each slot plus 1, and end with 0. */
+  readonly #groups: Array<Group> = []
+  /** The beginning of each chain of the hash table. */
   #first: Uint32Array | undefined
-  #next: Uint32Array = new Uint32Array()
-  /** No slot below this one is free. */
+  /** No slot below the first of these is free, and none from the second on is in use. */
   #lowestFree = 0
+  #end = 0
   readonly damaged = new Set<number>()
+  /** Opens when a page turns out to be damaged. */
+  readonly damageFound = Latch.makeUnsafe(false)
   usedCount = 0
 
-  #reach(slot: number): void {
-    if (slot < this.#users.length) return
-    const length = slot + (slot >> 1) + 64
-    this.#keys = Buffer.concat([this.#keys], length * keyBytes)
-    this.#states = enlarged(this.#states, length)
-    this.#users = enlarged(this.#users, length)
-    this.#pins = enlarged(this.#pins, length)
-    this.#next = enlarged(this.#next, length)
+  #groupOf(slot: number): Group {
+    return this.#groups[slot >> groupBits] ??= {
+      keys: Buffer.alloc(groupSlots * keyBytes),
+      numbers: new Uint32Array(groupSlots * 4)
+    }
   }
 
-  /** Returns the slot after the last one in use. */
+  #get(slot: number, field: Field): number {
+    return this.#groups[slot >> groupBits]?.numbers[(slot % groupSlots) * 4 + field] ?? 0
+  }
+
+  #set(slot: number, field: Field, value: number): void {
+    this.#groupOf(slot).numbers[(slot % groupSlots) * 4 + field] = value
+  }
+
+  /** The slot after the last one in use. */
   get end(): number {
-    return this.#users.findLastIndex((users) => users > 0) + 1
+    return this.#end
   }
 
   isFree(slot: number): boolean {
-    return (this.#users[slot] ?? 0) === 0
+    return this.#get(slot, fields.users) === 0
   }
 
   stateOf(slot: number): State {
-    return states[this.#states[slot] ?? 0] ?? "Empty"
+    return states[this.#get(slot, fields.state)] ?? "Empty"
   }
 
   /** The result is valid while the slot is in use. */
   keyOf(slot: number): Buffer {
-    return this.#keys.subarray(slot * keyBytes, (slot + 1) * keyBytes)
+    return this.#groupOf(slot).keys.subarray(keyAt(slot), keyAt(slot) + keyBytes)
   }
 
   crcOf(slot: number): number {
-    return this.#keys.readUInt32BE(slot * keyBytes)
+    return this.#groupOf(slot).keys.readUInt32BE(keyAt(slot))
+  }
+
+  #bucketOf(slot: number): number {
+    return this.#groupOf(slot).keys.readUInt32BE(keyAt(slot) + 4) % buckets
   }
 
   /** Returns a slot below `limit` with this page, unless it is known to be damaged. */
   find(key: Buffer, limit = Infinity): number | undefined {
-    for (let slot = (this.#first?.[bucketOf(key)] ?? 0) - 1; slot >= 0; slot = (this.#next[slot] ?? 0) - 1) {
-      const isSame = key.compare(this.#keys, slot * keyBytes, (slot + 1) * keyBytes) === 0
+    const first = this.#first?.[key.readUInt32BE(4) % buckets] ?? 0
+    for (let slot = first - 1; slot >= 0; slot = this.#get(slot, fields.next) - 1) {
+      const isSame = key.compare(this.#groupOf(slot).keys, keyAt(slot), keyAt(slot) + keyBytes) === 0
       if (isSame && slot < limit && !this.damaged.has(slot)) return slot
     }
     return undefined
@@ -89,45 +108,48 @@ export class Slots {
   /** Notes the page of an empty slot that is in use. */
   fill(slot: number, key: Buffer, state: "Unverified" | "Verified"): void {
     const first = this.#first ??= new Uint32Array(buckets)
-    this.#keys.set(key, slot * keyBytes)
-    this.#states[slot] = states.indexOf(state)
-    this.#next[slot] = first[bucketOf(key)] ?? 0
-    first[bucketOf(key)] = slot + 1
+    this.#groupOf(slot).keys.set(key, keyAt(slot))
+    this.#set(slot, fields.state, states.indexOf(state))
+    this.#set(slot, fields.next, first[this.#bucketOf(slot)] ?? 0)
+    first[this.#bucketOf(slot)] = slot + 1
   }
 
   /** Notes the result of reading a slot. Damage lasts until the slot is free. */
   judge(slot: number, isIntact: boolean): void {
-    if (this.stateOf(slot) === "Empty" || this.damaged.has(slot)) return
-    this.#states[slot] = states.indexOf(isIntact ? "Verified" : "Damaged")
-    if (!isIntact) this.damaged.add(slot)
+    if (this.stateOf(slot) === "Empty" || (isIntact && this.damaged.has(slot))) return
+    this.#set(slot, fields.state, states.indexOf(isIntact ? "Verified" : "Damaged"))
+    if (isIntact) return
+    this.damaged.add(slot)
+    this.damageFound.openUnsafe()
   }
 
   #empty(slot: number): void {
     const first = this.#first
     if (first === undefined || this.stateOf(slot) === "Empty") return
-    let links = first
-    let at = bucketOf(this.keyOf(slot))
-    while (links[at] !== slot + 1) {
-      at = (links[at] ?? 0) - 1
-      links = this.#next
+    const next = this.#get(slot, fields.next)
+    let before = (first[this.#bucketOf(slot)] ?? 0) - 1
+    if (before === slot) first[this.#bucketOf(slot)] = next
+    else {
+      while (this.#get(before, fields.next) !== slot + 1) before = this.#get(before, fields.next) - 1
+      this.#set(before, fields.next, next)
     }
-    links[at] = this.#next[slot] ?? 0
-    this.#states[slot] = states.indexOf("Empty")
+    this.#set(slot, fields.state, states.indexOf("Empty"))
     this.damaged.delete(slot)
   }
 
   hold(slot: number): void {
-    this.#reach(slot)
     if (this.isFree(slot)) this.usedCount++
-    this.#users[slot] = (this.#users[slot] ?? 0) + 1
+    this.#set(slot, fields.users, this.#get(slot, fields.users) + 1)
+    this.#end = Math.max(this.#end, slot + 1)
   }
 
   release(slot: number): void {
-    this.#users[slot] = (this.#users[slot] ?? 0) - 1
+    this.#set(slot, fields.users, this.#get(slot, fields.users) - 1)
     if (!this.isFree(slot)) return
     this.usedCount--
     this.#empty(slot)
     this.#lowestFree = Math.min(this.#lowestFree, slot)
+    while (this.#end > 0 && this.isFree(this.#end - 1)) this.#end--
   }
 
   /** Holds the lowest free slot. */
@@ -138,17 +160,15 @@ export class Slots {
   }
 
   pin(slot: number, transfer: number): void {
-    if ((this.#pins[slot] ?? 0) === 0) this.hold(slot)
-    this.#pins[slot] = transfer
+    if (this.#get(slot, fields.pin) === 0) this.hold(slot)
+    this.#set(slot, fields.pin, transfer)
   }
 
-  /** Ends the pins of all transfers before this one. */
-  unpinBefore(transfer: number): void {
-    for (let slot = 0; slot < this.#pins.length; slot++) {
-      const pin = this.#pins[slot] ?? 0
-      if (pin === 0 || pin >= transfer) continue
-      this.#pins[slot] = 0
-      this.release(slot)
-    }
+  /** Ends the pin of a slot, if it is for a transfer before this one. */
+  unpinBefore(slot: number, transfer: number): void {
+    const pin = this.#get(slot, fields.pin)
+    if (pin === 0 || pin >= transfer) return
+    this.#set(slot, fields.pin, 0)
+    this.release(slot)
   }
 }

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { session } from "../../../contracts/storage.ts"
-import { memoryDirectory, quietly } from "../../storageDirectory.ts"
+import { failing, memoryDirectory, quietly } from "../../storageDirectory.ts"
 import { damage, differenceFor, install, latestOf, layerOf, Model, opened, slotsIn } from "./model.ts"
 
 /** A leader with a snapshot of 192 pages, and the directory of a follower. */
@@ -93,6 +93,32 @@ describe("a follower", () => {
         })
       )
   )
+
+  it.live("keeps the pages of a transfer while it takes a snapshot of its own", () =>
+    withLeader(({ directory, leader, model }) =>
+      session(layerOf(directory), (follower) =>
+        Effect.gen(function*() {
+          const whole = yield* model.save(leader)
+          const { bytes, snapshot } = yield* differenceFor(leader, follower)
+          const writer = yield* follower.receiveSnapshot(snapshot)
+          yield* writer.write(bytes.subarray(0, 150 * 4096))
+          yield* new Model(3).save(follower)
+          yield* writer.write(bytes.subarray(150 * 4096))
+          assert.isUndefined(yield* writer.finish)
+          assert.strictEqual(writer.sizeBytes?.(), whole.length)
+        }))
+    ))
+
+  it.live("gives the room of a transfer back if its disk is full", () =>
+    withLeader(({ directory, leader }) =>
+      session(layerOf(directory), (follower) =>
+        Effect.gen(function*() {
+          const difference = yield* differenceFor(leader, follower)
+          yield* failing("write", "ENOSPC", () => slotsIn(directory) < 100)
+          assert.strictEqual((yield* Effect.flip(install(follower, difference))).reason, "DiskFull")
+          assert.strictEqual(slotsIn(directory), 0)
+        }))
+    ))
 
   it.live("refuses a difference with a changed byte, or one that was made for another server", () =>
     withLeader(({ directory, leader }) =>

@@ -88,7 +88,7 @@ describe("snapshots with a database", () => {
                   model.set(1 + draw(model.pages.length), `${draw(30)}`)
                 }
                 if (draw(4) === 0) {
-                  storage.pages?.shrinkNext()
+                  yield* defined(storage.pages).shrink
                 }
                 if (draw(5) === 0) {
                   const { content, of } = yield* model.capture
@@ -122,11 +122,14 @@ describe("snapshots with a database", () => {
         Effect.gen(function*() {
           yield* model.save(storage)
           for (let page = 1; page <= 128; page++) model.set(page, `new ${page}`)
-          yield* model.save(storage)
+          const moved = yield* model.save(storage)
           assert.deepEqual([slotsIn(directory), defined(storage.pages).spareBytes()], [257, 128 * 4096])
-          defined(storage.pages).shrinkNext()
+          yield* defined(storage.pages).shrink
+          assert.strictEqual(slotsIn(directory), 129)
+          assert.isTrue((yield* latestOf(storage)).equals(moved))
+          const { reads } = model
           const bytes = yield* model.save(storage)
-          yield* Effect.repeat(Effect.yieldNow, { until: () => slotsIn(directory) === 129 })
+          assert.strictEqual(model.reads, reads)
           assert.isTrue((yield* latestOf(storage)).equals(bytes))
         }))
     }))
@@ -190,6 +193,22 @@ describe("snapshots with a database", () => {
       assert.include((yield* Effect.flip(BackupFile.open(snapshotIn(directory)))).message, "needs the file pages")
     }))
 
+  it.live("are not called damaged if their server replaces them while another process reads", () =>
+    Effect.gen(function*() {
+      const directory = yield* memoryDirectory
+      const model = new Model(2)
+      yield* session(layerOf(directory), (storage) =>
+        Effect.gen(function*() {
+          yield* model.save(storage)
+          const { content } = yield* BackupFile.open(snapshotIn(directory))
+          for (const text of ["a", "b"]) {
+            model.set(1, text)
+            yield* model.save(storage)
+          }
+          assert.include((yield* Effect.flip(bytesIn(content))).message, "a running server has replaced")
+        }))
+    }))
+
   it.live("survive a power loss at any point", () =>
     Effect.gen(function*() {
       const directory = yield* memoryDirectory
@@ -207,8 +226,8 @@ describe("snapshots with a database", () => {
           note(yield* model.save(storage))
         }
         model.resize(2)
-        defined(storage.pages).shrinkNext()
         note(yield* model.save(storage))
+        yield* defined(storage.pages).shrink
         yield* install(storage, yield* differenceFor(leader, storage))
         note(ofLeader)
         return image
@@ -253,12 +272,13 @@ describe("a damaged page", () => {
       Effect.gen(function*() {
         const directory = yield* memoryDirectory
         const model = new Model(130)
-        yield* session(layerOf(directory), (storage) =>
+        yield* session(layerOf(directory, kind === "a flipped bit" ? "Whole" : "Blocks"), (storage) =>
           Effect.gen(function*() {
             yield* model.save(storage)
             damages[kind](directory)
             assert.match((yield* Effect.flip(latestOf(storage))).path, /\.snapshot$/)
             yield* defined(storage.pages).check
+            yield* defined(storage.pages).damageFound
             assert.match(defined(storage.pages).damage() ?? "", /pages is damaged at byte/)
             const bytes = yield* model.save(storage)
             assert.isUndefined(defined(storage.pages).damage())
