@@ -13,7 +13,7 @@ import * as WrongFileTypes from "./WrongFileTypes.ts"
 
 export const argument = Argument.String("FILE|LOCATION").pipe(
   Argument.withDescription(
-    "A file from titan snapshot save, or a .snapshot file of a data directory; - reads standard input. Or an archive: its directory, or s3://BUCKET/PREFIX"
+    "A file from titan snapshot save, or a .snapshot file of a data directory, with the file pages beside it if there is one; - reads standard input. Or an archive: its directory, or s3://BUCKET/PREFIX"
   )
 )
 

@@ -39,6 +39,8 @@ class FailedAttempt
 
 const pauseMs = 250
 
+const brokenOff = "the transfer broke off, so see that server's log, and try again"
+
 /** The limits without `--timeout-ms`. A server may need long for the snapshot of a large state. */
 const defaultLimits = { timeoutMs: 60_000, waitMs: 10_000 }
 
@@ -83,6 +85,9 @@ const from = (url: string, { consistency, file, timeoutMs }: Flags, { tls, token
       })
     }
     const bytes = response.stream.pipe(
+      Stream.mapError((error) =>
+        new FailedAttempt({ reason: `${describe(Cause.fail(error))}; ${brokenOff}`, isPassing: false })
+      ),
       Stream.timeoutOrElse({ duration: timeoutMs, orElse: () => Stream.fail(noData(timeoutMs)) })
     )
     const written = yield* Effect.catchIf(

@@ -32,6 +32,9 @@ export const checkTarget = Effect.fnUntraced(function*(file: string, mayOverwrit
     return yield* usageError("--export: expected the name of a regular file")
   }
   const path = yield* io(file, () => BackupTarget.fileAt(file))
+  if (!existsSync(dirname(path))) {
+    return yield* failure(failed, "StorageError", `cannot write ${file}: create the folder ${dirname(path)} first`)
+  }
   if (!mayOverwrite && existsSync(path)) return yield* exists(file)
   // SQLite would apply the log of the former file to the new one.
   const log = [`${path}-wal`, `${path}-journal`].find((one) =>

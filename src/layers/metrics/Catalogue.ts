@@ -255,7 +255,7 @@ const disk: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_snapshot_size_bytes",
-    "The size of the latest snapshot on disk",
+    "The size of the latest snapshot, with the pages that it shares with earlier ones",
     ({ status }) => status.snapshot.sizeBytes
   ),
   histogram(

@@ -261,13 +261,14 @@ const openRereadable = async (path: string, spare: string | undefined): Promise<
   }
 }
 
+const repair = "Start its server, which repairs it from its database or from the leader, or use another backup"
+
 /** Opens a server's own snapshot, whose pages are in another file. */
 const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<Backup, StorageError, Scope.Scope> {
   const pages = path === "-" ? undefined : Path.join(Path.dirname(path), pagesName)
   if (pages === undefined || !existsSync(pages)) {
-    const message =
-      `${path} is a snapshot from a data directory, and needs the file ${pagesName} of that directory beside it. `
-      + "Copy both, or use a file of titan snapshot save"
+    const advice = pages === undefined ? "Give its path instead" : `But ${pages} is missing`
+    const message = `${path} is a snapshot of a data directory, and needs the file ${pagesName} from there. ${advice}`
     return yield* failed(path, message)
   }
   const identify = (): number | undefined => statSync(path, { throwIfNoEntry: false })?.ino
@@ -275,7 +276,7 @@ const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<B
   // Only the server itself knows who reads its pages, so it may write over them.
   const unusable = (problem: string): StorageError =>
     identify() === inode
-      ? new StorageError({ reason: "Corrupt", path, message: `${problem}. Use another backup` })
+      ? new StorageError({ reason: "Corrupt", path, message: `${problem}. ${repair}` })
       : failed(path, `a running server has replaced ${path} meanwhile. Try again with its latest snapshot`)
   const found = yield* checkPath(path)
   if (typeof found === "string") return yield* unusable(found)

@@ -120,9 +120,7 @@ export const read = Effect.fnUntraced(function*(directory: string) {
     return yield* new StorageError({
       reason: "Corrupt",
       path: directory,
-      message:
-        `${damage}. But a cluster that has lost its quorum has no leader. Nothing was changed. Recover another server, or restore a copy `
-        + `of this directory`
+      message: `${damage}. Nothing was changed. Recover another server, or restore a backup`
     })
   }
   const { configuration = Configuration.unknown, hardState = { term: 0, votedFor: undefined } } = log

@@ -102,18 +102,23 @@ export interface Examined {
   readonly store: PageStore
 }
 
-/** Adds the pages of a shared file. They are verified unless the file itself has been skipped. */
-const withPages = Effect.fnUntraced(function*(path: string, read: SnapshotBlocks.Read, file: Examined, layout: Layout) {
-  const { head, snapshot, store } = file
-  const blocks = new SnapshotBlocks.Blocks(path, read, layout.checksums)
-  const shared = yield* SharedSnapshot.load(blocks.reading(), snapshot.sizeBytes, store.slots)
-  const isReadable = layout.isUnchecked === true || (yield* Effect.isSuccess(store.check(false)))
-  if (!isReadable) return `${path} needs ${store.path}, which is missing or can't be opened`
-  const [damaged] = store.slots.damaged
-  if (damaged !== undefined) return SharedSnapshot.describeDamage(store, damaged)
-  const sizeBytes = SharedSnapshot.sizeOf(shared)
-  return { head, snapshot: { ...snapshot, sizeBytes }, layout: { ...layout, shared }, store } satisfies Examined
-})
+/**
+ * Adds the pages of a shared file. A start that may skip them does so, because it can repair a
+ * damaged one later from the database's file.
+ */
+const withPages = Effect.fnUntraced(
+  function*(path: string, read: SnapshotBlocks.Read, file: Examined, layout: Layout, maySkip: boolean) {
+    const { head, snapshot, store } = file
+    const blocks = new SnapshotBlocks.Blocks(path, read, layout.checksums)
+    const shared = yield* SharedSnapshot.load(blocks.reading(), snapshot.sizeBytes, store.slots)
+    const isReadable = maySkip || (yield* Effect.isSuccess(store.check(false)))
+    if (!isReadable) return `${path} needs ${store.path}, which is missing or can't be opened`
+    const [damaged] = store.slots.damaged
+    if (damaged !== undefined) return SharedSnapshot.describeDamage(store, damaged)
+    const sizeBytes = SharedSnapshot.sizeOf(shared)
+    return { head, snapshot: { ...snapshot, sizeBytes }, layout: { ...layout, shared }, store } satisfies Examined
+  }
+)
 
 const checkFile = Effect.fnUntraced(function*(fd: number, path: string, inBlocks: InBlocks | undefined) {
   const piece = Buffer.allocUnsafeSlow(Math.max(pieceBytes, SnapshotBlocks.blockBytes))
@@ -129,7 +134,9 @@ const checkFile = Effect.fnUntraced(function*(fd: number, path: string, inBlocks
   const layout = "layout" in checked ? checked.layout : checksums && { checksums, contentAt: checked.contentAt }
   const store = new PageStore(Path.dirname(path))
   const file: Examined = { head: checked.head, snapshot: checked.snapshot, layout, store }
-  return isShared && layout !== undefined ? yield* withPages(path, read, file, layout) : file
+  return isShared && layout !== undefined
+    ? yield* withPages(path, read, file, layout, inBlocks?.maySkip(file.snapshot) === true)
+    : file
 })
 
 /** Returns the snapshot at `path`, or a description of its damage. */
@@ -235,9 +242,7 @@ export const decide = (directory: string, found: Found, { entries, prev }: Log):
   }
   if (prev.index === 0) return { snapshot: undefined, isReset: false, damage: undefined }
   const why = problems.length > 0 ? problems.join("; ") : `${directory} has no snapshot that the log continues from`
-  const damage =
-    `The state up to entry ${prev.index}, where the log begins, is lost here: ${why}. It comes back from the `
-    + `leader; this server keeps its term, its vote and its log, and does not need to be replaced`
+  const damage = `The state up to entry ${prev.index}, where the log begins, is lost here: ${why}`
   return { snapshot: undefined, isReset: false, damage }
 }
 

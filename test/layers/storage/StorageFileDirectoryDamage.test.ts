@@ -93,7 +93,7 @@ const judge = Effect.fnUntraced(function*({ directory, identity }: Given, image:
   assert.deepStrictEqual(disks, image.has("disks") ? known : noKnownDisks, what)
   if (isCut) return "cut"
   if (damage === undefined) return "whole"
-  assert.match(damage, /is lost here: .* It comes back from the leader/, what)
+  assert.match(damage, /where the log begins, is lost here: /, what)
   if (image.has(name)) assert.include(damage, Path.join(directory, name), what)
   return "state lost"
 })

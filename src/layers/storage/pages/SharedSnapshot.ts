@@ -139,7 +139,9 @@ export const joined = (sizes: ReadonlyArray<number>, partOf: (i: number) => Byte
 }
 
 export const describeDamage = ({ path }: PageStore, slot: number): string =>
-  `${path} is damaged at byte ${slot * pageBytes}: the page that begins here can't be read, or does not match its CRC`
+  `${path} is damaged at byte ${
+    slot * pageBytes
+  }: the page that begins here is missing, can't be read, or does not match its CRC`
 
 /** An open snapshot, whose runs the reader holds. */
 export interface Source {

@@ -294,6 +294,8 @@ describe("a damaged page", () => {
       yield* session(layerOf(directory), (storage) =>
         Effect.andThen(storage.persist(writeOf(entriesOf(1, 1, 1))), model.save(storage)))
       damage(directory, "page 7;")
+      // A restored server has no such file.
+      Fs.rmSync(snapshotIn(directory).replace(/snapshot$/, "checksums"))
       yield* session(layerOf(directory), (storage, { snapshot }) =>
         Effect.gen(function*() {
           assert.strictEqual(snapshot.last.index, 1)
