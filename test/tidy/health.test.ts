@@ -36,6 +36,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   commitsStalled: withLeader({ commitStalledMs: 5000 }),
   catchingUp: withThird(up("n3", { notReady: "n3 is catching up with the log", failedCheck: "log" })),
   diskFull: withThird(up("n3", { disk: "full" })),
+  diskFullBehind: withThird(up("n3", { disk: "full", failedCheck: "log" })),
   disksStopWrites: withLeader({ disk: "full" }),
   notAsked: withThird(blocked("n3", "NotAsked")),
   otherServer: withThird(blocked("n3", "OtherServer")),

@@ -42,13 +42,27 @@ const differingStates = (name: "diverged" | "disputed", statuses: Statuses): Fin
   )
 }
 
+/** Deletes reach a follower through the log, so they free nothing while it is behind. */
+const isFullAndBehind = ({ disk, failedCheck, role }: ServerStatus): boolean =>
+  disk === "full" && role !== "Leader" && (failedCheck === "log" || failedCheck === "state")
+
+const fullDisks = (answers: Answers, statuses: Statuses): Findings => {
+  const full = statuses.filter(({ disk }) => disk === "full")
+  return [
+    ...ClusterHealth.areWritesOutOfRoom(answers)
+      ? ifAny("disksStopWrites", idsOf(full))
+      : ifAny("diskFull", idsOf(full.filter((status) => !isFullAndBehind(status)))),
+    ...ifAny("diskFullBehind", idsOf(full.filter(isFullAndBehind)))
+  ]
+}
+
 const ownTrouble = (status: ServerStatus, isLed: boolean): Findings => {
   const { failedCheck, id, leaderlessMs, notReady, stalled } = status
   const work = stalled ? describeStalledWork(stalled) : undefined
   const isLong = (stalled?.ms ?? 0) >= problems.stalledLong.threshold
   const stall = work === undefined ? [] : [finding(isLong ? "stalledLong" : "stalled", [id], { work })]
-  // Stalls, divergence, a failing database and a missing leader have findings of their own.
-  if (failedCheck === "comparison") return stall
+  // Stalls, divergence, full disks, failing databases and a missing leader have their own findings.
+  if (failedCheck === "comparison" || isFullAndBehind(status)) return stall
   if (failedCheck === "commits" || (failedCheck === "databases" && stuckDatabases(status).length > 0)) return stall
   if (!notReady || (work !== undefined && notReady.endsWith(work)) || (!isLed && typeof leaderlessMs === "number")) {
     return stall
@@ -60,6 +74,7 @@ const ownTrouble = (status: ServerStatus, isLed: boolean): Findings => {
 /** Returns a finding for each limit, with the servers on which it is near. */
 const limits = (statuses: Statuses): Findings => {
   const near = statuses.flatMap(({ id, limits = [] }) => limits.filter(Limits.isNear).map((limit) => ({ id, limit })))
+  const behind = idsOf(statuses.filter(isFullAndBehind))
   return [...new Set(near.map(({ limit }) => limit.name))].flatMap((name) => {
     const found = near.filter(({ limit }) => limit.name === name)
     const all = found.map(({ limit }) => limit)
@@ -70,7 +85,9 @@ const limits = (statuses: Statuses): Findings => {
     const isFailure = Limits.isReached(worst) && Limits.partLimitedBy(worst) === undefined
     return finding(isFailure ? "limitReached" : "limitNear", idsOf(found), {
       usage: Limits.describe(worst),
-      advice: Limits.findKind(worst).advice((setting) => Limits.flags[setting])
+      advice: name === "disk-bytes" && found.every(({ id }) => behind.includes(id))
+        ? problems.diskFullBehind.advice
+        : Limits.findKind(worst).advice((setting) => Limits.flags[setting])
     })
   })
 }
@@ -294,12 +311,11 @@ const level = (leader: ServerStatus): Findings => [
 export const judge = (answers: Answers): Findings => {
   const { leader, servers } = answers
   const statuses = ClusterHealth.answeredStatuses(answers)
-  const full = idsOf(statuses.filter(({ disk }) => disk === "full"))
   const timed = statuses.filter(({ electionTimeoutMsMin }) => electionTimeoutMsMin !== undefined)
   const trip = slowestRoundTrip(answers)
   return [
     ...Availability.leadership(answers),
-    ...ifAny(ClusterHealth.areWritesOutOfRoom(answers) ? "disksStopWrites" : "diskFull", full),
+    ...fullDisks(answers, statuses),
     ...stalledCommits(statuses),
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.silence(answers),

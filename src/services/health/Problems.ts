@@ -126,10 +126,15 @@ export const problems = {
     advice: `delete data, ${freeSpace}`,
     alerts: ["TitanDiskFull"]
   },
+  diskFullBehind: {
+    ...warn("servers", "disk-full"),
+    text: "the disk of {servers} is full, and it is behind the others",
+    advice: `${freeSpace}. Deletes don't help a server that has no room to apply them`
+  },
   disksStopWrites: {
     ...fail("servers", "disk-full"),
     text: "the disk of {servers} is full, and no data can be added until there is room",
-    advice: `delete data, ${freeSpace}`
+    advice: `delete data if deletes still work, ${freeSpace}`
   },
   notAsked: {
     ...warn("servers", "server-down"),

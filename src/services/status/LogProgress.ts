@@ -9,8 +9,14 @@ import { isLeader, knownLeader, type NodeState } from "../../domain/NodeState.ts
 import { entriesAfter } from "../../domain/Numbering.ts"
 import type { Status } from "./NodeStatus.ts"
 
-/** An index may stand still for so many milliseconds, or of the longest election timeouts. */
+/** Commits or a leader may be missing for so many milliseconds, or longest election timeouts. */
 const patience = { ms: 5000, timeouts: 10 } as const
+
+/**
+ * Committed entries may wait so long for the state machine. A majority has stored them and no
+ * election delays them, so the election timeout doesn't matter.
+ */
+const unappliedMsMax = 5000
 
 /** A server has caught up once it applies entries within this time of their commit. */
 const currentMs = 1000
@@ -110,8 +116,8 @@ export class LogProgress {
     const { lastApplied, log } = state
     this.#committing.observe(commit, this.#hasUncommitted(state, commit), elapsedMs)
     this.#applying.observe(lastApplied, lastApplied < commit, this.#parts.machine.isWorking ? 0 : elapsedMs)
-    const missedMs = Math.max(this.#applying.ms, isLeader(state) ? 0 : absentMs)
-    if (missedMs >= patienceMs(state) || lastApplied < log.prev.index) this.#fallBehind()
+    const wasAbsent = !isLeader(state) && absentMs >= patienceMs(state)
+    if (wasAbsent || this.#applying.ms >= unappliedMsMax || lastApplied < log.prev.index) this.#fallBehind()
     // Chunks of a snapshot name the leader, but not its commit index.
     if (this.#isCatchingUp && (isLeader(state) || state.term === this.#leaderTerm)) this.#catchUp(state, commit, nowMs)
   }

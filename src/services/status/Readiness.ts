@@ -156,14 +156,15 @@ const commits = (status: Status): Check => {
   return unlessFull(status, "commits", problem, `committed up to index ${commitIndex}`)
 }
 
+/** A full disk is no excuse here, because other servers have what this one lacks. */
 const log = (status: Status): Check => {
   const { catchingUp, id, lastApplied, receiving } = status
   const isReceiving = receiving !== undefined && receiving.index > lastApplied
-  const bySnapshot = isReceiving ? `${id} is catching up with a snapshot from ${receiving.from}` : undefined
-  if (catchingUp === undefined) return unlessFull(status, "log", bySnapshot, "not catching up")
-  const { entries } = catchingUp
+  if (catchingUp === undefined && !isReceiving) return check("log", undefined, "not catching up")
+  const entries = catchingUp?.entries ?? 0
   const left = entries === 0 ? "" : `, and has ${entries} ${entries === 1 ? "entry" : "entries"} left to apply`
-  return check("log", bySnapshot ?? `${id} is catching up with the log${left}`, "")
+  const source = isReceiving ? `a snapshot from ${receiving.from}` : `the log${left}`
+  return check("log", `${id} is catching up with ${source}${status.disk === "full" ? "; its disk is full" : ""}`, "")
 }
 
 /** Leaves out names and errors, because `/readyz` needs no token. */

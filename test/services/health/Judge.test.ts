@@ -213,6 +213,15 @@ describe("the help of the dashboard", () => {
     assert.strictEqual(beside(up("n3", { disk: "full", failedCheck: "log" })), 0)
   })
 
+  it.each(["log", "state"])("advises room, not deletes or patience, if a full follower fails the check %s", (check) => {
+    const full = { disk: "full", limits: [{ name: "disk-bytes", used: 60, max: 60 }] } as const
+    const behind = up("n3", { ...full, failedCheck: check, notReady: "n3 is behind" })
+    const said = status(view([up("n1"), up("n2"), behind]))
+    assert.include(said, "the disk of n3 is full, and it is behind the others: free some space, or use a larger disk")
+    assert.notMatch(said, /delete data|wait before/)
+    assert.include(status(view([up("n1"), up("n2"), up("n3", full)])), "while it leads: delete data")
+  })
+
   it("points to the network if a silent server answers others", () => {
     const advice = (third: ServerView) => findProblems(view([up("n1"), up("n2"), third]))[0]?.advice
     assert.include(advice({ ...up("n3"), silentMs: 9000 }), "check the network and the addresses between them")

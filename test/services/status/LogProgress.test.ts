@@ -167,6 +167,19 @@ describe("a server is ready only with the log applied", () => {
       assert.deepEqual(yield* checksAfter(cluster, 300), allOk)
     })
   )
+
+  test(
+    "if it alone has stood still for 5 s, however long the election timeouts are",
+    Effect.fn(function*({ cluster, follower, write }) {
+      const dropping = dropEntries(cluster, [follower])
+      yield* write()
+      assert.deepEqual(yield* checksAfter(cluster, 4800), allOk)
+      assert.deepEqual(yield* checksAfter(cluster, 700, [follower, ...others(cluster, follower)]), ["log", "ok", "ok"])
+      dropping.mockRestore()
+      assert.deepEqual(yield* checksAfter(cluster, 300), allOk)
+    }),
+    { settings: { electionTimeoutMsMax: 2000 } }
+  )
 })
 
 describe("servers stay ready", () => {

@@ -105,6 +105,13 @@ describe("the readiness of a server", () => {
     assert.include(Readiness.verbose("readyz", Readiness.ready(status)), "[+]disk ok: full")
   })
 
+  it("ends if a server with a full disk is behind, and names the disk", () => {
+    const full = follower(["n1", "n2"], { disk: "full", lastApplied: 5 })
+    const receiving = { from: "n2", index: 9, offset: 0, sizeBytes: 100 }
+    assert.strictEqual(problem({ ...full, receiving }), "n1 is catching up with a snapshot from n2; its disk is full")
+    assert.include(problem({ ...full, catchingUp: { entries: 4 } }), "4 entries left to apply; its disk is full")
+  })
+
   it("ends if commits stall although a full disk has room for the log", () => {
     const full = { disk: "full", commitStalledMs: 6000 } as const
     assert.isUndefined(problem(follower(["n1", "n2"], full)))
