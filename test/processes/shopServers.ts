@@ -10,8 +10,8 @@ export const below = (max: number): number => Math.floor(Math.random() * max)
 export const patiently = <A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.retry(effect, { schedule: Schedule.spaced(50), times: 600 })
 
-export const start = Effect.gen(function*() {
-  const args = ["--database", "shop", ...LocalCluster.patient]
+export const startWith = Effect.fnUntraced(function*(flags: ReadonlyArray<string>) {
+  const args = ["--database", "shop", ...LocalCluster.patient, ...flags]
   const cluster = yield* LocalCluster.make({ size: 3, root: yield* temporaryDirectory, args })
   yield* cluster.leader
   const titan = yield* Effect.acquireRelease(
@@ -20,3 +20,5 @@ export const start = Effect.gen(function*() {
   )
   return { cluster, titan, shop: titan.database("shop") }
 })
+
+export const start = startWith([])
