@@ -35,7 +35,8 @@ const decorated: OwnStorage<StorageError> = (_, standard) =>
 const sentShare = Effect.fnUntraced(function*(storage: OwnStorage<StorageError>) {
   const port = yield* freePorts(2)
   const root = yield* temporaryDirectory
-  const [first, second] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`]
+  const first = `http://127.0.0.1:${port}`
+  const second = `http://127.0.0.1:${port + 1}`
   const optionsOf = (id: string) => ({
     id,
     directory: join(root, id),
