@@ -18,6 +18,8 @@
  *   `--megabytes` (default 1000) and `--nodes`
  * - `archive`: `put-64` with and without an archive, and the restore of a database from one.
  *   Options: `--archive` (a directory or `s3://BUCKET/PREFIX`) and `--megabytes` (default 1000)
+ * - `pages`: the writes and the room of the snapshots of a database, and their transfer to a new
+ *   server. Options: `--megabytes` (default 1000) and `--nodes`
  * - `restart`: the time until a node with a 100 MiB snapshot answers
  * - `start`: the processor time of an import and of a server's start, beside BullMQ and etcd, and
  *   the memory of an idle server
@@ -98,6 +100,7 @@ import * as Locks from "./locks.ts"
 import * as Machines from "./machines.ts"
 import * as Memory from "./memory.ts"
 import * as Minimal from "./minimal.ts"
+import * as Pages from "./pages.ts"
 import * as Restart from "./restart.ts"
 import * as Rolling from "./rolling.ts"
 import * as Scaling from "./scaling.ts"
@@ -212,6 +215,7 @@ const benches = {
   machines: Machines.bench({ ...options, titan: flags.titan }),
   memory: Memory.bench,
   minimal: Minimal.bench,
+  pages: Pages.bench({ ...options, megabytes: Number(flags.megabytes), nodes: Number(flags.nodes) }),
   restart: Restart.bench(options),
   rolling: Rolling.bench(options),
   scaling: Scaling.bench(options),
