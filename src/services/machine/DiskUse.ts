@@ -27,6 +27,8 @@ export interface DiskUser {
   readonly footprint: (historyBytes: number) => Footprint
   /** Shortens the history, and empties working files. */
   readonly release: (historyBytes: number) => Effect.Effect<void>
+  /** Deletes files that a snapshot can replace, and makes them again after `until`. */
+  readonly vacate?: (until: Effect.Effect<void>) => Effect.Effect<void>
 }
 
 export interface DiskUse {

@@ -19,7 +19,7 @@ export interface Parts {
   readonly lastApplied: () => number
   /** The size of the latest snapshot. */
   readonly latestBytes: () => number
-  readonly pages?: PageStorage | undefined
+  readonly pages?: Pick<PageStorage, "isInUse" | "spareBytes"> | undefined
   /** The size of the requests that are accepted, but not applied yet. */
   readonly waitingBytes: () => number
   /** Takes a snapshot, and deletes the log before it except for a tail. */
@@ -45,6 +45,9 @@ const copies = 3
 const overheadBytes = 128
 
 const shortOfRoom = "the disk is nearly full: this server refuses writes that add data; delete data, or free space"
+
+const vacating =
+  "a snapshot from the leader needs the room of this server's database files: it deletes them, and builds them again afterwards"
 
 export class DiskKeeper implements DiskAccess {
   readonly #parts: Parts
@@ -140,6 +143,25 @@ export class DiskKeeper implements DiskAccess {
     this.#woken.openUnsafe()
     return Deferred.await(requested)
   })
+
+  /**
+   * Makes room for a leader's snapshot of `sizeBytes`, if that needs the room of databases. The plan
+   * holds none for the pages that they share, and all of those may have changed.
+   */
+  readonly makeRoomFor = Effect.fnUntraced(
+    { self: this },
+    function*(this: DiskKeeper, sizeBytes: number, until: Effect.Effect<void>) {
+      const { id, pages, space, use } = this.#parts
+      const users = use?.users.filter((user) => (user.footprint(this.#historyBytes()).sharedBytes ?? 0) > 0) ?? []
+      const measured = this.sharesPages() && users.length > 0 ? yield* space : undefined
+      if (measured === undefined) return
+      const missingBytes = sizeBytes + 2 * measured.segmentBytes - measured.freeBytes - (pages?.spareBytes() ?? 0)
+      const gainBytes = users.reduce((sum, user) => sum + user.footprint(this.#historyBytes()).snapshotBytes, 0)
+      if (missingBytes <= 0 || missingBytes > gainBytes) return
+      yield* Effect.annotateLogs(Effect.logWarning(vacating), { node: id, freeBytes: measured.freeBytes })
+      for (const user of users) yield* user.vacate?.(until) ?? Effect.void
+    }
+  )
 
   /** A huge write doesn't make a disk full that is mostly empty. */
   readonly onRefused = (): void => {

@@ -34,6 +34,8 @@ interface Parts {
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
   readonly counts: Counts
+  /** See `DiskKeeper.makeRoomFor`. */
+  readonly makeRoomFor?: (sizeBytes: number, until: Effect.Effect<void>) => Effect.Effect<void>
 }
 
 /**
@@ -61,6 +63,8 @@ export const silentTimeouts = 30
 /** The snapshot that is being received. */
 class IncomingSnapshot {
   partial: Partial | undefined
+  /** The number of pieces and questions so far. */
+  requestCount = 0
   /**
    * The key of the last snapshot that was handed to the core, which may not have looked at it yet.
    */
@@ -97,6 +101,13 @@ class IncomingSnapshot {
     })
   }
 
+  /** Returns once no leader has sent a piece or a question for a long time. */
+  readonly #untilIdle: Effect.Effect<void> = Effect.suspend(() => {
+    const { requestCount } = this
+    const pause = Effect.sleep(silentTimeouts * this.#parts.state().settings.electionTimeoutMsMax)
+    return Effect.andThen(pause, () => this.requestCount === requestCount ? Effect.void : this.#untilIdle)
+  })
+
   readonly drop = Effect.suspend(() => {
     const scope = this.partial?.scope
     this.partial = undefined
@@ -121,6 +132,7 @@ class IncomingSnapshot {
       yield* this.drop
       const { snapshot, term } = request
       const { last, sizeBytes } = snapshot
+      yield* this.#parts.makeRoomFor?.(sizeBytes, this.#untilIdle) ?? Effect.void
       const scope = yield* Scope.fork(this.#around)
       const writer = yield* Scope.provide(this.#parts.storage.receiveSnapshot(snapshot), scope)
       const receiving: Receiving = { from, index: last.index, offset: 0, sizeBytes }
@@ -170,6 +182,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     // The sender has stopped, so free the partial file and its descriptor.
     if (next === undefined) return yield* into.drop
     const { from, request } = next
+    into.requestCount++
     if ("keys" in request) return yield* parts.transport.send(from, yield* PageQuestions.answer(parts.storage, request))
     const result = yield* into.take(from, request).pipe(
       Effect.catchIf((error) => error.reason === "DiskFull", (error) => into.giveUp(error))

@@ -63,7 +63,7 @@ export const make = Effect.fnUntraced(function*({ applier, now, requests, use, .
     footprint: () => disk.footprint()
   })
   const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
-  const receiver = yield* SnapshotReceiver.make({ ...shared, counts })
+  const receiver = yield* SnapshotReceiver.make({ ...shared, counts, makeRoomFor: disk.makeRoomFor })
   const failedCommands = FailedCommands.make(compactor, () => shared.state().snapshot.last.index)
   const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
   if (space !== undefined) loops.push(disk.run)

@@ -121,3 +121,42 @@ describe("a disk", () => {
       assert.deepStrictEqual([keeper.isFull, keeper.budget()?.isOverdrawn, disk.taken], [false, false, 1])
     }))
 })
+
+describe("a snapshot from the leader", () => {
+  it.effect.each([
+    { sizeMib: 300, sharedMib: 800, isVacated: false },
+    { sizeMib: 600, sharedMib: 800, isVacated: true },
+    { sizeMib: 2000, sharedMib: 800, isVacated: false },
+    { sizeMib: 600, sharedMib: 0, isVacated: false }
+  ])(
+    "gets the room of a large database only if it fits then, and not before: %o",
+    ({ isVacated, sharedMib, sizeMib }) =>
+      Effect.gen(function*() {
+        let vacated = false
+        const user: DiskUser = {
+          footprint: () => ({
+            snapshotBytes: 1000 * mib,
+            sharedBytes: sharedMib * mib,
+            reserveBytes: 0,
+            looseBytes: 0,
+            isChanging: false
+          }),
+          release: () => Effect.void,
+          vacate: () => Effect.sync(() => void (vacated = true))
+        }
+        const keeper = new DiskKeeper({
+          id: "n1",
+          space: Effect.succeed({ freeBytes: 400 * mib, oldLogBytes: 0, segmentBytes: mib, hasNextSegment: true }),
+          use: { users: [user], demandOf: () => "None" },
+          pages: { isInUse: () => true, spareBytes: () => 0 },
+          now: () => 0,
+          lastApplied: () => 1,
+          latestBytes: () => 1000 * mib,
+          waitingBytes: () => 0,
+          trimLog: () => Effect.void
+        })
+        yield* quietly(keeper.makeRoomFor(sizeMib * mib, Effect.void))
+        assert.strictEqual(vacated, isVacated)
+      })
+  )
+})

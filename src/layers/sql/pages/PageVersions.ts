@@ -35,10 +35,12 @@ export class PageVersions {
   /** The same for captures that have not become a snapshot. */
   #replacedEarlier = 0
   #wasDue = false
+  /** The counts from before `onSaved` of the last capture. */
+  #beforeSaved: { readonly size: number; readonly replaced: number } | undefined
 
   /** A replaced page keeps its room until the next snapshot, so their number is limited. */
   get #replacedMax(): number {
-    return Math.max(Math.ceil(this.#savedSize / 5), replacedPagesMin)
+    return Math.max(Math.ceil(this.#savedSize / 8), replacedPagesMin)
   }
 
   /** Returns true once for each capture, when so many pages are replaced that a snapshot is due. */
@@ -56,6 +58,12 @@ export class PageVersions {
   /** Notes that the latest snapshot has these pages, whose names are unknown. */
   beginWith(size: number): void {
     this.#capturedSize = this.#savedSize = size
+  }
+
+  /** A snapshot can fail after the storage has got all pages of this database. */
+  onSnapshotFailed(): void {
+    this.#savedSize = this.#beforeSaved?.size ?? this.#savedSize
+    this.#replacedEarlier = this.#beforeSaved?.replaced ?? this.#replacedEarlier
   }
 
   onChanged(page: number): void {
@@ -85,6 +93,7 @@ export class PageVersions {
     this.#replacedEarlier += this.#replaced
     this.#replaced = 0
     this.#wasDue = false
+    this.#beforeSaved = undefined
     return {
       committed: (slice) => {
         const name = names[slice]
@@ -94,6 +103,7 @@ export class PageVersions {
       },
       staged: (slice) => staged !== undefined && slice < fullSlices ? this.#nameOfStaged(staged, slice) : undefined,
       onSaved: () => {
+        this.#beforeSaved = { size: this.#savedSize, replaced: this.#replacedEarlier }
         this.#savedSize = size
         this.#replacedEarlier = 0
       }

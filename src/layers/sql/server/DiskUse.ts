@@ -27,6 +27,7 @@ export const diskUseOf = (replica: Replica, writes: Writes): DiskUse => ({
   demandOf: () => "None",
   users: [{
     footprint: (historyBytes) => footprintOf(replica, historyBytes),
+    vacate: (until) => Effect.suspend(() => replica.pages.vacate(until)),
     release: Effect.fnUntraced(function*(historyBytes) {
       const { pages } = replica
       pages.history.shorten(historyBytes)

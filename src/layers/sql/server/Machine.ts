@@ -202,7 +202,10 @@ const make = Effect.fnUntraced(function*(options: Options) {
     canSnapshot: replica.canSnapshot,
     restore: (content) => replica.restore(content),
     reopen: (isInLog) => replica.reopen(isInLog),
-    onSnapshotFailed: Effect.suspend(() => (replica.statements ?? replica.pages).endSnapshot),
+    onSnapshotFailed: Effect.suspend(() => {
+      replica.pages.ledger.versions.onSnapshotFailed()
+      return (replica.statements ?? replica.pages).endSnapshot
+    }),
     halted: Deferred.await(replica.halted),
     limits: () => [{ name: "bytes", used: replica.bytes, max: usage.bytesMax }],
     status: () => {

@@ -135,8 +135,8 @@ export class PageReplica {
     return Effect.onError(rebuilt, () => made?.close ?? Effect.void)
   }
 
-  /** Replaces the file in the background. `problem` is logged as its cause. */
-  rebuild(problem?: string): void {
+  /** Replaces the file in the background, after `first`. `problem` is logged as its cause. */
+  rebuild(problem?: string, first: Effect.Effect<void> = Effect.void): void {
     const { fork, halted, node, path } = this.#parts
     const log = (text: string, cause: string): Effect.Effect<void> => {
       this.problem = cause
@@ -157,8 +157,21 @@ export class PageReplica {
       "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
     // The command that has met the damage must end before the new file is compared with the ledger.
     const reported = problem === undefined ? Effect.void : Effect.andThen(log(text, problem), Effect.yieldNow)
-    const rebuilding = fork(reported.pipe(Effect.andThen(Fiber.await(dropped)), Effect.andThen(attempt(0))))
+    const rebuilding = fork(
+      reported.pipe(Effect.andThen(Fiber.await(dropped)), Effect.andThen(first), Effect.andThen(attempt(0)))
+    )
     if (this.copy === undefined) this.#rebuilding = rebuilding
+  }
+
+  /** See `DiskUser.vacate`. A restore ends the wait for `until`, and rebuilds the file itself. */
+  vacate(until: Effect.Effect<void>): Effect.Effect<void> {
+    const removed = Deferred.makeUnsafe<void>()
+    const removing = Effect.ensuring(
+      Effect.ignoreCause(Effect.suspend(() => this.#files.remove())),
+      Deferred.succeed(removed, undefined)
+    )
+    this.rebuild(undefined, Effect.andThen(removing, until))
+    return Effect.asVoid(Effect.timeoutOption(Deferred.await(removed), pauseMs))
   }
 
   /** Rebuilds the file if an operation on the present one has failed. */
@@ -296,7 +309,7 @@ export class PageReplica {
   /** Ends a snapshot whose stream never runs, so that checkpoints go on. */
   readonly endSnapshot: Effect.Effect<void> = Effect.sync(() => this.#release?.())
 
-  /** See `StateMachine.snapshot`. It verifies each page, so that no damage gets into a snapshot. */
+  /** See `StateMachine.snapshot`. It verifies each page that it reads, so no damage gets in. */
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
     yield* this.endSnapshot
     const node = yield* Deferred.await(this.#parts.node)

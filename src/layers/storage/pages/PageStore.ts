@@ -25,6 +25,9 @@ export const slicePages = 64
 /** Reading so many slots in vain costs less than another system call. */
 const gapMax = 4
 
+/** Each call waits for a turn of a busy server, but more at once would delay the log's writes. */
+const together = { concurrency: 8, discard: true } as const
+
 export const pageIn = <B extends Uint8Array>(pages: B, i: number): B =>
   pages.subarray(i * pageBytes, (i + 1) * pageBytes) as B
 
@@ -72,13 +75,15 @@ export class PageStore {
   /** Returns the content of each slot. It is short if the file ends, or the disk can't read it. */
   readonly readUnverified = Effect.fnUntraced(function*(this: PageStore, fd: number, slots: Iterable<number>) {
     const pages = new Map<number, Buffer>()
-    for (const group of neighbours(slots, gapMax)) {
+    const readGroup = (group: ReadonlyArray<number>): Effect.Effect<void> => {
       const first = group[0] ?? 0
       const room = Buffer.allocUnsafeSlow(((group.at(-1) ?? 0) + 1 - first) * pageBytes)
       const reading = File.readInto(fd, this.path, room, first * pageBytes)
-      const bytes = yield* Effect.orElseSucceed(reading, () => Buffer.alloc(0))
-      for (const slot of group) pages.set(slot, pageIn(bytes, slot - first))
+      return Effect.map(Effect.orElseSucceed(reading, () => Buffer.alloc(0)), (bytes) => {
+        for (const slot of group) pages.set(slot, pageIn(bytes, slot - first))
+      })
     }
+    yield* Effect.forEach(neighbours(slots, gapMax), readGroup, together)
     return pages
   })
 
@@ -115,14 +120,13 @@ export class PageStore {
     fd: number,
     pages: ReadonlyMap<number, { readonly page: Uint8Array; readonly key: Buffer }>
   ) {
-    for (const group of neighbours(pages.keys(), 0)) {
+    const writeGroup = (group: ReadonlyArray<number>): Effect.Effect<void, StorageError> => {
       const bytes = Buffer.concat(group.flatMap((slot) => pages.get(slot)?.page ?? []))
-      yield* this.#writing.withPermit(Effect.suspend(() => {
-        // A write that fails may have made the file longer too.
-        this.fileSlots = Math.max(this.fileSlots, (group.at(-1) ?? 0) + 1)
-        return File.write(fd, this.path, bytes, (group[0] ?? 0) * pageBytes)
-      }))
+      // A write that fails may have made the file longer too.
+      this.fileSlots = Math.max(this.fileSlots, (group.at(-1) ?? 0) + 1)
+      return File.write(fd, this.path, bytes, (group[0] ?? 0) * pageBytes)
     }
+    yield* this.#writing.withPermit(Effect.forEach(neighbours(pages.keys(), 0), writeGroup, together))
     for (const [slot, { key }] of pages) {
       this.slots.fill(slot, key, "Verified")
       this.#unsynced.push(slot)

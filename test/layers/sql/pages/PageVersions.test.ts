@@ -33,26 +33,28 @@ describe("PageVersions", () => {
     assert.deepEqual(names().map((name, slice) => name === before[slice]), [false, false, true, false])
   })
 
-  it("makes one snapshot due once a fifth of the pages is replaced, however many are added", () => {
+  it("makes one snapshot due once an eighth of the pages is replaced, however many are added", () => {
     const versions = new PageVersions()
     versions.beginWith(500_000)
     change(versions, 500_001, 700_000)
-    change(versions, 1, 99_999)
+    change(versions, 1, 62_499)
     change(versions, 1, 5)
     assert.isFalse(versions.becomesDue())
-    versions.onChanged(100_000)
+    versions.onChanged(62_500)
     assert.deepEqual([versions.becomesDue(), versions.becomesDue()], [true, false])
   })
 
   it("counts replaced pages as unshared until their snapshot is saved", () => {
     const versions = new PageVersions()
     versions.beginWith(500_000)
-    assert.strictEqual(versions.sharedPages(500_000), 400_000)
+    assert.strictEqual(versions.sharedPages(500_000), 437_500)
     change(versions, 1, 150_000)
     const captured = versions.capture(600_000, undefined)
     assert.strictEqual(versions.sharedPages(600_000), 350_000)
     captured.onSaved()
-    assert.strictEqual(versions.sharedPages(600_000), 480_000)
+    assert.strictEqual(versions.sharedPages(600_000), 525_000)
+    versions.onSnapshotFailed()
+    assert.strictEqual(versions.sharedPages(600_000), 350_000)
   })
 
   it("keeps the names of the full slices of one unfinished transaction", () => {

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
 import Fs from "node:fs"
 import { syncBuiltinESMExports } from "node:module"
@@ -51,6 +52,18 @@ describe("a server rebuilds its file", () => {
       leader.write("update quiet set n = 1")
       yield* Effect.andThen(catchUp, isRight)
       wasDamaged(errors)
+    }))
+
+  it.effect("after it has left its room to a transfer that has ended without a snapshot", () =>
+    Effect.gen(function*() {
+      const { applyTo, errors, isRight, leader, path, replica } = yield* running
+      const ended = Latch.makeUnsafe(false)
+      yield* replica.pages.vacate(ended.await)
+      leader.write("insert into t values (6)")
+      yield* applyTo(6)
+      assert.isFalse(Fs.existsSync(path))
+      yield* Effect.all([ended.open, replica.shown, isRight])
+      assert.deepEqual(errors, [])
     }))
 
   it.effect("when SQLite can't read the header", () =>
