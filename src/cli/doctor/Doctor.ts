@@ -42,7 +42,10 @@ const checkDisk = (directory: string, { electionMs, statuses }: Conditions) =>
     const written: Verdict.Finding = Result.isSuccess(measured)
       ? Verdict.fsync(measured.success, electionMs)
       : Verdict.fsyncFailed(place, measured.failure)
-    const snapshotBytes = Math.max(0, ...statuses.map((one) => nextSnapshotBytes(one.snapshotBytes, one.machines)))
+    const snapshotBytes = Math.max(
+      0,
+      ...statuses.map((one) => nextSnapshotBytes(one.snapshotBytes, one.machines, one.sharedBytes))
+    )
     return [written, Verdict.space(place, yield* MachineProbes.freeBytes(place), snapshotBytes)]
   })
 

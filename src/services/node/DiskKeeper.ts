@@ -101,6 +101,12 @@ export class DiskKeeper implements DiskAccess {
 
   readonly sharesPages = (): boolean => this.#parts.pages?.isInUse() === true
 
+  /** Returns the part of the status that says how much of a snapshot needs no new room. */
+  sharing(): { readonly sharedBytes?: number } {
+    const sharedBytes = this.sharesPages() ? this.footprint().sharedBytes ?? 0 : 0
+    return sharedBytes > 0 ? { sharedBytes } : {}
+  }
+
   /** Takes room for a command. With `Later`, the node may still make some. */
   admit(command: Uint8Array): "Fits" | "Later" | "Full" {
     const plan = this.#plan
@@ -145,8 +151,8 @@ export class DiskKeeper implements DiskAccess {
   })
 
   /**
-   * Makes room for a leader's snapshot of `sizeBytes`, if that needs the room of databases. The plan
-   * holds none for the pages that they share, and all of those may have changed.
+   * Makes room for a leader's snapshot of `sizeBytes`, if that needs the room of databases. The
+   * plan holds none for the pages that they share, and all of those may have changed.
    */
   readonly makeRoomFor = Effect.fnUntraced(
     { self: this },

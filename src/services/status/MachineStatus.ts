@@ -42,6 +42,9 @@ export const databasesIn = (
     return name === undefined ? [] : { ...machine, name }
   })
 
-/** Estimates the size of the next snapshot. Databases may have grown since the latest one. */
-export const nextSnapshotBytes = (latestBytes: number, machines: ReadonlyArray<MachineStatus> = []): number =>
-  Math.max(latestBytes, machines.reduce((sum, { bytes }) => sum + bytes, 0))
+/** Estimates the room that the next snapshot takes. Databases may have grown since the latest. */
+export const nextSnapshotBytes = (
+  latestBytes: number,
+  machines: ReadonlyArray<MachineStatus> = [],
+  sharedBytes = 0
+): number => Math.max(0, Math.max(latestBytes, machines.reduce((sum, { bytes }) => sum + bytes, 0)) - sharedBytes)

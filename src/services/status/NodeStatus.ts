@@ -65,6 +65,8 @@ export interface Status {
    * writes, and any server stops storing entries once its current log file is full.
    */
   readonly disk: "ok" | "full"
+  /** The bytes that the next snapshot is expected to share with the latest, if there are any. */
+  readonly sharedBytes?: number
   /** Present while a full disk still has room for the log, so that deletes work. */
   readonly hasDiskReserve?: true
   /**

@@ -172,10 +172,12 @@ export const ServerStatus = Schema.Struct({
   /** The index of the last entry before the log. The snapshot covers it and all earlier ones. */
   prevLogIndex: Schema.Int,
   /**
-   * The last index that the latest snapshot covers, or 0 without a snapshot, and its size on disk.
+   * The last index that the latest snapshot covers, or 0 without a snapshot, and its whole size.
    */
   snapshotIndex: Schema.Int,
   snapshotBytes: Schema.Int,
+  /** The bytes that the next snapshot is expected to share with it, if there are any. */
+  sharedBytes: Schema.optionalKey(Schema.Int),
   /**
    * The configuration in force, whether it is committed or not. `configurationIndex` is its log
    * index, or 0 for the one that the cluster began with.
@@ -308,6 +310,7 @@ export const report = (whole: Status, urlOf: UrlOf): ServerStatus => {
     prevLogIndex: status.prevLogIndex,
     snapshotIndex: status.snapshot.last.index,
     snapshotBytes: status.snapshot.sizeBytes,
+    ...(status.sharedBytes !== undefined && { sharedBytes: status.sharedBytes }),
     configuration: {
       voters: configuration.voters,
       learners: configuration.learners,

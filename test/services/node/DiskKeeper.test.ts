@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import type { Demand, DiskUser } from "../../../src/services/machine/DiskUse.ts"
 import { DiskKeeper } from "../../../src/services/node/DiskKeeper.ts"
+import { nextSnapshotBytes } from "../../../src/services/status/MachineStatus.ts"
 import { quietly } from "../../layers/storageDirectory.ts"
 
 const mib = 1 << 20
@@ -157,6 +158,8 @@ describe("a snapshot from the leader", () => {
         })
         yield* quietly(keeper.makeRoomFor(sizeMib * mib, Effect.void))
         assert.strictEqual(vacated, isVacated)
+        const { sharedBytes } = keeper.sharing()
+        assert.strictEqual(nextSnapshotBytes(1000 * mib, [], sharedBytes), (1000 - sharedMib) * mib)
       })
   )
 })
