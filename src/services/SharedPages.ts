@@ -79,6 +79,9 @@ export interface PageStorage {
   readonly damage: () => string | undefined
   /** Returns the room that `shrink` would free. */
   readonly spareBytes: () => number
-  /** Moves pages into the gaps of their file. After a failure, the gaps stay. */
+  /**
+   * Moves pages into the gaps of their file, and shortens it. It also frees the pages of a transfer
+   * that has stood still since the last time. After a failure, the gaps stay.
+   */
   readonly shrink: Effect.Effect<void>
 }

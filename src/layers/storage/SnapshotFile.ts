@@ -112,8 +112,10 @@ interface State {
   readonly store: PageStore
   readonly claims: Claims
   readonly known: SnapshotSaving.KnownRuns | undefined
-  /** Closes large gaps after an installation. Readers wait for it, because they need the room. */
+  /** Closes gaps after an installation. Readers wait for it, because they need the room. */
   shrinking?: Fiber.Fiber<void>
+  /** Held by `shrink`, because the gaps have room for only one copy. */
+  readonly closingGaps: Semaphore.Semaphore
 }
 
 const snapshotPath = ({ directory }: State, last: EntryId, kind: string): string =>
@@ -204,6 +206,7 @@ const shrink = (state: State): Effect.Effect<void> =>
     const { latest, naming, store } = state
     const { checksums, contentAt = 0, shared } = latest?.layout ?? {}
     if (latest === undefined || checksums === undefined || shared === undefined) return
+    if (Upkeep.gapBytes(store, shared) === 0) return
     const path = snapshotPath(state, latest.snapshot.last, "snapshot")
     const whileLatest = <A, R>(
       work: Effect.Effect<A, StorageError, R>
@@ -218,14 +221,20 @@ const shrink = (state: State): Effect.Effect<void> =>
     Effect.scoped,
     Effect.tapError((error) => error.reason === "Failed" ? state.fail?.(error) ?? Effect.void : Effect.void),
     Effect.ignore,
-    Effect.andThen(state.store.truncate)
+    Effect.andThen(state.store.truncate),
+    (shrinking) => state.closingGaps.withPermit(shrinking)
   )
 
 /** Frees the room that a new snapshot leaves. Returns the fiber that finishes this. */
-const tidy = Effect.fnUntraced(function*(state: State, dropClaims: Effect.Effect<void>) {
-  yield* dropClaims
-  const hasLargeGaps = Upkeep.hasLargeGaps(state.store, state.latest?.layout?.shared)
-  return yield* Effect.forkIn(hasLargeGaps ? shrink(state) : state.store.truncate, state.scope)
+const tidy = Effect.fnUntraced(function*(state: State, kind: "Own" | "Installed") {
+  const { claims, directory, latest, scope, store } = state
+  const shared = latest?.layout?.shared
+  yield* kind === "Own" ? claims.dropIfIdle : claims.dropAll
+  if (store.slots.damaged.size > 0) store.slots.damageFound.openUnsafe()
+  // The databases write their files anew from an installed snapshot.
+  const isShort = kind === "Installed" && shared !== undefined &&
+    (yield* Effect.orElseSucceed(File.freeBytes(directory), () => Infinity)) < SharedSnapshot.sizeOf(shared)
+  return yield* Effect.forkIn(isShort || Upkeep.hasLargeGaps(store, shared) ? shrink(state) : store.truncate, scope)
 })
 
 /**
@@ -290,7 +299,7 @@ const install = (state: State): Snapshots["install"] => (last) =>
     const path = snapshotPath(state, last, "received")
     if (complete === undefined) return Effect.fail(failed(path, `no snapshot ${fileStem(last)} was received`))
     state.received.delete(fileStem(last))
-    const installed = Effect.andThen(publish(state, path, complete, state.whileFull), tidy(state, state.claims.dropAll))
+    const installed = Effect.andThen(publish(state, path, complete, state.whileFull), tidy(state, "Installed"))
     return Effect.map(installed, (fiber) => void (state.shrinking = fiber))
   })))
 
@@ -344,11 +353,16 @@ export const make = (
   const complete = latest && { snapshot: latest, layout: found.layout }
   const store = latest === undefined ? new PageStore(options.directory) : found.store
   const claims = new Claims(store)
-  const pages = { store, claims, known: options.isInBlocks === true ? new WeakMap() : undefined }
+  const pages = {
+    store,
+    claims,
+    closingGaps: Semaphore.makeUnsafe(1),
+    known: options.isInBlocks === true ? new WeakMap() : undefined
+  }
   const state: State = { ...options, ...pages, naming, latest: complete, names, received: new Map(), partials: 0 }
   return {
     latest: () => state.latest?.snapshot,
-    save: (of, content) => Effect.tap(saveBy(state, publish)(of, content), tidy(state, claims.onOwnSnapshot)),
+    save: (of, content) => Effect.tap(saveBy(state, publish)(of, content), tidy(state, "Own")),
     prepare: saveBy(state, keepReceived),
     open: openLatest(state),
     check: checkFound(state),
@@ -357,7 +371,7 @@ export const make = (
     install: install(state),
     pages: {
       ...Upkeep.membersOf(store, () => state.latest?.layout?.shared),
-      shrink: shrink(state),
+      shrink: Effect.andThen(claims.dropIfIdle, shrink(state)),
       claim: (transfer, keys) => claims.claim(transfer, keys)
     }
   }

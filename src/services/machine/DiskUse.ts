@@ -55,6 +55,8 @@ export interface DiskAccess {
   readonly reclaim: Effect.Effect<void>
   /** Returns true if snapshots take room only for the pages that have changed. */
   readonly sharesPages: () => boolean
+  /** Frees what shared pages can spare. Unlike `reclaim`, it needs no snapshot. */
+  readonly shrinkPages: () => Effect.Effect<void>
   /** Reports a write that did not fit even after `reclaim`. */
   readonly onRefused: () => void
 }

@@ -19,7 +19,7 @@ export interface Parts {
   readonly lastApplied: () => number
   /** The size of the latest snapshot. */
   readonly latestBytes: () => number
-  readonly pages?: Pick<PageStorage, "isInUse" | "spareBytes"> | undefined
+  readonly pages?: Pick<PageStorage, "isInUse" | "spareBytes" | "shrink"> | undefined
   /** The size of the requests that are accepted, but not applied yet. */
   readonly waitingBytes: () => number
   /** Takes a snapshot, and deletes the log before it except for a tail. */
@@ -100,6 +100,8 @@ export class DiskKeeper implements DiskAccess {
   }
 
   readonly sharesPages = (): boolean => this.#parts.pages?.isInUse() === true
+
+  readonly shrinkPages = (): Effect.Effect<void> => this.#parts.pages?.shrink ?? Effect.void
 
   /** Returns the part of the status that says how much of a snapshot needs no new room. */
   sharing(): { readonly sharedBytes?: number } {

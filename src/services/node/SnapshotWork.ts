@@ -22,9 +22,6 @@ interface Given extends Pick<Parts, "transport" | "applier" | "requests" | "offe
 /** The time in which the core handles an event, and the storage deletes the previous snapshot. */
 const settleMs = 20
 
-/** Smaller gaps between shared pages are not worth closing, even on a full disk. */
-const gapBytesMin = 256 << 10
-
 const trimLog = Effect.fnUntraced(function*(
   compactor: Compactor.Compactor,
   { offer, storage: { pages } }: Pick<Given, "offer" | "storage">,
@@ -33,7 +30,7 @@ const trimLog = Effect.fnUntraced(function*(
   // The compactor reports a failed snapshot, and pauses after it.
   const isTaken = yield* Effect.isSuccess(compactor.take)
   offer({ _tag: "TrimLog", tailBytesMax })
-  if (pages !== undefined && pages.spareBytes() > gapBytesMin) yield* pages.shrink
+  if (pages !== undefined && pages.spareBytes() > 0) yield* pages.shrink
   if (!isTaken) return
   yield* Effect.sleep(settleMs)
   const done = Deferred.makeUnsafe<void>()

@@ -149,7 +149,7 @@ describe("a snapshot from the leader", () => {
           id: "n1",
           space: Effect.succeed({ freeBytes: 400 * mib, oldLogBytes: 0, segmentBytes: mib, hasNextSegment: true }),
           use: { users: [user], demandOf: () => "None" },
-          pages: { isInUse: () => true, spareBytes: () => 0 },
+          pages: { isInUse: () => true, spareBytes: () => 0, shrink: Effect.void },
           now: () => 0,
           lastApplied: () => 1,
           latestBytes: () => 1000 * mib,

@@ -60,6 +60,10 @@ export class PageVersions {
     this.#capturedSize = this.#savedSize = size
   }
 
+  onSnapshotBegun(): void {
+    this.#beforeSaved = undefined
+  }
+
   /** A snapshot can fail after the storage has got all pages of this database. */
   onSnapshotFailed(): void {
     this.#savedSize = this.#beforeSaved?.size ?? this.#savedSize
@@ -93,7 +97,6 @@ export class PageVersions {
     this.#replacedEarlier += this.#replaced
     this.#replaced = 0
     this.#wasDue = false
-    this.#beforeSaved = undefined
     return {
       committed: (slice) => {
         const name = names[slice]

@@ -132,7 +132,9 @@ export class PageReplica {
       this.#tend()
       this.#parts.present.openUnsafe()
     })
-    return Effect.onError(rebuilt, () => made?.close ?? Effect.void)
+    // An unfinished file would keep the room that the log or a transfer needs.
+    const removed = Effect.ignoreCause(this.#files.unlink(this.#parts.path, [".new", ".new-wal"]))
+    return Effect.onError(rebuilt, () => Effect.andThen(made?.close ?? Effect.void, removed))
   }
 
   /** Replaces the file in the background, after `first`. `problem` is logged as its cause. */
@@ -150,7 +152,9 @@ export class PageReplica {
           return Effect.asVoid(Deferred.die(halted, error))
         }
         const line = count % attemptsPerLine === 0 ? log(cannotWrite, Object(error).message) : Effect.void
-        return line.pipe(Effect.andThen(Effect.sleep(pauseMs)), Effect.andThen(() => attempt(count + 1)))
+        const shrunk = Effect.flatMap(Deferred.await(node), ({ disk }) => disk?.shrinkPages() ?? Effect.void)
+        const paused = Effect.all([line, shrunk, Effect.sleep(pauseMs)])
+        return Effect.andThen(paused, () => attempt(count + 1))
       })
     const dropped = fork(this.drop)
     const text =
@@ -312,6 +316,7 @@ export class PageReplica {
   /** See `StateMachine.snapshot`. It verifies each page that it reads, so no damage gets in. */
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
     yield* this.endSnapshot
+    this.ledger.versions.onSnapshotBegun()
     const node = yield* Deferred.await(this.#parts.node)
     const { copy } = this
     const { path } = this.#parts

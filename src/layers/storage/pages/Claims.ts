@@ -20,7 +20,7 @@ export class Claims {
   #transfer = { name: "", number: 1 }
   /** The free slots from here on are still unknown. */
   #searched = 0
-  /** `Fresh` if a page was kept since this server's last snapshot of its own. */
+  /** `Fresh` if a page was kept since the last `dropIfIdle`. */
   #pins: "None" | "Fresh" | "Old" = "None"
 
   constructor(store: PageStore) {
@@ -101,8 +101,8 @@ export class Claims {
   /** Frees all kept pages, because their snapshot is installed, or the disk is full. */
   readonly dropAll: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(Infinity))
 
-  /** A transfer may be running, so its pages stay until the second snapshot after the last one. */
-  readonly onOwnSnapshot: Effect.Effect<void> = Effect.suspend(() => {
+  /** Frees all kept pages, unless a transfer has kept one since the last time that this ran. */
+  readonly dropIfIdle: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#pins !== "Fresh") return this.dropAll
     this.#pins = "Old"
     return Effect.void

@@ -10,6 +10,9 @@ type Members = Omit<PageStorage, "receiveSnapshot">
 /** Gaps are closed without a lack of room if they exceed this and half of the snapshot's pages. */
 const largeGapsBytes = 128 << 20
 
+/** Smaller gaps are not worth closing, even on a full disk. */
+const smallGapsBytes = 256 << 10
+
 /** Returns the size of the gaps, or 0 while a reader or a transfer needs further pages. */
 export const gapBytes = ({ slots: { end, usedCount } }: PageStore, latest: Shared | undefined): number =>
   usedCount === latest?.slots.length ? (end - usedCount) * pageBytes : 0
@@ -32,7 +35,10 @@ export const membersOf = (store: PageStore, latest: () => Shared | undefined): O
     check: Effect.suspend(() => latest() === undefined ? Effect.void : check),
     damageFound: Effect.andThen(damageFound.await, Effect.asVoid(damageFound.close)),
     damage: () => damageIn(store, latest()),
-    spareBytes: () => gapBytes(store, latest())
+    spareBytes: () => {
+      const gaps = gapBytes(store, latest())
+      return (gaps > smallGapsBytes ? gaps : 0) + Math.max(0, store.fileSlots - store.slots.end) * pageBytes
+    }
   }
 }
 

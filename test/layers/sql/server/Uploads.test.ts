@@ -18,7 +18,15 @@ const start = Effect.gen(function*() {
     path,
     isInThread: true,
     usage: { bytesMax: 1 << 20 },
-    node: { disk: { budget: () => budget, reclaim: Effect.void, sharesPages: () => false, onRefused: () => {} } },
+    node: {
+      disk: {
+        budget: () => budget,
+        reclaim: Effect.void,
+        sharesPages: () => false,
+        shrinkPages: () => Effect.void,
+        onRefused: () => {}
+      }
+    },
     now: () => clock.currentTimeMillisUnsafe(),
     fork: yield* FiberSet.makeRuntime<never, unknown, never>()
   })

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { session } from "../../../contracts/storage.ts"
 import { failing, memoryDirectory, quietly } from "../../storageDirectory.ts"
-import { damage, differenceFor, install, latestOf, layerOf, Model, opened, slotsIn } from "./model.ts"
+import { damage, defined, differenceFor, install, latestOf, layerOf, Model, opened, slotsIn } from "./model.ts"
 
 /** A leader with a snapshot of 192 pages, and the directory of a follower. */
 const withLeader = Effect.fnUntraced(function*<E>(
@@ -106,6 +106,17 @@ describe("a follower", () => {
           yield* writer.write(bytes.subarray(150 * 4096))
           assert.isUndefined(yield* writer.finish)
           assert.strictEqual(writer.sizeBytes?.(), whole.length)
+        }))
+    ))
+
+  it.live("gives the room of a transfer back on request, once that stands still", () =>
+    withLeader(({ directory, leader }) =>
+      session(layerOf(directory), (follower) =>
+        Effect.gen(function*() {
+          const { bytes, snapshot } = yield* differenceFor(leader, follower)
+          yield* (yield* follower.receiveSnapshot(snapshot)).write(bytes.subarray(0, 70 * 4096))
+          const shrunk = Effect.map(defined(follower.pages).shrink, () => slotsIn(directory))
+          assert.deepEqual([yield* shrunk, yield* shrunk], [64, 0])
         }))
     ))
 
