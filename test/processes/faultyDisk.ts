@@ -40,7 +40,8 @@ const flagsOf = (flags: unknown): number => {
     "r": 0,
     "r+": O_RDWR,
     "w": O_WRONLY | O_CREAT | O_TRUNC,
-    "wx": O_WRONLY | O_CREAT | O_EXCL | O_TRUNC
+    "wx": O_WRONLY | O_CREAT | O_EXCL | O_TRUNC,
+    "wx+": O_RDWR | O_CREAT | O_EXCL | O_TRUNC
   }
   const found = named[String(flags)]
   if (found === undefined) throw new Error(`the faulty disk does not know how to open a file with ${String(flags)}`)
