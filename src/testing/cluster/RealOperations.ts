@@ -17,6 +17,8 @@ export interface Operation {
   /** Operations with the same source become background work together. Default: the name. */
   readonly source?: object
   readonly endsWithCallback?: boolean
+  /** The further turns of the event loop that Node needs after that callback. */
+  readonly laterTurns?: number
   /** A `pause` doesn't stop the clock, but explains why a test does nothing. */
   readonly state: () => "working" | "pause" | "idle" | "ended"
 }
@@ -110,7 +112,8 @@ export const of = (type: string, resource: Resource): Operation | undefined => {
     case "PIPECONNECTWRAP":
       return request("a new connection")
     case "PROCESSWRAP":
-      return { ...request("a child process", isReferenced), source: resource }
+      // Its pipes deliver their data, end and close in a turn each, and no resource shows that.
+      return { ...request("a child process", isReferenced), source: resource, laterTurns: 3 }
     case "WORKER":
       return { ...request("a worker thread", isReferenced), source: resource }
     case "ZLIB":

@@ -55,6 +55,14 @@ const isClusterTask = (type: string): boolean => {
 const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
   ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
 
+/** Returns an operation that goes on for so many turns of the event loop. */
+const forTurns = ({ name }: RealOperations.Operation, turns: number): RealOperations.Operation => {
+  let left = turns
+  const wait = (): void => void unseen(() => RealTime.turn().then(() => --left === 0 || wait()))
+  wait()
+  return { name, state: () => left > 0 ? "working" : "ended" }
+}
+
 /** A longer chain of `setImmediate` without other work is a loop that polls. */
 const immediatesMax = 100
 
@@ -104,8 +112,10 @@ export class RealWork {
     before: (id) => {
       this.#sockets.beforeCallback(id)
       this.servers.beforeCallback(id)
-      if (this.#operations.get(id)?.endsWithCallback !== true) return
+      const operation = this.#operations.get(id)
+      if (operation?.endsWithCallback !== true) return
       this.#operations.delete(id)
+      if (operation.laterTurns !== undefined) this.#add({}, forTurns(operation, operation.laterTurns))
       this.#sockets.scan()
     }
   })

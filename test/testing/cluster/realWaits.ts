@@ -49,6 +49,11 @@ export const open = async () => {
     "zlib": (done) => createGzip().end(Buffer.alloc(1e6)).resume().on("end", done),
     "crypto": (done) => pbkdf2("a", "b", 10_000, 8, "sha256", done),
     "child process": (done) => execFile(process.execPath, ["--version"], done),
+    // Node then sees the end of the process and of its pipes in one turn.
+    "child process that ends during a pause": (done) => {
+      const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120)
+      execFile("sh", ["-c", "echo; sleep 0.02"], done).stdout?.on("data", pause)
+    },
     "worker": (done) => new Worker("", { eval: true, execArgv: [] }).on("exit", done),
     "two queries": (done) => query(() => query(done)),
     "fetch": fetching(webPort),
