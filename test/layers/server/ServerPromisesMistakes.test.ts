@@ -3,7 +3,7 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { cpSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -127,7 +127,8 @@ describe("mistakes of a first cluster", () => {
       await alone.put("a", "1")
       await alone.close()
       await (await start(2, { peers, join: [url(1)] })).get("a")
-      assert.include(warnings(), "join is ignored, because this server has data")
+      // The server reads a file for this warning while it already answers.
+      await vi.waitFor(() => assert.include(warnings(), "join is ignored, because this server has data"), 30_000)
     }))
 
   it.live("a copy of a directory stops and never starts again, and a shorter list is reported", () =>
