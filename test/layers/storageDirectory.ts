@@ -70,7 +70,10 @@ type Callback = (error: NodeJS.ErrnoException | null, ...rest: ReadonlyArray<unk
 type Call = (...args: ReadonlyArray<unknown>) => void
 
 /** Replaces a call of node:fs. The replacement of `write` also gets what `writev` writes. */
-const replaceCall = (name: "open" | "write" | "rename" | "unlink" | "truncate" | "fdatasync" | "fsync", call: Call) => {
+const replaceCall = (
+  name: "open" | "write" | "rename" | "unlink" | "ftruncate" | "fdatasync" | "fsync",
+  call: Call
+) => {
   const writev = (fd: number, pieces: ReadonlyArray<Uint8Array>, position: number, done: Callback): void => {
     const bytes = Buffer.concat(pieces)
     call(fd, bytes, 0, bytes.length, position, done)
@@ -174,7 +177,7 @@ export const watchChanges = Effect.map(
         writev: Fs.writev,
         rename: Fs.rename,
         unlink: Fs.unlink,
-        truncate: Fs.truncate,
+        ftruncate: Fs.ftruncate,
         fdatasync: Fs.fdatasync,
         fsync: Fs.fsync
       }
@@ -213,10 +216,9 @@ export const watchChanges = Effect.map(
         changes.push({ _tag: "Delete", name: Path.basename(String(path)) })
         call.unlink(path, done)
       })
-      replaceCall("truncate", (path, length, done) => {
-        changes.push({ _tag: "Truncate", name: Path.basename(String(path)), length: Number(length) })
-        // Node's own function would open the file without a mode, which the replacement expects.
-        Fs.promises.truncate(String(path), Number(length)).then(() => (done as Callback)(null), done as Callback)
+      replaceCall("ftruncate", (fd, length, done) => {
+        changes.push({ _tag: "Truncate", name: names.get(Number(fd)) ?? "", length: Number(length) })
+        call.ftruncate(fd, length, done)
       })
       for (const name of ["fdatasync", "fsync"] as const) {
         replaceCall(name, (fd, done) => {

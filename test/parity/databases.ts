@@ -51,7 +51,8 @@ export const databases: ReadonlyArray<Scenario> = [
       await tx.get("select count(*) from notes")
       await tx.run("insert into notes (body) values ('idle')")
       await shop.run("insert into notes (body) values ('overtakes')")
-      return [await outcome(tx.commit()), await shop.all("select body from notes where body in ('idle', 'overtakes')")]
+      // Later scenarios share this table.
+      return [await outcome(tx.commit()), await shop.all("delete from notes returning body")]
     },
     expected: ["DatabaseError Conflict", [{ body: "overtakes" }]]
   },

@@ -78,7 +78,19 @@ describe("a power loss after kill -9", () => {
     const used = ["layers/storage/wal/File.ts", "layers/storage/wal/DirectoryLock.ts"].flatMap((path) =>
       [...source(path).matchAll(/\bFs\.([a-z]\w*)\(/g)].map((match) => match[1] ?? "")
     )
-    const watched = ["open", "close", "write", "writev", "read", "fsync", "fdatasync", "rename", "unlink", "mkdir"]
+    const watched = [
+      "open",
+      "close",
+      "write",
+      "writev",
+      "read",
+      "fsync",
+      "fdatasync",
+      "ftruncate",
+      "rename",
+      "unlink",
+      "mkdir"
+    ]
     const readOnly = [
       "fstat",
       "fstatSync",

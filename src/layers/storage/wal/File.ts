@@ -212,7 +212,11 @@ export const sync = (fd: number, path: string) => command("sync", path, (done) =
 export const syncData = (fd: number, path: string) => command("sync", path, (done) => Fs.fdatasync(fd, done))
 
 export const truncate = (path: string, length: number) =>
-  command("shorten", path, (done) => Fs.truncate(path, length, done))
+  Effect.acquireUseRelease(
+    open(path, "r+"),
+    (fd) => command("shorten", path, (done) => Fs.ftruncate(fd, length, done)),
+    close
+  )
 
 export const rename = (from: string, to: string) => command("rename to", to, (done) => Fs.rename(from, to, done))
 
