@@ -44,7 +44,7 @@ export class PartialSnapshot {
   #checksums: Checksums | undefined
   #pagesFd: number | undefined
   readonly #runs: Array<SharedSnapshot.Placed> = []
-  /** Present from the first run on. `crc` is that of the file so far. */
+  /** Present from the first run on. `crc` covers the bytes written so far. */
   #sharing: { readonly opening: Uint8Array; crc: number } | undefined
   /** False once the file was deleted or renamed. Its new owner then releases the runs. */
   isThere = true

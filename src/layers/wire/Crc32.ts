@@ -14,8 +14,8 @@ const multiply = (a: number, b: number): number => {
 }
 
 /**
- * Returns a function that takes the CRCs of two strings, of which the second has `length` bytes,
- * and returns the CRC of both. Given the CRCs of the first and of both, it returns the second's.
+ * Returns a function that combines the CRCs of two strings. The second string has `length` bytes.
+ * Given the first CRC and the combined one, the function returns the second CRC.
  */
 export const joining = (length: number): (first: number, second: number) => number => {
   // Each further byte multiplies the first CRC by x⁸.

@@ -107,7 +107,7 @@ export const asShared = (begun: Buffer): Uint8Array => {
 /** Returns true if the first bytes of a file say that it is a shared one. */
 export const isShared = (begun: Buffer): boolean => begun.length >= 12 && begun.readUInt32BE(8) === sharedVersion
 
-/** `crc` is that of all bytes before the trailer. */
+/** `crc` covers all bytes before the trailer. */
 export const trailerOf = (contentBytes: number, crc: number): Uint8Array => {
   const trailer = Buffer.alloc(trailerBytes)
   trailer.writeUIntBE(contentBytes, 0, 6)
@@ -121,7 +121,7 @@ export interface Encoder {
   readonly head: Uint8Array
   /** Adds the next bytes of the content to the checksum. */
   readonly add: (content: Uint8Array) => void
-  /** Does the same for bytes of which only the number and the CRC are at hand. */
+  /** Adds the next bytes by their length and their CRC, without reading them. */
   readonly skip: (length: number, crc: number) => void
   /** Returns the bytes that follow the content, once all of it was added. */
   readonly trailer: () => Uint8Array
@@ -195,7 +195,7 @@ export const decodeHead = (bytes: Buffer, versionMax: number = version): Opening
 /** Checks the bytes of a snapshot, piece by piece in order. */
 export interface Checker {
   readonly add: (bytes: Uint8Array) => void
-  /** Adds bytes of the content of which only the number and the CRC are at hand. */
+  /** Adds bytes of the content by their length and their CRC, without reading them. */
   readonly skip: (length: number, crc: number) => void
   /** Returns the result for all bytes that were added. */
   readonly end: () => Checked

@@ -41,7 +41,7 @@ const damaged = Effect.gen(function*() {
   yield* Effect.provide(Effect.andThen(filling, Effect.flatMap(RaftNode, (node) => node.takeSnapshot)), server)
   const path = join(directory, "pages")
   const bytes = Fs.readFileSync(path)
-  // Only the first page of a database has this text, and that of the first one is written first.
+  // Each database begins with this text, so this finds the first page of the first database.
   const at = bytes.indexOf("SQLite format 3")
   bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at)
   Fs.writeFileSync(path, bytes)

@@ -2,7 +2,7 @@ import { assert, it } from "@effect/vitest"
 import { crc32 } from "node:zlib"
 import { joining } from "../../../src/layers/wire/Crc32.ts"
 
-it.each([0, 1, 7, 4096, 262_153])("joins the CRC of a string with that of %i further bytes, and back", (length) => {
+it.each([0, 1, 7, 4096, 262_153])("joins and splits two CRCs, if the second covers %i bytes", (length) => {
   const first = Buffer.from("the first")
   const second = Buffer.alloc(length, "the second")
   const both = crc32(Buffer.concat([first, second]))

@@ -1,5 +1,5 @@
 /**
- * Servers with a database of 2 MB, of which a follower lacks one row.
+ * Tests a follower that lacks one row of a 2 MB database.
  *
  * @module-tag slow
  */

@@ -68,7 +68,7 @@ describe("a follower", () => {
           Effect.gen(function*() {
             const last = yield* differenceFor(leader, follower)
             assert.isUndefined(yield* install(follower, last))
-            // Each attempt keeps 64 pages, of which the first of the database changes afterwards.
+            // Each attempt keeps 64 pages. Page 1 changes afterwards, and is sent again.
             assert.deepEqual([...sent, last.sentPages], [193, 130, 67])
             assert.isTrue((yield* latestOf(follower)).equals(yield* latestOf(leader)))
             assert.strictEqual(slotsIn(directory), 193)
