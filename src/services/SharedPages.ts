@@ -9,19 +9,22 @@ import type * as Stream from "effect/Stream"
 /** A key names a page by its content, in the same way on every server. */
 export const keyBytes = 24
 
-/** Identifies one piece of a snapshot's content. The same name must always mean the same bytes. */
-export interface PieceName {
-  readonly name: object
-  /** A piece that began with mostly the same pages. Page 0 is what precedes the whole pages. */
-  readonly earlier?: { readonly name: object; readonly isSame: (page: number) => boolean } | undefined
+/** New contents for some of the whole pages with which a piece ends. */
+export interface Replacement {
+  /** The position of each page, from 0. */
+  readonly positions: ReadonlyArray<number>
+  readonly pages: Uint8Array
 }
 
 /** Lets a database leave unread what the storage has from an earlier snapshot. */
 export interface Reuse {
   /** Returns a piece without content that stands for a stored one. It must reach the storage. */
   readonly standIn: (name: object) => Uint8Array | undefined
-  /** Returns `piece`, which the storage then knows by that name. */
-  readonly named: (piece: Uint8Array, name: PieceName) => Uint8Array
+  /**
+   * Returns `piece`, which the storage then knows by that name. The same name must always mean the
+   * same bytes. Only a stand-in can have a `replacement`.
+   */
+  readonly named: (piece: Uint8Array, name: object, replacement?: Replacement) => Uint8Array
 }
 
 /** The storage provides this while it runs a content that `allowReuse` has marked. */

@@ -95,5 +95,14 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "void number",
     tests: ["test/layers/sql/pages/PageVersions.test.ts"],
     property: /renames the slices/
+  },
+  {
+    ...inStore,
+    id: "PG11",
+    bug: "a changed page replaces its neighbour in a stored slice",
+    file: "src/layers/storage/pages/Run.ts",
+    find: "firstWhole + position",
+    replace: "position",
+    property: /only the pages that have changed/
   }
 ]

@@ -2,9 +2,8 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as SharedPages from "../../services/SharedPages.ts"
-import type { StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
-import { type Run, runBytesMax } from "./pages/Run.ts"
+import { fillFrom, Run, runBytesMax } from "./pages/Run.ts"
 import { pagesIn, plainBefore, type Source } from "./pages/SharedSnapshot.ts"
 import type { PartialSnapshot } from "./PartialSnapshot.ts"
 
@@ -19,15 +18,16 @@ class Reusing implements SharedPages.Reuse {
   readonly #known: KnownRuns | undefined
   /** The stand-ins that have not arrived yet. Their runs are held. */
   readonly awaited = new Map<Uint8Array, Run>()
-  readonly #names = new WeakMap<Uint8Array, SharedPages.PieceName>()
+  readonly #names = new WeakMap<Uint8Array, object>()
+  readonly #replacements = new WeakMap<Uint8Array, SharedPages.Replacement>()
 
   constructor(file: PartialSnapshot, known: KnownRuns | undefined) {
     this.#file = file
     this.#known = known
   }
 
-  #stored(name: object | undefined): Run | undefined {
-    let run = name && this.#known?.get(name)
+  #stored(name: object): Run | undefined {
+    let run = this.#known?.get(name)
     while (run?.isStored === false) run = run.moved
     return run
   }
@@ -44,23 +44,37 @@ class Reusing implements SharedPages.Reuse {
     return piece
   }
 
-  readonly named = (piece: Uint8Array, name: SharedPages.PieceName): Uint8Array => {
+  readonly named: SharedPages.Reuse["named"] = (piece, name, replacement) => {
     this.#names.set(piece, name)
+    if (replacement !== undefined) this.#replacements.set(piece, replacement)
     return piece
   }
 
-  readonly addPages = (piece: Uint8Array): Effect.Effect<unknown, StorageError> => {
-    const reused = this.awaited.get(piece)
+  readonly #addChanged = Effect.fnUntraced(
+    function*(this: Reusing, earlier: Run, replacement: SharedPages.Replacement) {
+      const { openPages, store } = this.#file
+      const run = new Run(store.slots, earlier.bytes)
+      yield* this.#file.addRun(run)
+      yield* fillFrom(run, earlier, replacement, { store, fd: yield* openPages, limit: Infinity })
+      return run
+    }
+  )
+
+  /** Adds a piece or a stand-in to the snapshot, and returns its run. */
+  readonly addPages = Effect.fnUntraced({ self: this }, function*(this: Reusing, piece: Uint8Array) {
+    const stored = this.awaited.get(piece)
+    const replacement = this.#replacements.get(piece)
+    const name = this.#names.get(piece)
+    if (stored !== undefined && replacement === undefined) {
+      this.awaited.delete(piece)
+      return yield* Effect.as(this.#file.addRun(stored), stored)
+    }
+    const run = yield* stored && replacement ? this.#addChanged(stored, replacement) : this.#file.addPages(piece)
     this.awaited.delete(piece)
-    if (reused !== undefined) return this.#file.addRun(reused)
-    const { earlier, name } = this.#names.get(piece) ?? {}
-    const earlierSlot = (page: number): number | undefined =>
-      earlier?.isSame(page) === true ? this.#stored(earlier.name)?.slots[page] : undefined
-    return Effect.map(
-      this.#file.addPages(piece, { limit: Infinity, earlierSlot }),
-      (run) => name && this.#known?.set(name, run)
-    )
-  }
+    stored?.release()
+    if (name !== undefined) this.#known?.set(name, run)
+    return run
+  })
 }
 
 /** Writes head, content and trailer, and completes the file. Without `known`, it reuses no run. */
@@ -77,9 +91,10 @@ export const save = Effect.fnUntraced(function*(
   if (file.store.slots.usedCount > 0) yield* file.openPages
   yield* file.add(encoder.head)
   const writing = Stream.runForEach(content, (bytes) => {
-    const reused = reusing.awaited.get(bytes)
-    if (reused === undefined) encoder.add(bytes)
-    else encoder.skip(reused.bytes, reused.crc)
+    if (reusing.awaited.has(bytes)) {
+      return file.add(bytes, (piece) => Effect.map(reusing.addPages(piece), (run) => encoder.skip(run.bytes, run.crc)))
+    }
+    encoder.add(bytes)
     return file.add(bytes, reusing.addPages)
   })
   const mayReuse = known !== undefined && SharedPages.allowsReuse(content)

@@ -211,7 +211,7 @@ const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer)
   const reader = yield* parts.storage.openSnapshot
   if (reader === undefined) return "Missing"
   const file = yield* chooseFile(parts, transfer, reader)
-  if (file === undefined) return "Outdated"
+  if (file === undefined) return "Unanswered"
   const { last, sizeBytes } = file.snapshot
   const fields = { node: parts.state().id, peer: transfer.to, index: last.index, bytes: sizeBytes }
   yield* Effect.annotateLogs(Effect.logInfo("sends a snapshot to a follower"), fields)

@@ -1,5 +1,5 @@
 /**
- * Restarts of a server whose snapshot is damaged among the pages of a database.
+ * Restarts of a server whose snapshot has shared or damaged pages of a database.
  *
  * @module-tag slow
  */
@@ -15,6 +15,7 @@ import * as Database from "../../../src/layers/sql/Database.ts"
 import { RaftClient } from "../../../src/services/RaftClient.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
+import { numbers } from "../sql/engine/work.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
 
 const silently = Effect.provideService(References.MinimumLogLevel, "None")
@@ -24,8 +25,9 @@ const names = ["bank", "shop"]
 const inEach = <A, E>(use: (database: Database.Database) => Effect.Effect<A, E>) =>
   Effect.flatMap(RaftClient, (client) => Effect.forEach(names, (name) => use(Database.make(client, name))))
 
-/** Returns a stopped server with two databases of 2 MB. Its snapshot is damaged in the first. */
-const damaged = Effect.gen(function*() {
+const takeSnapshot = Effect.flatMap(RaftNode, (node) => node.takeSnapshot)
+
+const makeServer = Effect.gen(function*() {
   const port = yield* freePorts(1)
   const directory = yield* temporaryDirectory
   const server = Server.layer({
@@ -35,17 +37,23 @@ const damaged = Effect.gen(function*() {
     databases: { bank: { statementMsMax: 60_000 }, shop: { statementMsMax: 60_000 } },
     client: { deadlineMs: 60_000 }
   })
+  const removeFiles = Effect.sync(() => Fs.rmSync(join(directory, "sql"), { recursive: true }))
+  return { directory, server, removeFiles }
+})
+
+/** Returns a stopped server with two databases of 2 MB. Its snapshot is damaged in the first. */
+const damaged = Effect.gen(function*() {
+  const { directory, removeFiles, server } = yield* makeServer
   const filling = inEach((database) =>
     database.migrate("create table files (bytes); insert into files values (zeroblob(1000000)), (zeroblob(1000000))")
   )
-  yield* Effect.provide(Effect.andThen(filling, Effect.flatMap(RaftNode, (node) => node.takeSnapshot)), server)
+  yield* Effect.provide(Effect.andThen(filling, takeSnapshot), server)
   const path = join(directory, "pages")
   const bytes = Fs.readFileSync(path)
   // Each database begins with this text, so this finds the first page of the first database.
   const at = bytes.indexOf("SQLite format 3")
   bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at)
   Fs.writeFileSync(path, bytes)
-  const removeFiles = Effect.sync(() => Fs.rmSync(join(directory, "sql"), { recursive: true }))
   return { server, removeFiles }
 })
 
@@ -61,6 +69,25 @@ const untilIntact = Effect.flatMap(RaftNode, (node) =>
   ))
 
 describe("a server with databases", () => {
+  it.live("rebuilds a file from a snapshot that has read only scattered pages of it", () =>
+    Effect.gen(function*() {
+      const { removeFiles, server } = yield* makeServer
+      const changing = Effect.gen(function*() {
+        const shop = yield* Database.named("shop")
+        yield* shop.migrate("create table t (id integer primary key, n, body)")
+        yield* shop.run(`${numbers(210)} insert into t (n, body) select 2, randomblob(4000) from n`)
+        yield* takeSnapshot
+        yield* shop.run("update t set n = 3 where id % 7 = 0")
+        yield* takeSnapshot
+        yield* shop.run("update t set n = 4 where id % 70 = 1")
+      })
+      const rows = Effect.flatMap(Database.named("shop"), (shop) => shop.all("select id, n from t"))
+      const before = yield* Effect.provide(changing.pipe(Effect.andThen(takeSnapshot), Effect.andThen(rows)), server)
+      yield* removeFiles
+      assert.lengthOf(before, 210)
+      assert.deepEqual(yield* Effect.provide(rows, server), before)
+    }).pipe(silently))
+
   it.live("starts without reading their pages, and then replaces its damaged snapshot", () =>
     Effect.gen(function*() {
       const { removeFiles, server } = yield* damaged

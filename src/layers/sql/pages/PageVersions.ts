@@ -1,8 +1,7 @@
 /**
  * Knows which pages have changed since the last snapshot. It names each slice of pages, and a slice
- * keeps its name while none of them changes. So a snapshot need not read it (`SharedPages.ts`).
+ * keeps its name while none of them changes. So a snapshot reads only changes (`SharedPages.ts`).
  */
-import type { PieceName } from "../../../services/SharedPages.ts"
 import { Uint32List } from "./Uint32List.ts"
 
 /** So many pages are read together, and are one piece of a snapshot. */
@@ -13,10 +12,16 @@ const replacedPagesMin = 32 << 10
 
 const isSet = (bits: Uint32List, page: number): boolean => (bits.get((page - 1) >>> 5) & (1 << (page - 1))) !== 0
 
+export interface SliceName {
+  readonly name: object
+  /** Its previous name, and the positions of the changed pages. Absent if its length has changed. */
+  readonly earlier?: { readonly name: object; readonly changed: ReadonlyArray<number> }
+}
+
 /** The names of the slices in one snapshot. */
 export interface Captured {
-  readonly committed: (slice: number) => PieceName | undefined
-  readonly staged: (slice: number) => PieceName | undefined
+  readonly committed: (slice: number) => SliceName | undefined
+  readonly staged: (slice: number) => SliceName | undefined
   /** Call it when the storage has got all pages. */
   readonly onSaved: () => void
 }
@@ -76,7 +81,7 @@ export class PageVersions {
     if (page <= this.#capturedSize) this.#replaced++
   }
 
-  #nameOfStaged(transaction: object, slice: number): PieceName {
+  #nameOfStaged(transaction: object, slice: number): SliceName {
     const names = this.#stagedNames.get(transaction) ?? []
     this.#stagedNames.set(transaction, names)
     return { name: names[slice] ??= {} }
@@ -101,8 +106,10 @@ export class PageVersions {
       committed: (slice) => {
         const name = names[slice]
         const before = earlier[slice]
-        const isSame = (page: number): boolean => page > 0 && !isSet(changed, slice * slicePages + page)
-        return name && { name, earlier: before && { name: before, isSame } }
+        if (before === undefined || before === name || before.pages !== name?.pages) return name && { name }
+        const positions = Array.from({ length: name.pages }, (_, i) => i)
+        const isChanged = (position: number): boolean => isSet(changed, slice * slicePages + position + 1)
+        return { name, earlier: { name: before, changed: positions.filter(isChanged) } }
       },
       staged: (slice) => staged !== undefined && slice < fullSlices ? this.#nameOfStaged(staged, slice) : undefined,
       onSaved: () => {

@@ -41,6 +41,8 @@ export interface Slice {
   /** The position among the committed slices, or the staged ones. */
   readonly position: number
   readonly read: Effect.Effect<Uint8Array>
+  /** Returns a copy of the committed pages at these positions. */
+  readonly readSome?: (positions: ReadonlyArray<number>) => Effect.Effect<Uint8Array>
 }
 
 export class ReplicaFile {
@@ -195,15 +197,25 @@ export class ReplicaFile {
   /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
   slices(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Slice> {
     const room = Buffer.alloc(slicePages * pageBytes)
+    /** Brings a page of the main file up to date, and verifies it. */
+    const complete = (number: number, page: Buffer): Buffer => {
+      view.readRecent(number, page)
+      if (!isShared || checksumOf(page) === checksums.get(number)) return page
+      throw new Damaged(`page ${number} has a wrong checksum`)
+    }
     const readCommitted = ([first, count]: readonly [number, number]): Effect.Effect<Uint8Array> =>
       Effect.map(this.#readMain(first, count, room), (slice) => {
-        for (let i = 0; i < count; i++) {
-          view.readRecent(first + i, pageIn(slice, i))
-          const isRight = !isShared || checksumOf(pageIn(slice, i)) === checksums.get(first + i)
-          if (!isRight) throw new Damaged(`page ${first + i} has a wrong checksum`)
-        }
+        for (let i = 0; i < count; i++) complete(first + i, pageIn(slice, i))
         return slice
       })
+    // One call reads the pages in between too, because each call waits for a turn of the server.
+    const readSome = (numbers: ReadonlyArray<number>): Effect.Effect<Uint8Array> => {
+      const first = Math.min(...numbers)
+      return Effect.map(
+        this.#readMain(first, Math.max(...numbers) + 1 - first, room),
+        (span) => Buffer.concat(numbers.map((number) => complete(number, pageIn(span, number - first))))
+      )
+    }
     const readStaged = ([first, count]: readonly [number, number]): Effect.Effect<Uint8Array> => {
       const slice = room.subarray(0, count * pageBytes)
       view.readStaged(first, slice)
@@ -213,10 +225,11 @@ export class ReplicaFile {
       return Effect.as(Effect.yieldNow, slice)
     }
     const all = (isStaged: boolean, ranges: Iterable<readonly [number, number]>): Stream.Stream<Slice> =>
-      Stream.map(Stream.fromIterable(ranges, { chunkSize: 1 }), (range, position) => ({
+      Stream.map(Stream.fromIterable(ranges, { chunkSize: 1 }), (range, position): Slice => ({
         isStaged,
         position,
-        read: Effect.suspend(() => isStaged ? readStaged(range) : readCommitted(range))
+        read: Effect.suspend(() => isStaged ? readStaged(range) : readCommitted(range)),
+        ...(isStaged ? {} : { readSome: (positions) => readSome(positions.map((i) => range[0] + i)) })
       }))
     // After a power loss, a file that is behind the snapshot would have to be rebuilt.
     const synced = Effect.suspend(() => this.file.flush() ? this.#files.sync(this.file.descriptors.wal) : Effect.void)

@@ -17,7 +17,7 @@ import { Output } from "../../wire/MessageBytes.ts"
 import { codecOf, version } from "../model/Messages.ts"
 import type { Block, ChangeHistory } from "../pages/ChangeHistory.ts"
 import { PageLedger } from "../pages/PageLedger.ts"
-import type { Captured } from "../pages/PageVersions.ts"
+import type { Captured, SliceName } from "../pages/PageVersions.ts"
 import { Uint32List } from "../pages/Uint32List.ts"
 import type { Slice } from "./ReplicaFile.ts"
 
@@ -108,26 +108,32 @@ function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint
     const stored = standIn === undefined ? block.read() : undefined
     if (standIn !== undefined) yield standIn
     if (stored === undefined) continue
-    yield reuse.named(framed({ _tag: "Changes", key: block.key, previous: block.previous, bytes: stored }), {
-      name: block
-    })
+    yield reuse.named(framed({ _tag: "Changes", key: block.key, previous: block.previous, bytes: stored }), block)
   }
   yield framed({ _tag: "LastChange", key: last })
 }
 
+const pieceOf = Effect.fnUntraced(function*({ read, readSome }: Slice, { earlier, name }: SliceName) {
+  const reuse = yield* Reuse
+  const same = reuse.standIn(name)
+  if (same !== undefined) return same
+  if (earlier !== undefined && readSome !== undefined) {
+    const similar = reuse.standIn(earlier.name)
+    const positions = earlier.changed
+    if (similar !== undefined) return reuse.named(similar, name, { positions, pages: yield* readSome(positions) })
+  }
+  return reuse.named(framed({ _tag: "Pages", bytes: yield* read }), name)
+})
+
 /**
- * Returns the pieces with the pages. It reads only the slices that the storage lacks. Without
+ * Returns the pieces with the pages. It reads only the pages that the storage lacks. Without
  * `names`, it reads all of them.
  */
 export const pagesOf = (slices: Stream.Stream<Slice>, names: Captured | undefined): Stream.Stream<Uint8Array> =>
-  Stream.mapEffect(slices, ({ isStaged, position, read }) =>
-    Effect.flatMap(Reuse, (reuse) => {
-      const name = isStaged ? names?.staged(position) : names?.committed(position)
-      const standIn = name && reuse.standIn(name.name)
-      if (standIn !== undefined) return Effect.succeed(standIn)
-      const fresh = Effect.map(read, (some) => framed({ _tag: "Pages", bytes: some }))
-      return name === undefined ? fresh : Effect.map(fresh, (one) => reuse.named(one, name))
-    }))
+  Stream.mapEffect(slices, (slice) => {
+    const known = slice.isStaged ? names?.staged(slice.position) : names?.committed(slice.position)
+    return pieceOf(slice, known ?? { name: {} })
+  })
 
 /** Takes the history as it is now. `ledger` must not change any more. `pages` is from `pagesOf`. */
 export const write = (

@@ -5,6 +5,8 @@
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
+import type { Replacement } from "../../../services/SharedPages.ts"
+import type { StorageError } from "../../../services/Storage.ts"
 import { joining } from "../../wire/Crc32.ts"
 import { pageIn, type PageStore, slicePages } from "./PageStore.ts"
 import { keyOf, pageBytes, type Slots } from "./Slots.ts"
@@ -110,3 +112,19 @@ export const fill = Effect.fnUntraced(function*(run: Run, bytes: Uint8Array, fil
     yield* fillSlice(run, pages.slice(first, first + slicePages + 1), filling)
   }
 })
+
+/** Gives an empty run the pages of `earlier`, apart from the replaced ones. */
+export const fillFrom = (
+  run: Run,
+  earlier: Run,
+  { pages, positions }: Replacement,
+  filling: Filling
+): Effect.Effect<void, StorageError> => {
+  const changed = new Run(filling.store.slots, pages.length)
+  const firstWhole = run.padding === 0 ? 0 : 1
+  const merge = (): void => {
+    const replaced = new Map(positions.map((position, i) => [firstWhole + position, changed.slots[i]]))
+    earlier.slots.forEach((slot, i) => run.add(replaced.get(i) ?? slot))
+  }
+  return Effect.ensuring(Effect.map(fill(changed, pages, filling), merge), Effect.sync(() => changed.release()))
+}

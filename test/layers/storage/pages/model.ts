@@ -57,7 +57,7 @@ export class Model {
   versions = new PageVersions()
   index = 0
   level = 5
-  /** The number of slices that snapshots have read. */
+  /** The number of pages that snapshots have read. */
   reads = 0
 
   constructor(size: number) {
@@ -83,14 +83,16 @@ export class Model {
     const names = this.versions.capture(pages.length, undefined)
     const level = { level: this.level, index: 1 }
     const of = { last: idOf(1, ++this.index), configuration: initial, level }
-    const slices = Array.from({ length: Math.ceil(pages.length / slicePages) }, (_, position) => ({
-      isStaged: false,
-      position,
-      read: Effect.sync(() => {
-        this.reads++
-        return Buffer.concat(pages.slice(position * slicePages).slice(0, slicePages))
+    const read = (some: ReadonlyArray<Buffer>) =>
+      Effect.sync(() => {
+        this.reads += some.length
+        return Buffer.concat(some)
       })
-    }))
+    const slices = Array.from({ length: Math.ceil(pages.length / slicePages) }, (_, position) => {
+      const own = pages.slice(position * slicePages).slice(0, slicePages)
+      const readSome = (positions: ReadonlyArray<number>) => read(positions.map((i) => defined(own[i])))
+      return { isStaged: false, position, read: read(own), readSome }
+    })
     const content = () =>
       SessionContent.write(
         new Sessions().capture(),
