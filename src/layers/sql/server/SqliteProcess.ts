@@ -73,6 +73,9 @@ interface Waiting {
 /** A process that needs longer to start counts as ended. */
 const startMs = 10_000
 
+/** Runs the program from standard input, unless the server has died before it sent all of it. */
+const loader = `{ const text = fs.readFileSync(0, "utf8"); if (text.length === ${source.length}) (0, eval)(text) }`
+
 export const closed: Trouble = { message: "the database is closed", isFatal: false }
 
 /** Runs the program's functions for a process, which blocks until it has each result. */
@@ -105,7 +108,7 @@ class Process {
     const env = { ...process.env, NODE_OPTIONS: "", SQLITE_TMPDIR: folder }
     // The rows of a large statement would make V8 reserve 128 MiB for new objects.
     const flags = opening.role === "Writers" ? ["--max-semi-space-size=8", "--expose-gc"] : []
-    const child = spawn(process.execPath, [...flags, "--no-warnings", "-"], {
+    const child = spawn(process.execPath, [...flags, "--no-warnings", "--eval", loader], {
       cwd: folder,
       env,
       stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe", "pipe"],
