@@ -81,6 +81,16 @@ describe("titan sql --export --archive", () => {
       }
     }))
 
+  it.live("names a missing folder of the file, and does not create it", () =>
+    Effect.gen(function*() {
+      const folder = join(Fs.realpathSync(yield* temporaryDirectory), "missing")
+      const location = join(import.meta.dirname, "../../fixtures/archive-1")
+      const file = join(folder, "shop.db")
+      const { code, stderr } = yield* Titan.runHere(["sql", "shop", "--export", file, "--archive", location])
+      assert.include(stderr, `create the folder ${folder} first`)
+      assert.deepStrictEqual([code, Fs.existsSync(folder)], [1, false])
+    }))
+
   it.live("saves the rows of a time, of a revision and of the end, or nothing", () =>
     Effect.gen(function*() {
       const { archive, backup, file, folder, items, location, run, shop, timeOf } = yield* start
