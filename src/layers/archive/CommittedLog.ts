@@ -8,11 +8,11 @@
 import { type Entry, type LogIndex, sizeBytes } from "../../domain/Entry.ts"
 import * as Log from "../../domain/Log.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
-import { batchLimits, keptBytesMax, logBytesMax, marksMax } from "./Limits.ts"
+import { batchLimits, keptBytesMax, logBytesMax, marksMax, silenceMsMax } from "./Limits.ts"
 import type { Content, Mark } from "./LogObject.ts"
 import { covered, type Range } from "./ObjectNames.ts"
 
-export type Observed = Pick<NodeState, "log" | "commitIndex">
+export type Observed = Pick<NodeState, "log" | "commitIndex" | "role" | "leaderContactMs" | "settings">
 
 export interface Clocks {
   /** Milliseconds since 1970. */
@@ -30,6 +30,11 @@ export class CommittedLog {
   readonly #bytesMax: number
   /** The entries up to here were in the log at the start, so their times are lost. */
   readonly recovered: LogIndex
+  /** The entries up to here may have been committed long before this server learns of it. */
+  #lateIndex: LogIndex
+  /** The latest time at which this server led or heard a leader. */
+  #contactMs: number
+  #distrustsUntilMs = -Infinity
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []
   /** Never empty. The last one has the highest index that was committed. */
@@ -41,6 +46,8 @@ export class CommittedLog {
     this.#clocks = clocks
     this.#bytesMax = bytesMax
     this.recovered = state.log.lastIndex
+    this.#lateIndex = this.recovered
+    this.#contactMs = clocks.now()
     this.#marks = [{ index: state.commitIndex, timeMs: clocks.timeMs(), atMs: clocks.now(), isLate: true }]
   }
 
@@ -48,8 +55,25 @@ export class CommittedLog {
     const before = this.#state
     this.#state = state
     if (state.log.prev.index > before.log.prev.index) this.#keep(before, state.log)
-    if (before.commitIndex < this.recovered && this.recovered < state.commitIndex) this.#mark(this.recovered)
+    this.#noteLateness(before, state)
+    if (before.commitIndex < this.#lateIndex && this.#lateIndex < state.commitIndex) this.#mark(this.#lateIndex)
     if (state.commitIndex > before.commitIndex) this.#mark(state.commitIndex)
+  }
+
+  #noteLateness(before: Observed, { commitIndex, leaderContactMs, log, role, settings }: Observed): void {
+    const nowMs = this.#clocks.now()
+    const wasSilent = nowMs - this.#contactMs > settings.heartbeatIntervalMs + silenceMsMax
+    if (wasSilent) this.#distrustsUntilMs = nowMs + silenceMsMax
+    if (role._tag === "Leader" || leaderContactMs !== before.leaderContactMs) this.#contactMs = nowMs
+    if (nowMs < this.#distrustsUntilMs) this.#lateIndex = log.lastIndex
+    // A follower that keeps up gets each entry before its commit.
+    if (role._tag !== "Leader" && commitIndex > before.log.lastIndex) {
+      this.#lateIndex = Math.max(this.#lateIndex, commitIndex)
+    }
+    // A leader commits the entries of its term itself.
+    if (role._tag === "Leader") {
+      this.#lateIndex = Math.min(this.#lateIndex, Math.max(this.recovered, role.termStartIndex - 1))
+    }
   }
 
   #keep({ commitIndex, log }: Observed, compacted: Log.Log): void {
@@ -69,7 +93,7 @@ export class CommittedLog {
 
   #mark(index: LogIndex): void {
     const mark = { index, timeMs: this.#clocks.timeMs(), atMs: this.#clocks.now() }
-    const isLate = index <= this.recovered || undefined
+    const isLate = index <= this.#lateIndex || undefined
     const previous = this.#marks.at(-1)
     if (previous?.isLate === isLate && previous?.timeMs === mark.timeMs) this.#marks.pop()
     if (this.#marks.length >= marksMax) this.#thin(mark.atMs)
@@ -80,9 +104,11 @@ export class CommittedLog {
   #thin(nowMs: number): void {
     const intervalMs = Math.max(1, 2 * (nowMs - (this.#marks[0]?.atMs ?? 0)) / marksMax)
     const intervalOf = (atMs = Infinity): number => Math.floor(atMs / intervalMs)
-    this.#marks = this.#marks.filter(({ atMs, isLate }, i, all) =>
-      isLate || intervalOf(atMs) < intervalOf(all[i + 1]?.atMs)
-    )
+    const late = new Set(this.#marks.filter(({ isLate }) => isLate).map(({ atMs }) => intervalOf(atMs)))
+    this.#marks = this.#marks.filter(({ atMs }, i, all) => intervalOf(atMs) < intervalOf(all[i + 1]?.atMs))
+    for (const [i, mark] of this.#marks.entries()) {
+      if (late.has(intervalOf(mark.atMs))) this.#marks[i] = { ...mark, isLate: true }
+    }
   }
 
   #sources(): ReadonlyArray<Source> {

@@ -22,7 +22,7 @@ import * as ObjectNames from "./ObjectNames.ts"
 export interface Mark {
   readonly index: LogIndex
   readonly timeMs: number
-  /** True if a restart has lost the real times of these entries, which may be much earlier. */
+  /** True if the real times may be much earlier, because the server restarted or was behind. */
   readonly isLate?: true
 }
 

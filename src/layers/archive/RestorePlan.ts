@@ -162,7 +162,7 @@ export const ambiguous = (location: string, moment: Moment, indices: ReadonlyArr
 export const undated = (location: string, moment: Moment, { first, last }: Range): ArchiveError =>
   notRestorable(
     `${location} can't tell which of the revisions ${first} to ${last} were committed by ${describeMoment(moment)}, ` +
-      `because their server restarted before it uploaded them. Use --at-revision: ${
+      `because the server that uploaded them had restarted or was behind. Use --at-revision: ${
         first - 1
       } has none of them, and ${last} has all`
   )

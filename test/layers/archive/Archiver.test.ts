@@ -185,6 +185,35 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       assert.include(message, `--at-revision: ${before} has none of them, and ${revision} has all`)
     }).pipe(silently))
 
+  it.effect.each(["isolated", "paused", "killed"] as const)(
+    "refuses a time among entries that a follower got late, and no later time: %s",
+    (fault) =>
+      Effect.gen(function*() {
+        const started = yield* start({ settings: {}, skipIdleTime: false })
+        const { archive, cluster, faults, leader, put } = started
+        const id = cluster.ids.find((one) => one !== leader) ?? assert.fail()
+        const { begin, end } = {
+          isolated: { begin: cluster.isolate, end: () => cluster.heal },
+          paused: { begin: cluster.pause, end: cluster.resume },
+          killed: { begin: started.kill, end: started.restart }
+        }[fault]
+        const write = Effect.gen(function*() {
+          const revision = yield* Effect.tap(put(), () => TestClock.adjust("2 seconds"))
+          return { revision, timeMs: (yield* Clock.currentTimeMillis) - 1 }
+        })
+        faults.cutOff = cluster.ids.filter((one) => one !== id)
+        yield* begin(id)
+        const missed = yield* Effect.andThen(write, write)
+        yield* Effect.andThen(end(id), TestClock.adjust("3 seconds"))
+        const seen = yield* Effect.tap(write, () => write)
+        yield* whileTimePasses(cluster.node(leader).transferLeadership(id))
+        yield* TestClock.adjust("2 seconds")
+        const at = (timeMs: number) => Effect.map(ArchiveReader.open(archive, { timeMs }), ({ log }) => log.last.index)
+        assert.include((yield* Effect.flip(at(missed.timeMs))).message, `${missed.revision} has all`)
+        assert.strictEqual(yield* at(seen.timeMs), seen.revision)
+      }).pipe(silently)
+  )
+
   it.effect("has its small logs merged, and a damaged one replaced", () =>
     Effect.gen(function*() {
       const { archive, ends, names, put } = yield* start({ size: 1, settings: {} })
