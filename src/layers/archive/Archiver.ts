@@ -104,7 +104,7 @@ class Archiver {
     if (mustMove(state()) || state().lastApplied === 0 || (hasTimeline && timeline === undefined)) {
       return leads(state()) && this.#committed.ageAfter(0) > Limits.retryMsMax ? yield* notBegun() : undefined
     }
-    const history = yield* ObjectNames.current(archive, ObjectNames.history(clusterId, timeline))
+    const history = yield* ObjectNames.current(archive, clusterId, timeline)
     return this.#uploads = new Uploads({ ...this.#parts, history, hasTimeline, committed: this.#committed })
   })
 
@@ -277,7 +277,10 @@ class Archiver {
     const { archive: { location }, clocks, keepMs } = this.#parts
     const { failures = 0, problem } = Object.values(this.#jobs).find((job) => job.failures > 0) ?? {}
     // Only a server that looks for gaps learns that one has closed.
-    const known = (this.#isInCharge ? this.#gap : undefined) ?? this.#uploads?.loss
+    const found = this.#isInCharge ? this.#gap : undefined
+    const loss = this.#uploads?.loss
+    // The latest one counts, because the alert ends by its age.
+    const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
     const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
     return {
       location,

@@ -63,11 +63,23 @@ export const ofLog = (history: string, log: LogDescription): string => {
 
 export const ofMove = (history: string): string => `${folder(history, "moved")}/next`
 
-/** Returns the first folder of a cluster that servers have not left. */
-export const current = Effect.fnUntraced(function*(archive: Archive["Service"], first: string) {
-  for (let number = 1;; number++) {
-    const history = number === 1 ? first : `${first}-${number}`
-    if ((yield* Stream.runCount(archive.list(folder(history, "moved")))) === 0) return history
+/** Returns the highest number among the folders `first`, `first-2` and so on. */
+const highestNumber = (folders: ReadonlyArray<string>, first: string): number =>
+  folders.filter((name) => name.startsWith(first))
+    .reduce((highest, name) => Math.max(highest, Number(/^-(\d{1,6})$/.exec(name.slice(first.length))?.[1] ?? 1)), 1)
+
+/** Returns the folder in which the servers of a cluster go on. Earlier ones may be deleted. */
+export const current = Effect.fnUntraced(function*(
+  archive: Archive["Service"],
+  clusterId: string,
+  timeline: string | undefined
+) {
+  const first = history(clusterId, timeline)
+  // Without a timeline, `shop-2` may be the id of another cluster.
+  const from = timeline === undefined ? 1 : highestNumber(yield* archive.folders, first)
+  for (let number = from;; number++) {
+    const name = number === 1 ? first : `${first}-${number}`
+    if ((yield* Stream.runCount(archive.list(folder(name, "moved")))) === 0) return name
   }
 })
 

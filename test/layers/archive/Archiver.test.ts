@@ -143,6 +143,20 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       assert.isDefined(status("n1").gap)
     }).pipe(silently))
 
+  it.effect("reports that it was emptied even if it had an older gap", () =>
+    Effect.gen(function*() {
+      const { archive, faults, kill, put, restart, status } = yield* start({ size: 1 })
+      faults.isFull = true
+      yield* Effect.andThen(put(30), kill("n1"))
+      faults.isFull = false
+      yield* Effect.andThen(restart("n1"), TestClock.adjust("10 minutes"))
+      assert.isAbove(status("n1").gap?.ageMs ?? 0, 60_000)
+      archive.objects.clear()
+      faults.isFull = true
+      yield* Effect.andThen(put(), TestClock.adjust("2 seconds"))
+      assert.isBelow(status("n1").gap?.ageMs ?? Infinity, 60_000)
+    }).pipe(silently))
+
   it.effect(
     "expires objects and keeps its lag while it is too full for the base after a gap",
     () =>
@@ -284,6 +298,13 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
         const [history = ""] = yield* archive.folders
         assert.deepStrictEqual(yield* copy.archive.folders, [history, `${history}-2`])
         assert.deepStrictEqual(yield* copy.ends, [...yield* ends, revision])
+
+        // The operator deletes the old history, and with it the note of the move.
+        const { objects } = copy.archive
+        for (const name of objects.keys()) if (name.startsWith(`${history}/`)) objects.delete(name)
+        yield* Effect.andThen(copy.kill("n1"), copy.restart("n1"))
+        yield* Effect.andThen(copy.put(), TestClock.adjust("5 seconds"))
+        assert.deepStrictEqual(yield* copy.archive.folders, [`${history}-2`])
       }).pipe(silently)
   )
 })
