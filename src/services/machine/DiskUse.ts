@@ -12,6 +12,10 @@ export interface Footprint {
   readonly snapshotBytes: number
   /** The part of that which needs no new room if the storage shares pages. */
   readonly sharedBytes?: number
+  /** The size of the files that `vacate` deletes, once they are complete. */
+  readonly replaceableBytes?: number
+  /** True while these files are incomplete, so that they will take more room. */
+  readonly isRebuilding?: boolean
   /** The room that deleting its data takes. */
   readonly reserveBytes: number
   /** The room that `release` would make. */

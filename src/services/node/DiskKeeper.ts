@@ -6,7 +6,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type { NodeId } from "../../domain/NodeId.ts"
-import type { Budget, DiskAccess, DiskUse, Footprint } from "../machine/DiskUse.ts"
+import type { Budget, DiskAccess, DiskUse, DiskUser, Footprint } from "../machine/DiskUse.ts"
 import type { PageStorage } from "../SharedPages.ts"
 import type { Space } from "../Storage.ts"
 import * as DiskPlan from "./DiskPlan.ts"
@@ -160,12 +160,12 @@ export class DiskKeeper implements DiskAccess {
     { self: this },
     function*(this: DiskKeeper, sizeBytes: number, until: Effect.Effect<void>) {
       const { id, pages, space, use } = this.#parts
-      const users = use?.users.filter((user) => (user.footprint(this.#historyBytes()).sharedBytes ?? 0) > 0) ?? []
-      const measured = this.sharesPages() && users.length > 0 ? yield* space : undefined
+      const measured = this.sharesPages() ? yield* space : undefined
       if (measured === undefined) return
-      const missingBytes = sizeBytes + 2 * measured.segmentBytes - measured.freeBytes - (pages?.spareBytes() ?? 0)
-      const gainBytes = users.reduce((sum, user) => sum + user.footprint(this.#historyBytes()).snapshotBytes, 0)
-      if (missingBytes <= 0 || missingBytes > gainBytes) return
+      const footprintOf = (user: DiskUser): Footprint => user.footprint(this.#historyBytes())
+      const users = use?.users.filter((user) => (footprintOf(user).replaceableBytes ?? 0) > 0) ?? []
+      const transfer = { sizeBytes, spareBytes: pages?.spareBytes() ?? 0, stateBytes: this.footprint().snapshotBytes }
+      if (!DiskPlan.needsRoomOf(users.map(footprintOf), measured, transfer)) return
       yield* Effect.annotateLogs(Effect.logWarning(vacating), { node: id, freeBytes: measured.freeBytes })
       for (const user of users) yield* user.vacate?.(until) ?? Effect.void
     }

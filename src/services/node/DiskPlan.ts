@@ -59,3 +59,29 @@ export const make = (space: Space, footprint: Footprint, latestBytes: number): P
   const roomBytes = freeBytes - heldBytes - reserveBytes
   return { heldBytes, reserveBytes, roomBytes, marginBytes, gainBytes: isWorthIt ? freedBytes : 0 }
 }
+
+/** A snapshot's list of pages takes less than this share of them. */
+const listShare = 1 / 128
+
+interface Transfer {
+  readonly sizeBytes: number
+  /** The room in the file of pages that no snapshot needs. */
+  readonly spareBytes: number
+  /** The size of a snapshot of the follower's present state. */
+  readonly stateBytes: number
+}
+
+const fileBytesOf = (databases: ReadonlyArray<Footprint>): number =>
+  databases.reduce((sum, { replaceableBytes = 0 }) => sum + replaceableBytes, 0)
+
+/** Returns true if a leader's snapshot fits only without the files of these databases. */
+export const needsRoomOf = (databases: ReadonlyArray<Footprint>, space: Space, transfer: Transfer): boolean => {
+  const { sizeBytes, spareBytes, stateBytes } = transfer
+  const fileBytes = fileBytesOf(databases)
+  // Only pages can fill the spare room. The rest goes into the snapshot's own file.
+  const restBytes = Math.min(sizeBytes, stateBytes - fileBytes + listShare * fileBytes)
+  const missingBytes = Math.max(sizeBytes - spareBytes, restBytes) - space.freeBytes
+  const growthBytes = 2 * space.segmentBytes + fileBytesOf(databases.filter(({ isRebuilding }) => isRebuilding))
+  const gainBytes = databases.reduce((sum, { snapshotBytes }) => sum + snapshotBytes, 0)
+  return fileBytes > 0 && missingBytes + growthBytes > 0 && missingBytes <= gainBytes
+}

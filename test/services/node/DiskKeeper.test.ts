@@ -128,16 +128,21 @@ describe("a snapshot from the leader", () => {
     { sizeMib: 300, sharedMib: 800, isVacated: false },
     { sizeMib: 600, sharedMib: 800, isVacated: true },
     { sizeMib: 2000, sharedMib: 800, isVacated: false },
-    { sizeMib: 600, sharedMib: 0, isVacated: false }
+    { sizeMib: 600, sharedMib: 0, isVacated: true },
+    { sizeMib: 300, sharedMib: 800, isRebuilding: true, isVacated: true },
+    { sizeMib: 600, sharedMib: 800, gapsMib: 400, isVacated: false },
+    { sizeMib: 300, sharedMib: 800, gapsMib: 400, freeMib: 5, isVacated: true }
   ])(
-    "gets the room of a large database only if it fits then, and not before: %o",
-    ({ isVacated, sharedMib, sizeMib }) =>
+    "gets the room of a database only if it fits then, and not before: %o",
+    ({ freeMib = 400, gapsMib = 0, isRebuilding = false, isVacated, sharedMib, sizeMib }) =>
       Effect.gen(function*() {
         let vacated = false
         const user: DiskUser = {
           footprint: () => ({
             snapshotBytes: 1000 * mib,
             sharedBytes: sharedMib * mib,
+            replaceableBytes: 1000 * mib,
+            isRebuilding,
             reserveBytes: 0,
             looseBytes: 0,
             isChanging: false
@@ -147,9 +152,9 @@ describe("a snapshot from the leader", () => {
         }
         const keeper = new DiskKeeper({
           id: "n1",
-          space: Effect.succeed({ freeBytes: 400 * mib, oldLogBytes: 0, segmentBytes: mib, hasNextSegment: true }),
+          space: Effect.succeed({ freeBytes: freeMib * mib, oldLogBytes: 0, segmentBytes: mib, hasNextSegment: true }),
           use: { users: [user], demandOf: () => "None" },
-          pages: { isInUse: () => true, spareBytes: () => 0, shrink: Effect.void },
+          pages: { isInUse: () => true, spareBytes: () => gapsMib * mib, shrink: Effect.void },
           now: () => 0,
           lastApplied: () => 1,
           latestBytes: () => 1000 * mib,

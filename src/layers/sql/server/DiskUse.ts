@@ -14,6 +14,8 @@ const footprintOf = ({ pages: { copy, history, ledger }, statements }: Replica, 
   return {
     snapshotBytes: fileBytes + history.bytes + Math.min(recent.end, distanceMax) + stagedBytes,
     sharedBytes: statements === undefined ? ledger.versions.sharedPages(size) * pageBytes : 0,
+    replaceableBytes: statements === undefined && ledger.isShared ? fileBytes : 0,
+    isRebuilding: copy === undefined,
     reserveBytes: reserveOf(usedBytes, fileBytes),
     // The history is in its file, and the node holds room for it in two snapshots.
     looseBytes: 3 * history.excessOver(historyBytes) + (copy?.file.walBytes ?? 0),
