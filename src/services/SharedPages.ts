@@ -84,7 +84,7 @@ export interface PageStorage {
   readonly spareBytes: () => number
   /**
    * Moves pages into the gaps of their file, and shortens it. It also frees the pages of a transfer
-   * that has stood still since the last time. After a failure, the gaps stay.
+   * that no leader has continued for a while. After a failure, the gaps stay.
    */
   readonly shrink: Effect.Effect<void>
 }

@@ -231,9 +231,10 @@ const tidy = Effect.fnUntraced(function*(state: State, kind: "Own" | "Installed"
   const shared = latest?.layout?.shared
   yield* kind === "Own" ? claims.dropIfIdle : claims.dropAll
   if (store.slots.damaged.size > 0) store.slots.damageFound.openUnsafe()
-  // The databases write their files anew from an installed snapshot.
+  // The databases write their files anew from an installed snapshot. If these barely fit, they leave
+  // no room for the log, or for closing the gaps later.
   const isShort = kind === "Installed" && shared !== undefined &&
-    (yield* Effect.orElseSucceed(File.freeBytes(directory), () => Infinity)) < SharedSnapshot.sizeOf(shared)
+    (yield* Effect.orElseSucceed(File.freeBytes(directory), () => Infinity)) < 2 * SharedSnapshot.sizeOf(shared)
   return yield* Effect.forkIn(isShort || Upkeep.hasLargeGaps(store, shared) ? shrink(state) : store.truncate, scope)
 })
 
@@ -267,6 +268,7 @@ const checkFound = (state: State): Snapshots["check"] => {
 
 const receive = (state: State): Snapshots["receive"] =>
   Effect.fnUntraced(function*(snapshot) {
+    yield* state.claims.protect
     const file = yield* begin(state, snapshot.last)
     const receiving = SnapshotReceiving.make(file, snapshot.sizeBytes, state.claims)
     let isFinished = false

@@ -3,7 +3,9 @@
  * and those of interrupted transfers. After a restart it finds the latter in the free slots.
  */
 import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
 import { Buffer } from "node:buffer"
+import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import { keyBytes } from "../../../services/SharedPages.ts"
 import { eachInSlices } from "../../../services/Slices.ts"
 import { type PageStore, slicePages } from "./PageStore.ts"
@@ -15,6 +17,11 @@ const searchedMax = 2048
 /** So many slots are looked at between two yields. */
 const sliceSlots = 16 << 10
 
+/** A transfer still counts as running for so long after a question or an interruption. */
+const pauseMsMax = 10_000
+
+const nowMs = Effect.clockWith((clock) => Effect.succeed(monotonicMs(clock)))
+
 export class Claims {
   readonly #store: PageStore
   #transfer = { name: "", number: 1 }
@@ -22,6 +29,9 @@ export class Claims {
   #searched = 0
   /** `Fresh` if a page was kept since the last `dropIfIdle`. */
   #pins: "None" | "Fresh" | "Old" = "None"
+  /** The number of open scopes of `protect`, and the time at which the last one closed. */
+  #userCount = 0
+  #usedAtMs = -Infinity
 
   constructor(store: PageStore) {
     this.#store = store
@@ -62,6 +72,7 @@ export class Claims {
     const store = this.#store
     const has = new Uint8Array(Math.floor(keys.length / keyBytes))
     const claiming = Effect.gen({ self: this }, function*() {
+      yield* this.protect
       const fd = yield* store.openToWrite
       if (!(yield* this.#search(fd))) return undefined
       if (transfer !== this.#transfer.name) this.#transfer = { name: transfer, number: this.#transfer.number + 1 }
@@ -101,9 +112,20 @@ export class Claims {
   /** Frees all kept pages, because their snapshot is installed, or the disk is full. */
   readonly dropAll: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(Infinity))
 
-  /** Frees all kept pages, unless a transfer has kept one since the last time that this ran. */
-  readonly dropIfIdle: Effect.Effect<void> = Effect.suspend(() => {
-    if (this.#pins !== "Fresh") return this.dropAll
+  /** Protects the kept pages from `dropIfIdle` until the scope closes, and for `pauseMsMax` more. */
+  readonly protect: Effect.Effect<void, never, Scope.Scope> = Effect.acquireRelease(
+    Effect.sync(() => void this.#userCount++),
+    () =>
+      Effect.map(nowMs, (atMs) => {
+        this.#userCount--
+        this.#usedAtMs = atMs
+      })
+  )
+
+  /** Frees all kept pages, unless a transfer runs, or has kept one since this last ran. */
+  readonly dropIfIdle: Effect.Effect<void> = Effect.flatMap(nowMs, (atMs) => {
+    const isRunning = this.#userCount > 0 || atMs < this.#usedAtMs + pauseMsMax
+    if (this.#pins !== "Fresh") return isRunning ? Effect.void : this.dropAll
     this.#pins = "Old"
     return Effect.void
   })

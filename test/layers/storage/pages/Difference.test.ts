@@ -2,24 +2,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { session } from "../../../contracts/storage.ts"
-import { failing, memoryDirectory, quietly } from "../../storageDirectory.ts"
-import { damage, defined, differenceFor, install, latestOf, layerOf, Model, opened, slotsIn } from "./model.ts"
-
-/** A leader with a snapshot of 192 pages, and the directory of a follower. */
-const withLeader = Effect.fnUntraced(function*<E>(
-  use: (given: {
-    leader: Parameters<typeof latestOf>[0]
-    model: Model
-    directory: string
-  }) => Effect.Effect<void, E>
-) {
-  const directory = yield* memoryDirectory
-  const model = new Model(192)
-  yield* session(
-    layerOf(yield* memoryDirectory),
-    (leader) => Effect.andThen(model.save(leader), use({ leader, model, directory }))
-  )
-}, quietly)
+import { failing } from "../../storageDirectory.ts"
+import { damage, differenceFor, install, latestOf, layerOf, Model, opened, slotsIn, withLeader } from "./model.ts"
 
 describe("a follower", () => {
   it.live.each([4096, 300_001])(
@@ -106,17 +90,6 @@ describe("a follower", () => {
           yield* writer.write(bytes.subarray(150 * 4096))
           assert.isUndefined(yield* writer.finish)
           assert.strictEqual(writer.sizeBytes?.(), whole.length)
-        }))
-    ))
-
-  it.live("gives the room of a transfer back on request, once that stands still", () =>
-    withLeader(({ directory, leader }) =>
-      session(layerOf(directory), (follower) =>
-        Effect.gen(function*() {
-          const { bytes, snapshot } = yield* differenceFor(leader, follower)
-          yield* (yield* follower.receiveSnapshot(snapshot)).write(bytes.subarray(0, 70 * 4096))
-          const shrunk = Effect.map(defined(follower.pages).shrink, () => slotsIn(directory))
-          assert.deepEqual([yield* shrunk, yield* shrunk], [64, 0])
         }))
     ))
 

@@ -17,7 +17,8 @@ import * as SessionContent from "../../../../src/services/node/SessionContent.ts
 import * as SharedPages from "../../../../src/services/SharedPages.ts"
 import type { SnapshotReader, Storage } from "../../../../src/services/Storage.ts"
 import { idOf } from "../../../contracts/sentSnapshots.ts"
-import { initial } from "../../../contracts/storage.ts"
+import { initial, session } from "../../../contracts/storage.ts"
+import { memoryDirectory, quietly } from "../../storageDirectory.ts"
 
 export const layerOf = (directory: string, verifying: Verifying = "Blocks") =>
   StorageFile.layer({ directory, clusterId: "c1", nodeId: "n1", segmentBytes: 6144 }).pipe(
@@ -138,3 +139,19 @@ export const install = Effect.fnUntraced(function*(
   yield* storage.persist({ hardState: undefined, install: { snapshot, keepsLog: false }, entries: [] })
   return undefined
 }, Effect.scoped)
+
+/** A leader with a snapshot of 192 pages, and the directory of a follower. */
+export const withLeader = Effect.fnUntraced(function*<E>(
+  use: (given: {
+    leader: Parameters<typeof latestOf>[0]
+    model: Model
+    directory: string
+  }) => Effect.Effect<void, E>
+) {
+  const directory = yield* memoryDirectory
+  const model = new Model(192)
+  yield* session(
+    layerOf(yield* memoryDirectory),
+    (leader) => Effect.andThen(model.save(leader), use({ leader, model, directory }))
+  )
+}, quietly)
