@@ -251,17 +251,27 @@ const snapshotsIn = (folder: string): Effect.Effect<ReadonlyArray<string>, Stora
 /** A running server deletes a snapshot, and reuses its pages, so the reading then begins again. */
 const attemptsMax = 3
 
+/** A server that closes gaps or repairs a page writes a new file of the same name. */
+const versionOf = (path: string): Effect.Effect<string | undefined> =>
+  Effect.try(() => statSync(path)).pipe(
+    Effect.map(({ ino, mtimeMs }) => `${ino} ${mtimeMs}`),
+    Effect.orElseSucceed(() => undefined)
+  )
+
 const readSnapshots = Effect.fnUntraced(function*(folder: string) {
   for (let attempt = 1;; attempt++) {
     const damages: Array<Damage> = []
     const found: Array<Effect.Success<ReturnType<typeof snapshotAt>>> = []
+    let isReplaced = false
     for (const name of yield* snapshotsIn(folder)) {
-      const one = yield* Effect.result(snapshotAt(Path.join(folder, name)))
+      const path = Path.join(folder, name)
+      const version = yield* versionOf(path)
+      const one = yield* Effect.result(snapshotAt(path))
+      isReplaced ||= one._tag === "Failure" && (version === undefined || version !== (yield* versionOf(path)))
       if (one._tag === "Success") found.push(one.success)
       else damages.push({ path: name, at: undefined, problem: one.failure.message })
     }
-    const present = yield* snapshotsIn(folder)
-    if (attempt === attemptsMax || damages.every(({ path }) => present.includes(path))) return { damages, found }
+    if (attempt === attemptsMax || !isReplaced) return { damages, found }
   }
 })
 
