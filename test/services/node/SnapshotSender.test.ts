@@ -14,6 +14,7 @@ import { becomeLeader } from "../../../src/domain/RoleChange.ts"
 import * as Turn from "../../../src/domain/Turn.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
 import { Counts } from "../../../src/services/Measures.ts"
+import { questions } from "../../../src/services/node/PageQuestions.ts"
 import * as SnapshotReceiver from "../../../src/services/node/SnapshotReceiver.ts"
 import * as SnapshotSender from "../../../src/services/node/SnapshotSender.ts"
 import { Storage } from "../../../src/services/Storage.ts"
@@ -47,7 +48,10 @@ const receiving = Effect.gen(function*() {
     contacts: Effect.succeed([])
   })
   const state = node({ term: 5 })
+  /** The waits of the databases that have left their room to a transfer. */
+  const waits: Array<Effect.Effect<void>> = []
   const receiver = yield* SnapshotReceiver.make({
+    makeRoomFor: (_sizeBytes, until) => Effect.sync(() => void waits.push(until)),
     counts: new Counts(),
     storage,
     transport,
@@ -67,12 +71,27 @@ const receiving = Effect.gen(function*() {
       return answers.splice(0)
     })
   const received = () => events.flatMap((event) => event._tag === "SnapshotReceived" ? [event.snapshot] : [])
-  return { events, received, take }
+  const silenceMs = SnapshotReceiver.silentTimeouts * state.settings.electionTimeoutMsMax
+  return { events, received, receiver, silenceMs, take, waits }
 })
 
 describe("a receiver", () => {
   const whole = sent(idOf(4, 9), "content of nine")
   const end = whole.bytes.length
+
+  it.effect("keeps the room of databases until neither pieces nor questions arrive", () =>
+    Effect.gen(function*() {
+      const { receiver, silenceMs, take, waits } = yield* receiving
+      yield* take(whole, { offset: 0, to: 1 })
+      const waiting = yield* Effect.forkChild(Effect.all(waits), { startImmediately: true })
+      const question = questions.encode({ transfer: "5 9 0", first: 0, keys: new Uint8Array() })
+      for (const request of [take(whole, { offset: 1, to: 2 }), Effect.sync(() => receiver.onNote("n2", question))]) {
+        yield* Effect.all([request, settled, TestClock.adjust(silenceMs)])
+        assert.isUndefined(waiting.pollUnsafe())
+      }
+      yield* TestClock.adjust(silenceMs)
+      assert.isDefined(waiting.pollUnsafe())
+    }).pipe(Effect.provide(layer())))
 
   it.effect("answers each piece with the next offset, and reports the end, and only then its core hears of it", () =>
     Effect.gen(function*() {

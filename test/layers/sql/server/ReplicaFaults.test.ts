@@ -66,6 +66,17 @@ describe("a server rebuilds its file", () => {
       assert.deepEqual(errors, [])
     }))
 
+  it.effect("and leaves no unfinished file while it waits for room", () =>
+    Effect.gen(function*() {
+      const { errors, isRight, path, replica } = yield* running
+      const end = failing("writeSync", "ENOSPC")
+      replica.pages.rebuild()
+      yield* Effect.repeat(Effect.yieldNow, { until: () => errors.length > 0 })
+      end()
+      assert.deepEqual([`${path}.new`, `${path}.new-wal`].filter(Fs.existsSync), [])
+      yield* Effect.all([TestClock.adjust("1 second"), replica.shown, isRight])
+    }))
+
   it.effect("when SQLite can't read the header", () =>
     Effect.gen(function*() {
       const { applyTo, errors, isRight, leader, path, replica } = yield* running
