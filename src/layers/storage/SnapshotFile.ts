@@ -225,14 +225,26 @@ const shrink = (state: State): Effect.Effect<void> =>
     (shrinking) => state.closingGaps.withPermit(shrinking)
   )
 
+/** See `PageStorage.shrink`. */
+const shrinkOnRequest = Effect.fnUntraced(function*(state: State) {
+  const { claims, partials, store } = state
+  if (partials === 0 && store.slots.end > 0) {
+    // Opening measures the file. This process has written nothing, so further slots are older.
+    yield* Effect.ignore(Effect.scoped(store.openToWrite))
+    if (store.fileSlots > store.slots.end) yield* claims.expectLeader
+  }
+  yield* claims.dropIfIdle
+  if (!(yield* claims.needsFreeSlots)) yield* shrink(state)
+})
+
 /** Frees the room that a new snapshot leaves. Returns the fiber that finishes this. */
 const tidy = Effect.fnUntraced(function*(state: State, kind: "Own" | "Installed") {
   const { claims, directory, latest, scope, store } = state
   const shared = latest?.layout?.shared
   yield* kind === "Own" ? claims.dropIfIdle : claims.dropAll
   if (store.slots.damaged.size > 0) store.slots.damageFound.openUnsafe()
-  // The databases write their files anew from an installed snapshot. If these barely fit, they leave
-  // no room for the log, or for closing the gaps later.
+  // The databases write their files anew from an installed snapshot. If these barely fit, they
+  // leave no room for the log, or for closing the gaps later.
   const isShort = kind === "Installed" && shared !== undefined &&
     (yield* Effect.orElseSucceed(File.freeBytes(directory), () => Infinity)) < 2 * SharedSnapshot.sizeOf(shared)
   return yield* Effect.forkIn(isShort || Upkeep.hasLargeGaps(store, shared) ? shrink(state) : store.truncate, scope)
@@ -373,7 +385,7 @@ export const make = (
     install: install(state),
     pages: {
       ...Upkeep.membersOf(store, () => state.latest?.layout?.shared),
-      shrink: Effect.andThen(claims.dropIfIdle, shrink(state)),
+      shrink: shrinkOnRequest(state),
       claim: (transfer, keys) => claims.claim(transfer, keys)
     }
   }

@@ -137,6 +137,10 @@ export class PageReplica {
     return Effect.onError(rebuilt, () => Effect.andThen(made?.close ?? Effect.void, removed))
   }
 
+  #shrinkPages(): Effect.Effect<void> {
+    return Effect.flatMap(Deferred.await(this.#parts.node), ({ disk }) => disk?.shrinkPages() ?? Effect.void)
+  }
+
   /** Replaces the file in the background, after `first`. `problem` is logged as its cause. */
   rebuild(problem?: string, first: Effect.Effect<void> = Effect.void): void {
     const { fork, halted, node, path } = this.#parts
@@ -152,8 +156,7 @@ export class PageReplica {
           return Effect.asVoid(Deferred.die(halted, error))
         }
         const line = count % attemptsPerLine === 0 ? log(cannotWrite, Object(error).message) : Effect.void
-        const shrunk = Effect.flatMap(Deferred.await(node), ({ disk }) => disk?.shrinkPages() ?? Effect.void)
-        const paused = Effect.all([line, shrunk, Effect.sleep(pauseMs)])
+        const paused = Effect.all([line, this.#shrinkPages(), Effect.sleep(pauseMs)])
         return Effect.andThen(paused, () => attempt(count + 1))
       })
     const dropped = fork(this.drop)
@@ -365,6 +368,8 @@ export class PageReplica {
     this.ledger = ledger
     ledger.versions.beginWith(ledger.size)
     this.#applied = []
+    // The file may have left its room to a transfer, whose gaps a crash has left open.
+    if (copy === undefined && ledger.size > 1) return this.rebuild(undefined, this.#shrinkPages())
     if (copy === undefined || !this.fits(ledger, isInLog)) return this.rebuild()
     const { index } = copy.file.stamp
     copy.file.discard()

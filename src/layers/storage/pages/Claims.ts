@@ -112,7 +112,7 @@ export class Claims {
   /** Frees all kept pages, because their snapshot is installed, or the disk is full. */
   readonly dropAll: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(Infinity))
 
-  /** Protects the kept pages from `dropIfIdle` until the scope closes, and for `pauseMsMax` more. */
+  /** Protects the kept pages from `dropIfIdle` until the scope closes, plus `pauseMsMax`. */
   readonly protect: Effect.Effect<void, never, Scope.Scope> = Effect.acquireRelease(
     Effect.sync(() => void this.#userCount++),
     () =>
@@ -122,10 +122,24 @@ export class Claims {
       })
   )
 
+  #isRunning(atMs: number): boolean {
+    return this.#userCount > 0 || atMs < this.#usedAtMs + pauseMsMax
+  }
+
+  /** Notes that the last restart may have interrupted a transfer. Only the first call counts. */
+  readonly expectLeader: Effect.Effect<void> = Effect.map(nowMs, (atMs) => {
+    if (this.#usedAtMs === -Infinity) this.#usedAtMs = atMs
+  })
+
+  /** Returns true while a running transfer may still find its pages in the free slots. */
+  readonly needsFreeSlots: Effect.Effect<boolean> = Effect.map(
+    nowMs,
+    (atMs) => this.#searched !== Infinity && this.#isRunning(atMs)
+  )
+
   /** Frees all kept pages, unless a transfer runs, or has kept one since this last ran. */
   readonly dropIfIdle: Effect.Effect<void> = Effect.flatMap(nowMs, (atMs) => {
-    const isRunning = this.#userCount > 0 || atMs < this.#usedAtMs + pauseMsMax
-    if (this.#pins !== "Fresh") return isRunning ? Effect.void : this.dropAll
+    if (this.#pins !== "Fresh") return this.#isRunning(atMs) ? Effect.void : this.dropAll
     this.#pins = "Old"
     return Effect.void
   })

@@ -66,6 +66,17 @@ describe("a server rebuilds its file", () => {
       assert.deepEqual(errors, [])
     }))
 
+  it.effect("after closing the gaps of a transfer, if it was killed before it could", () =>
+    Effect.gen(function*() {
+      const { isRight, path, replica, stored } = yield* running
+      yield* Effect.andThen(replica.pages.vacate(Effect.never), replica.close)
+      const hadFile: Array<boolean> = []
+      const shrinkPages = () => Effect.sync(() => void hadFile.push(Fs.existsSync(path)))
+      const { catchUp } = yield* start({ ...stored, disk: { shrinkPages } })
+      yield* Effect.andThen(catchUp, isRight)
+      assert.deepEqual(hadFile, [false])
+    }))
+
   it.effect("and leaves no unfinished file while it waits for room", () =>
     Effect.gen(function*() {
       const { errors, isRight, path, replica } = yield* running

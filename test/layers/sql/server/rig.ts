@@ -9,6 +9,7 @@ import { join } from "node:path"
 import { pagesLevel } from "../../../../src/layers/sql/model/Limits.ts"
 import { pageBytes } from "../../../../src/layers/sql/pages/ChangedPages.ts"
 import { Replica } from "../../../../src/layers/sql/server/Replica.ts"
+import type { DiskAccess } from "../../../../src/services/machine/DiskUse.ts"
 import type { NodeAccess } from "../../../../src/services/machine/EarlyWork.ts"
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import type { StorageError } from "../../../../src/services/Storage.ts"
@@ -24,6 +25,7 @@ export interface Stored {
   readonly path: string
   readonly log: ReadonlyArray<Committed>
   snapshot?: Snapshot | undefined
+  readonly disk?: Pick<DiskAccess, "shrinkPages">
 }
 
 export const newPath = Effect.map(memoryDirectory, (directory) => join(directory, "shop.db"))
@@ -44,7 +46,7 @@ export const start = Effect.fnUntraced(function*(stored: Stored, isInThread = tr
     commandAt,
     readSnapshot: (read) => Effect.suspend(() => stored.snapshot ? read(stored.snapshot.content) : Effect.void)
   }
-  yield* Deferred.succeed(replica.node, node as NodeAccess)
+  yield* Deferred.succeed(replica.node, { ...node, disk: stored.disk } as NodeAccess)
   const applyTo = (index: number) => Effect.suspend(() => replica.apply(stored.log.slice(applied, applied = index)))
   /** Copies the state now. The result reads the copy, and makes it the server's snapshot. */
   const capture = Effect.map(Effect.andThen(replica.canSnapshot, replica.snapshot), (content) => {

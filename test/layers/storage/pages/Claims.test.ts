@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import type { Storage } from "../../../../src/services/Storage.ts"
 import { session } from "../../../contracts/storage.ts"
-import { defined, differenceFor, install, layerOf, slotsIn, withLeader } from "./model.ts"
+import { defined, differenceFor, install, layerOf, Model, slotsIn, withLeader } from "./model.ts"
 
 const firstBytes = 70 * 4096
 
@@ -39,6 +39,28 @@ describe("a follower that is short of room", () => {
           assert.isUndefined(yield* install(follower, rest))
         }))
     ))
+
+  it.effect.each([{ waitMs: 9000, sentPages: 128 }, { waitMs: 10_000, sentPages: 192 }])(
+    "gives the leader 10 seconds to continue a transfer after a restart: %o",
+    ({ sentPages, waitMs }) =>
+      withLeader(({ directory, leader }) =>
+        Effect.gen(function*() {
+          const own = new Model(64)
+          for (let page = 1; page <= 64; page++) own.set(page, `old ${page}`)
+          const { bytes, of } = yield* own.capture
+          const interrupted = Effect.fnUntraced(function*(follower: Storage["Service"]) {
+            yield* install(follower, { snapshot: { ...of, sizeBytes: bytes.length }, bytes })
+            yield* Effect.asVoid(begin(leader, follower))
+          })
+          yield* session(layerOf(directory), interrupted)
+          yield* session(layerOf(directory), (follower) =>
+            Effect.gen(function*() {
+              yield* Effect.all([shrinkTwice(follower), TestClock.adjust(waitMs), shrinkTwice(follower)])
+              assert.strictEqual((yield* differenceFor(leader, follower)).sentPages, sentPages)
+            }))
+        })
+      )
+  )
 
   it.effect("frees the pages of an interrupted transfer once no leader continues it", () =>
     withLeader(({ directory, leader }) =>
