@@ -3,6 +3,7 @@
  * verifies it; then the core decides whether to install it. It receives one snapshot at a time. A
  * later term, another leader or another snapshot starts a new transfer.
  */
+import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,6 +16,7 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { needsSnapshot, type NodeState } from "../../domain/NodeState.ts"
 import { isBelievable } from "../../domain/Step.ts"
 import type { Counts } from "../Measures.ts"
+import { monotonicMs } from "../MonotonicClock.ts"
 import type { Receiving } from "../status/NodeStatus.ts"
 import type { SnapshotWriter, Storage, StorageError } from "../Storage.ts"
 import type { InstallSnapshot, InstallSnapshotResult, PeerMessage, Transport } from "../Transport.ts"
@@ -50,6 +52,7 @@ interface Partial {
   readonly writer: SnapshotWriter
   readonly scope: Scope.Closeable
   readonly receiving: Receiving
+  readonly beganMs: number
 }
 
 const transferKey = (from: NodeId, { snapshot: { last, sizeBytes }, term }: InstallSnapshot): string =>
@@ -60,6 +63,15 @@ const expects = (offset: number): InstallSnapshotResult => ({ _tag: "Expects", o
 /** A transfer ends after so many of the longest election timeouts without a piece. */
 export const silentTimeouts = 30
 
+/**
+ * After a transfer has filled the disk, the next one waits so many times its duration. Otherwise a
+ * disk that is too small would keep the leader and the network busy.
+ */
+const fullPauseFactor = 4
+const fullPauseMsMax = 30_000
+
+const nowMs: Effect.Effect<number> = Effect.map(Clock.Clock, monotonicMs)
+
 /** The snapshot that is being received. */
 class IncomingSnapshot {
   partial: Partial | undefined
@@ -69,6 +81,7 @@ class IncomingSnapshot {
    * The key of the last snapshot that was handed to the core, which may not have looked at it yet.
    */
   #completed: string | undefined
+  #pausedUntilMs = -Infinity
   readonly #parts: Parts
   readonly #around: Scope.Scope
 
@@ -79,7 +92,7 @@ class IncomingSnapshot {
 
   /**
    * Stores a piece and returns the answer to the sender, or `undefined` if the piece comes from an
-   * older leader.
+   * older leader, or during the pause after a full disk.
    */
   take(from: NodeId, request: InstallSnapshot) {
     return Effect.gen({ self: this }, function*() {
@@ -88,6 +101,7 @@ class IncomingSnapshot {
       if (request.term < Math.max(node.term, this.partial?.term ?? 0)) return undefined
       const isHere = !needsSnapshot(node) && request.snapshot.last.index <= node.commitIndex
       if (isHere || key === this.#completed) return { _tag: "Received" } satisfies InstallSnapshotResult
+      if ((yield* nowMs) < this.#pausedUntilMs) return undefined
       const current = this.partial?.key === key ? this.partial : yield* this.#begin(from, request)
       const { receiving } = current
       const { bytes, offset } = request
@@ -120,11 +134,14 @@ class IncomingSnapshot {
    */
   giveUp(error: StorageError): Effect.Effect<undefined> {
     const line = Effect.logWarning("no room for a snapshot; it is received from the beginning once there is")
-    return Effect.andThen(
-      this.drop,
-      Effect.annotateLogs(line, { node: this.#parts.state().id, problem: error.message })
-    )
-      .pipe(Effect.as(undefined))
+    return Effect.gen({ self: this }, function*() {
+      const endedMs = yield* nowMs
+      const tookMs = endedMs - (this.partial?.beganMs ?? endedMs)
+      this.#pausedUntilMs = endedMs + Math.min(fullPauseFactor * tookMs, fullPauseMsMax)
+      yield* this.drop
+      yield* Effect.annotateLogs(line, { node: this.#parts.state().id, problem: error.message })
+      return undefined
+    })
   }
 
   #begin(from: NodeId, request: InstallSnapshot) {
@@ -136,7 +153,7 @@ class IncomingSnapshot {
       const scope = yield* Scope.fork(this.#around)
       const writer = yield* Scope.provide(this.#parts.storage.receiveSnapshot(snapshot), scope)
       const receiving: Receiving = { from, index: last.index, offset: 0, sizeBytes }
-      const begun: Partial = { key: transferKey(from, request), term, writer, scope, receiving }
+      const begun: Partial = { key: transferKey(from, request), term, writer, scope, receiving, beganMs: yield* nowMs }
       this.partial = begun
       const fields = { node: this.#parts.state().id, leader: from, index: last.index, bytes: sizeBytes }
       yield* Effect.annotateLogs(Effect.logInfo("receives a snapshot"), fields)

@@ -17,7 +17,7 @@ import { Counts } from "../../../src/services/Measures.ts"
 import { questions } from "../../../src/services/node/PageQuestions.ts"
 import * as SnapshotReceiver from "../../../src/services/node/SnapshotReceiver.ts"
 import * as SnapshotSender from "../../../src/services/node/SnapshotSender.ts"
-import { Storage } from "../../../src/services/Storage.ts"
+import { Storage, StorageError } from "../../../src/services/Storage.ts"
 import { type InstallSnapshot, type InstallSnapshotResult, Transport } from "../../../src/services/Transport.ts"
 import { idOf, save, sent } from "../../contracts/sentSnapshots.ts"
 import { initial } from "../../contracts/storage.ts"
@@ -92,6 +92,22 @@ describe("a receiver", () => {
       yield* TestClock.adjust(silenceMs)
       assert.isDefined(waiting.pollUnsafe())
     }).pipe(Effect.provide(layer())))
+
+  it.effect.each([[1000, 4000], [8000, 30_000]])(
+    "pauses after a transfer has filled its disk in %i ms",
+    ([tookMs, pauseMs]) =>
+      Effect.gen(function*() {
+        const full = new StorageError({ reason: "DiskFull", path: "pages", message: "the disk is full" })
+        const receiveSnapshot = () => Effect.succeed({ write: () => Effect.fail(full), finish: Effect.undefined })
+        const { take } = yield* Effect.updateService(receiving, Storage, (real) => ({ ...real, receiveSnapshot }))
+        const ask = take(whole, { offset: 0, to: 0 })
+        yield* Effect.all([ask, TestClock.adjust(tookMs), take(whole, { offset: 0, to: 1 })])
+        yield* TestClock.adjust(pauseMs - 1)
+        assert.deepEqual(yield* ask, [])
+        yield* TestClock.adjust(1)
+        assert.deepEqual(yield* ask, [expects(0)])
+      }).pipe(Effect.provide(layer()))
+  )
 
   it.effect("answers each piece with the next offset, and reports the end, and only then its core hears of it", () =>
     Effect.gen(function*() {
