@@ -34,6 +34,8 @@ export class CommittedLog {
   #lateIndex: LogIndex
   /** The latest time at which this server led or heard a leader. */
   #contactMs: number
+  /** The latest time at which this server committed entries, or had none to commit. */
+  #progressMs: number
   #distrustsUntilMs = -Infinity
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []
@@ -48,6 +50,7 @@ export class CommittedLog {
     this.recovered = state.log.lastIndex
     this.#lateIndex = this.recovered
     this.#contactMs = clocks.now()
+    this.#progressMs = clocks.now()
     this.#marks = [{ index: state.commitIndex, timeMs: clocks.timeMs(), atMs: clocks.now(), isLate: true }]
   }
 
@@ -62,10 +65,14 @@ export class CommittedLog {
 
   #noteLateness(before: Observed, { commitIndex, leaderContactMs, log, role, settings }: Observed): void {
     const nowMs = this.#clocks.now()
-    const wasSilent = nowMs - this.#contactMs > settings.heartbeatIntervalMs + silenceMsMax
-    if (wasSilent) this.#distrustsUntilMs = nowMs + silenceMsMax
+    const overdueMs = nowMs - settings.heartbeatIntervalMs - silenceMsMax
+    if (this.#contactMs < overdueMs) this.#distrustsUntilMs = nowMs + silenceMsMax
     if (role._tag === "Leader" || leaderContactMs !== before.leaderContactMs) this.#contactMs = nowMs
     if (nowMs < this.#distrustsUntilMs) this.#lateIndex = log.lastIndex
+    // A follower without room or without a state hears its leader, but commits nothing.
+    const wasWaiting = before.commitIndex < before.log.lastIndex
+    if (wasWaiting && this.#progressMs < overdueMs) this.#lateIndex = log.lastIndex
+    if (!wasWaiting || commitIndex > before.commitIndex) this.#progressMs = nowMs
     // A follower that keeps up gets each entry before its commit.
     if (role._tag !== "Leader" && commitIndex > before.log.lastIndex) {
       this.#lateIndex = Math.max(this.#lateIndex, commitIndex)
@@ -104,11 +111,14 @@ export class CommittedLog {
   #thin(nowMs: number): void {
     const intervalMs = Math.max(1, 2 * (nowMs - (this.#marks[0]?.atMs ?? 0)) / marksMax)
     const intervalOf = (atMs = Infinity): number => Math.floor(atMs / intervalMs)
+    // The first mark stands for the released ones, and is always late.
+    const first = this.#marks.splice(0, 1)
     const late = new Set(this.#marks.filter(({ isLate }) => isLate).map(({ atMs }) => intervalOf(atMs)))
     this.#marks = this.#marks.filter(({ atMs }, i, all) => intervalOf(atMs) < intervalOf(all[i + 1]?.atMs))
     for (const [i, mark] of this.#marks.entries()) {
       if (late.has(intervalOf(mark.atMs))) this.#marks[i] = { ...mark, isLate: true }
     }
+    this.#marks.unshift(...first)
   }
 
   #sources(): ReadonlyArray<Source> {

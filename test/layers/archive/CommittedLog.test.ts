@@ -49,6 +49,20 @@ describe("the committed log", () => {
     assert.deepStrictEqual(committed.read({ first: 1, last: 4 }).marks.map(({ isLate }) => isLate), [undefined, true])
   })
 
+  it("flags the time of entries that a follower could not commit although it heard its leader", () => {
+    const { commit, committed } = prepare(10)
+    for (let ms = 100; ms < 5000; ms += 100) commit(2, ms)
+    commit(4, 5000)
+    assert.deepStrictEqual(committed.read({ first: 1, last: 4 }).marks.map(({ isLate }) => isLate), [undefined, true])
+  })
+
+  it("flags no exact time when it bounds its marks", () => {
+    const count = marksMax + 10
+    const { commit, committed } = prepare(count)
+    for (let index = 1; index <= count; index++) commit(index, index)
+    assert.isFalse(committed.read({ first: 1, last: count }).marks.some(({ isLate }) => isLate))
+  })
+
   it("bounds its late marks too", () => {
     const count = marksMax + 10
     const { commit, committed } = prepare(count)
