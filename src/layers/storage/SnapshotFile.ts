@@ -109,6 +109,8 @@ interface State {
   names: ReadonlyArray<string>
   readonly received: Map<string, Complete>
   partials: number
+  /** True if the start has found an unfinished file, which may be that of a transfer. */
+  readonly wasInterrupted: boolean
   readonly store: PageStore
   readonly claims: Claims
   readonly known: SnapshotSaving.KnownRuns | undefined
@@ -231,7 +233,7 @@ const shrinkOnRequest = Effect.fnUntraced(function*(state: State) {
   if (partials === 0 && store.slots.end > 0) {
     // Opening measures the file. This process has written nothing, so further slots are older.
     yield* Effect.ignore(Effect.scoped(store.openToWrite))
-    if (store.fileSlots > store.slots.end) yield* claims.expectLeader
+    if (state.wasInterrupted || store.fileSlots > store.slots.end) yield* claims.expectLeader
   }
   yield* claims.dropIfIdle
   if (!(yield* claims.needsFreeSlots)) yield* shrink(state)
@@ -370,6 +372,7 @@ export const make = (
   const pages = {
     store,
     claims,
+    wasInterrupted: found.leftovers.some((name) => name.endsWith(".partial")),
     closingGaps: Semaphore.makeUnsafe(1),
     known: options.isInBlocks === true ? new WeakMap() : undefined
   }

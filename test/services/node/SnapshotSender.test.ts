@@ -93,7 +93,7 @@ describe("a receiver", () => {
       assert.isDefined(waiting.pollUnsafe())
     }).pipe(Effect.provide(layer())))
 
-  it.effect.each([[1000, 4000], [8000, 30_000]])(
+  it.effect.each([[1000, 4000], [8000, 30_000]] as const)(
     "pauses after a transfer has filled its disk in %i ms",
     ([tookMs, pauseMs]) =>
       Effect.gen(function*() {

@@ -2,8 +2,19 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { session } from "../../../contracts/storage.ts"
-import { failing } from "../../storageDirectory.ts"
-import { damage, differenceFor, install, latestOf, layerOf, Model, opened, slotsIn, withLeader } from "./model.ts"
+import { failing, imageOf, restore } from "../../storageDirectory.ts"
+import {
+  damage,
+  defined,
+  differenceFor,
+  install,
+  latestOf,
+  layerOf,
+  Model,
+  opened,
+  slotsIn,
+  withLeader
+} from "./model.ts"
 
 describe("a follower", () => {
   it.live.each([4096, 300_001])(
@@ -92,6 +103,28 @@ describe("a follower", () => {
           assert.strictEqual(writer.sizeBytes?.(), whole.length)
         }))
     ))
+
+  it.effect("closes no gaps that hold the pages of a transfer after a crash", () =>
+    withLeader(Effect.fnUntraced(function*({ directory, leader }) {
+      const own = new Model(128)
+      const crashed = yield* session(layerOf(directory), (follower) =>
+        Effect.gen(function*() {
+          for (const text of ["first", "second"]) {
+            for (let page = 1; page <= 128; page++) own.set(page, `${text} ${page}`)
+            const { bytes, of } = yield* own.capture
+            yield* install(follower, { snapshot: { ...of, sizeBytes: bytes.length }, bytes })
+          }
+          const { bytes, snapshot } = yield* differenceFor(leader, follower)
+          yield* (yield* follower.receiveSnapshot(snapshot)).write(bytes.subarray(0, 70 * 4096))
+          return imageOf(directory)
+        }))
+      restore(directory, crashed)
+      const { sentPages } = yield* session(
+        layerOf(directory),
+        (follower) => Effect.andThen(defined(follower.pages).shrink, differenceFor(leader, follower))
+      )
+      assert.strictEqual(sentPages, 128)
+    })))
 
   it.live("gives the room of a transfer back if its disk is full", () =>
     withLeader(({ directory, leader }) =>
