@@ -14,7 +14,7 @@ const isSet = (bits: Uint32List, page: number): boolean => (bits.get((page - 1) 
 
 export interface SliceName {
   readonly name: object
-  /** Its previous name, and the positions of the changed pages. Absent if its length has changed. */
+  /** Its previous name, and the positions of its changed pages, if its length is the same. */
   readonly earlier?: { readonly name: object; readonly changed: ReadonlyArray<number> }
 }
 
@@ -107,9 +107,10 @@ export class PageVersions {
         const name = names[slice]
         const before = earlier[slice]
         if (before === undefined || before === name || before.pages !== name?.pages) return name && { name }
-        const positions = Array.from({ length: name.pages }, (_, i) => i)
         const isChanged = (position: number): boolean => isSet(changed, slice * slicePages + position + 1)
-        return { name, earlier: { name: before, changed: positions.filter(isChanged) } }
+        const positions = Array.from({ length: name.pages }, (_, i) => i).filter(isChanged)
+        // The last slice also gets a new name if pages were added and cut off again.
+        return positions.length === 0 ? { name } : { name, earlier: { name: before, changed: positions } }
       },
       staged: (slice) => staged !== undefined && slice < fullSlices ? this.#nameOfStaged(staged, slice) : undefined,
       onSaved: () => {

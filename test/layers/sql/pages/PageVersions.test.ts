@@ -33,6 +33,14 @@ describe("PageVersions", () => {
     assert.deepEqual(names().map((name, slice) => name === before[slice]), [false, false, true, false])
   })
 
+  it("lists the changed pages of a slice, but never an empty list", () => {
+    const versions = new PageVersions()
+    versions.capture(70, undefined)
+    for (const page of [1, 64, 71]) versions.onChanged(page)
+    const { committed } = versions.capture(70, undefined)
+    assert.deepEqual([0, 1].map((slice) => committed(slice)?.earlier?.changed), [[0, 63], undefined])
+  })
+
   it("makes one snapshot due once an eighth of the pages is replaced, however many are added", () => {
     const versions = new PageVersions()
     versions.beginWith(500_000)
