@@ -47,12 +47,17 @@ export interface Encoded<E> {
   readonly read: (offset: number, length: number) => Effect.Effect<Uint8Array, E>
 }
 
+/** A snapshot without some pages. It begins with the others, which take `pagesBytes`. */
+export interface Difference<E> extends Encoded<E> {
+  readonly pagesBytes: number
+}
+
 /** The different pages of an open snapshot. */
 export interface PageList<E> {
   readonly count: number
   readonly keys: (first: number, count: number) => Uint8Array
   /** Encodes the snapshot for `receiveSnapshot`, without the pages at which `has` is not 0. */
-  readonly without: (has: Uint8Array) => Encoded<E>
+  readonly without: (has: Uint8Array) => Difference<E>
 }
 
 const lists = new WeakMap<object, () => PageList<unknown>>()

@@ -56,6 +56,8 @@ interface Transfer {
   readonly to: NodeId
   readonly answers: Queue.Queue<InstallSnapshotResponse>
   sending: Sending | undefined
+  /** The size of the last difference that was left for a later snapshot. */
+  supersededBytes?: number
 }
 
 /**
@@ -80,7 +82,21 @@ const pieceBytesOf = ({ electionTimeoutMsMax, snapshotBytesPerSecondMax, snapsho
 /** The bytes of one transfer. A difference lacks the pages that the follower has. */
 interface File extends Pick<SnapshotReader, "snapshot" | "read"> {
   readonly isDifference: boolean
+  /** The offsets between which a later snapshot may take its place. */
+  readonly replaceable?: { readonly from: number; readonly to: number }
 }
+
+/** A transfer sends this share of a snapshot before it is left, to pay for the new questions. */
+const sentShareMin = 1 / 16
+
+/**
+ * Returns true if the latest snapshot should replace an outdated one, whose pages take room on the
+ * leader. The follower keeps the pages that it has got. Each difference that is left must be
+ * smaller than the previous one, so that the transfer ends.
+ */
+const isSuperseded = (state: NodeState, transfer: Transfer, { replaceable, snapshot }: File, offset: number): boolean =>
+  replaceable !== undefined && replaceable.from <= offset && offset < replaceable.to &&
+  snapshot.sizeBytes < (transfer.supersededBytes ?? Infinity) && isOutdated(state, snapshot.last.index)
 
 /** `result` is the follower's answer, or `undefined` after a silence. */
 const isWorthBeginningAgain = (
@@ -166,6 +182,7 @@ const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, r
     } else if (result._tag === "Expects") {
       silentAtMs = nowMs() + settings.electionTimeoutMsMax
       window.expects(Math.min(result.offset, sizeBytes), nowMs())
+      if (isSuperseded(state(), transfer, reader, window.acknowledged)) return "Superseded"
     } else return result._tag
   }
   return "Unwanted" as const
@@ -199,8 +216,9 @@ const chooseFile = Effect.fnUntraced(
     const has = list === undefined ? "Never" : yield* PageQuestions.askAll(asking, list, snapshot.last.index)
     if (has === undefined) return undefined
     if (list === undefined || has === "Never") return { ...bound(reader), isDifference: false } satisfies File
-    const { read, sizeBytes } = list.without(has)
-    return { snapshot: { ...snapshot, sizeBytes }, read, isDifference: true } satisfies File
+    const { pagesBytes, read, sizeBytes } = list.without(has)
+    const replaceable = { from: sentShareMin * snapshot.sizeBytes, to: pagesBytes }
+    return { snapshot: { ...snapshot, sizeBytes }, read, isDifference: true, replaceable } satisfies File
   }
 )
 
@@ -219,6 +237,7 @@ const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer)
     // A file that cannot be read counts as damaged, like one with a wrong checksum.
     Effect.catchIf((error) => error.reason === "Corrupt", () => Effect.succeed("Damaged" as const))
   )
+  if (outcome === "Superseded") transfer.supersededBytes = sizeBytes
   if (outcome === "Damaged") yield* onDamaged(parts, transfer, reader)
   if (outcome === "Received") {
     parts.counts.snapshotsSent++

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import type { EntryId } from "../../../src/domain/Entry.ts"
 import type { Event } from "../../../src/domain/Event.ts"
+import * as Log from "../../../src/domain/Log.ts"
 import type { NodeState } from "../../../src/domain/NodeState.ts"
 import { withProgress } from "../../../src/domain/Pipeline.ts"
 import * as Progress from "../../../src/domain/Progress.ts"
@@ -17,6 +18,7 @@ import { Counts } from "../../../src/services/Measures.ts"
 import { questions } from "../../../src/services/node/PageQuestions.ts"
 import * as SnapshotReceiver from "../../../src/services/node/SnapshotReceiver.ts"
 import * as SnapshotSender from "../../../src/services/node/SnapshotSender.ts"
+import { attachList } from "../../../src/services/SharedPages.ts"
 import { Storage, StorageError } from "../../../src/services/Storage.ts"
 import { type InstallSnapshot, type InstallSnapshotResult, Transport } from "../../../src/services/Transport.ts"
 import { idOf, save, sent } from "../../contracts/sentSnapshots.ts"
@@ -225,11 +227,48 @@ const sending = Effect.gen(function*() {
         return sentNow
       }),
     silence: Effect.andThen(TestClock.adjust(needing.settings.electionTimeoutMsMax), sentNow),
+    compact: Effect.sync(() => {
+      state = { ...needing, log: Log.compact(needing.log, 12), snapshot: { ...needing.snapshot, last: idOf(1, 12) } }
+    }),
     become: (next: "wanted" | "unwanted" | "of a later term") =>
       Effect.sync(() => {
         state = next === "unwanted" ? leading : next === "wanted" ? needing : { ...needing, term: 2 }
       })
   }
+})
+
+/** The same leader, whose transfers begin with so many bytes of pages, and have 100 more. */
+const sendingPages = (sizes: Array<number>) =>
+  Effect.updateService(sending, Storage, (real) => ({
+    ...real,
+    openSnapshot: Effect.map(real.openSnapshot, (reader) => {
+      const { read } = reader ?? assert.fail()
+      const pagesBytes = sizes.shift() ?? assert.fail()
+      const without = () => ({ read, pagesBytes, sizeBytes: pagesBytes + 100 })
+      attachList(read, () => ({ count: 0, keys: () => new Uint8Array(), without }))
+      return reader
+    })
+  }))
+
+describe("a sender of pages", () => {
+  it.effect("leaves an outdated snapshot for the latest one, as long as fewer pages remain", () =>
+    Effect.gen(function*() {
+      const { answer, compact, start } = yield* sendingPages([200, 150, 150])
+      yield* start
+      assert.deepStrictEqual(yield* answer(expects(64)), [[64, 64]])
+      yield* compact
+      assert.deepStrictEqual(yield* answer(expects(128)), [[0, 0]])
+      assert.deepStrictEqual(yield* answer(expects(1)), [[1, 64]])
+      assert.deepStrictEqual(yield* answer(expects(65)), [[0, 0]])
+      assert.deepStrictEqual(yield* answer(expects(64)), [[64, 64]])
+    }).pipe(Effect.provide(layer())))
+
+  it.effect("finishes an outdated snapshot whose pages have all arrived", () =>
+    Effect.gen(function*() {
+      const { answer, compact, start } = yield* sendingPages([64])
+      yield* Effect.andThen(start, compact)
+      assert.deepStrictEqual(yield* answer(expects(64)), [[64, 64]])
+    }).pipe(Effect.provide(layer())))
 })
 
 describe("a sender", () => {

@@ -11,7 +11,7 @@
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
-import { keyBytes, type PageList } from "../../../services/SharedPages.ts"
+import { type Difference, keyBytes, type PageList } from "../../../services/SharedPages.ts"
 import type { StorageError } from "../../../services/Storage.ts"
 import type { Plan } from "./Cutter.ts"
 import { slicePages } from "./PageStore.ts"
@@ -47,7 +47,7 @@ const partOf = (source: Source, i: number): Bytes => {
   return inOrder(numbers(plain.sizeBytes, bytes), plain, computed(slots.length * keyBytes, () => keysIn(source, slots)))
 }
 
-const encode = (source: Source, has: Uint8Array): Bytes => {
+const encode = (source: Source, has: Uint8Array): Difference<StorageError> => {
   const { shared } = source
   const lacking = new Uint32Array(shared.slots.length)
   let count = 0
@@ -56,12 +56,13 @@ const encode = (source: Source, has: Uint8Array): Bytes => {
     { length: shared.runs.length + 1 },
     (_, i) => numbersBytes + plainBytesBefore(shared, i) + keyBytes * (shared.runs[i]?.run.slots.length ?? 0)
   )
-  return inOrder(
+  const bytes = inOrder(
     computed(magic.length, () => magic),
     numbers(sizeOf(shared), count),
     pagesIn(source, lacking.subarray(0, count)),
     joined(sizes, (i) => partOf(source, i))
   )
+  return { ...bytes, pagesBytes: count * pageBytes }
 }
 
 export const listOf = (source: Source): PageList<StorageError> => ({
