@@ -60,6 +60,9 @@ export const loadStatements = Effect.runSync(
 /** A checkpoint can't empty the WAL during a read, so a long WAL gets another one this often. */
 const shortenMs = 2000
 
+/** The further checkpoints before a snapshot. They are few, because an export reads for long. */
+const retries = { max: 10, pauseMs: 50 } as const
+
 export class Replica {
   readonly #parts: Parts
   readonly additions: Additions | undefined
@@ -249,10 +252,21 @@ export class Replica {
       : Effect.flatMap(this.#withStatements, ({ snapshot }) => snapshot)
   )
 
+  /** Repeats a checkpoint that a read, a check of pages or a new writer has prevented. */
+  readonly #retryCheckpoint: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    const { pages } = this
+    if (this.#parts.isInThread) return
+    for (let i = 0; i < retries.max && pages.copy?.isWalLong === true && pages.ledger.staged === undefined; i++) {
+      yield* Effect.delay(pages.checkpoint, retries.pauseMs)
+    }
+  })
+
   /** No checkpoint runs during a snapshot, and the next one may follow at once. */
   readonly canSnapshot: Effect.Effect<void> = Effect.suspend(() =>
     this.hasPages.isOpen() && this.statements === undefined
-      ? Effect.all([this.open, this.pages.checkpointIfDue, this.present.await], { discard: true })
+      ? Effect.all([this.open, this.pages.checkpointIfDue, this.#retryCheckpoint, this.present.await], {
+        discard: true
+      })
       : Effect.void
   )
 

@@ -196,6 +196,24 @@ it.effect("a long WAL that a read has kept is emptied without a further write", 
     yield* Effect.promise(() => vi.waitUntil(() => walBytes() === 0, { timeout: 30_000, interval: 5 }))
   }), { tags: "slow" })
 
+it.live(
+  "a snapshot begins with an empty WAL, although a brief read has prevented its first checkpoint",
+  () =>
+    Effect.gen(function*() {
+      const { stored, leader } = yield* prepared
+      const { catchUp, replica } = yield* start(stored, false)
+      yield* catchUp
+      leader.write(large("x"))
+      yield* catchUp
+      const copy = replica.pages.copy ?? assert.fail()
+      vi.spyOn(copy, "isWalLong", "get").mockImplementation(() => copy.file.walBytes > 0)
+      const release = yield* copy.hold
+      yield* Effect.all([replica.canSnapshot, Effect.sync(release)], { concurrency: 2 })
+      assert.strictEqual(copy.file.walBytes, 0)
+    }),
+  { tags: "slow" }
+)
+
 describe("a failed sync", () => {
   const occasions: Readonly<Record<string, (server: Effect.Success<typeof running>) => Effect.Effect<unknown>>> = {
     "in a checkpoint": ({ replica }) => {
