@@ -109,7 +109,7 @@ interface State {
   names: ReadonlyArray<string>
   readonly received: Map<string, Complete>
   partials: number
-  /** True if the start has found an unfinished file, which may be that of a transfer. */
+  /** True if the start found an unfinished file. A transfer may have been writing it. */
   readonly wasInterrupted: boolean
   readonly store: PageStore
   readonly claims: Claims
