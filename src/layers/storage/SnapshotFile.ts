@@ -372,7 +372,10 @@ export const make = (
   const pages = {
     store,
     claims,
-    wasInterrupted: found.leftovers.some((name) => name.endsWith(".partial")),
+    // Closing gaps writes the latest snapshot again, so an unfinished copy of it is no transfer.
+    wasInterrupted: found.leftovers.some((name) =>
+      name.endsWith(".partial") && !name.startsWith(fileStem(latest?.last ?? origin))
+    ),
     closingGaps: Semaphore.makeUnsafe(1),
     known: options.isInBlocks === true ? new WeakMap() : undefined
   }

@@ -16,6 +16,16 @@ import {
   withLeader
 } from "./model.ts"
 
+/** Installs a snapshot of 129 pages that ends at index 2, and leaves 128 free slots. */
+const leaveGaps = Effect.fnUntraced(function*(follower: Parameters<typeof install>[0]) {
+  const own = new Model(128)
+  for (const text of ["first", "second"]) {
+    for (let page = 1; page <= 128; page++) own.set(page, `${text} ${page}`)
+    const { bytes, of } = yield* own.capture
+    yield* install(follower, { snapshot: { ...of, sizeBytes: bytes.length }, bytes })
+  }
+})
+
 describe("a follower", () => {
   it.live.each([4096, 300_001])(
     "gets only the pages that it lacks, in pieces of %i bytes",
@@ -106,14 +116,9 @@ describe("a follower", () => {
 
   it.effect("closes no gaps that hold the pages of a transfer after a crash", () =>
     withLeader(Effect.fnUntraced(function*({ directory, leader }) {
-      const own = new Model(128)
       const crashed = yield* session(layerOf(directory), (follower) =>
         Effect.gen(function*() {
-          for (const text of ["first", "second"]) {
-            for (let page = 1; page <= 128; page++) own.set(page, `${text} ${page}`)
-            const { bytes, of } = yield* own.capture
-            yield* install(follower, { snapshot: { ...of, sizeBytes: bytes.length }, bytes })
-          }
+          yield* leaveGaps(follower)
           const { bytes, snapshot } = yield* differenceFor(leader, follower)
           yield* (yield* follower.receiveSnapshot(snapshot)).write(bytes.subarray(0, 70 * 4096))
           return imageOf(directory)
@@ -124,6 +129,14 @@ describe("a follower", () => {
         (follower) => Effect.andThen(defined(follower.pages).shrink, differenceFor(leader, follower))
       )
       assert.strictEqual(sentPages, 128)
+    })))
+
+  it.effect("closes its gaps at once if a crash has interrupted the closing", () =>
+    withLeader(Effect.fnUntraced(function*({ directory }) {
+      yield* session(layerOf(directory), leaveGaps)
+      restore(directory, new Map(imageOf(directory)).set("000000000000002-1.3.partial", Buffer.alloc(0)))
+      yield* session(layerOf(directory), (follower) => defined(follower.pages).shrink)
+      assert.strictEqual(slotsIn(directory), 129)
     })))
 
   it.live("gives the room of a transfer back if its disk is full", () =>
