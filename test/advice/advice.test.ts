@@ -27,7 +27,7 @@ const named = (pattern: RegExp): ReadonlyArray<readonly [file: string, name: str
 
 /** Flags of Node, V8, curl and etcdctl, Titan's internal ones, and variables of CSS. */
 const foreignFlags =
-  /^--(?:permission|allow-child-process|no-|max-(?:old|semi)-|expose-gc|stack-size|heap-|allocation-|external-|flush-|(?:minimum-)?invocation|cacert|data-binary|fail$|endpoints$|guard-command|stop-with-parent|term)/
+  /^--(?:permission|allow-child-process|no-|max-(?:old|semi)-|expose-gc|eval$|stack-size|heap-|allocation-|external-|flush-|(?:minimum-)?invocation|cacert|data-binary|fail$|endpoints$|guard-command|stop-with-parent|term)/
 
 /** Exit code 3 means that the command has worked, but the key, job or member is not there. */
 const hasWorked = ({ code, stderr }: { readonly code: number | null; readonly stderr: string }): boolean =>
