@@ -49,6 +49,17 @@ describe("the committed log", () => {
     assert.deepStrictEqual(committed.read({ first: 1, last: 4 }).marks.map(({ isLate }) => isLate), [undefined, true])
   })
 
+  it("flags the time of an entry that arrives just after a silence of the leader", () => {
+    const { commit, committed, log } = prepare(2)
+    commit(2, 100)
+    commit(2, 5000)
+    const longer = Log.append(log, [{ term: 1, index: 3, payload: noop }])
+    for (const commitIndex of [2, 3]) {
+      committed.observe({ ...follower, log: longer, commitIndex, leaderContactMs: 5000 })
+    }
+    assert.deepStrictEqual(committed.read({ first: 1, last: 3 }).marks.map(({ isLate }) => isLate), [undefined, true])
+  })
+
   it("flags the time of entries that a follower could not commit although it heard its leader", () => {
     const { commit, committed } = prepare(10)
     for (let ms = 100; ms < 5000; ms += 100) commit(2, ms)

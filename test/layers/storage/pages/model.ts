@@ -123,7 +123,9 @@ export const differenceFor = Effect.fnUntraced(function*(leader: Storage["Servic
   const has = defined(yield* Effect.repeat(claiming, { until: (answer) => answer !== undefined }))
   const { sizeBytes, ...difference } = list.without(has)
   const bytes = Buffer.from(yield* difference.read(0, sizeBytes))
-  return { snapshot: { ...snapshot, sizeBytes }, bytes, sentPages: has.filter((one) => one === 0).length }
+  const sentPages = has.filter((one) => one === 0).length
+  assert.strictEqual(difference.pagesBytes, sentPages * 4096)
+  return { snapshot: { ...snapshot, sizeBytes }, bytes, sentPages }
 }, Effect.scoped)
 
 /** Receives the bytes in pieces, and installs them. Returns the reason of a refusal. */
