@@ -7,7 +7,7 @@ import { dirname, join, normalize } from "node:path"
 import * as Pages from "./Pages.ts"
 
 /** The pages of `docs/`, and others that link to them. */
-const pages = [...Pages.all, ...["README.md", "SECURITY.md", "bench/README.md"].map(Pages.pageOf)]
+const pages = [...Pages.all, ...["README.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md"].map(Pages.pageOf)]
 
 const withoutFences = (text: string): string => text.replaceAll(/^( *)```.*?^\1```$/gms, "")
 
@@ -41,5 +41,14 @@ describe("links", () => {
   it("lead to files that exist, and to headings in them", () => {
     assert.isAbove(links.length, 100)
     assert.deepStrictEqual([...new Set(links.flatMap(problemOf))], [])
+  })
+
+  it("in the site's navigation lead to every page of the manual", () => {
+    const navigation = readFileSync(join(Pages.root, "site/.vitepress/config.ts"), "utf8")
+    // The API reference and the decisions have their own indexes.
+    const routes = Pages.all.map(({ path }) => path.slice("docs".length, -".md".length))
+      .filter((route) => !/^\/(?:api\/|decisions\/|README$)/.test(route))
+    assert.include(routes, "/reference/steps")
+    assert.deepStrictEqual(routes.filter((route) => !navigation.includes(`"${route}"`)), [])
   })
 })
