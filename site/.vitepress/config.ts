@@ -128,6 +128,7 @@ export default defineConfig({
         ["Add or change a state machine", "/how-to/change-machines"],
         ["Your own Storage or Transport", "/how-to/own-layers"],
         ["Operate a cluster", "/OPERATING"],
+        ["One address", "/how-to/one-address"],
         ["TLS and tokens", "/how-to/tls"],
         ["Share a cluster between teams", "/how-to/teams"],
         ["Add, replace, remove servers", "/how-to/members"],

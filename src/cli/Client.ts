@@ -10,6 +10,7 @@ import * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
+import { Gateways } from "../layers/client-protocol/Detours.ts"
 import * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
 import { type KeyAnswer, type KeyQuery, textKeys } from "../layers/kv/client/StoreAccess.ts"
 import { type KeyValueClient, make as makeStore } from "../layers/kv/KeyValueClient.ts"
@@ -229,6 +230,21 @@ export const withClient = <A, E, R = never>(
     findServers(given, patienceMs),
     ({ endpoints, security }) => Effect.provide(effect, makeClient(given, endpoints, security))
   )
+
+/**
+ * Runs `effect` with a client for the members at `urls`. The endpoints of the flags forward to
+ * those that this machine can't reach, and decide whether the token needs TLS.
+ */
+export const atMembers = <A, E>(
+  given: Flags,
+  urls: ReadonlyArray<string>,
+  effect: Effect.Effect<A, E, RaftClient>
+): Effect.Effect<A, E | CommandFailed> =>
+  Effect.provideService(withClient({ ...given, endpoints: urls }, effect), Gateways, namedEndpoints(given))
+
+/** Returns the endpoints of the flags, or all that a command tries without any. */
+export const namedEndpoints = (given: Flags): ReadonlyArray<string> =>
+  given.endpoints.length > 0 ? given.endpoints : onPorts([...portsOfDev, ...portsOfSingleServer], given)
 
 export interface Refusal {
   readonly _tag: string

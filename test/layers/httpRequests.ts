@@ -4,6 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Http from "node:http"
+import type { AddressInfo } from "node:net"
 import * as KvHttp from "../../src/layers/api/KeyValueHttp.ts"
 import * as ClientHttp from "../../src/layers/client-protocol/ClientHttp.ts"
 import * as FakeNode from "./fakeNode.ts"
@@ -46,6 +47,19 @@ export const send = (
     request.on("error", (error) => resume(Effect.fail(error)))
     request.end(body)
   })
+
+/** Lets a server listen until the scope closes. Returns its base URL. */
+export const listen = (server: Http.Server) =>
+  Effect.acquireRelease(
+    Effect.callback<string>((resume) => {
+      server.listen(0, "127.0.0.1", () =>
+        resume(Effect.succeed(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)))
+    }),
+    () =>
+      Effect.sync(() =>
+        server.close().closeAllConnections()
+      )
+  )
 
 export const json = (reply: Reply): unknown => JSON.parse(reply.body.toString())
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

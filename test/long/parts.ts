@@ -82,7 +82,7 @@ export const parts: ReadonlyArray<Part> = [
   {
     name: "faults",
     about: "chaos, and other runs of real servers with faults and load",
-    needs: ["SeaweedFS"],
+    needs: ["SeaweedFS", "HAProxy"],
     commands: tagged("long/faults")
   },
   { name: "limits", about: "tests that reach the largest sizes and counts", commands: tagged("long/limits") },

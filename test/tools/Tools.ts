@@ -67,6 +67,7 @@ export const all = {
     find: () => succeeds(python, "-c", "import etcd3") ? python : undefined,
     source: { from: "Debian", name: "python3-etcd3" }
   },
+  "HAProxy": debian("haproxy", [...onPath("haproxy"), "/usr/sbin/haproxy"]),
   "Go": { ...debian("golang-go", onPath("go")), isLong: true },
   "etcd's sources": {
     ...debian("golang-etcd-server-dev", ["/usr/share/gocode/src/go.etcd.io/etcd/clientv3/integration"]),

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Change, Configuration } from "../../domain/Configuration.ts"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
-import { serverUrlProblem } from "../../layers/http/RequestUrl.ts"
+import { exposesToken, serverUrlProblem } from "../../layers/http/RequestUrl.ts"
 import type { ChangeError } from "../../services/client/ClientErrors.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import { type ChangeRefused, isPassing } from "../../services/RaftErrors.ts"
@@ -61,7 +61,7 @@ export const leaderNow = (flags: Client.Flags): Effect.Effect<ServerStatus | und
     const found = findLeader(yield* statuses)
     if (typeof found !== "string") return found
     // The endpoints don't include members that joined later.
-    const there = findLeader(yield* Client.withClient({ ...flags, endpoints: [found] }, statuses))
+    const there = findLeader(yield* Client.atMembers(flags, [found], statuses))
     return typeof there === "string" ? undefined : there
   })
 
@@ -146,7 +146,12 @@ export const change = (
  */
 export const withMembers = <F extends Client.Flags>(flags: F, { addresses }: Configuration): F => ({
   ...flags,
-  endpoints: [...flags.endpoints, ...[...addresses.values()].filter((url) => serverUrlProblem(url) === undefined)]
+  endpoints: [
+    ...flags.endpoints,
+    ...[...addresses.values()].filter((url) =>
+      serverUrlProblem(url) === undefined && !exposesToken(Client.namedEndpoints(flags), url)
+    )
+  ]
 })
 
 export const toleranceIn = ({ learners, voters }: Configuration): FaultTolerance => faultTolerance(voters, learners)

@@ -33,25 +33,19 @@ export const membersIn = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArr
 
 const urlOrigin = (url: string): string => URL.parse(url)?.origin ?? url
 
-const isOverTls = (url: string): boolean => urlOrigin(url).startsWith("https:")
-
-/**
- * Returns the URLs of members that weren't asked yet. If all endpoints use TLS, leaves out members
- * without it, because the token could be read in transit.
- */
+/** Returns the URLs of members that weren't asked yet. */
 const notYetAsked = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<string> => {
   const asked = new Set(endpoints.map(({ url }) => urlOrigin(url)))
   const known = new Set(answers(endpoints).map(({ id }) => id))
-  const mayBeAsked = endpoints.every(({ url }) => isOverTls(url)) ? isOverTls : () => true
   return membersIn(endpoints).flatMap(({ id, url }) =>
-    url === null || known.has(id) || asked.has(urlOrigin(url)) || !mayBeAsked(url) ? [] : [url]
+    url === null || known.has(id) || asked.has(urlOrigin(url)) ? [] : [url]
   )
 }
 
 const explainSilence = (endpoints: ReadonlyArray<EndpointStatus>, url: string | null): Explanation => {
   if (url === null) return { reason: "its URL is unknown", obstacle: "NotAsked" }
   const asked = endpoints.find((endpoint) => urlOrigin(endpoint.url) === urlOrigin(url))
-  if (asked === undefined) return { reason: "not asked, because its URL has no TLS", obstacle: "NotAsked" }
+  if (asked === undefined) return { reason: "not asked", obstacle: "NotAsked" }
   return asked._tag === "Down"
     ? explanation(asked.reason, asked.obstacle)
     : { reason: `another server, ${asked.status.id}, answers at its URL`, obstacle: "OtherServer" }
@@ -90,8 +84,11 @@ export const makeSurvey = (endpoints: ReadonlyArray<EndpointStatus>, areNamed: b
   return { servers: [...ofMembers, ...others, ...unanswered], leader: leaderAmong(endpoints), endpoints }
 }
 
-const statusAt = (flags: Client.Flags, endpoints: ReadonlyArray<string>) =>
-  Client.withClient({ ...flags, endpoints }, Effect.flatMap(RaftClient, (client) => client.status))
+const statuses = Effect.flatMap(RaftClient, (client) => client.status)
+
+/** A load balancer may lead to another server each time. */
+const isSameServer = (a: EndpointStatus, b: EndpointStatus): boolean =>
+  a._tag === "Up" && b._tag === "Up" && a.url === b.url && a.status.id === b.status.id
 
 /** The least time for members that are found late, in milliseconds. */
 const leastMs = 1000
@@ -103,15 +100,15 @@ const leastMs = 1000
 export const take = (flags: Client.Flags): Effect.Effect<Survey, CommandFailed> =>
   Effect.gen(function*() {
     const untilMs = (yield* Clock.currentTimeMillis) + flags.timeoutMs
-    let endpoints = yield* statusAt(flags, flags.endpoints)
+    let endpoints = yield* Client.withClient(flags, statuses)
     for (let more = notYetAsked(endpoints); more.length > 0; more = notYetAsked(endpoints)) {
       const leftMs = untilMs - (yield* Clock.currentTimeMillis)
       const timeoutMs = Math.min(flags.timeoutMs, Math.max(leastMs, leftMs))
       // The servers that have answered are asked again, because they know if another one hangs.
       const again = endpoints.flatMap(({ _tag, url }) => _tag === "Up" ? [url] : [])
-      const found = yield* statusAt({ ...flags, timeoutMs }, [...again, ...more])
+      const found = yield* Client.atMembers({ ...flags, timeoutMs }, [...again, ...more], statuses)
       endpoints = [
-        ...endpoints.map((one) => found.find(({ _tag, url }) => _tag === "Up" && url === one.url) ?? one),
+        ...endpoints.map((one) => found.find((newer) => isSameServer(one, newer)) ?? one),
         ...found.filter(({ url }) => !again.includes(url))
       ]
     }

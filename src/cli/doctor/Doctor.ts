@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { defaults } from "../../domain/Settings.ts"
 import { openFilesMax } from "../../layers/server/OpenFileLimit.ts"
-import { answeredStatuses } from "../../services/status/ClusterHealth.ts"
+import { answeredStatuses, type Found } from "../../services/status/ClusterHealth.ts"
 import { nextSnapshotBytes } from "../../services/status/MachineStatus.ts"
 import { type ServerStatus, version } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
@@ -63,13 +63,19 @@ const machine = (directory: string, conditions: Conditions) =>
 
 const all = { concurrency: "unbounded" } as const
 
+/** Prefers a member's own URL, because an endpoint may lead to another member each time. */
+const placeOf = ({ answer, url }: Found): ReadonlyArray<ServerProbes.Place> => {
+  if (!("status" in answer) || url === undefined) return []
+  const { id, members } = answer.status
+  const own = members.length > 1 ? members.find((member) => member.id === id)?.url : undefined
+  return [{ id, url: own ?? url }]
+}
+
 const cluster = (flags: Client.Flags, survey: Survey.Survey, { electionMs, statuses }: Conditions) =>
   Effect.gen(function*() {
     const found = [Verdict.servers(survey, flags.endpoints.length > 0)]
     if (statuses.length === 0) return found
-    const places = survey.servers.flatMap(({ answer, id, url }): ReadonlyArray<ServerProbes.Place> =>
-      "status" in answer && id !== undefined && url !== undefined ? [{ id, url }] : []
-    )
+    const places = survey.servers.flatMap(placeOf)
     const offsets = yield* Effect.forEach(places, (place) => ServerProbes.clockOffset(flags, place), all)
     const delays = yield* Effect.forEach(places, (place) => ServerProbes.loopDelayMs(flags, place), all)
     const late = places.flatMap(({ id }, i): ReadonlyArray<Verdict.Delay> => {

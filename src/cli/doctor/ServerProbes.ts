@@ -6,6 +6,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import * as NodeHttpClient from "../../layers/http/platform/NodeHttpClient.ts"
+import { exposesToken } from "../../layers/http/RequestUrl.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
 import * as Credentials from "../settings/Credentials.ts"
@@ -47,7 +48,7 @@ const ask = (id: string) =>
 export const clockOffset = Effect.fnUntraced(function*(flags: Client.Flags, { id, url }: Place) {
   const samples: Array<ClockOffset> = []
   const sample = Effect.map(ask(id), (found) => samples.push(...found))
-  const asking = Client.withClient({ ...flags, endpoints: [url] }, Effect.replicateEffect(sample, questions))
+  const asking = Client.atMembers(flags, [url], Effect.replicateEffect(sample, questions))
   yield* Effect.timeoutOption(asking, flags.timeoutMs)
   return samples.toSorted((a, b) => a.errorMs - b.errorMs)[0]
 })
@@ -68,6 +69,7 @@ export const metricIn = (text: string, name: string): number | undefined => {
  */
 export const loopDelayMs = (flags: Client.Flags, { url }: Place) =>
   Effect.gen(function*() {
+    if (exposesToken(Client.namedEndpoints(flags), url)) return undefined
     const { tls, token } = yield* Credentials.read(flags)
     const client = yield* NodeHttpClient.make(tls?.ca === undefined ? {} : { ca: tls.ca })
     const request = HttpClientRequest.get(`${url}/metrics`)

@@ -24,9 +24,7 @@ import { type Answer, forbiddenAnswer, type Request } from "./Responses.ts"
 /** Open to monitoring without a token, because these paths reveal nothing of the stored data. */
 const publicPaths: ReadonlySet<string> = new Set(["/livez", "/readyz"])
 
-const withOwnAccessControl: ReadonlySet<string> = new Set([RpcPaths.peerPath, RpcPaths.clientPath])
-
-const isOpen = (path: string): boolean => publicPaths.has(path) || withOwnAccessControl.has(path)
+const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.has(path)
 
 /**
  * The tokens that may use a route. "all": those with the role for all data. "part": also limited

@@ -26,7 +26,7 @@ export interface Options {
   /** The address of the route, which begins with `http:` or `https:`. */
   readonly url: string
   readonly ca: string | undefined
-  readonly headers: Http.OutgoingHttpHeaders
+  readonly headers: Readonly<Record<string, string>>
   readonly timeoutMs: number
 }
 

@@ -71,8 +71,7 @@ export const defaults: Limits = {
  * `sweep` ends such a request.)
  */
 const shouldUpgradeCallback = (request: IncomingMessage): boolean =>
-  request.method === "GET" &&
-  (requestPath(request) === RpcPaths.peerPath || requestPath(request) === RpcPaths.clientPath)
+  request.method === "GET" && RpcPaths.all.has(requestPath(request))
 
 /**
  * Options for `createServer`. They prevent clients from holding a connection by sending slowly, or
@@ -220,8 +219,8 @@ export class Connections {
   }
 
   /**
-   * Counts a client's connection to another port of this server, where others limit what it may
-   * hold in memory. Closes it if there are too many clients.
+   * Counts a client's connection to another port of this server, or to a member, where others limit
+   * what it may hold in memory. Closes it if there are too many clients.
    */
   take(socket: Socket): void {
     if (this.#counts.client >= this.limits.clientsMax) {

@@ -2,11 +2,13 @@
  * Requests to the HTTP API of other members. They keep the path as it was sent, because a URL would
  * normalize it and so could name another key.
  */
+import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Agent, type IncomingMessage, request as requestHttp, type RequestOptions } from "node:http"
 import { Agent as TlsAgent, request as requestHttps } from "node:https"
+import type { Socket } from "node:net"
 import { urlToHttpOptions } from "node:url"
 import { type Explanation, fromSystem, type Obstacle } from "../../services/Obstacle.ts"
 import { tlsProblem } from "./Tls.ts"
@@ -17,6 +19,17 @@ export class NoAnswer extends Data.TaggedError("NoAnswer")<{
   readonly obstacle?: Obstacle
   readonly isSent: boolean
 }> {}
+
+/** Marks a forwarded request. Its receiver never forwards it again. */
+export const passedOn = "titan-passed-on"
+
+/**
+ * Gets each new connection, and may close it, so that forwarding leaves file descriptors for the
+ * log.
+ */
+export const OnConnection = Context.Reference<(socket: Socket) => void>("titan/layers/MemberRequests/OnConnection", {
+  defaultValue: () => () => {}
+})
 
 export interface MemberRequest {
   /** The base URL of the member. */
@@ -29,8 +42,13 @@ export interface MemberRequest {
 }
 
 export interface MemberRequests {
-  /** Sends a request on a connection of its own. Interrupting the effect closes it. */
+  /**
+   * Sends a request on a connection of its own. Interrupting the effect closes it. After the status
+   * 101, the response's `socket` belongs to the caller.
+   */
   readonly send: (request: MemberRequest) => Effect.Effect<IncomingMessage, NoAnswer>
+  /** Like `send`, but keeps the connection for the next request with the same token. */
+  readonly sendKept: MemberRequests["send"]
   /** Gets a JSON document. Keeps the connection for the next one. */
   readonly getJson: (request: MemberRequest) => Effect.Effect<unknown, NoAnswer>
 }
@@ -65,7 +83,7 @@ const withoutTls = new NoAnswer({
 
 /** Without an agent, the request gets a connection of its own. */
 const sendWith =
-  (tls: Tls, agentFor: (isSecure: boolean) => RequestOptions["agent"]) =>
+  (tls: Tls, onConnection: (socket: Socket) => void, agentFor: (isSecure: boolean) => RequestOptions["agent"]) =>
   ({ body, headers, method = "GET", path, url }: MemberRequest): Effect.Effect<IncomingMessage, NoAnswer> =>
     Effect.callback((resume) => {
       const target = new URL(url)
@@ -79,8 +97,15 @@ const sendWith =
         // A kept connection never connects again, so a listener would stay on it.
         if (socket.connecting) socket.once(isSecure ? "secureConnect" : "connect", () => isSent = true)
         else isSent = true
+        if (!sent.reusedSocket) onConnection(socket)
       })
       sent.on("response", (response) => resume(Effect.succeed(response)))
+      sent.on("upgrade", (response, socket, head) => {
+        // Node no longer listens for errors here, and one without a listener ends the process.
+        socket.on("error", () => {})
+        if (head.length > 0) socket.unshift(head)
+        resume(Effect.succeed(response))
+      })
       sent.on("error", (error) => resume(Effect.fail(new NoAnswer({ ...explain(error), isSent }))))
       sent.end(body)
       return Effect.sync(() => sent.destroy())
@@ -107,17 +132,29 @@ const parse = (response: IncomingMessage, text: string): Effect.Effect<unknown, 
     : Effect.fail(new NoAnswer({ reason: `it answers with the status ${statusCode}`, isSent: true }))
 }
 
+/** Closes idle connections long before the member does, so that no request meets a closing one. */
+const keptOptions = { keepAlive: true, timeout: 5000 }
+
+/** Gives each token its own connections, because a member counts one for the first token on it. */
+const perToken = (agent: Agent): Agent => {
+  const nameOf = agent.getName.bind(agent)
+  agent.getName = (options) => `${nameOf(options)} ${Reflect.get(options?.headers ?? {}, "authorization")}`
+  return agent
+}
+
 export const make = Effect.fnUntraced(function*(tls: Tls): Effect.fn.Return<MemberRequests, never, Scope.Scope> {
-  const agents = { plain: new Agent({ keepAlive: true }), secure: new TlsAgent({ keepAlive: true }) }
+  const agents = { plain: perToken(new Agent(keptOptions)), secure: perToken(new TlsAgent(keptOptions)) }
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       agents.plain.destroy()
       agents.secure.destroy()
     })
   )
-  const sendKept = sendWith(tls, (isSecure) => isSecure ? agents.secure : agents.plain)
+  const onConnection = yield* OnConnection
+  const sendKept = sendWith(tls, onConnection, (isSecure) => isSecure ? agents.secure : agents.plain)
   return {
-    send: sendWith(tls, () => false),
+    send: sendWith(tls, onConnection, () => false),
+    sendKept,
     getJson: (request) =>
       Effect.flatMap(
         sendKept(request),

@@ -31,12 +31,26 @@ const declaredBytes = (request: HttpServerRequest.HttpServerRequest): number | u
 const isChunked = (request: HttpServerRequest.HttpServerRequest): boolean =>
   request.headers["transfer-encoding"] !== undefined
 
+/** The bodies of the requests in `keeping`, by their source, which modified requests share. */
+const kept = new WeakMap<object, { bytes?: Uint8Array }>()
+
+/** Lets `handled` read the body of the request more than once. */
+export const keeping = <A, E, R>(
+  { source }: HttpServerRequest.HttpServerRequest,
+  handled: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => {
+    kept.set(source, {})
+    return Effect.ensuring(handled, Effect.sync(() => kept.delete(source)))
+  })
+
 /** Reads the rest of the body and discards it. */
 export const drain = (request: HttpServerRequest.HttpServerRequest): Effect.Effect<void> =>
   drainUpTo(request, drainBytesMax)
 
 const drainUpTo = (request: HttpServerRequest.HttpServerRequest, bytesMax: number): Effect.Effect<void> => {
   if (isWaiting(request) || (declaredBytes(request) ?? 0) > bytesMax) return Effect.void
+  if (kept.get(request.source)?.bytes !== undefined) return Effect.void
   let bytes = 0
   return request.stream.pipe(
     Stream.takeWhile((chunk) => (bytes += chunk.length) <= bytesMax),
@@ -61,6 +75,10 @@ export const read = (
   pace?: (chunk: Uint8Array) => Effect.Effect<boolean>
 ) =>
   Effect.gen(function*() {
+    const copy = kept.get(request.source) ?? {}
+    if (copy.bytes !== undefined) {
+      return copy.bytes.length > limitBytes ? { _tag: "TooLong" } as Body : { _tag: "Read", bytes: copy.bytes } as Body
+    }
     const drainedMax = Math.max(drainBytesMax, 4 * limitBytes)
     const declared = declaredBytes(request)
     if (declared === undefined && !isChunked(request)) return { _tag: "NoLength" } as Body
@@ -80,7 +98,9 @@ export const read = (
       }),
       Stream.runDrain
     )
-    return size > limitBytes ? { _tag: "TooLong" } as Body : { _tag: "Read", bytes: chunks.take() } as Body
+    if (size > limitBytes) return { _tag: "TooLong" } as Body
+    copy.bytes = chunks.take()
+    return { _tag: "Read", bytes: copy.bytes } as Body
   })
 
 const hasBody = (request: HttpServerRequest.HttpServerRequest): boolean =>

@@ -23,3 +23,12 @@ export const serverUrlProblem = (text: string): string | undefined => {
     url.password === ""
   return isBare ? undefined : "must be a URL without path, query or user"
 }
+
+export const usesTls = (url: string): boolean => /^https:/i.test(url)
+
+/**
+ * Returns true if a client with these endpoints must not connect to `url`, wherever a server
+ * redirects to. All its endpoints use TLS, and its token and its requests could be read on the way.
+ */
+export const exposesToken = (endpoints: ReadonlyArray<string>, url: string): boolean =>
+  endpoints.every(usesTls) && !usesTls(url)

@@ -8,6 +8,16 @@ export const peerPath = "/raft"
 export const clientPath = "/rpc"
 
 /**
+ * Clients connect here to the member whose URL is in the header `memberHeader`. It is a path of its
+ * own, so that a server that can't forward refuses, instead of answering in that member's place.
+ */
+export const memberPath = "/rpc/member"
+
+export const memberHeader = "titan-member"
+
+export const all: ReadonlySet<string> = new Set([peerPath, clientPath, memberPath])
+
+/**
  * Called when the caller of a connection is identified as a server. The connection then counts as a
  * server's (`ConnectionLimits.ts`).
  */

@@ -226,6 +226,11 @@ interface Carrier<C> {
   readonly rpcs: (socket: Socket.Socket, stream: Stream, caller: C | undefined) => Socket.Socket
 }
 
+/** Serves an admitted connection at another server. Returns `undefined` if it is for this one. */
+export type Forward = (
+  request: HttpServerRequest.HttpServerRequest
+) => Effect.Effect<HttpServerResponse.HttpServerResponse | undefined>
+
 interface Options<C> {
   readonly path: `/${string}`
   readonly purpose: string
@@ -242,6 +247,8 @@ interface Options<C> {
   readonly notified?: Notified
   readonly bare?: Bare<C>
   readonly carrier?: Carrier<C>
+  /** A second path, whose connections may be for other servers. */
+  readonly forwarding?: { readonly path: `/${string}`; readonly forward: Forward }
   /** If absent, everybody may connect. */
   readonly door?: AccessControl<C> | undefined
   /**
@@ -259,7 +266,8 @@ const forbidden = HttpServerResponse.text("this path is for programs, not for we
  */
 const routed = <C, E, R>(
   { bare, carrier, door, purpose, ...options }: Options<C>,
-  serveRpc: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>
+  serveRpc: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>,
+  forward: Forward = () => Effect.undefined
 ) => {
   const turns = new ConnectionTurns()
   const serving: Serving = options.serving ?? ((_, serve) => Effect.andThen(turns.wait, serve))
@@ -289,10 +297,12 @@ const routed = <C, E, R>(
               (socket, stream) => carried?.rpcs(socket, stream, caller) ?? socket
             ))
         )
-    if (door === undefined) return served()
+    const forwardedOr = <R2>(here: () => Effect.Effect<HttpServerResponse.HttpServerResponse, E, R2>) =>
+      Effect.flatMap(forward(request), (answer) => answer === undefined ? here() : Effect.succeed(answer))
+    if (door === undefined) return forwardedOr(served)
     return Effect.matchEffect(door.admit(request), {
       onFailure: Effect.succeed,
-      onSuccess: (caller) => serveAdmitted(door, caller, served(caller))
+      onSuccess: (caller) => forwardedOr(() => serveAdmitted(door, caller, served(caller)))
     })
   })
 }
@@ -320,12 +330,15 @@ export const protocol = <C = never>(options: Options<C>) =>
   Layer.effect(RpcServer.Protocol)(Effect.gen(function*() {
     const { httpEffect, protocol } = yield* RpcServer.makeProtocolWithHttpEffectWebsocket
     const router = yield* HttpRouter.HttpRouter
-    const { door, notified, onClosed, onSent = () => {} } = options
+    const { door, forwarding, notified, onClosed, onSent = () => {} } = options
     const { disconnects: closed } = protocol
     const disconnects = onClosed === undefined ? closed : yield* afterClosing(closed, onClosed)
     const serveRpc = Effect.catchDefect(httpEffect, (defect) =>
       Effect.as(isBroken(defect) ? Effect.void : logDefect(ended, Cause.die(defect)), HttpServerResponse.empty()))
     yield* router.add("GET", options.path, routed(options, serveRpc))
+    if (forwarding !== undefined) {
+      yield* router.add("GET", forwarding.path, routed(options, serveRpc, forwarding.forward))
+    }
     const hear = notified?.(protocol.codecFor)
     const run: typeof protocol.run = (f) =>
       protocol.run((clientId, message) => {

@@ -2,13 +2,11 @@
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type { Answer, Request } from "../api/Responses.ts"
-import type { MemberRequest, MemberRequests } from "../http/MemberRequests.ts"
+import { type MemberRequest, type MemberRequests, passedOn } from "../http/MemberRequests.ts"
 import * as NodeStream from "../http/platform/NodeStream.ts"
 import { expired } from "./Batons.ts"
 import { type LibsqlError, unknownOutcome } from "./Errors.ts"
 import { probeMs, silenceMs } from "./Limits.ts"
-
-const passedOn = "titan-passed-on"
 
 type Members = Pick<MemberRequests, "send">
 

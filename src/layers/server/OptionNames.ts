@@ -39,6 +39,7 @@ export const deploymentKeys = [
   "join",
   "learner",
   "allowedHosts",
+  "forwardAll",
   "cluster",
   "certificate",
   "key",

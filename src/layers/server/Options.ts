@@ -83,6 +83,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly tokenFile?: string | undefined
   /** Other host names that clients use for this server, such as the name of a load balancer. */
   readonly allowedHosts?: ReadonlyArray<string> | undefined
+  /** Forwards HTTP requests without a token to the leader too, instead of redirecting them. */
+  readonly forwardAll?: boolean | undefined
   /** Settings of Raft, such as the election timeout. */
   readonly settings?: ByteSize.WithUnits<Partial<Settings>> | undefined
   /** Time limits of the clients in this program. */

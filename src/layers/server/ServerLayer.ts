@@ -15,10 +15,12 @@ import * as RecentEvents from "../../services/RecentEvents.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import * as AccessControl from "../api/AccessControl.ts"
+import * as Gateway from "../api/Gateway.ts"
 import * as KvHttp from "../api/KeyValueHttp.ts"
 import * as ClientHttp from "../client-protocol/ClientHttp.ts"
 import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import * as LogLevel from "../http/LogLevel.ts"
+import * as MemberRequests from "../http/MemberRequests.ts"
 import * as OtherProtocols from "../http/OtherProtocols.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import * as Store from "../KeyValueStore.ts"
@@ -33,6 +35,7 @@ import * as Assembly from "./Assembly.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import { type Cluster, etcdUrl } from "./ClusterSettings.ts"
 import * as DashboardRoutes from "./DashboardRoutes.ts"
+import * as EmbeddedClient from "./EmbeddedClient.ts"
 import * as EtcdPort from "./EtcdPort.ts"
 import * as LeaderReport from "./LeaderReport.ts"
 import * as LibsqlRoutes from "./LibsqlRoutes.ts"
@@ -70,6 +73,7 @@ export interface Options extends Assembly.Options {
   readonly archive?: ServerArchive.Options | undefined
   /** Further host names that clients may use for this server, such as a load balancer's. */
   readonly allowedHosts: ReadonlyArray<string>
+  readonly forwardAll?: boolean | undefined
   readonly logSegmentBytes: number
   readonly peerProtocol: PeerProtocol
   readonly limits: OpenFileLimit.Limits
@@ -194,8 +198,9 @@ export const served = <E, R>(
   further: (connections: ConnectionLimits.Connections) => Layer.Layer<never, E, R>,
   upgrades?: Upgrades
 ) => {
-  const { cluster: { id, urls }, security: { tls, tokens } } = options
+  const { cluster: { id, urls }, forwardAll = false, security: { tls, tokens } } = options
   const { connections, others, port } = makeListener(options, upgrades)
+  const authorities = EmbeddedClient.authorities(tls)
   const routes = Layer.unwrap(Effect.gen(function*() {
     const limited = yield* ServerLimits.watched(yield* RaftNode.RaftNode, {
       directory: options.directory,
@@ -225,13 +230,16 @@ export const served = <E, R>(
         ? KvHttp.layerWithoutStore({ urlOf, tokens, isOwnHost })
         : KvHttp.layer({ urlOf, valueBytesMax: options.valueBytesMax, tokens, isOwnHost }),
       LibsqlRoutes.layer(options, urlOf),
-      ClientHttp.layer({ urlOf, tokens }),
+      ClientHttp.layer({ urlOf, tokens, tls: authorities }),
       ServerTransport.routes,
       observed(connections, eventLoop, options)
     ).pipe(
-      // A request passes the limits, then the dashboard, then the access control of the API.
+      // A request passes the limits, the gateway, the dashboard, and then the access control of the
+      // API.
       Layer.provideMerge(DashboardRoutes.layer(options, urlOf)),
+      Layer.provideMerge(Gateway.layer({ node: raftNode, urlOf, tls: authorities, forwardAll })),
       Layer.provideMerge(ConnectionLimits.layer({ connections, node: id, drain: RequestBody.drain })),
+      Layer.provide(Layer.succeed(MemberRequests.OnConnection, (socket) => connections.take(socket))),
       Layer.provide(Layer.succeed(RaftNode.RaftNode, raftNode)),
       Layer.provide(Layer.succeed(RecentEvents.RecentEvents, events))
     )

@@ -86,6 +86,13 @@ const server = {
     meaning:
       "Another host name that clients use for this server, such as the name of a load balancer; may be repeated. Without tokens and TLS, the server refuses unknown names"
   },
+  forwardAll: {
+    flag: "forward-all",
+    type: "switch",
+    default: false,
+    meaning:
+      "Forward HTTP requests without a token to the leader too, instead of redirecting them, for clients that reach only one address"
+  },
   cluster: {
     flag: "cluster",
     type: "text",

@@ -101,6 +101,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     databases,
     token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
     allowedHosts,
+    forwardAll: values.forwardAll,
     settings: raft,
     valueBytesMax,
     logSegmentBytes,

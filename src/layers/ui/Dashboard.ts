@@ -16,6 +16,7 @@ import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as AccessControl from "../api/AccessControl.ts"
 import { tokenOf } from "../api/AccessControl.ts"
 import * as Errors from "../api/Errors.ts"
+import * as Gateway from "../api/Gateway.ts"
 import { completeHeaders } from "../api/ResponseHeaders.ts"
 import { type Answer, errorAnswer, isRead, type Request } from "../api/Responses.ts"
 import * as MemberRequests from "../http/MemberRequests.ts"
@@ -23,7 +24,6 @@ import { requestPath } from "../http/RequestUrl.ts"
 import type * as Tokens from "../http/Tokens.ts"
 import * as Clients from "./Clients.ts"
 import * as ClusterViews from "./ClusterViews.ts"
-import * as Gateway from "./Gateway.ts"
 import * as JobRoutes from "./jobs/JobRoutes.ts"
 import * as PageAccess from "./PageAccess.ts"
 import * as PageFiles from "./PageFiles.ts"
@@ -115,7 +115,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   const members = yield* MemberRequests.make(options.tls)
   const clients = Context.get(yield* Layer.build(Clients.layer(options.clientOf)), Clients.Clients)
   const collectors = yield* makeCollectors(options, members, clients)
-  const gateway: Gateway.Options = {
+  const gateway: Gateway.PageOptions = {
     ...options,
     members,
     hasStore: options.valueBytesMax !== undefined,
@@ -145,7 +145,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     }
     if (PageFiles.isFile(path) && isRead(request)) return PageFiles.answer(request, path)
     if (path.startsWith("/ui/v1/")) {
-      return Effect.map(Gateway.answer(gateway, request, titan), HttpServerResponse.setHeaders(headersOfData))
+      return Effect.map(Gateway.answerPage(gateway, request, titan), HttpServerResponse.setHeaders(headersOfData))
     }
     const job = options.valueBytesMax === undefined ? undefined : JobRoutes.find(request)
     // The client of a limited token refuses the data for which it has no right.

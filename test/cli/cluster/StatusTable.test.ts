@@ -162,13 +162,4 @@ describe("the overview of titan status", () => {
     assert.deepStrictEqual(ids(true), ["http://n1", "http://n9"])
     assert.deepStrictEqual(ids(false), ["http://n1"])
   })
-
-  it("does not ask members without TLS if all endpoints use TLS", () => {
-    const secured = { ...leads(), url: "https://n1" }
-    const [, n2] = makeSurvey([secured], true).servers
-    assert.deepInclude(n2, {
-      id: "n2",
-      answer: { reason: "not asked, because its URL has no TLS", obstacle: "NotAsked" }
-    })
-  })
 })

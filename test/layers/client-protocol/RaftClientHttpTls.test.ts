@@ -114,7 +114,8 @@ describe("a client over TLS", () => {
       const leader = yield* serve({ node: plain })
       const node = FakeNode.make("n1")
       node.onOpenSession = Effect.fail(new NotLeader({ leader: "n2" }))
-      const { url } = yield* serve({ node, pair: pairOf("n1"), urlOf: () => leader.url })
+      node.status = { ...node.status, role: "Follower", leaderId: "n2" }
+      const { url } = yield* serve({ node, pair: pairOf("n1"), urlOf: (id) => id === "n2" ? leader.url : undefined })
       const context = yield* Layer.build(
         KeyValueClient.KeyValueClient.layer.pipe(
           Layer.provide(RaftClientHttp.layer({ endpoints: [url], ...oneRound, ...patientAttempts, ...trusting() }))

@@ -1,32 +1,39 @@
 /**
- * Answers `/ui/v1/…` as `/v1/…` does, but without redirects, which a web page can't follow to
- * another server. Requests go to the leader, wherever the page was loaded.
+ * Forwards requests of the HTTP API to the leader, for callers that can't follow a redirect: web
+ * pages, clients that would drop their token, and clients that reach only one address. The leader
+ * gets the caller's token, and so applies the caller's rights and limits.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Headers from "effect/http/Headers"
+import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import type * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import type { IncomingMessage } from "node:http"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
-import * as AccessControl from "../api/AccessControl.ts"
-import * as Errors from "../api/Errors.ts"
-import { type Answer, errorAnswer, isRead, type Request } from "../api/Responses.ts"
-import { type MemberRequests, NoAnswer } from "../http/MemberRequests.ts"
+import * as MemberRequests from "../http/MemberRequests.ts"
 import * as NodeStream from "../http/platform/NodeStream.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import type * as Tokens from "../http/Tokens.ts"
+import * as AccessControl from "./AccessControl.ts"
+import * as Errors from "./Errors.ts"
+import { sqlBodyBytesMax } from "./Limits.ts"
+import { type Answer, errorAnswer, isRead, type Request } from "./Responses.ts"
 
-export interface Options {
+interface Options {
   readonly node: RaftNode.Service
   readonly urlOf: UrlOf
-  readonly tokens: Tokens.Tokens | undefined
   /** The longest body of any route of the API. The leader applies the limit of each route. */
   readonly bodyBytesMax: number
-  readonly members: MemberRequests
+  readonly members: MemberRequests.MemberRequests
+}
+
+export interface PageOptions extends Options {
+  readonly tokens: Tokens.Tokens | undefined
   readonly hasStore: boolean
 }
 
@@ -41,13 +48,13 @@ const retryMs = 50
  */
 const replacedMs = 2000
 
-/** Headers that the API reads. Others belong to the browser or to its connection. */
+/** Headers that the API reads. Others belong to the caller or to its connection. */
 const isPassedOn = (name: string): boolean =>
-  /^(?:accept|authorization|content-type|last-event-id|if-.*|titan-.*)$/.test(name)
+  /^(?:accept|authorization|content-type|last-event-id|traceparent|tracestate|if-.*|titan-.*)$/.test(name)
 
-/** Headers that belong to the leader's connection, or that the dashboard sets itself. */
+/** Headers of the API's answers. Others belong to the leader's connection. */
 const isKept = (name: string): boolean =>
-  /^(?:allow|cache-control|content-disposition|content-type|etag|last-modified|retry-after|titan-.*|x-accel-.*)$/
+  /^(?:allow|cache-control|content-.*|etag|last-modified|retry-after|titan-.*|www-authenticate|x-accel-.*)$/
     .test(name)
 
 const pick = (
@@ -101,14 +108,14 @@ const findPlace = ({ node, urlOf }: Options, request: Request, untilMs: number):
   })
 
 /** Fails some time after another server leads, because a leader that hangs never answers. */
-const replaced = ({ node }: Options, leader: string): Effect.Effect<never, NoAnswer> =>
+const replaced = ({ node }: Options, leader: string): Effect.Effect<never, MemberRequests.NoAnswer> =>
   node.status.pipe(
     Effect.repeat({ until: ({ leaderId }) => leaderId !== leader, schedule: Schedule.spaced(retryMs) }),
+    Effect.delay(retryMs),
     Effect.andThen(Effect.sleep(replacedMs)),
-    Effect.andThen(Effect.fail(new NoAnswer({ reason: "another server leads", isSent: true })))
+    Effect.andThen(Effect.fail(new MemberRequests.NoAnswer({ reason: "another server leads", isSent: true })))
   )
 
-/** Reads the body, which may have to be sent more than once. */
 const readBody = Effect.fnUntraced(function*({ bodyBytesMax }: Options, request: Request) {
   if (isRead(request)) return { bytes: undefined }
   const body = yield* Effect.orDie(RequestBody.read(request, bodyBytesMax))
@@ -124,7 +131,8 @@ const respondTo = (request: Request, error: RaftNode.NotLeader | RaftNode.Outcom
 
 /**
  * Sends the request to the leader, or answers it here if this server leads. Asks again while an
- * election changes the leader, unless the previous one may have made the change.
+ * election changes the leader, unless the previous one may have made the change. The caller
+ * keeps the body (`RequestBody.keeping`), because each attempt reads it.
  */
 const answerAtLeader = <E, R>(
   options: Options,
@@ -133,25 +141,22 @@ const answerAtLeader = <E, R>(
 ): Effect.Effect<Answer, E, R> =>
   Effect.gen(function*() {
     const untilMs = (yield* Clock.currentTimeMillis) + leaderlessMsMax
-    let body: Effect.Success<ReturnType<typeof readBody>> | undefined
     for (;;) {
       const place = yield* findPlace(options, request, untilMs)
       if (place._tag === "Here") {
-        // The routes of this server can't read the body again, so the page must ask again.
-        if (body !== undefined && !isRead(request)) return yield* respondTo(request, new RaftNode.NotLeader())
         const answered = yield* own
         if (answered.status !== 307) return answered
-        if (!isRead(request)) return yield* respondTo(request, new RaftNode.NotLeader())
       } else {
-        body ??= yield* readBody(options, request)
+        const body = yield* readBody(options, request)
         if ("refusal" in body) return body.refusal
         const headers = {
           ...pick(request.headers, isPassedOn),
+          [MemberRequests.passedOn]: "1",
           ...(body.bytes === undefined ? {} : { "content-length": String(body.bytes.length) })
         }
         const message = { url: place.url, path: request.url, method: request.method, headers, body: body.bytes }
         const sent = yield* Effect.result(
-          Effect.raceFirst(options.members.send(message), replaced(options, place.id))
+          Effect.raceFirst(options.members.sendKept(message), replaced(options, place.id))
         )
         if (sent._tag === "Success" && sent.success.statusCode !== 307) return toAnswer(request, sent.success)
         if (sent._tag === "Success") sent.success.destroy()
@@ -171,9 +176,11 @@ const toApi = (request: Request): Request =>
     headers: Headers.removeMany(request.headers, ["origin", "sec-fetch-site"])
   })
 
-/** `routed` answers a request with this server's own routes. */
-export const answer = <E, R>(
-  options: Options,
+/**
+ * Answers the dashboard's `/ui/v1/…` as the leader answers `/v1/…`. `routed` has the own routes.
+ */
+export const answerPage = <E, R>(
+  options: PageOptions,
   page: Request,
   routed: Effect.Effect<Answer, E, R>
 ): Effect.Effect<Answer, E, R> => {
@@ -181,7 +188,37 @@ export const answer = <E, R>(
   const { tokens } = options
   const refused = tokens === undefined ? undefined : AccessControl.refuseRoute(tokens, request, options.hasStore)
   if (refused !== undefined) return refused
+  const own = Effect.provideService(routed, HttpServerRequest.HttpServerRequest, request)
   return isUnsized(request)
     ? Effect.succeed(errorAnswer(new Errors.LengthRequired({ message: RequestBody.noLength })))
-    : answerAtLeader(options, request, Effect.provideService(routed, HttpServerRequest.HttpServerRequest, request))
+    : RequestBody.keeping(request, answerAtLeader(options, request, own))
 }
+
+export interface ApiOptions extends Pick<Options, "node" | "urlOf"> {
+  readonly tls: MemberRequests.Tls
+  /** Also forwards requests without a token. */
+  readonly forwardAll: boolean
+}
+
+const mayForward = ({ headers, url }: Request, forwardAll: boolean): boolean =>
+  (forwardAll || headers["authorization"] !== undefined) && url.startsWith("/v1/") &&
+  headers[MemberRequests.passedOn] === undefined
+
+/**
+ * Forwards the requests that the API's routes redirect. These routes run first, so they alone
+ * decide which requests need the leader, and refuse bad ones before they reach it.
+ */
+export const layer = ({ forwardAll, node, tls, urlOf }: ApiOptions): Layer.Layer<never, never, HttpRouter.HttpRouter> =>
+  HttpRouter.use(Effect.fnUntraced(function*(router) {
+    const options: Options = { node, urlOf, members: yield* MemberRequests.make(tls), bodyBytesMax: sqlBodyBytesMax }
+    yield* router.addGlobalMiddleware((routed) =>
+      Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
+        if (!mayForward(request, forwardAll)) return routed
+        // The router runs middleware without interruption, but a request to the leader may take
+        // long.
+        const forwarded = (own: Answer): typeof routed =>
+          own.status === 307 ? Effect.interruptible(answerAtLeader(options, request, routed)) : Effect.succeed(own)
+        return RequestBody.keeping(request, Effect.flatMap(routed, forwarded))
+      })
+    )
+  }))

@@ -6,11 +6,10 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { createServer } from "node:http"
-import type { AddressInfo } from "node:net"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import * as FakeNode from "../fakeNode.ts"
-import { bytes, json, send } from "../httpRequests.ts"
-import * as DashboardServer from "./dashboardServer.ts"
+import { bytes, json, listen, send } from "../httpRequests.ts"
+import * as DashboardServer from "../ui/dashboardServer.ts"
 
 const changing = { "titan-changes": "enabled" }
 
@@ -66,11 +65,7 @@ describe("the dashboard's requests to the API", () => {
         if (++asked > 1) n2.status = { ...n2.status, role: "Leader", leaderId: "n2" }
         request.socket.destroy()
       })
-      yield* Effect.acquireRelease(
-        Effect.callback<void>((resume) => void broken.listen(0, "127.0.0.1", () => resume(Effect.void))),
-        () => Effect.sync(() => void broken.close())
-      )
-      urls.set("n1", `http://127.0.0.1:${(broken.address() as AddressInfo).port}`)
+      urls.set("n1", yield* listen(broken))
       const written = yield* put(url)
       assert.deepStrictEqual([written.status, json(written)], [504, { _tag: "OutcomeUnknown", outcome: "unknown" }])
       assert.strictEqual(asked, 1)
