@@ -36,6 +36,26 @@ const openFailed = async (page: Page) => {
 }
 
 describeInBrowser("the page Queues", () => {
+  it.live("says that done jobs are not kept, instead of counting 0", () =>
+    Effect.gen(function*() {
+      const { url } = yield* serve([])
+      const titan = connect({ endpoints: [url], deadlineMs: 60_000 })
+      yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
+      const { page } = yield* Browser.pageOf(browser())
+      yield* Effect.promise(async () => {
+        const emails = titan.queue("emails")
+        await emails.add(1)
+        await new Promise((resolve) => void emails.work(resolve))
+        await Browser.visit(page, `${url}/ui#/queues`)
+        const done = page.locator("[data-name=Done] a")
+        assert.strictEqual(await done.innerText(), "none kept")
+        await page.getByText("A job that is done disappears").waitFor()
+        await done.click()
+        await page.getByRole("link", { name: "Running 0" }).waitFor()
+        await page.getByRole("link", { name: "Done none kept" }).waitFor()
+      })
+    }).pipe(Effect.scoped), 180_000)
+
   it.live("shows why a job has failed, runs it again, and pauses its queue", () =>
     Effect.gen(function*() {
       const { titan, url } = yield* serve([])
@@ -52,7 +72,7 @@ describeInBrowser("the page Queues", () => {
         addPaper()
         await page.getByRole("button", { name: "Retry: letter" }).click()
         await page.getByText("The job letter waits for a worker.").waitFor()
-        await page.getByRole("link", { name: "Done 1" }).click()
+        await page.getByRole("link", { name: "Done 1 kept" }).click()
         await page.getByText("letter", { exact: true }).waitFor()
         await page.getByRole("button", { name: "Pause the queue" }).click()
         await page.getByText("This queue is paused, so no more jobs begin.").waitFor()
@@ -61,7 +81,7 @@ describeInBrowser("the page Queues", () => {
       yield* Effect.promise(async () => {
         await page.getByRole("link", { name: "Waiting 1" }).waitFor()
         await page.getByRole("button", { name: "Resume the queue" }).click()
-        await page.getByRole("link", { name: "Done 2" }).waitFor()
+        await page.getByRole("link", { name: "Done 2 kept" }).waitFor()
         await page.getByLabel("Id of a job").fill("second")
         await page.getByRole("button", { name: "Find" }).click()
         await page.locator(".jobs-found").getByRole("button", { name: "Delete second" }).click()

@@ -108,6 +108,11 @@ const listJobs = Effect.fnUntraced(function*(flags: ListFlags, name: string) {
   )
   if (flags.json) return
   if (isPaused) yield* Console.error(`the queue is paused: titan queue resume ${shellWord(name)}`)
+  if (found.length === 0 && chosen.includes("completed")) {
+    yield* Console.error(
+      "completed jobs are listed only if they were added with --keep or --id, until their records expire"
+    )
+  }
   if (found.length > limit) yield* Console.error(`more jobs: --limit ${10 * limit}`)
 })
 

@@ -48,6 +48,8 @@ describe("titan queue", () => {
       assert.match(yield* shown("list"), /^emails +3 +0 +0 +0 +0 +paused$/m)
       assert.strictEqual((yield* run("list emails")).stderr, "the queue is paused: titan queue resume emails")
       yield* shown("resume emails")
+      assert.match((yield* run("list emails --state completed")).stderr, /only if they were added with --keep or --id/)
+      assert.strictEqual((yield* run("list emails --state completed --json")).stderr, "")
       assert.match((yield* run("pause emial")).stderr, /^the queue "emial" has no jobs, and no program works on it/)
       assert.strictEqual(yield* shown("remove emails ada"), "1 job removed")
       assert.match(yield* shown("list"), /^emails +2 +0 +0 +0 +0$/m)

@@ -4,7 +4,6 @@ import { useState } from "preact/hooks"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { QueuedJobs, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted, shellWord } from "../../../services/text/Wording.ts"
-import { count } from "../overview/Numbers.ts"
 import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { ListProblem } from "../parts/ListProblem.tsx"
 import { usePolled, useServerTime } from "../state/Polling.ts"
@@ -18,7 +17,7 @@ import { copyOf, type Form } from "./JobForm.ts"
 import { Pager } from "./Pager.tsx"
 import { QueueSchedules } from "./QueueSchedules.tsx"
 import { RemovalButtons } from "./RemovalButtons.tsx"
-import { linkToQueue, type QueueRoute, states } from "./States.ts"
+import { countText, keepHint, linkToQueue, type QueueRoute, states } from "./States.ts"
 
 const PauseButton = (
   { actions, queue: { isPaused, name } }: { readonly queue: QueueView; readonly actions: Actions }
@@ -43,7 +42,7 @@ const StateLinks = ({ name, queue, state }: {
       <a key={one.state} href={linkToQueue(name, one.state)} aria-current={one.state === state ? "page" : undefined}>
         <span>{one.title}</span>
         <strong class={queue !== undefined && queue[one.state] > 0 ? one.color : ""}>
-          {queue === undefined ? "–" : count(queue[one.state])}
+          {queue === undefined ? "–" : countText(queue, one.state)}
         </strong>
       </a>
     ))}
@@ -51,12 +50,11 @@ const StateLinks = ({ name, queue, state }: {
 )
 
 const empty: Readonly<Record<JobState, string>> = {
-  waiting: "No job waits. A job that is done disappears, unless it was added with the option keep or with an id.",
+  waiting: `No job waits. ${keepHint}`,
   running: "No job runs.",
   delayed: "No job is delayed, or waits for its next attempt.",
   failed: "No job has failed in all its attempts.",
-  completed:
-    "There are no records of done jobs. They are kept for jobs that were added with the option keep, such as “1 hour”, or with an id."
+  completed: `There are no records of done jobs. ${keepHint}`
 }
 
 /** Says why waiting jobs don't run. */

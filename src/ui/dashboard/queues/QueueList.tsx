@@ -8,7 +8,7 @@ import { TryCommand } from "../parts/TryCommand.tsx"
 import { useCluster } from "../state/Cluster.ts"
 import { usePolled } from "../state/Polling.ts"
 import { Pager } from "./Pager.tsx"
-import { linkToQueue, states } from "./States.ts"
+import { countText, keepHint, linkToQueue, states } from "./States.ts"
 
 const Row = ({ queue }: { readonly queue: QueueView }): VNode => (
   <tr>
@@ -18,7 +18,9 @@ const Row = ({ queue }: { readonly queue: QueueView }): VNode => (
     </th>
     {states.map(({ color, state, title }) => (
       <td key={state} class="number" data-name={title}>
-        <a class={queue[state] === 0 ? "muted" : color} href={linkToQueue(queue.name, state)}>{count(queue[state])}</a>
+        <a class={queue[state] === 0 ? "muted" : color} href={linkToQueue(queue.name, state)}>
+          {countText(queue, state)}
+        </a>
       </td>
     ))}
     <td class="number" data-name="Workers">
@@ -32,7 +34,7 @@ const NoQueues = (): VNode =>
     <p class="empty">There is no queue that your token may see.</p> :
     (
       <div class="empty">
-        <h3>No queues yet</h3>
+        <h3>No queue has jobs or workers</h3>
         <p>A queue keeps jobs until a worker has done them. Try it in two terminals:</p>
         <TryCommand lines={[`titan queue add hello '{"to": "ada@example.org"}'`, "titan queue work hello -- cat"]} />
         <p>or in a program:</p>
@@ -63,6 +65,7 @@ export const QueueList = (): VNode => {
           <tbody>{data.queues.map((queue) => <Row key={queue.name} queue={queue} />)}</tbody>
         </table>
       )}
+      {data !== undefined && <p class="muted jobs-hint">{keepHint}</p>}
       <Pager after={after} next={data?.next ?? null} onChange={setAfter} />
     </section>
   )

@@ -1,7 +1,8 @@
 /** The states of jobs as the page shows them, and links to their lists. */
 import { escape, unescape } from "../../../layers/kv/ReservedPrefixes.ts"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
-import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
+import type { QueuedJobView, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import { count } from "../overview/Numbers.ts"
 import { linkTo } from "../state/Route.ts"
 
 export const states: ReadonlyArray<{ readonly state: JobState; readonly title: string; readonly color: string }> = [
@@ -11,6 +12,15 @@ export const states: ReadonlyArray<{ readonly state: JobState; readonly title: s
   { state: "failed", title: "Failed", color: "fail" },
   { state: "completed", title: "Done", color: "" }
 ]
+
+/** The store counts only the done jobs that it keeps, so a bare number would pass for a total. */
+export const countText = (queue: QueueView, state: JobState): string => {
+  if (state !== "completed") return count(queue[state])
+  return `${queue.completed === 0 ? "none" : count(queue.completed)} kept`
+}
+
+export const keepHint =
+  "A job that is done disappears, unless it was added with an id or with the option keep, such as “1 hour”."
 
 /**
  * Returns true if the queue has kept only the id of a completed job, so that nobody adds it again.
