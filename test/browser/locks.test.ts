@@ -5,6 +5,8 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { hostname } from "node:os"
+import { connect } from "../../src/promise.ts"
 import * as Titan from "../cli/titan.ts"
 import * as Browser from "./Browser.ts"
 import { browser, describeInBrowser } from "./sharedBrowser.ts"
@@ -12,6 +14,29 @@ import { browser, describeInBrowser } from "./sharedBrowser.ts"
 const name = "<img src=x onerror=alert(1)>"
 
 describeInBrowser("the page Locks", () => {
+  it.live(
+    "names the process of a holder without a label, at its lock and at its lease",
+    () =>
+      Browser.withServer((cluster) =>
+        Effect.gen(function*() {
+          const { url } = yield* cluster.leader
+          const titan = connect({ endpoints: [url], deadlineMs: 60_000 })
+          yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
+          const { page } = yield* Browser.pageOf(browser())
+          yield* Effect.promise(() =>
+            titan.lock("report", async () => {
+              await Browser.visit(page, `${url}/ui#/locks`)
+              for (const column of ["Held by", "Lease"]) {
+                const text = await page.locator(`[data-label="${column}"]`).innerText()
+                assert.include(text, `process ${process.pid} on ${hostname()}`)
+              }
+            })
+          )
+        }).pipe(Effect.scoped)
+      ),
+    { tags: "long/tools", timeout: 180_000 }
+  )
+
   it.live(
     "shows who holds a lock and who waits, and ends the lease of the holder",
     () =>

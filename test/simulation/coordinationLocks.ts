@@ -81,7 +81,8 @@ export class Locks {
         const ending = Effect.andThen(Effect.sleep(endMs), Effect.sync(() => tenure.to = instant()))
         return Effect.onExit(Effect.sleep(workMs), () => ending)
       }
-      yield* Lock.withLock("work", work, { ttl }).pipe(
+      // The default label would put the real process id into the log of a seeded run.
+      yield* Lock.withLock("work", work, { ttl, label: "" }).pipe(
         Effect.provideService(KeyValueClient.KeyValueClient, KeyValueClient.make(numbered(asked, witness))),
         Effect.timeoutOption(patienceMs),
         Effect.ignore,

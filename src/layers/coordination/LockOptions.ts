@@ -9,6 +9,7 @@ import type * as Txn from "../kv/client/Txn.ts"
 import type { Service } from "../kv/KeyValueClient.ts"
 import { type Area, prefixOf } from "../kv/ReservedPrefixes.ts"
 import { graceDivisor, nameBytesMax, namesMax, ttlMsMin, ttlSecondsDefault } from "./Limits.ts"
+import { processLabel } from "./ProgramLabel.ts"
 
 /**
  * Options of a lock, an election or a semaphore.
@@ -32,7 +33,10 @@ export interface Options {
    * Default: a fifth of it.
    */
   readonly grace?: Durations.Input
-  /** A text for lists of holders and waiters, such as the name of the machine. */
+  /**
+   * A text for lists of holders and waiters. Default: the process and its machine, such as
+   * "process 4242 on web1".
+   */
   readonly label?: string
 }
 
@@ -150,7 +154,7 @@ export const make = (
     const prefixes = { prefix: `${all}${kind}/`, rivals: kind === "read" ? `${all}write/` : all }
     const noun = nouns[area] ?? area
     const times = options === undefined ? defaultTimes : parseTimes(options)
-    return Effect.succeed({ store, noun, name, label: options?.label ?? "", ...times, ...prefixes })
+    return Effect.succeed({ store, noun, name, label: options?.label ?? processLabel(store), ...times, ...prefixes })
   })
 
 /** Returns a request for one lock, or for several at once. */

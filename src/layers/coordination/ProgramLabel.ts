@@ -1,6 +1,22 @@
 /** The text that names a program in lists, unless the program gives another one. */
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
+import { hostname } from "node:os"
+import * as TestHooks from "../../services/TestHooks.ts"
+
+type Host = NonNullable<TestHooks.TestHooks["host"]>
+
+let realHost: Host | undefined
+
+/** Returns the process that uses a store. A test cluster simulates it, so that runs repeat. */
+export const hostOf = (store: object): Host =>
+  TestHooks.of(store).host ?? (realHost ??= { pid: process.pid, name: hostname() })
+
+/** Example: "process 4242 on web1". */
+export const processLabel = (store: object): string => {
+  const { name, pid } = hostOf(store)
+  return `process ${pid} on ${name}`
+}
 
 /** Returns the environment variable `HOSTNAME`, or "". */
 export const programLabel: Effect.Effect<string> = Effect.orElseSucceed(

@@ -6,9 +6,10 @@ import type * as Durations from "../../services/Durations.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import { finishWithinProblem } from "../coordination/GracefulStop.ts"
 import * as Request from "../coordination/LockOptions.ts"
-import { programLabel } from "../coordination/ProgramLabel.ts"
+import { processLabel, programLabel } from "../coordination/ProgramLabel.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
+import { KeyValueClient } from "../kv/KeyValueClient.ts"
 import * as Schedule from "./CronSchedule.ts"
 import type { Options as WorkerOptions } from "./CronWorker.ts"
 import { defaults, missedMax } from "./Limits.ts"
@@ -52,7 +53,10 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
    * failed. Default: no limit.
    */
   readonly timeLimit?: Durations.Input
-  /** Names this copy in the list of runs. Default: the environment variable `HOSTNAME`. */
+  /**
+   * Names this copy in the list of runs. Default: the environment variable `HOSTNAME`, or else the
+   * process and its machine.
+   */
   readonly label?: string
 }
 
@@ -87,7 +91,7 @@ export const complete = Effect.fnUntraced(function*(
   name: string,
   schedule: string | Cron.Cron,
   options: Options
-): Effect.fn.Return<WorkerOptions, Malformed> {
+): Effect.fn.Return<WorkerOptions, Malformed, KeyValueClient> {
   yield* refuseIf(
     Request.requestProblem("cron", name, options, optionNames) ?? policyProblem(options) ??
       finishWithinProblem(options.finishWithin)
@@ -99,6 +103,6 @@ export const complete = Effect.fnUntraced(function*(
     overlap: options.overlap ?? defaults.overlap,
     restarts: options.restarts ?? defaults.restarts,
     ...Request.parseTimes(options),
-    label: options.label ?? (yield* programLabel)
+    label: options.label ?? ((yield* programLabel) || processLabel(yield* KeyValueClient))
   }
 })

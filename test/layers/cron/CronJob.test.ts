@@ -243,7 +243,7 @@ describe("a scheduled run", () => {
       paused.process.resume()
       yield* TestClock.adjust("1 second")
       assert.deepStrictEqual(errors, ["LockLost"])
-      assert.deepStrictEqual(statuses(yield* ask(CronJob.runs("tick"))), ["00:10 interrupted on , 1"])
+      assert.deepStrictEqual(statuses(yield* ask(CronJob.runs("tick"))), ["00:10 interrupted on process 1 on test, 1"])
     }))
 })
 

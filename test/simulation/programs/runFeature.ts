@@ -4,6 +4,7 @@ import * as Exit from "effect/Exit"
 import crypto from "node:crypto"
 import { syncBuiltinESMExports } from "node:module"
 import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
+import * as TestHooks from "../../../src/services/TestHooks.ts"
 import { type Plan, scaleDefault } from "../../../src/testing/programs/plan.ts"
 import type { Program } from "../../../src/testing/programs/Program.ts"
 import { prepare, type Report } from "../../../src/testing/programs/run.ts"
@@ -27,6 +28,10 @@ const countIds = (): () => void => {
   return () => use(randomUUID)
 }
 
+/** Keeps the real process out of labels, so that a seed writes the same bytes on every machine. */
+const withFixedHost: NonNullable<Feature["client"]> = (make) =>
+  Effect.map(make, (client) => TestHooks.attach(client, { ...TestHooks.none, host: { pid: 1, name: "test" } }))
+
 /** Adds the keys of the store to the trace, because they often explain why a program waits. */
 const describeStore = (stage: Stage, operator: Program): Effect.Effect<void> => {
   const listed = Effect.map(operator.store.range({ prefix: "" }, { sortBy: "createRevision" }), ({ items }) => {
@@ -44,7 +49,7 @@ export const run = (plan: Plan, feature: Feature, options: { readonly trace?: bo
   const stateMachine = feature.machines === undefined
     ? KeyValueStore.layerWithLimits({ storeBytesMax })
     : KeyValueStore.layerWithMachines(feature.machines, { storeBytesMax })
-  const { isBroken, program, report, simulator } = prepare(plan, feature, {
+  const { isBroken, program, report, simulator } = prepare(plan, { client: withFixedHost, ...feature }, {
     isTraced: options.trace === true,
     simulator: (given) => new Simulator(given),
     servers: (given) => new ReplaceableServers({ ...given, stateMachine }),

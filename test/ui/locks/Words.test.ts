@@ -1,7 +1,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { Contender } from "../../../src/layers/coordination/Contender.ts"
 import type { Lock } from "../../../src/ui/dashboard/locks/LockIndex.ts"
-import { effectOn, heldSince, holdersText, queueText, search } from "../../../src/ui/dashboard/locks/Words.ts"
+import {
+  effectOn,
+  heldSince,
+  holdersText,
+  labelsByLease,
+  queueText,
+  search
+} from "../../../src/ui/dashboard/locks/Words.ts"
 import { setServerTime } from "../../../src/ui/dashboard/state/ServerClock.ts"
 
 const program = (token: number, label = `web-${token}`): Contender => ({
@@ -26,7 +33,7 @@ const lock = (holders: ReadonlyArray<Contender>, waiters: ReadonlyArray<Contende
 describe("Words", () => {
   it("names the holders and the queue", () => {
     assert.strictEqual(holdersText(lock([program(1)], [])), "web-1")
-    assert.strictEqual(holdersText(lock([program(1, "")], [])), "lease 1")
+    assert.strictEqual(holdersText(lock([program(1, "")], [])), "unnamed program (lease 1)")
     assert.strictEqual(holdersText(lock([program(1), program(2)], [])), "web-1 and 1 other")
     assert.strictEqual(
       holdersText({ ...lock([program(1)], []), kind: "semaphore", size: 5, taken: 2 }),
@@ -38,6 +45,11 @@ describe("Words", () => {
     )
     assert.strictEqual(queueText([program(1), program(2), program(3)]), "web-1, then web-2, then web-3")
     assert.strictEqual(queueText([1, 2, 3, 4].map((one) => program(one))), "web-1, then web-2, then 2 more")
+  })
+
+  it("lists each label of a lease once", () => {
+    const locks = [lock([program(1)], [program(2, "")]), lock([program(1)], [program(1, "mail")])]
+    assert.deepStrictEqual(labelsByLease(locks), new Map([["1", new Set(["web-1", "mail"])]]))
   })
 
   it("leaves out the date on the day that the servers have, whatever the browser's clock says", () => {

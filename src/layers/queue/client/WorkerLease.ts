@@ -12,10 +12,9 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
-import { hostname } from "node:os"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
-import { programLabel } from "../../coordination/ProgramLabel.ts"
+import { hostOf, programLabel } from "../../coordination/ProgramLabel.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { DispatchedJob } from "../model/JobCommands.ts"
@@ -156,7 +155,7 @@ export class WorkerLease {
     this.#isUnknown.closeUnsafe()
     this.canReceive = this.#isPolling = this.#hasBegun = false
     this.#fallbacks = this.#queue.fallbacks
-    const { name, pid } = this.#hooks.host ?? { pid: process.pid, name: hostname() }
+    const { name, pid } = hostOf(store)
     const host = Txn.put(keys.hostOf(id), encodeHost(pid, name), options)
     // Servers of a lower level would ignore these limits.
     if (this.#options.groupRate ?? this.#options.totalConcurrency) {

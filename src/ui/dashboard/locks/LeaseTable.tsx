@@ -1,7 +1,7 @@
 /** The leases with the locks and keys that end with them. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
-import { wholeDuration } from "../../../services/text/Wording.ts"
+import { counted, wholeDuration } from "../../../services/text/Wording.ts"
 import { VisibleText } from "../keys/KeyText.tsx"
 import { TableHead } from "../parts/TableHead.tsx"
 import { linkTo } from "../state/Route.ts"
@@ -64,10 +64,21 @@ const Uses = ({ uses }: { readonly uses: ReadonlyArray<Use> | undefined }): VNod
   )
 }
 
+const Labels = ({ labels }: { readonly labels: ReadonlySet<string> | undefined }): VNode | null => {
+  const [first, ...others] = labels ?? []
+  if (first === undefined) return null
+  return (
+    <div class="muted">
+      <VisibleText text={others.length === 0 ? first : `${first} and ${counted(others.length, "other")}`} />
+    </div>
+  )
+}
+
 export const LeaseTable = (
-  { end, leases, mayEnd, uses }: {
+  { end, labels, leases, mayEnd, uses }: {
     readonly leases: ReadonlyArray<Lease>
     readonly uses: ReadonlyMap<string, ReadonlyArray<Use>>
+    readonly labels: ReadonlyMap<string, ReadonlySet<string>>
     readonly mayEnd: (lease: string) => boolean
     readonly end: ((lease: string) => void) | undefined
   }
@@ -83,7 +94,10 @@ export const LeaseTable = (
         <tbody>
           {leases.slice(0, max).map((one) => (
             <tr key={one.lease}>
-              <td data-label="Lease" class="mono">{one.lease}</td>
+              <td data-label="Lease">
+                <span class="mono">{one.lease}</span>
+                <Labels labels={labels.get(one.lease)} />
+              </td>
               <td data-label="Its locks and keys">
                 <Uses uses={uses.get(one.lease)} />
               </td>

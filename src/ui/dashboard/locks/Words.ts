@@ -14,8 +14,18 @@ export const kindWords: Readonly<Record<Kind, readonly [one: string, many: strin
   etcd: ["lock or election of etcd", "etcd"]
 }
 
-/** Programs need not have a label. Those of etcd's clients have one only in elections. */
-export const programName = ({ label, lease }: Contender): string => label === "" ? `lease ${lease}` : label
+/** Clients before 0.4.0 have no default label. Clients of etcd have a label only in elections. */
+export const programName = ({ label, lease }: Contender): string =>
+  label === "" ? `unnamed program (lease ${lease})` : label
+
+/** Returns for each lease the labels of the holders and waiters that use it. */
+export const labelsByLease = (locks: ReadonlyArray<Lock>): ReadonlyMap<string, ReadonlySet<string>> => {
+  const labels = new Map<string, Set<string>>()
+  for (const { label, lease } of locks.flatMap(({ holders, waiters }) => [...holders, ...waiters])) {
+    if (label !== "") labels.set(String(lease), (labels.get(String(lease)) ?? new Set<string>()).add(label))
+  }
+  return labels
+}
 
 const formatClock = (ms: number): string => absolute(ms, serverNow())
 

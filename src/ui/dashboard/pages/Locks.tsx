@@ -8,7 +8,7 @@ import type { Snapshot } from "../locks/LockReader.ts"
 import { LockTable } from "../locks/LockTable.tsx"
 import { NoLocks } from "../locks/NoLocks.tsx"
 import { useLocks } from "../locks/useLocks.ts"
-import { kindWords, search } from "../locks/Words.ts"
+import { kindWords, labelsByLease, search } from "../locks/Words.ts"
 import { useChanges } from "../state/AllowChanges.ts"
 import { useCluster } from "../state/Cluster.ts"
 import type { RequestFailed } from "../state/Requests.ts"
@@ -51,6 +51,7 @@ const Found = ({ snapshot }: { readonly snapshot: Snapshot }): VNode => {
   const { isEnabled } = useChanges()
   const byId = useMemo(() => new Map(snapshot.leases.map((one) => [one.lease, one])), [snapshot])
   const uses = useMemo(() => usesOf(snapshot), [snapshot])
+  const labels = useMemo(() => labelsByLease(snapshot.locks), [snapshot])
   const locks = search(snapshot.locks, text).filter((lock) => kind === undefined || lock.kind === kind)
   const end = isEnabled ? setEnding : undefined
   const { limits } = useCluster()
@@ -86,7 +87,7 @@ const Found = ({ snapshot }: { readonly snapshot: Snapshot }): VNode => {
         </p>
         {snapshot.leases.length === 0
           ? null
-          : <LeaseTable leases={snapshot.leases} uses={uses} end={end} mayEnd={mayEnd} />}
+          : <LeaseTable leases={snapshot.leases} labels={labels} uses={uses} end={end} mayEnd={mayEnd} />}
       </section>
       {ending === undefined
         ? null
