@@ -12,6 +12,17 @@ spec:
   ports:
     - { name: https, port: 7100 }
 ---
+apiVersion: v1
+kind: Service
+metadata:
+  name: titan-client
+  labels: { app.kubernetes.io/name: titan }
+spec:
+  # One address for programs. It leads only to ready servers.
+  selector: { app.kubernetes.io/name: titan }
+  ports:
+    - { name: https, port: 7100 }
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -56,6 +67,13 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: titan }
+      # Only a preference, so that the pods also start on nodes without zones.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: titan }
       containers:
         - name: titan
           image: titan
@@ -67,8 +85,8 @@ spec:
             - name: TITAN_PEERS
               value: titan-0=https://titan-0.titan:7100,titan-1=https://titan-1.titan:7100,titan-2=https://titan-2.titan:7100
             - { name: TITAN_DATA_DIR, value: /data/titan }
-            - { name: TITAN_TLS_CERT, value: /certs/$(TITAN_ID).crt }
-            - { name: TITAN_TLS_KEY, value: /certs/$(TITAN_ID).key }
+            - { name: TITAN_TLS_CERT, value: /identity/tls.crt }
+            - { name: TITAN_TLS_KEY, value: /identity/tls.key }
             - { name: TITAN_TLS_CA, value: /certs/ca.crt }
             - { name: TITAN_TOKENS, value: /certs/tokens }
             # Of the commands that run here.
@@ -98,8 +116,18 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: certs, mountPath: /certs, readOnly: true }
+            # A StatefulSet can't name a Secret for each pod, so each mounts its two files of a shared one.
+            - { name: identities, mountPath: /identity/tls.crt, subPathExpr: $(TITAN_ID).crt, readOnly: true }
+            - { name: identities, mountPath: /identity/tls.key, subPathExpr: $(TITAN_ID).key, readOnly: true }
       volumes:
         - name: certs
+          secret:
+            secretName: titan
+            defaultMode: 0400
+            items:
+              - { key: ca.crt, path: ca.crt }
+              - { key: tokens, path: tokens }
+        - name: identities
           secret: { secretName: titan, defaultMode: 0400 }
   volumeClaimTemplates:
     - metadata:

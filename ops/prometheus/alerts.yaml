@@ -67,7 +67,7 @@ groups:
           severity: critical
         annotations:
           summary: "No leader in the cluster {{ or $labels.exported_cluster $labels.cluster }}, and nothing can be written or read linearizably"
-          action: "If a restore or a recovery has replaced this cluster, stop its remaining servers. Otherwise run titan status: a majority of the voters must run, reach each other, and have the same cluster id. Start those that are down, and look in the logs for 'cannot reach a peer', refused peers and stalled state machines. If a majority is lost for good, see docs/how-to/lost-quorum.md."
+          action: "If a restore or a recovery has replaced this cluster, stop its remaining servers. Otherwise run titan status: a majority of the voters must run, reach each other, and have the same cluster id. Start those that are down, and look in the logs for 'cannot reach a peer', refused peers and stalled state machines. If a majority is lost permanently, see docs/how-to/lost-quorum.md."
 
       - alert: TitanCommitsStalled
         expr: >-
@@ -211,7 +211,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk, with room for two more snapshots, is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
+          summary: "The disk, with space for two more snapshots, is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
           action: "Free space, for example by moving backups away, or make the volume larger. A server with a full disk takes no more data while it leads. Never delete files of the data directory."
 
       - alert: TitanStoreFillsUp
@@ -221,14 +221,14 @@ groups:
           severity: warning
         annotations:
           summary: "The store is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
-          action: "A full store refuses writes that need more room than is left. Delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
+          action: "A full store refuses writes that need more capacity than is left. Delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
 
       - alert: TitanStoreFull
         expr: increase(titan_requests_refused_total{reason="StoreFull"}[5m]) > 0
         labels:
           severity: critical
         annotations:
-          summary: "The store is full on {{ $labels.instance }}, and refuses writes that need more room than is left"
+          summary: "The store is full on {{ $labels.instance }}, and refuses writes that need more capacity than is left"
           action: "Reads, deletes and writes that fit still work. titan status shows which limit is reached. If it is the store's: delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
 
       - alert: TitanQuotaFillsUp
@@ -254,7 +254,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The database {{ $labels.database }} is full on {{ $labels.instance }}, or its disk has no room for a write"
+          summary: "The database {{ $labels.database }} is full on {{ $labels.instance }}, or its disk has no space for a write"
           action: "Reads still work. titan status shows its size and the free space. Free disk space, delete rows or drop tables, or raise --database-bytes-max (bytesMax) on every server."
 
       - alert: TitanDatabaseStuck
@@ -267,7 +267,7 @@ groups:
           action: "The file is damaged, the disk refuses writes, or SQLite keeps failing. titan status and the log have the error. Free space or repair the disk; the server rebuilds the file by itself, without a restart."
 
       - alert: TitanLimitNear
-        # The other rules have the limits that are left out here. A full history is normal.
+        # The other rules have the limits that are left out here. A full history of revisions is normal.
         expr: >-
           titan_limit_used{limit!~"(store|history|disk|heap|sql[.].+|quota:.+)-bytes|open-files"}
           / titan_limit_max{limit!~"(store|history|disk|heap|sql[.].+|quota:.+)-bytes|open-files"} > 0.9
@@ -372,7 +372,7 @@ groups:
           severity: warning
         annotations:
           summary: "The automatic backups of {{ $labels.instance }} fail"
-          action: "Its log has the cause after 'an automatic backup has failed'. Check that --backup-dir is mounted, has room, and lets the server's user create and delete files. The server goes on, and tries again by itself."
+          action: "Its log has the cause after 'an automatic backup has failed'. Check that --backup-dir is mounted, has free space, and lets the server's user create and delete files. The server goes on, and tries again by itself."
 
       - alert: TitanBackupOld
         expr: titan_backup_age_seconds > 2 * titan_backup_interval_seconds
@@ -390,7 +390,7 @@ groups:
           severity: warning
         annotations:
           summary: "The uploads of {{ $labels.instance }} to the archive fail"
-          action: "titan status shows the cause. Check that --archive is reachable, has room, and lets the server list, read, write and delete. The server goes on, and tries again by itself. A long outage leaves a gap in the archive."
+          action: "titan status shows the cause. Check that --archive is reachable, has free space, and lets the server list, read, write and delete. The server goes on, and tries again by itself. A long outage leaves a gap in the archive."
 
       - alert: TitanArchiveLags
         expr: titan_archive_lag_seconds > 60
@@ -425,7 +425,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} jobs of {{ with $labels.queue }}the queue {{ . }}{{ else }}other queues{{ end }} have failed for good"
+          summary: "{{ $value }} jobs of {{ with $labels.queue }}the queue {{ . }}{{ else }}other queues{{ end }} have failed permanently"
           action: "titan queue list QUEUE --state failed shows their errors. Remove the cause, then run titan queue retry QUEUE --failed. The alert lasts until they are retried, or removed with titan queue remove QUEUE --failed."
 
       - alert: TitanQueueWithoutWorkers

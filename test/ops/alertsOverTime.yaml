@@ -185,7 +185,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: c, queue: emails }
             exp_annotations:
-              summary: 300 jobs of the queue emails have failed for good
+              summary: 300 jobs of the queue emails have failed permanently
               action: "titan queue list QUEUE --state failed shows their errors. Remove the cause, then run titan queue retry QUEUE --failed. The alert lasts until they are retried, or removed with titan queue remove QUEUE --failed."
 
   - name: the new leader is scraped later than the old one, and the alert goes on

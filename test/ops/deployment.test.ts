@@ -48,7 +48,7 @@ const ofImage: Environment = Object.fromEntries(
  */
 const settingsOf = Effect.fnUntraced(function*(environment: Environment) {
   const { code, stderr, stdout } = yield* runHere(["serve", "--print-config"], environment)
-  assert.match(stderr, /^titan: --tls-cert \/certs\/\S+: ENOENT[^\n]*$/)
+  assert.match(stderr, /^titan: --tls-cert \/(?:certs|identity)\/\S+: ENOENT[^\n]*$/)
   assert.strictEqual(code, 2)
   const valueOfKey = (key: string): unknown =>
     JSON.parse(new RegExp(`^${key} = (.*?) +# `, "m").exec(stdout)?.[1] ?? "null")
@@ -56,7 +56,6 @@ const settingsOf = Effect.fnUntraced(function*(environment: Environment) {
     id: valueOfKey("id"),
     peers: valueOfKey("peers") as ReadonlyArray<string>,
     listen: valueOfKey("listen"),
-    certificate: valueOfKey("tls-cert"),
     tokens: valueOfKey("tokens")
   }
 })
@@ -69,11 +68,10 @@ const assertCluster = Effect.fnUntraced(function*(environments: ReadonlyArray<En
   const servers = yield* Effect.forEach(environments, (one) => settingsOf({ ...ofImage, ...one }))
   const [first] = servers
   assert.deepStrictEqual(first?.peers.map((peer) => peer.split("=")[0]), servers.map(({ id }) => id))
-  for (const { certificate, id, listen, peers, tokens } of servers) {
+  for (const { id, listen, peers, tokens } of servers) {
     assert.deepStrictEqual(peers, first?.peers)
     assert.match(peers.find((peer) => peer.startsWith(`${id}=`)) ?? "", /=https:.*:7100$/)
     assert.strictEqual(listen, "[::]:7100")
-    assert.strictEqual(certificate, `/certs/${id}.crt`)
     assert.strictEqual(tokens, "/certs/tokens")
   }
 })
@@ -138,6 +136,7 @@ describe("compose.yaml", () => {
     Effect.gen(function*() {
       assert.lengthOf(servers, 3)
       yield* assertCluster(servers)
+      for (const one of servers) assert.strictEqual(one["TITAN_TLS_CERT"], `/certs/${one["TITAN_ID"]}.crt`)
       const mounted = Object.values(services).flatMap((service) => service.volumes.map((one) => one.split(":")[0]))
       assert.sameMembers([...new Set(mounted)], Object.keys(volumes))
       assert.deepStrictEqual(
@@ -157,13 +156,22 @@ describe("ops/kubernetes/titan.yaml", () => {
     readonly containers: ReadonlyArray<{
       readonly env: ReadonlyArray<{ readonly name: string; readonly value?: string }>
       readonly ports: ReadonlyArray<{ readonly containerPort: number }>
+      readonly volumeMounts: ReadonlyArray<
+        { readonly name: string; readonly mountPath: string; readonly subPathExpr?: string }
+      >
     }>
+    readonly volumes: ReadonlyArray<{
+      readonly name: string
+      readonly secret: { readonly items?: ReadonlyArray<{ readonly key: string; readonly path: string }> }
+    }>
+    readonly topologySpreadConstraints: ReadonlyArray<object>
   }
   interface Resource {
     readonly kind: string
     readonly metadata: { readonly name: string }
     readonly spec: {
       readonly replicas: number
+      readonly selector: object
       readonly serviceName: string
       readonly ports: ReadonlyArray<{ readonly port: number }>
       readonly template: { readonly spec: Pod }
@@ -194,6 +202,36 @@ describe("ops/kubernetes/titan.yaml", () => {
       assert.strictEqual(service.metadata.name, set.spec.serviceName)
       assert.deepStrictEqual([service.spec.ports[0]?.port, container.ports[0]?.containerPort], [7100, 7100])
     }))
+
+  it.each(["titan-0", "titan-1", "titan-2"])("shows %s the files of its settings, and no other key", (id) => {
+    const { text } = pageOf("docs/how-to/deploy-kubernetes.md")
+    const all = [...text.matchAll(/--from-file=(?:certs\/)?(\S+)/g)].map(([, key = ""]) => ({ key, path: key }))
+    const pod = find("StatefulSet")?.spec.template.spec
+    const [container] = pod?.containers ?? []
+    assert.ok(pod !== undefined && container !== undefined)
+    const visible = container.volumeMounts.flatMap(({ mountPath, name, subPathExpr }) => {
+      const files = pod.volumes.filter((one) => one.name === name).flatMap(({ secret }) => secret.items ?? all)
+      return subPathExpr === undefined
+        ? files.map(({ key, path }) => [`${mountPath}/${path}`, key])
+        : files.filter(({ path }) => path === subPathExpr.replace("$(TITAN_ID)", id)).map(({ key }) => [mountPath, key])
+    })
+    const pathIn = (variable: string) => container.env.find(({ name }) => name === variable)?.value
+    assert.sameDeepMembers(visible, [
+      [pathIn("TITAN_TLS_CA"), "ca.crt"],
+      [pathIn("TITAN_TOKENS"), "tokens"],
+      [pathIn("TITAN_TLS_CERT"), `${id}.crt`],
+      [pathIn("TITAN_TLS_KEY"), `${id}.key`]
+    ])
+  })
+
+  it("spreads its pods over zones", () => {
+    const set = find("StatefulSet")?.spec
+    assert.deepInclude(set?.template.spec.topologySpreadConstraints[0], {
+      topologyKey: "topology.kubernetes.io/zone",
+      maxSkew: 1,
+      labelSelector: set?.selector
+    })
+  })
 })
 
 describe("ops/systemd/titan.service", () => {
