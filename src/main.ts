@@ -4,6 +4,7 @@
  * can't run.
  */
 import * as CompiledScript from "./cli/CompiledScript.ts"
+import * as Relaunch from "./cli/Relaunch.ts"
 import * as ShortCommands from "./cli/ShortCommands.ts"
 
 /**
@@ -80,12 +81,15 @@ const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): b
 }
 
 const [major = 0, minor = 0] = process.versions.node.split(".").map(Number)
+const isRelaunched = Relaunch.followLauncher()
 
 if (major < 22 || (major === 22 && minor < 19)) {
-  process.stderr.write(
-    `titan needs Node 22.19 or later, but this is ${process.versions.node}: install a later version. In a clone of Titan, run \`npx node dist/main.js …\`, which uses the Node that npm installed\n`
-  )
-  process.exitCode = 2
+  if (isRelaunched || !(await Relaunch.start(import.meta.url))) {
+    process.stderr.write(
+      `titan needs Node 22.19 or later, but this is ${process.versions.node}: install a later version. In a clone of Titan, run \`npm ci\`, which installs one for it\n`
+    )
+    process.exitCode = 2
+  }
 } else if (process.argv[2] === "--guard-command") {
   // The watchdog of a command under a lock starts fast, because it loads nothing else.
   const { run } = await import("./cli/coordination/Watchdog.ts")

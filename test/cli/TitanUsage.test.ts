@@ -4,8 +4,6 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { deriveClusterId } from "../../src/layers/server/ClusterSettings.ts"
 import { version } from "../../src/services/status/ServerStatus.ts"
-import { describeWith } from "../tools/describeWith.ts"
-import * as Tools from "../tools/Tools.ts"
 import * as Titan from "./titan.ts"
 
 const peer = "n1=http://127.0.0.1:7101"
@@ -278,17 +276,6 @@ describe("titan", () => {
         assert.match(stdout, new RegExp(`^ {2}${name} `, "m"))
       }
     }), { tags: "slow" })
-
-  describeWith(["Node 20"], "on an old version of Node", () => {
-    it.live("exits with 2, with one line that names the required one", () =>
-      Effect.gen(function*() {
-        const { code, stderr } = yield* Titan.run([], { node: Tools.pathOf("Node 20") })
-        assert.strictEqual(code, 2)
-        assert.strictEqual(stderr.trim().split("\n").length, 1)
-        assert.include(stderr, "22.19")
-        assert.include(stderr, "npx node dist/main.js")
-      }))
-  })
 
   // `/proc` refuses new directories with ENOENT.
   it.live.skipIf(process.platform !== "linux")(

@@ -1,5 +1,5 @@
 /**
- * Runs `examples/replica.ts` as the README does.
+ * Runs `examples/replica.ts` on real processes.
  *
  * @module-tag slow
  */

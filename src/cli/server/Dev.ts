@@ -152,12 +152,22 @@ export const awaitLeader = (members: ReadonlyArray<Pick<Member, "id">>): Effect.
     }
   })
 
+/**
+ * Returns the program as its user types it: `titan`, `npx titan`, or `node dist/main.js` in a
+ * clone. npm sets `npm_command` for programs that it runs, which may not be on the terminal's path.
+ */
+const asTyped = (nodeArgs: ReadonlyArray<string>, environment: NodeJS.ProcessEnv): string => {
+  const words = basename(nodeArgs.at(-1) ?? "") === "titan" ? ["titan"] : ["node", ...nodeArgs]
+  return [...(environment["npm_command"] ? ["npx"] : []), ...words].map(shellWord).join(" ")
+}
+
 const welcome = (
   members: ReadonlyArray<Member & { readonly pid: number | undefined }>,
   { leaderless, leaderId }: Led,
   directory: string,
   database: string | undefined
 ): string => {
+  const main = process.argv[1] ?? ""
   const example = `${members[0]?.url}/v1/kv/greeting`
   return [
     "",
@@ -166,6 +176,9 @@ const welcome = (
     }; ${leaderId} leads. Ctrl-C stops all.`,
     ...members.map(({ id, pid, url }) => `  ${id}  ${url}  process ${pid ?? "-"}`),
     `Dashboard: ${members[0]?.url}/ui`,
+    ...(process.env["TITAN_LOG_LEVEL"] === undefined
+      ? ["Only warnings and errors are logged; start with TITAN_LOG_LEVEL=info to see more."]
+      : []),
     ...(leaderless.length === 0 ? [] : [
       `${
         leaderless.join(" and ")
@@ -175,7 +188,9 @@ const welcome = (
     `  curl -L -X PUT --data-binary hello ${example}`,
     `  curl -L ${example}`,
     `  curl -L -X DELETE ${example}`,
-    ...(database === undefined ? [] : [`  titan sql ${database} --endpoint ${members[0]?.url}`]),
+    ...(database === undefined
+      ? []
+      : [`  ${asTyped([main], process.env)} sql ${database} --endpoint ${members[0]?.url}`]),
     ...(members[0]?.etcdPort === undefined
       ? []
       : [`  etcdctl --endpoints ${members.map(({ etcdPort }) => `${host}:${etcdPort}`).join(",")} put greeting hello`]),
@@ -183,17 +198,11 @@ const welcome = (
   ].join("\n")
 }
 
-/**
- * Returns the command that starts a server again, using the same program name as this process:
- * `titan`, `npx titan`, or `node dist/main.js` in a clone. npm sets `npm_command` for programs that
- * it runs, which may not be on the terminal's path.
- */
+/** Returns the command that starts a server again. */
 export const restart = (args: ReadonlyArray<string>, environment: NodeJS.ProcessEnv): string => {
   const serveAt = args.indexOf("serve")
-  const isNamed = basename(args[serveAt - 1] ?? "") === "titan"
-  const words = isNamed ? ["titan", ...args.slice(serveAt)] : ["node", ...args]
-  const command = words.filter((word) => word !== stopWithParent).map(shellWord).join(" ")
-  return environment["npm_command"] ? `npx ${command}` : command
+  const words = args.slice(serveAt).filter((word) => word !== stopWithParent).map(shellWord)
+  return [asTyped(args.slice(0, serveAt), environment), ...words].join(" ")
 }
 
 /** Reports each server that ends and keeps the others running. Fails when all have ended. */
@@ -277,6 +286,7 @@ export const command = Command.make("dev", {
     yield* Console.error(`Starting ${nodes === 1 ? "a server" : `${nodes} servers`}…`)
     const servers = members.map((member) => ({
       id: member.id,
+      pidFile: resolve(directory, `${member.id}.pid`),
       args: serveCommand(member, { directory, members, semiSpace, values })
     }))
     const children = yield* DevProcesses.start(servers)

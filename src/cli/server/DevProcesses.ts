@@ -6,6 +6,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { type ChildProcess, spawn } from "node:child_process"
+import { rmSync, writeFileSync } from "node:fs"
 import { createInterface } from "node:readline"
 import type { Readable } from "node:stream"
 
@@ -13,6 +14,8 @@ import type { Readable } from "node:stream"
 export interface Server {
   readonly id: string
   readonly args: ReadonlyArray<string>
+  /** Holds the process id while the server runs. */
+  readonly pidFile: string
 }
 
 export interface Child extends Server {
@@ -62,17 +65,38 @@ const stop = (child: ChildProcess): Effect.Effect<void> =>
     })
   }).pipe(Effect.asVoid)
 
-const spawnServer = ({ args, id }: Server, position: number): ChildProcess => {
+/** Removes the file when the server ends, because another process may get its id. */
+const keepPidFile = (child: ChildProcess, path: string, report: (error: unknown) => void): void => {
+  if (child.pid === undefined) return
+  const attempt = (change: () => void): void => {
+    try {
+      change()
+    } catch (error) {
+      report(error)
+    }
+  }
+  attempt(() => writeFileSync(path, `${child.pid}\n`))
+  child.once("exit", () => attempt(() => rmSync(path, { force: true })))
+}
+
+const spawnServer = ({ args, id, pidFile }: Server, position: number): ChildProcess => {
   const child = spawn(process.execPath, args, {
     detached: true,
-    // The child writes to a pipe, but its output ends up on this terminal, so it may use colors.
-    env: process.stderr.isTTY ? { FORCE_COLOR: "1", ...process.env } : process.env,
+    env: {
+      // The lines of a normal start would bury the banner.
+      TITAN_LOG_LEVEL: "warn",
+      // The child writes to a pipe, but its output ends up on this terminal, so it may use colors.
+      ...(process.stderr.isTTY ? { FORCE_COLOR: "1" } : {}),
+      ...process.env
+    },
     stdio: ["ignore", "pipe", "pipe", "ipc"]
   })
   const prefix = outputPrefix(id, position)
   forward(child.stdout, process.stdout, prefix)
   forward(child.stderr, process.stderr, prefix)
-  child.on("error", (error) => process.stderr.write(`${prefix}${error.message}\n`))
+  const report = (error: unknown): void => void process.stderr.write(`${prefix}${String(error)}\n`)
+  child.on("error", report)
+  keepPidFile(child, pidFile, report)
   return child
 }
 
@@ -86,6 +110,6 @@ export const start = (servers: ReadonlyArray<Server>): Effect.Effect<ReadonlyArr
     (children) => Effect.forEach(children, (child) => stop(child.process), { concurrency: "unbounded", discard: true })
   ).pipe(
     Effect.map((children) =>
-      children.map(({ process: child, server: { args, id } }) => ({ id, args, pid: child.pid, gone: awaitExit(child) }))
+      children.map(({ process: child, server }) => ({ ...server, pid: child.pid, gone: awaitExit(child) }))
     )
   )

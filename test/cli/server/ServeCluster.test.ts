@@ -214,7 +214,7 @@ describe("titan dev", () => {
     const port = yield* Titan.freePorts(3)
     const path = yield* Titan.directory
     const args = ["dev", "--port", String(port), "--data-dir", path, ...Titan.patient]
-    const cluster = yield* Titan.start(args)
+    const cluster = yield* Titan.start(args, { env: { TITAN_LOG_LEVEL: "info" } })
     const printed = yield* cluster.printed(/-X DELETE/)
     const endpoints = [0, 1, 2].flatMap((i) => ["--endpoint", `http://127.0.0.1:${port + i}`])
     const put = Titan.runHere(["put", "k", "v", "--timeout-ms", "30000", ...endpoints])

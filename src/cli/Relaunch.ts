@@ -1,0 +1,45 @@
+/**
+ * Runs Titan on the Node that `npm ci` has installed in a clone, if the machine's own is too old.
+ *
+ * Old versions lack `process.execve`, so the first process stays as a launcher. Its id stands for
+ * the program: it passes signals on, ends as the program does, and takes it along when killed.
+ * This module must run on those versions, and import nothing until it is needed.
+ */
+
+/** Tells the program that its IPC channel leads to a launcher. */
+const marker = "TITAN_RELAUNCHED"
+
+const relayed = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const
+
+/** Starts this command again. Returns false if the clone around `mainUrl` has no Node. */
+export const start = async (mainUrl: string): Promise<boolean> => {
+  const { spawn } = await import("node:child_process")
+  const { existsSync } = await import("node:fs")
+  const { fileURLToPath } = await import("node:url")
+  const node = fileURLToPath(new URL("../node_modules/node/bin/node", mainUrl))
+  if (!existsSync(node)) return false
+  const child = spawn(node, [...process.execArgv, ...process.argv.slice(1)], {
+    env: { ...process.env, [marker]: "1" },
+    stdio: ["inherit", "inherit", "inherit", "ipc"]
+  })
+  for (const name of relayed) process.on(name, () => child.kill(name))
+  child.once("exit", (code, signal) => {
+    process.exitCode = code ?? 1
+    if (signal === null) return
+    process.removeAllListeners(signal)
+    process.kill(process.pid, signal)
+  })
+  return new Promise((resolve) => child.once("spawn", () => resolve(true)).on("error", () => resolve(false)))
+}
+
+/** Kills this process when its launcher is killed. Returns false if it has no launcher. */
+export const followLauncher = (): boolean => {
+  if (process.env[marker] === undefined) return false
+  // The children of this process have no launcher.
+  delete process.env[marker]
+  const die = (): void => void process.kill(process.pid, "SIGKILL")
+  if (process.connected === false) die()
+  process.once("disconnect", die)
+  process.channel?.unref()
+  return true
+}
