@@ -211,7 +211,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk, with space for two more snapshots, is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
+          summary: "The disk, with room for two more snapshots, is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
           action: "Free space, for example by moving backups away, or make the volume larger. A server with a full disk takes no more data while it leads. Never delete files of the data directory."
 
       - alert: TitanStoreFillsUp

@@ -32,12 +32,13 @@ export const start = async (mainUrl: string): Promise<boolean> => {
   return new Promise((resolve) => child.once("spawn", () => resolve(true)).on("error", () => resolve(false)))
 }
 
+const die = (): void => void process.kill(process.pid, "SIGKILL")
+
 /** Kills this process when its launcher is killed. Returns false if it has no launcher. */
 export const followLauncher = (): boolean => {
   if (process.env[marker] === undefined) return false
   // The children of this process have no launcher.
   delete process.env[marker]
-  const die = (): void => void process.kill(process.pid, "SIGKILL")
   if (process.connected === false) die()
   process.once("disconnect", die)
   process.channel?.unref()
