@@ -284,7 +284,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ if eq $labels.certificate \"ca\" }}CA{{ else }}certificate{{ end }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
-          action: "{{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves. See docs/how-to/tls.md."
+          action: "{{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/how-to/tls.md."
 
       - alert: TitanCertificateExpiresNow
         expr: titan_certificate_expiry_timestamp_seconds - time() < 2 * 86400
@@ -292,7 +292,7 @@ groups:
           severity: critical
         annotations:
           summary: "The {{ if eq $labels.certificate \"ca\" }}CA{{ else }}certificate{{ end }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
-          action: "Servers and clients refuse new connections once it has expired. {{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves. See docs/how-to/tls.md."
+          action: "Servers and clients refuse new connections once it has expired. {{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/how-to/tls.md."
 
       - alert: TitanVersionsDiffer
         expr: count by (cluster, exported_cluster) (count by (cluster, exported_cluster, version) (titan_build_info)) > 1

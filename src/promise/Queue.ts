@@ -173,7 +173,7 @@ export interface Queue<A = Json, B = Json> {
   readonly remove: (id: string, options?: Abortable) => Promise<void>
   /** Lets a job run again that has ended, and a delayed one now. */
   readonly retry: (id: string, options?: Abortable) => Promise<void>
-  /** Does the same, and runs a step again although the work has caught its error. */
+  /** Does the same, and runs a step again although the handler has caught its error. */
   readonly retryStep: (id: string, step: string, options?: Abortable) => Promise<void>
   /** Lets all failed jobs run again. Returns their number. */
   readonly retryFailed: (options?: Abortable) => Promise<number>

@@ -223,7 +223,7 @@ export const retryStep = Command.make(
   })
 ).pipe(
   Command.withDescription(
-    "Retry a job, and run a step again although the work has caught its error. Exit code 3: there is no such job, or it is running"
+    "Retry a job, and run a step again although the handler has caught its error. Exit code 3: there is no such job, or it is running"
   )
 )
 

@@ -118,7 +118,7 @@ const certificates = ({ certificates = [], id, timeMs = 0 }: ServerStatus): Find
       time: counted(days, "day"),
       how: name === "ca"
         ? "all servers and clients must trust the new CA before any certificate is replaced (docs/how-to/tls.md)"
-        : "the server reads the new file by itself"
+        : "the server reads the new file by itself, but a pod of Kubernetes needs a restart"
     })
   })
 

@@ -124,7 +124,7 @@ describe("the advice of status and doctor", () => {
   it("for a CA that expires is not only to replace its file", () => {
     const said = (name: string) => status(view([up("n1", { certificates: [{ name, validUntilMs: timeMs + 1 }] })]))
     assert.include(said("ca"), "all servers and clients must trust the new CA")
-    assert.include(said("server"), "reads the new file by itself")
+    assert.include(said("server"), "reads the new file by itself, but a pod of Kubernetes needs a restart")
   })
 
   it("for a failed disk test follows the error", () => {

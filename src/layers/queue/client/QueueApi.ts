@@ -166,7 +166,7 @@ export interface JobQueue<A, B> {
   readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Lets a job run again that has ended, and a delayed one now. */
   readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
-  /** Does the same, and runs a step again although the work has caught its error. */
+  /** Does the same, and runs a step again although the handler has caught its error. */
   readonly retryStep: (id: string, step: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Lets all failed jobs run again. Returns their number. After an error, some may run again. */
   readonly retryFailed: Effect.Effect<number, RequestError>

@@ -46,7 +46,7 @@ export interface JobOptions {
    */
   readonly keep?: Durations.Input | undefined
   /**
-   * If a child fails for good, the job waits for its retry or removal, fails too, or continues
+   * If a child fails permanently, the job waits for its retry or removal, fails too, or continues
    * without its result. Children inherit it. Default: "wait".
    */
   readonly onChildFailure?: OnChildFailure | undefined
@@ -284,7 +284,7 @@ export const table: ReadonlyArray<Row> = [{
   field: "onChildFailure",
   omitted: "wait",
   isInherited: true,
-  text: "What the job does if a child fails for good: wait, fail or continue; default wait",
+  text: "What the job does if a child fails permanently: wait, fail or continue; default wait",
   hint: "wait"
 }, {
   name: "totalConcurrency",
