@@ -41,10 +41,13 @@ const throughGateway = ({ direct, gateways, open }: Options): Links.Open<string>
     turns.set(url, turn + 1)
     const gateway = connected[turn % connected.length] ??
       (yield* Effect.raceAll(others.map((one) => Effect.as(direct.connect(one), one))))
-    return yield* Effect.mapError(
+    const connection = yield* Effect.mapError(
       open({ url, gateway }, scope, broken),
       (error) => new Unreachable({ ...error, reason: `not reached through ${gateway} (${error.reason})` })
     )
+    // Failing closes the detour, which would otherwise stay open on two servers without any use.
+    if (direct.get(url) !== undefined) return yield* new Unreachable({ reason: "reached directly meanwhile" })
+    return connection
   })
 }
 
@@ -55,6 +58,13 @@ const explain = (direct: Unreachable, detour: Unreachable): Unreachable =>
   direct.obstacle === undefined || direct.obstacle === "NotAsked"
     ? new Unreachable({ reason: `${detour.reason}; directly: ${direct.reason}` })
     : direct
+
+/** Ends as `detour` does, unless the direct connection opens before. */
+const firstOf = (
+  straight: Fiber.Fiber<Connection, Unreachable>,
+  detour: Effect.Effect<Connection, Unreachable>
+): Effect.Effect<Connection, Unreachable> =>
+  Effect.raceFirst(Effect.catch(Fiber.join(straight), () => Effect.never), detour)
 
 export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Connect, never, Scope.Scope> {
   const { attemptMs, direct, gateways } = options
@@ -75,8 +85,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     const detour = Effect.tap(forwarded.connect(url), () => Effect.sync(() => detours.set(url, monotonicMs(clock))))
     const neither = (error: Unreachable): Effect.Effect<Connection, Unreachable> =>
       Effect.mapError(Fiber.join(straight), (own) => gateways.includes(url) ? own : explain(own, error))
-    return yield* direct.get(url) ??
-      Effect.raceFirst(Effect.catch(Fiber.join(straight), () => Effect.never), Effect.catch(detour, neither))
+    return yield* direct.get(url) ?? firstOf(straight, Effect.catch(detour, neither))
   })
 
   const connectDirectly: Connect = (url) =>
@@ -85,8 +94,8 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   /** Takes the known detour at once. If the direct way works again, it serves the next requests. */
   const takeDetour: Connect = Effect.fnUntraced(function*(url) {
     detours.set(url, monotonicMs(clock))
-    yield* Effect.forkIn(Effect.ignore(connectDirectly(url)), clientScope)
-    return yield* forwarded.connect(url)
+    const straight = yield* Effect.forkIn(connectDirectly(url), clientScope)
+    return yield* firstOf(straight, forwarded.connect(url))
   })
 
   const connect: Connect = (url) => {

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import * as Detours from "../../../src/layers/client-protocol/Detours.ts"
 import * as Links from "../../../src/layers/client-protocol/Links.ts"
@@ -18,14 +19,17 @@ const network = Effect.fnUntraced(function*(gateways: Array<string>, blocked: Re
   const tried: Array<string> = []
   const ways = new Map<Connection, string>()
   const breaks = new Map<string, Effect.Effect<void>>()
-  const open: Links.Open<string> = (way, _, broken) =>
+  const delaysMs: Record<string, number> = {}
+  const closed: Array<string> = []
+  const open: Links.Open<string> = (way, scope, broken) =>
     Effect.suspend(() => {
       tried.push(way)
       if (blocked[way] !== undefined) return failures[blocked[way]](way)
       const connection = { ...silent }
       ways.set(connection, way)
       breaks.set(way, broken)
-      return Effect.succeed(connection)
+      const opened = Effect.as(Scope.addFinalizer(scope, Effect.sync(() => closed.push(way))), connection)
+      return delaysMs[way] === undefined ? opened : Effect.delay(opened, delaysMs[way])
     })
   const connect = yield* Detours.make({
     direct: yield* Links.make(open),
@@ -35,7 +39,7 @@ const network = Effect.fnUntraced(function*(gateways: Array<string>, blocked: Re
   })
   const wayTo = (url: string) =>
     Effect.match(connect(url), { onSuccess: (found) => ways.get(found), onFailure: ({ reason }) => reason })
-  return { blocked, tried, wayTo, cut: (way: string) => breaks.get(way) ?? Effect.die(way) }
+  return { blocked, closed, delaysMs, tried, wayTo, cut: (way: string) => breaks.get(way) ?? Effect.die(way) }
 })
 
 describe("the way to a server", () => {
@@ -83,6 +87,25 @@ describe("the way to a server", () => {
       const { wayTo } = yield* network(["a", "c"], { b: "closed", "a>b": "closed" })
       yield* Effect.forEach(["a", "c"], wayTo)
       assert.deepStrictEqual([yield* wayTo("b"), yield* wayTo("b")], ["b is closed", "c>b"])
+    }))
+
+  it.effect("leaves no detour open if the direct way is only slow", () =>
+    Effect.gen(function*() {
+      const { closed, delaysMs, wayTo } = yield* network(["a"], {})
+      Object.assign(delaysMs, { b: 300, "a>b": 300 })
+      const way = yield* Effect.forkChild(wayTo("b"))
+      yield* TestClock.adjust("1 minute")
+      assert.deepStrictEqual([yield* Fiber.join(way), closed], ["b", ["a>b"]])
+    }))
+
+  it.effect("is direct at once if a known detour hangs and the direct way works", () =>
+    Effect.gen(function*() {
+      const { blocked, cut, wayTo } = yield* network(["a"], { b: "closed" })
+      assert.strictEqual(yield* wayTo("b"), "a>b")
+      yield* cut("a>b")
+      blocked["a>b"] = "dropped"
+      delete blocked["b"]
+      assert.strictEqual(yield* wayTo("b"), "b")
     }))
 
   it.effect("does not lead around a refusal", () =>

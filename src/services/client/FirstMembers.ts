@@ -1,0 +1,37 @@
+/**
+ * Finds the members for a client that no leader has answered yet. A load balancer may lead its one
+ * connection to a server that is cut off or removed, where the client would otherwise stay.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type * as Scope from "effect/Scope"
+import type { Connect } from "./ClientCall.ts"
+import type { Endpoints, Route } from "./ClientRoute.ts"
+
+/** Wraps `route`, so that the only endpoint is asked for the members if it knows no leader. */
+export const learning = Effect.fnUntraced(function*(
+  route: Route,
+  endpoints: Endpoints,
+  connect: Connect
+): Effect.fn.Return<Route, never, Scope.Scope> {
+  const [only, ...others] = endpoints.given
+  if (only === undefined || others.length > 0) return route
+  const isLeaderless = yield* Latch.make()
+  const ask = Effect.gen(function*() {
+    yield* isLeaderless.await
+    yield* isLeaderless.close
+    const status = yield* (yield* connect(only)).status
+    // A leader may have named newer members meanwhile.
+    if (endpoints.all.length === 1 && !status.members.some(({ url }) => url === only)) endpoints.learn(status)
+  })
+  yield* Effect.forkScoped(Effect.forever(Effect.ignore(ask)))
+  return {
+    ...route,
+    onFailure: (url, failure) => {
+      route.onFailure(url, failure)
+      if (failure._tag === "NotLeader" && failure.url === undefined && endpoints.all.length === 1) {
+        isLeaderless.openUnsafe()
+      }
+    }
+  }
+})
