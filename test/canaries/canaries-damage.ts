@@ -197,7 +197,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "N1j",
     rule: "snapshot",
     bug: "a server that has lost its state starts although no other server can send it a snapshot",
-    file: "src/services/RaftNode.ts",
+    file: "src/services/node/NodeRecovery.ts",
     find: "if (NodeState.listPeers(state).length === 0) {",
     replace: "if (state.term < 0) {",
     caughtBy: "tests",

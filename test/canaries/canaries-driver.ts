@@ -248,7 +248,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "turn",
     bug: "deadlines follow the wall clock",
     file: "src/services/RaftNode.ts",
-    find: "const now = () => monotonicMs(clock)",
+    find: "const now = (): number => monotonicMs(clock)",
     replace: "const now = () => clock.currentTimeMillisUnsafe()",
     caughtBy: "simulation",
     property:

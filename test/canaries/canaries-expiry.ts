@@ -157,7 +157,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R5o",
     rule: "R5",
     bug: "a restarted server resets the log's time",
-    file: "src/services/RaftNode.ts",
+    file: "src/services/node/NodeRecovery.ts",
     find: "const logTimeMs = restored.sessions.timeMs",
     replace: "const logTimeMs = 0 * restored.sessions.timeMs",
     caughtBy: "simulation",

@@ -171,8 +171,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "commands of a session are proposed without their session",
     file: "src/services/node/CommandRequests.ts",
-    find: "clocks.voided(command), sequenced }",
-    replace: "clocks.voided(command), sequenced: undefined }",
+    find: "ownEntries.voided(command), sequenced }",
+    replace: "ownEntries.voided(command), sequenced: undefined }",
     caughtBy: "simulation",
     property: /^a retry gets the first answer \(R4\)/
   },
@@ -300,8 +300,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a leader whose state is full refuses a retried command, although it was applied",
     file: "src/services/node/CommandRequests.ts",
-    find: "isFullFor(command) && (sequenced === undefined || applier.sessions().isNew(sequenced))",
-    replace: "isFullFor(command)",
+    find: "if (isRetry(parts, state, asked)) {",
+    replace: "if (isRetry(parts, state, asked) && parts.machine.isFullFor?.(command) !== true) {",
     caughtBy: "tests",
     tests: ["test/services/RaftNodeStoreFull.test.ts"],
     property: /gives a retried command its first answer/

@@ -137,7 +137,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "B3g",
     rule: "snapshot",
     bug: "a restarted server does not restore its snapshot",
-    file: "src/services/RaftNode.ts",
+    file: "src/services/node/NodeRecovery.ts",
     find: "stored.snapshot.last.index > 0",
     replace: "stored.snapshot.last.index < 0",
     caughtBy: "simulation",

@@ -11,8 +11,6 @@
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
 import * as Levels from "../../domain/Levels.ts"
-import { isLeader } from "../../domain/NodeState.ts"
-import type * as Step from "../../domain/Step.ts"
 import { type Recovered, type Storage, StorageError } from "../Storage.ts"
 import * as CommandGuard from "./CommandGuard.ts"
 import * as CommandLevels from "./CommandLevels.ts"
@@ -118,22 +116,6 @@ const withoutTail = Effect.fnUntraced(function*(
   return { ...recovered, ...start, entries: entries.filter(({ index }) => index > last.index) }
 })
 
-/**
- * Wraps `step` so that a new leader writes a declaration before its first commands, if other
- * servers need one. The request id 0 means that no caller waits for the result.
- */
-const declaring = (guard: CommandGuard.CommandGuard) => (step: typeof Step.step): typeof Step.step => {
-  let declaredTerm = 0
-  return (state, event, nowMs) => {
-    const isNeeded = event._tag === "Propose" && isLeader(state) && state.term !== declaredTerm && guard.isUnsure
-    if (!isNeeded) return step(state, event, nowMs)
-    const declaration = { requestId: 0, bytes: guard.declaration, sequenced: undefined }
-    const stepped = step(state, { ...event, proposals: [declaration, ...event.proposals] }, nowMs)
-    if (stepped.commands.some(({ _tag }) => _tag === "Accept")) declaredTerm = state.term
-    return stepped
-  }
-}
-
 /** See `StateMachine.reopen`. */
 export const reopen = (
   machine: StateMachine["Service"],
@@ -170,7 +152,13 @@ interface Opened<A> {
   readonly machine: StateMachine["Service"]
   readonly recovered: Recovered
   readonly restored: A
-  readonly declaring: (step: typeof Step.step) => typeof Step.step
+  readonly schemas: Schemas
+}
+
+/** The checks of schemas that go on while the node runs. */
+export interface Schemas {
+  /** Is `undefined` for a machine without a schema. */
+  readonly guard: Pick<CommandGuard.CommandGuard, "declaration" | "isUnsure"> | undefined
   /** Must run before this new server takes part in an existing cluster. */
   readonly onJoining: Effect.Effect<void>
   /**
@@ -184,7 +172,7 @@ interface Opened<A> {
 
 const supportedLevel = ({ levels }: StateMachine["Service"]): number => levels?.supported ?? 0
 
-/** Returns `Opened.refusalOf`. */
+/** Returns `Schemas.refusalOf`. */
 const refusalsOf = ({ isReadable }: Format, levelMax: number) => (command: Uint8Array): Uint8Array | undefined =>
   isReadable(command) || CommandLevels.read(command).level > levelMax ? undefined : Reply.unreadable
 
@@ -238,9 +226,11 @@ export const open = Effect.fnUntraced(function*<A>(
       // `Combined.ts` does the same for the machines beside the store.
       machine: machine.machines === undefined ? owning(machine) : machine,
       ...yield* openNamed(machine, storage, recovered, restore),
-      declaring: (step) => step,
-      onJoining: Effect.void,
-      refusalOf: (command) => machine.machines?.refusalOf(command)
+      schemas: {
+        guard: undefined,
+        onJoining: Effect.void,
+        refusalOf: (command) => machine.machines?.refusalOf(command)
+      }
     }
   }
   const { machineNotes } = storage
@@ -287,8 +277,6 @@ export const open = Effect.fnUntraced(function*<A>(
     machine: guard.machine,
     recovered: log,
     restored,
-    declaring: declaring(guard),
-    onJoining: guard.onJoining,
-    refusalOf: refusalsOf(format, supportedLevel(machine))
+    schemas: { guard, onJoining: guard.onJoining, refusalOf: refusalsOf(format, supportedLevel(machine)) }
   }
 })

@@ -183,7 +183,7 @@ export class NamedMachine {
     return this.#reader?.mayMisread(this.#opened?.writers ?? []) ?? false
   }
 
-  /** See `StartupCheck.refusalOf`. */
+  /** See `StartupCheck.Schemas.refusalOf`. */
   refusalOf(command: Uint8Array): Uint8Array | undefined {
     return this.#format === undefined || this.#format.isReadable(command) || !this.isReadyFor(this.levelFor(command))
       ? undefined

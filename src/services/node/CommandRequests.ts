@@ -108,42 +108,38 @@ const refusalOfSession = ({ applier, isStopped, now, requests, turns: { state } 
 }
 
 /**
- * Refuses a command for which the state has no room. A retry may have been applied already, and
- * then gets the answer that its session keeps (rule R4). A leader knows the sessions once it has
- * applied everything from earlier terms.
+ * Returns true if the command has been applied, and so gets the answer that its session keeps,
+ * however full the server is (rule R4). A leader knows that once it has applied everything from
+ * earlier terms.
  */
-const refusalWhenStoreFull =
-  ({ applier, machine: { isFullFor }, turns: { state } }: Parts) =>
-  ({ command, sequenced }: Asked): DiskFull | undefined =>
-    isFullFor !== undefined && isSettled(state())
-      && isFullFor(command) && (sequenced === undefined || applier.sessions().isNew(sequenced))
-      ? new DiskFull({ isStoreFull: true })
-      : undefined
+const isRetry = ({ applier }: Parts, state: NodeState.NodeState, { sequenced }: Asked): boolean =>
+  sequenced !== undefined && isSettled(state) && !applier.sessions().isNew(sequenced)
 
-/** Refuses a command that would take the room of deletes. An applied retry gets its answer. */
+/**
+ * Refuses a command for which the state has no room, or that would take the disk space of deletes.
+ */
 const refusalOfGrowth = (
-  { applier, disk, turns: { state } }: Parts,
-  { command, sequenced }: Asked,
+  { disk, machine: { isFullFor } }: Parts,
+  state: NodeState.NodeState,
+  command: Uint8Array,
   full: (fits: boolean) => DiskFull | undefined
 ): DiskFull | Overloaded | undefined => {
-  const verdict = NodeState.isLeader(state()) ? disk.admit(command) : "Fits"
+  if (isFullFor !== undefined && isSettled(state) && isFullFor(command)) return new DiskFull({ isStoreFull: true })
+  const verdict = disk.admit(command)
   if (verdict === "Fits") return undefined
-  if (sequenced !== undefined && isSettled(state()) && !applier.sessions().isNew(sequenced)) return undefined
   return verdict === "Later" ? new Overloaded() : full(false)
 }
 
 /**
- * Reserves room within the quotas. As with a full store, a retry that was applied gets its answer.
- * A new leader doesn't know yet which commands these are, so it lets the client try again.
+ * Reserves room within the quotas. A new leader can't tell retries yet, so the client tries again.
  */
 const reservation = (
-  { applier, machine: { reserveQuota: reserve }, turns: { state } }: Parts,
-  { command, sequenced }: Asked
+  { machine: { reserveQuota } }: Parts,
+  state: NodeState.NodeState,
+  command: Uint8Array
 ): Reservation => {
-  if (reserve === undefined || !NodeState.isLeader(state())) return undefined
-  if (sequenced !== undefined && isSettled(state()) && !applier.sessions().isNew(sequenced)) return undefined
-  const reserved = reserve(command)
-  return reserved instanceof DiskFull && !isSettled(state()) ? new Overloaded() : reserved
+  const reserved = reserveQuota?.(command)
+  return reserved instanceof DiskFull && !isSettled(state) ? new Overloaded() : reserved
 }
 
 type Refusal = Exclude<ProposeError, OutcomeUnknown>
@@ -155,14 +151,18 @@ type Refusal = Exclude<ProposeError, OutcomeUnknown>
 type Reception =
   | { readonly _tag: "Refuse"; readonly error: Refusal; readonly isForQuota?: true }
   | { readonly _tag: "Answer"; readonly answer: Uint8Array }
-  | { readonly _tag: "Accept"; readonly ifUnreadable: Uint8Array | undefined; readonly release?: () => void }
+  | {
+    readonly _tag: "Accept"
+    readonly ifUnreadable: Uint8Array | undefined
+    readonly release?: () => void
+    readonly isRetry?: true
+  }
 
 const refuse = (error: Refusal): Reception => ({ _tag: "Refuse", error })
 const accepted: Reception = { _tag: "Accept", ifUnreadable: undefined }
 
 const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined) => {
-  const { bytesMax, clocks, isStopped, levels, refusalOf, requests, turns: { state } } = parts
-  const storeFull = refusalWhenStoreFull(parts)
+  const { bytesMax, disk, isStopped, levels, ownEntries, requests, turns } = parts
   const commandRefusal = (command: Uint8Array, team: Team): Refusal | undefined => {
     if (isStopped()) return new Stopped()
     const tooLarge = refusalOfSize(command, bytesMax, parts.machine.early)
@@ -173,17 +173,25 @@ const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined
     const { command, sequenced } = asked
     const problem = commandRefusal(command, team)
     if (problem !== undefined) return refuse(problem)
-    const answer = NodeState.isLeader(state()) ? refusalOf(command) : undefined
+    const state = turns.state()
+    // The core refuses the command, and names the leader.
+    if (!NodeState.isLeader(state)) return accepted
+    const answer = ownEntries.refusalOf(command)
     if (answer !== undefined) return { _tag: "Answer", answer }
-    const tooNew = levels.refusalOf(state(), command) ?? clocks.tooNew(state(), command)
+    const tooNew = levels.refusalOf(state, command) ?? ownEntries.tooNew(state, command)
     // The level is about to rise, so the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
-    if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
-    const noRoom = storeFull(asked) ?? refusalOfGrowth(parts, asked, full)
     // A copy of a session's command may arrive after the level has risen, and must get the same
-    // answer (rule R4). So the command goes through the log even if it is too new.
+    // answer (rule R4). So that command goes through the log even if it is too new.
+    if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
+    if (isRetry(parts, state, asked)) {
+      // Its entry takes disk space all the same.
+      disk.admit(command)
+      return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
+    }
+    const noRoom = refusalOfGrowth(parts, state, command, full)
     if (noRoom !== undefined) return refuse(noRoom)
-    const release = reservation(parts, asked)
+    const release = reservation(parts, state, command)
     if (typeof release === "function") return { _tag: "Accept", ifUnreadable: tooNew, release }
     if (release !== undefined) return { _tag: "Refuse", error: release, isForQuota: true }
     return tooNew === undefined ? accepted : { _tag: "Accept", ifUnreadable: tooNew }
@@ -244,25 +252,24 @@ const ownAnswer = <E>(exit: Exit.Exit<Uint8Array, E>): Exit.Exit<Uint8Array, E> 
  * one that must not run, and gets its answer from its session. The log never gets such a command as
  * it is, because a client could forge the entries that only leaders may write.
  */
-const runningEarly = ({ applier, requests, turns: { state } }: Parts, early: EarlyCommands) => {
+const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommands) => {
   const copy = ByteArena.make()
   return (
     work: EarlyWork,
     { command, sequenced, span }: Asked,
-    { ifUnreadable, release }: Extract<Reception, { readonly _tag: "Accept" }>,
+    { ifUnreadable, isRetry, release }: Extract<Reception, { readonly _tag: "Accept" }>,
     team: Team,
     caller: (ending: Ending) => void
   ): boolean => {
     if (!NodeState.isLeader(state())) {
       const leader = NodeState.knownLeader(state())
       caller(Exit.fail(requests.counts.refuse(new NotLeader(leader === undefined ? {} : { leader }))))
-    } else if (ifUnreadable !== undefined) return false
+    } else if (ifUnreadable !== undefined || isRetry === true) return false
     else if (!isSettled(state())) {
       // A new leader may not know the session yet, nor an earlier attempt.
       release?.()
       caller(Exit.fail(new Overloaded()))
-    } else if (sequenced !== undefined && !applier.sessions().isNew(sequenced)) return false
-    else early.run(work, { command: copy(command), sequenced, span }, team, caller, release)
+    } else early.run(work, { command: copy(command), sequenced, span }, team, caller, release)
     return true
   }
 }
@@ -312,7 +319,7 @@ const registering = (parts: Parts, full: (fits?: boolean) => DiskFull | undefine
       )
       traces?.began(requestId, nowMs, asked.span)
       if (isEarly) return { requestId, bytes: work.voided(command), sequenced }
-      return { requestId, bytes: ifUnreadable === undefined ? command : parts.clocks.voided(command), sequenced }
+      return { requestId, bytes: ifUnreadable === undefined ? command : parts.ownEntries.voided(command), sequenced }
     }
     // A command that must wait for room in a quota doesn't mean that the server is overloaded.
     if (reception._tag === "Refuse") {

@@ -91,16 +91,9 @@ export class CommandTraces {
     this.#traced.set(requestId, { tracer, whole, untilMs, open: new Map(), entry: undefined })
   }
 
-  /** Wraps `step` to observe its events and commands. */
-  watching(step: typeof Step.step): typeof Step.step {
-    return (before, event, nowMs) => {
-      const stepped = step(before, event, nowMs)
-      if (this.#traced.size > 0) this.#saw(event, stepped, nowMs)
-      return stepped
-    }
-  }
-
-  #saw(event: Event, { commands, state }: ReturnType<typeof Step.step>, nowMs: number): void {
+  /** Called after each step. */
+  onStep(event: Event, { commands, state }: ReturnType<typeof Step.step>, nowMs: number): void {
+    if (this.#traced.size === 0) return
     for (const command of commands) {
       if (command._tag === "Accept") this.#accepted(command, state)
       else if (command._tag === "Refuse") this.#refused(command)

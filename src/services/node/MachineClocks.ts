@@ -1,20 +1,16 @@
 /** Writes the leader's time into the log, for the machines that use it (`TimeEntries.ts`). */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { Event, Proposal } from "../../domain/Event.ts"
+import type { Proposal } from "../../domain/Event.ts"
 import { ownMachinesLevel } from "../../domain/Levels.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
-import type * as Step from "../../domain/Step.ts"
 import type { Service } from "../machine/Machine.ts"
 import * as Reply from "../machine/Reply.ts"
 import * as TimeEntries from "../machine/TimeEntries.ts"
 import { monotonicMs } from "../MonotonicClock.ts"
 import * as Timer from "../Timer.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
-import { isSettled } from "./Leadership.ts"
-
-/** The pause before a leader that could not append the time tries again. */
-const retryMs = 100
+import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
 /** The shortest time between two entries for timers, which limits the cost of one that loops. */
 const firingPauseMs = 5
@@ -37,8 +33,8 @@ interface Parts {
   readonly clock: Clock.Clock
   /** Monotonic milliseconds. */
   readonly now: () => number
-  readonly state: () => NodeState
-  readonly offer: (event: Event) => void
+  /** Called when a timer may be due. */
+  readonly onDue: () => void
 }
 
 /** The time of one machine, as this server would write it. */
@@ -75,10 +71,8 @@ class LeaderTime {
     return Math.min((dueMs - timeMs) / rate, sleepMsMax)
   }
 
-  /** Request 0 has no caller. */
-  entry(): Proposal {
-    const bytes = this.machine.addressed(TimeEntries.encode(Math.floor(this.read().timeMs)))
-    return { requestId: 0, bytes, sequenced: undefined, isPrefix: true }
+  entry(): OwnEntry {
+    return { bytes: this.machine.addressed(TimeEntries.encode(Math.floor(this.read().timeMs))), isPrefix: true }
   }
 
   isFor(bytes: Uint8Array): boolean {
@@ -87,12 +81,10 @@ class LeaderTime {
   }
 }
 
-export class MachineClocks {
+export class MachineClocks implements Source {
   readonly #parts: Parts
   readonly #times: ReadonlyArray<LeaderTime>
-  /** The last entry that was appended for due timers. The next one waits until it is applied. */
-  #firing = { term: 0, index: 0 }
-  #retryAtMs = -Infinity
+  #pausedUntilMs = -Infinity
   #patientUntilMs: number | undefined
   readonly #timer: Timer.Timer
   readonly run: Effect.Effect<never>
@@ -102,21 +94,37 @@ export class MachineClocks {
     const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
     this.#parts = parts
     this.#times = (parts.machine.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
-    this.#timer = Timer.make(parts.now, () => this.observe(parts.state()))
+    this.#timer = Timer.make(parts.now, parts.onDue)
     this.run = Effect.provideService(this.#timer.run, Clock.Clock, clock)
   }
 
-  /** Called after each turn, so that it also notices a jump of the wall clock. */
-  observe(state: NodeState): void {
-    if (this.#times.length === 0 || !isSettled(state)) return
-    if (this.#firing.term === state.term && this.#firing.index > state.lastApplied) return
-    const { now, offer } = this.#parts
-    const waitsMs = this.#times.map((time) => time.leftMs())
-    const waitMs = Math.max(Math.min(...waitsMs), this.#retryAtMs - now())
-    if (waitMs > 0) return this.#timer.arm(now() + Math.max(waitMs, 1))
-    this.#retryAtMs = now() + retryMs
-    const due = this.#times.filter((_, i) => (waitsMs[i] ?? 0) <= 0)
-    offer({ _tag: "Propose", proposals: due.map((time) => time.entry()) })
+  /** Returns true if a timer is due. Each turn asks, and so notices a jump of the wall clock. */
+  needsBatch(): boolean {
+    if (this.#times.length === 0) return false
+    const nowMs = this.#parts.now()
+    const waitMs = Math.max(Math.min(...this.#times.map((time) => time.leftMs())), this.#pausedUntilMs - nowMs)
+    if (waitMs > 0) this.#timer.arm(nowMs + Math.max(waitMs, 1))
+    return waitMs <= 0
+  }
+
+  /** Returns the time for due timers, and for the commands that need it. */
+  entriesDue(
+    state: NodeState,
+    commands: ReadonlyArray<Proposal>,
+    hasAsked: boolean
+  ): ReadonlyArray<OwnEntry> | "TooEarly" {
+    const entries: Array<OwnEntry> = []
+    for (const time of this.#times) {
+      const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
+      // These commands have arrived just before this server began to lead.
+      if (hasCommands && this.#parts.levels.titanLevel(state) < ownMachinesLevel) return "TooEarly"
+      if ((hasCommands && time.machine.usesTime) || (hasAsked && time.leftMs() <= 0)) entries.push(time.entry())
+    }
+    return entries
+  }
+
+  onAppended(_: NodeState, hasAsked: boolean): void {
+    if (hasAsked) this.#pausedUntilMs = this.#parts.now() + firingPauseMs
   }
 
   /** Returns the reply to a client that sends a time. */
@@ -129,7 +137,7 @@ export class MachineClocks {
   }
 
   /** Does what `FeatureLevels.refusalOf` does, for a command that needs the time. */
-  tooNew(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
+  tooNew(state: NodeState, command: Uint8Array): TooNew {
     if (this.#times.length === 0 || !isLeader(state)) return undefined
     const { levels, now } = this.#parts
     const refusal = levels.refusalOfTitanLevel(state, ownMachinesLevel)
@@ -140,37 +148,7 @@ export class MachineClocks {
     return isStarting ? "Soon" : refusal
   }
 
-  /** Returns the entry for a session's command that is too new. No server may apply it. */
   voided(command: Uint8Array): Uint8Array {
     return this.#times.find((time) => time.isFor(command))?.machine.addressed(TimeEntries.voided) ?? command
-  }
-
-  /** Wraps `step` so that the time precedes the commands that need it. */
-  stamping(step: typeof Step.step): typeof Step.step {
-    if (this.#times.length === 0) return step
-    return (state, event, nowMs) => {
-      if (event._tag !== "Propose" || !isLeader(state)) return step(state, event, nowMs)
-      const { proposals } = event
-      const times = this.#times.filter((time) => proposals.some((one) => one.requestId !== 0 && time.isFor(one.bytes)))
-      // These commands have arrived just before this server began to lead.
-      if (times.length > 0 && this.#parts.levels.titanLevel(state) < ownMachinesLevel) {
-        const requestIds = proposals.map(({ requestId }) => requestId)
-        return { state, commands: [{ _tag: "Refuse", requestIds, refusal: { _tag: "Overloaded" } }] }
-      }
-      // The leader's own entries, such as the beginning of a timeline, stay first.
-      const at = proposals.findIndex(({ requestId }) => requestId !== 0)
-      const stamped = proposals.toSpliced(
-        at,
-        0,
-        ...times.filter(({ machine }) => machine.usesTime).map((time) => time.entry())
-      )
-      const stepped = step(state, { ...event, proposals: stamped }, nowMs)
-      const { lastIndex } = stepped.state.log
-      if (lastIndex > state.log.lastIndex && proposals.some(({ isPrefix }) => isPrefix)) {
-        this.#firing = { term: state.term, index: lastIndex }
-        this.#retryAtMs = this.#parts.now() + firingPauseMs
-      }
-      return stepped
-    }
   }
 }

@@ -3,7 +3,6 @@
  * and refuses their commands until then. A machine opens by an entry of the log, which the leader
  * appends once every member has told it that it has the machine.
  */
-import type { Event } from "../../domain/Event.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader, type LeaderState, mustMove, type NodeState } from "../../domain/NodeState.ts"
@@ -11,24 +10,20 @@ import type { StateMachine } from "../machine/Machine.ts"
 import { databaseSetting, wordsFor } from "../machine/MachineNames.ts"
 import { levelIn } from "../machine/NamedRequests.ts"
 import * as Reply from "../machine/Reply.ts"
-import { type FeatureLevels, listToUpgrade } from "./FeatureLevels.ts"
+import { listToUpgrade } from "./FeatureLevels.ts"
 import { isSettled } from "./Leadership.ts"
 import type { Announcing } from "./LevelExchange.ts"
-
-/** The pause before the leader writes the same entry again, in milliseconds. */
-const retryMs = 100
+import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
 interface Parts {
   readonly machine: StateMachine["Service"]
-  readonly levels: Pick<FeatureLevels, "refusalOf">
   readonly transport: Announcing
-  readonly now: () => number
-  readonly offer: (event: Event) => void
 }
 
-export class MachineOpenings {
+export class MachineOpenings implements Source {
   readonly #parts: Parts
-  #offeredMs = -Infinity
+  /** The opening that all members support, until the next batch takes it. */
+  #confirmed: Array<OwnEntry> = []
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -40,33 +35,29 @@ export class MachineOpenings {
     return new Map(transport.supportedMachines?.()).set(id, machine.machines?.supported ?? {})
   }
 
-  /** Called after each turn. */
-  observe(state: NodeState): void {
-    const { machine: { levels, machines }, now, offer, transport } = this.#parts
-    if (machines === undefined || !isLeader(state) || !isSettled(state) || mustMove(state)) return
+  needsBatch(state: LeaderState): boolean {
+    const { machine: { levels, machines }, transport } = this.#parts
+    if (machines === undefined || mustMove(state)) return false
     // The format of an initial state depends on the level that the machine has applied.
-    if ((state.levels.at(-1)?.index ?? 0) > state.lastApplied) return
+    if ((state.levels.at(-1)?.index ?? 0) > state.lastApplied) return false
     const command = machines.opening(() => {
       const announced = this.#announced(state)
       return Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})
     })
-    const isDue = command !== undefined && now() >= this.#offeredMs + retryMs
-    if (!isDue || (levels?.neededFor(command) ?? 0) > Levels.latest(state.levels)) return
-    if (transport.exchange?.confirm(state.role.progress.keys()) === false) return
-    this.#offeredMs = now()
-    // Request 0 has no caller.
-    offer({ _tag: "Propose", proposals: [{ requestId: 0, bytes: command, sequenced: undefined }] })
+    if (command === undefined || (levels?.neededFor(command) ?? 0) > Levels.latest(state.levels)) return false
+    if (transport.exchange?.confirm(state.role.progress.keys()) === false) return false
+    this.#confirmed = [{ bytes: command }]
+    return true
   }
 
-  /**
-   * Returns what `FeatureLevels.refusalOf` does. Also refuses a command of a machine that is not
-   * open.
-   */
-  refusalOf(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
-    const { levels, machine: { machines } } = this.#parts
-    const tooNew = levels.refusalOf(state, command)
-    if (tooNew !== undefined || !isLeader(state)) return tooNew
-    const needed = machines?.neededFor(command)
+  entriesDue(_state: NodeState, _commands: unknown, hasAsked: boolean): ReadonlyArray<OwnEntry> {
+    return hasAsked ? this.#confirmed.splice(0) : []
+  }
+
+  /** Refuses a command of a machine that is not open. */
+  tooNew(state: NodeState, command: Uint8Array): TooNew {
+    if (!isLeader(state)) return undefined
+    const needed = this.#parts.machine.machines?.neededFor(command)
     if (needed === undefined) return undefined
     // An earlier leader may have declared another schema, which this one has not applied yet.
     if (!isSettled(state)) return "Soon"

@@ -8,8 +8,10 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { Event } from "../../domain/Event.ts"
+import * as NodeState from "../../domain/NodeState.ts"
 import * as Snapshot from "../../domain/Snapshot.ts"
 import type { Recovered, Storage, StorageError } from "../Storage.ts"
+import type { Transport } from "../Transport.ts"
 
 /** Returns whether this server has neither voted nor stored anything. */
 export const isPristine = ({ entries, hardState, prev, snapshot }: Recovered): boolean =>
@@ -60,4 +62,26 @@ export const make = Effect.fnUntraced(function*(
     begins: (configuration) => void Queue.offerUnsafe(found, configuration),
     run: Effect.forever(next, { disableYield: true })
   } satisfies Beginnings
+})
+
+/**
+ * Tells the transport who the members are. A new server may first have to find out which cluster it
+ * belongs to.
+ */
+export const introduce = Effect.fnUntraced(function*(
+  storage: Pick<Storage["Service"], "begin">,
+  transport: Pick<Transport["Service"], "isNew" | "reconfigure">,
+  state: NodeState.NodeState,
+  first: Configuration.Configuration,
+  offer: (event: Event) => void
+): Effect.fn.Return<void, StorageError> {
+  const { latest } = state.configuration
+  const empty = state.log.lastIndex === 0 && !Configuration.isUnknown(latest)
+    ? { hasWaited: Configuration.isUnknown(first) }
+    : undefined
+  yield* transport.reconfigure(latest, NodeState.committedConfiguration(state).configuration, [], empty)
+  if (transport.isNew?.() === true) offer({ _tag: "AwaitBeginning" })
+  else if (state.log.lastIndex === 0 && !Configuration.isSame(latest, first)) {
+    yield* storage.begin?.(latest) ?? Effect.void
+  }
 })

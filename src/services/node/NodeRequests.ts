@@ -22,7 +22,7 @@ import type { CommandTraces } from "./CommandTraces.ts"
 import type { Compactor } from "./Compactor.ts"
 import type { DiskKeeper } from "./DiskKeeper.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
-import type { MachineClocks } from "./MachineClocks.ts"
+import type { OwnEntries } from "./OwnEntries.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
 import type { WritePacing } from "./WritePacing.ts"
@@ -179,7 +179,7 @@ export type Entrance = NodeRequests
 
 /** Requests wait in `requests` until the apply loop, the core or their deadline answers them. */
 export interface Parts {
-  readonly clocks: Pick<MachineClocks, "tooNew" | "voided">
+  readonly ownEntries: OwnEntries
   readonly requests: PendingRequests
   readonly turns: TurnLoop.TurnLoop
   readonly windows: WritePacing
@@ -191,11 +191,6 @@ export interface Parts {
   readonly hasRoom: () => boolean
   readonly disk: DiskKeeper
   readonly bytesMax: number
-  /**
-   * Returns the reply to a command that the state machine cannot read, and `undefined` for any
-   * other command.
-   */
-  readonly refusalOf: (command: Uint8Array) => Uint8Array | undefined
   readonly levels: Pick<FeatureLevels, "refusalOf">
   readonly machine: StateMachine["Service"]
   /** `undefined` if tracing is off. */

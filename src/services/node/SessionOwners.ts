@@ -23,13 +23,14 @@ import * as EarlierAttempts from "./EarlierAttempts.ts"
 import { type FeatureLevels, lacking } from "./FeatureLevels.ts"
 import { isSettled } from "./Leadership.ts"
 import type { NodeRequests, OwnedRequests, Parts as RequestParts } from "./NodeRequests.ts"
+import * as TimelineRequests from "./TimelineRequests.ts"
 import type { Timelines } from "./Timelines.ts"
 
 interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "windows"> {
   readonly all: NodeRequests
   readonly openSessionOf: CommandRequests["openSessionOf"]
   readonly levels: Pick<FeatureLevels, "adviceFor" | "announced">
-  readonly timelines: Pick<Timelines, "holding">
+  readonly timelines: Timelines
 }
 
 /** No command can follow the entry with this index, so no command finds this session. */
@@ -126,7 +127,8 @@ const openings = (parts: Parts) => {
 export const make = (parts: Parts): (name: string) => OwnedRequests => {
   const open = openings(parts)
   return (name) => {
-    const held = parts.timelines.holding({ ...parts.all, ...proposals(parts, name), openSession: open(name) })
+    const owned: NodeRequests = { ...parts.all, ...proposals(parts, name), openSession: open(name) }
+    const held = TimelineRequests.holding(owned, parts.timelines, parts.turns.state)
     return {
       proposeInSession: held.proposeInSession,
       proposeAll: held.proposeAll,

@@ -1,18 +1,36 @@
 /** Builds the parts that take, send and receive snapshots. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Event } from "../../domain/Event.ts"
 import type * as NodeState from "../../domain/NodeState.ts"
 import type { DiskUse } from "../machine/DiskUse.ts"
-import type { Storage } from "../Storage.ts"
+import type { Storage, StorageError } from "../Storage.ts"
+import type { Transport } from "../Transport.ts"
+import type { Applier } from "./Applier.ts"
 import * as Compactor from "./Compactor.ts"
 import { DiskKeeper } from "./DiskKeeper.ts"
 import * as FailedCommands from "./FailedCommands.ts"
-import type { Parts } from "./Interpreter.ts"
+import type { PendingRequests } from "./PendingRequests.ts"
 import * as SnapshotReceiver from "./SnapshotReceiver.ts"
 import * as SnapshotRepair from "./SnapshotRepair.ts"
 import * as SnapshotSender from "./SnapshotSender.ts"
 
-interface Given extends Pick<Parts, "transport" | "applier" | "requests" | "offer"> {
+export interface SnapshotWork {
+  readonly compactor: Compactor.Compactor
+  readonly disk: DiskKeeper
+  readonly sender: SnapshotSender.SnapshotSender
+  readonly receiver: SnapshotReceiver.SnapshotReceiver
+  /** Called when the state machine has thrown at the entry with this index. */
+  readonly onFailed: (index: number) => void
+  readonly loops: ReadonlyArray<Effect.Effect<never, StorageError>>
+}
+
+interface Given {
+  readonly transport: Transport["Service"]
+  readonly applier: Applier
+  readonly requests: PendingRequests
+  readonly offer: (event: Event) => void
   readonly storage: Storage["Service"]
   readonly state: () => NodeState.NodeState
   readonly now: () => number
@@ -38,33 +56,35 @@ const trimLog = Effect.fnUntraced(function*(
   yield* Deferred.await(done)
 })
 
-export const make = Effect.fnUntraced(function*({ applier, now, requests, use, ...shared }: Given) {
-  const { counts } = requests
-  const { checkSnapshot, identity: { nodeId }, pages, space } = shared.storage
-  const disk: DiskKeeper = new DiskKeeper({
-    id: nodeId,
-    space: space ?? Effect.undefined,
-    use,
-    now,
-    lastApplied: applier.lastApplied,
-    latestBytes: () => shared.state().snapshot.sizeBytes,
-    pages,
-    waitingBytes: () => requests.bytes,
-    trimLog: (tailBytesMax) => trimLog(compactor, shared, tailBytesMax)
-  })
-  const compactor: Compactor.Compactor = yield* Compactor.make({
-    ...shared,
-    applier,
-    counts,
-    onCapture: disk.onCapture,
-    footprint: () => disk.footprint()
-  })
-  const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
-  const receiver = yield* SnapshotReceiver.make({ ...shared, counts, makeRoomFor: disk.makeRoomFor })
-  const failedCommands = FailedCommands.make(compactor, () => shared.state().snapshot.last.index)
-  const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
-  if (space !== undefined) loops.push(disk.run)
-  if (checkSnapshot !== undefined) loops.push(SnapshotRepair.run(nodeId, checkSnapshot, compactor))
-  if (pages !== undefined) loops.push(...SnapshotRepair.loopsFor(nodeId, pages, compactor))
-  return { compactor, disk, sender, receiver, failedCommands, loops }
-})
+export const make = Effect.fnUntraced(
+  function*({ applier, now, requests, use, ...shared }: Given): Effect.fn.Return<SnapshotWork, never, Scope.Scope> {
+    const { counts } = requests
+    const { checkSnapshot, identity: { nodeId }, pages, space } = shared.storage
+    const disk: DiskKeeper = new DiskKeeper({
+      id: nodeId,
+      space: space ?? Effect.undefined,
+      use,
+      now,
+      lastApplied: applier.lastApplied,
+      latestBytes: () => shared.state().snapshot.sizeBytes,
+      pages,
+      waitingBytes: () => requests.bytes,
+      trimLog: (tailBytesMax) => trimLog(compactor, shared, tailBytesMax)
+    })
+    const compactor: Compactor.Compactor = yield* Compactor.make({
+      ...shared,
+      applier,
+      counts,
+      onCapture: disk.onCapture,
+      footprint: () => disk.footprint()
+    })
+    const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
+    const receiver = yield* SnapshotReceiver.make({ ...shared, counts, makeRoomFor: disk.makeRoomFor })
+    const failedCommands = FailedCommands.make(compactor, () => shared.state().snapshot.last.index)
+    const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
+    if (space !== undefined) loops.push(disk.run)
+    if (checkSnapshot !== undefined) loops.push(SnapshotRepair.run(nodeId, checkSnapshot, compactor))
+    if (pages !== undefined) loops.push(...SnapshotRepair.loopsFor(nodeId, pages, compactor))
+    return { compactor, disk, sender, receiver, onFailed: failedCommands.failed, loops }
+  }
+)

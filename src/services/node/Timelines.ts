@@ -12,24 +12,18 @@ import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as Stream from "effect/Stream"
 import { members } from "../../domain/Configuration.ts"
-import type { Event, Proposal } from "../../domain/Event.ts"
+import type { ReadBy } from "../../domain/Event.ts"
 import * as Levels from "../../domain/Levels.ts"
 import { isLeader, knownLeader, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import { lostIndicesMax } from "../../domain/Numbering.ts"
-import type * as Step from "../../domain/Step.ts"
 import * as Reply from "../machine/Reply.ts"
 import type { StateMachine } from "../StateMachine.ts"
-import * as EarlierSessions from "./EarlierSessions.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
-import { isSettled } from "./Leadership.ts"
-import type { NodeRequests } from "./NodeRequests.ts"
+import { type OwnEntry, retryMs, type Source } from "./OwnEntries.ts"
 import { type Parts as WaitingParts, StateWaiters } from "./StateWaiters.ts"
 
 /** The longest time that requests wait for members that don't connect, in milliseconds. */
 const waitMsMax = 3000
-
-/** The pause before a leader that could not append the command tries again, in milliseconds. */
-const retryMs = 100
 
 /**
  * The most requests that wait, and the size of their commands. Further ones don't wait, and the
@@ -53,14 +47,13 @@ export interface Parts extends WaitingParts {
   /** Monotonic milliseconds. */
   readonly now: () => number
   readonly clock: Clock.Clock
-  readonly offer: (event: Event) => void
 }
 
 /** Returns a function that tells whether a server takes a read, and does not refuse it. */
-const isReader = (isForFollowers: boolean) => (state: NodeState): boolean =>
+export const isReader = (isForFollowers: boolean) => (state: NodeState): boolean =>
   isLeader(state) || (isForFollowers && knownLeader(state) !== undefined)
 
-export class Timelines {
+export class Timelines implements Source {
   readonly #parts: Parts
   readonly #requests: StateWaiters
   /** Subscriptions, by whether they need the timeline even in an upgraded cluster. */
@@ -71,12 +64,10 @@ export class Timelines {
   readonly #level: number
   /** True once the timeline has begun in the local state, or if it never will. */
   #hasBegun: boolean
-  /** Sessions with a lower id are from an earlier timeline. */
   #firstSession = 0
   #command: Uint8Array | undefined
   /** The term in which this leader has appended the command. */
   #appendedTerm = 0
-  #offeredMs = -Infinity
   /**
    * When requests stop waiting for members. Counts from the first request, because servers may be
    * started long after each other, and clients after the last one.
@@ -99,12 +90,15 @@ export class Timelines {
   /** Returns the id of the present timeline. */
   readonly id = (): string | undefined => this.#parts.machine.timelines?.idIn(this.#parts.clusterId)
 
+  /** Sessions with a lower id are from an earlier timeline. */
+  readonly firstSession = (): number => this.#firstSession
+
   /** Returns the reply to a client that tries to begin a timeline. */
   readonly refusalOf = (command: Uint8Array): Uint8Array | undefined =>
     this.#parts.machine.timelines?.isBeginning(command) === true ? Reply.unreadable : undefined
 
   /** Called after each turn. */
-  observe(state: NodeState): void {
+  observe(): void {
     if (this.#hasBegun) return
     this.#hasBegun = this.id() !== undefined
     if (this.#hasBegun) {
@@ -112,30 +106,34 @@ export class Timelines {
       // If a member is missing, sessions can be opened before the timeline begins. Those of a
       // backup are much older.
       this.#firstSession = Math.max(0, beganAt - lostIndicesMax)
-    } else this.#begin(state)
+    }
     // Subscriptions come first, so that they begin before the writes that have waited.
     this.#subscriptions.any.observe()
     this.#subscriptions.needing.observe()
     this.#requests.observe()
   }
 
-  /** Returns the proposal that begins the timeline, if this leader can append it now. */
-  #proposal(state: NodeState): Proposal | undefined {
-    const { clock, clusterId, id, machine: { timelines } } = this.#parts
-    const isDue = isLeader(state) && state.term !== this.#appendedTerm && Levels.latest(state.levels) >= this.#level
-    if (timelines === undefined || !isDue || mustMove(state)) return undefined
-    const timeMs = Math.max(0, clock.currentTimeMillisUnsafe())
-    this.#command ??= timelines.begin({ id, clusterId, timeMs })
-    // Request 0 has no caller.
-    return { requestId: 0, bytes: this.#command, sequenced: undefined }
+  /** Returns true if this leader can append the command that begins the timeline now. */
+  needsBatch(state: NodeState): boolean {
+    return !this.#hasBegun && state.term !== this.#appendedTerm && Levels.latest(state.levels) >= this.#level
+      && !mustMove(state)
   }
 
-  #begin(state: NodeState): void {
-    const proposal = isSettled(state) ? this.#proposal(state) : undefined
-    const nowMs = this.#parts.now()
-    if (proposal === undefined || nowMs < this.#offeredMs + retryMs) return
-    this.#offeredMs = nowMs
-    this.#parts.offer({ _tag: "Propose", proposals: [proposal] })
+  /** Commands can arrive too early to wait, such as in the turn that made this server a leader. */
+  entriesDue(state: NodeState): ReadonlyArray<OwnEntry> | "TooEarly" {
+    const { clock, clusterId, id, machine: { timelines } } = this.#parts
+    if (this.#hasBegun || timelines === undefined || this.#appendedTerm === state.term) return []
+    if (!this.needsBatch(state)) return this.#mustWait(state) ? "TooEarly" : []
+    this.#command ??= timelines.begin({ id, clusterId, timeMs: Math.max(0, clock.currentTimeMillisUnsafe()) })
+    return [{ bytes: this.#command }]
+  }
+
+  onAppended({ term }: NodeState): void {
+    this.#appendedTerm = term
+  }
+
+  refusesReads(state: NodeState, by: ReadBy): boolean {
+    return !this.#hasBegun && isReader(by === "Leader")(state) && this.#mustWait(state)
   }
 
   /** Returns whether the state comes from an earlier version of the program in this cluster. */
@@ -185,57 +183,13 @@ export class Timelines {
         : Stream.empty
     })
 
-  /** Lets requests wait that this server would take. The others are refused at once, as usual. */
-  readonly holding = (all: NodeRequests): NodeRequests => {
-    const requests = EarlierSessions.refuse(all, {
-      timeline: this.id,
-      firstSession: () => this.#firstSession,
-      state: this.#parts.state
-    })
-    const held = <A, E>(request: () => Effect.Effect<A, E>, isTaken: (state: NodeState) => boolean, bytes = 0) =>
-      this.#hasBegun
-        ? request()
-        : Effect.suspend(() => isTaken(this.#parts.state()) ? Effect.andThen(this.#wait(bytes), request()) : request())
-    return {
-      ...requests,
-      propose: (command) => held(() => requests.propose(command), isLeader, command.length),
-      proposeInSession: (command, sequenced, timeline) =>
-        held(() => requests.proposeInSession(command, sequenced, timeline), isLeader, command.length),
-      proposeAll: (commands, options) =>
-        held(
-          () => requests.proposeAll(commands, options),
-          isLeader,
-          this.#hasBegun ? 0 : commands.reduce((sum, { command }) => sum + command.length, 0)
-        ),
-      openSession: Effect.suspend(() => held(() => requests.openSession, isLeader)),
-      read: (query, options) =>
-        held(() => requests.read(query, options), isReader(options?.consistency === "follower")),
-      readAll: (queries, options) =>
-        held(() => requests.readAll(queries, options), isReader(options?.consistency === "follower"))
-    }
-  }
-
-  /**
-   * Wraps `step` so that the command that begins the timeline comes before all others. Refuses
-   * commands and reads that have arrived too early, such as in the turn that made this server a
-   * leader.
-   */
-  readonly preceding = (step: typeof Step.step): typeof Step.step => (state, event, nowMs) => {
-    if (this.#hasBegun) return step(state, event, nowMs)
-    if (event._tag === "Read" && isReader(event.by === "Leader")(state) && this.#mustWait(state)) {
-      const refusal = { _tag: "NotLeader", leaderId: undefined } as const
-      return { state, commands: [{ _tag: "Refuse", requestIds: event.requestIds, refusal }] }
-    }
-    if (event._tag !== "Propose" || !isLeader(state)) return step(state, event, nowMs)
-    const first = this.#proposal(state)
-    const others = event.proposals.filter(({ bytes }) => bytes !== this.#command)
-    if (first === undefined && others.length > 0 && this.#appendedTerm !== state.term && this.#mustWait(state)) {
-      const requestIds = others.map(({ requestId }) => requestId)
-      return { state, commands: [{ _tag: "Refuse", requestIds, refusal: { _tag: "Overloaded" } }] }
-    }
-    const proposals = first === undefined ? others : [first, ...others]
-    const stepped = step(state, { ...event, proposals }, nowMs)
-    if (first !== undefined && stepped.commands.some(({ _tag }) => _tag === "Accept")) this.#appendedTerm = state.term
-    return stepped
-  }
+  /** Lets a request wait if this server would take it. Others are refused at once, as usual. */
+  readonly held = <A, E>(
+    request: () => Effect.Effect<A, E>,
+    isTaken: (state: NodeState) => boolean,
+    bytes: () => number = () => 0
+  ): Effect.Effect<A, E> =>
+    this.#hasBegun
+      ? request()
+      : Effect.suspend(() => isTaken(this.#parts.state()) ? Effect.andThen(this.#wait(bytes()), request()) : request())
 }

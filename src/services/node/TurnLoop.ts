@@ -33,11 +33,10 @@ import * as Eager from "../Eager.ts"
 import type { Handoffs } from "../Handoffs.ts"
 import type { Stall, Work } from "../status/NodeStatus.ts"
 import * as Timer from "../Timer.ts"
+import type { CommandTraces } from "./CommandTraces.ts"
 import { DelayMonitor } from "./DelayMonitor.ts"
+import type { OwnEntries } from "./OwnEntries.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
-
-/** May be eager (`Eager.ts`). */
-type Interpret = (command: Command) => Effect.Effect<void>
 
 export interface TurnLoop {
   /** Queues an event. Does nothing after `close`. */
@@ -47,11 +46,8 @@ export interface TurnLoop {
   readonly hasProposals: () => boolean
   /** Called when the disk has finished all writes. Takes the proposals that waited for that. */
   readonly onDiskIdle: () => void
-  /**
-   * Runs the loop and its timer. `interpret` executes the commands of a turn in order, before the
-   * next turn.
-   */
-  readonly run: (interpret: Interpret) => Effect.Effect<never>
+  /** Runs the loop and its timer. */
+  readonly run: (options: Options) => Effect.Effect<never>
   readonly close: () => void
 }
 
@@ -79,6 +75,11 @@ class Held {
   /** Requests for sessions, which wait until a new cluster takes entries. */
   readonly openings: Array<Event> = []
 
+  /** The number of proposals that the core has not received yet, here or among the events. */
+  offered = 0
+  /** False once a batch is wanted. It may have only the leader's own entries. */
+  isEmpty = true
+
   #proposals: Array<Proposal> = []
   #bytes = 0
 
@@ -86,15 +87,12 @@ class Held {
     return this.openings.length === 0 || isAwaitingBeginning(state) ? [] : this.openings.splice(0)
   }
 
-  get isEmpty(): boolean {
-    return this.#proposals.length === 0
-  }
-
   get isFull(): boolean {
     return this.#bytes >= heldBytesMax
   }
 
   add(proposals: ReadonlyArray<Proposal>): void {
+    this.isEmpty = false
     for (const proposal of proposals) {
       this.#proposals.push(proposal)
       this.#bytes += proposal.bytes.length
@@ -105,6 +103,8 @@ class Held {
     const taken = this.#proposals
     this.#proposals = []
     this.#bytes = 0
+    this.offered -= taken.length
+    this.isEmpty = true
     return taken
   }
 }
@@ -129,17 +129,18 @@ const gather = (events: ReadonlyArray<Event>, held: Held, state: NodeState) => {
     else if (event._tag === "OpenSession" && isAwaitingBeginning(state)) held.openings.push(event)
     else first.push(event)
   }
-  for (const read of reads) first.push(read)
-  return { first, isDue }
+  return { first, reads, isDue }
 }
 
-interface Options {
-  readonly initial: NodeState
-  readonly handoffs: Handoffs
+export interface Options {
   readonly step: typeof Step.step
+  /** Executes the commands of a turn in order, before the next turn. May be eager (`Eager.ts`). */
+  readonly interpret: (command: Command) => Effect.Effect<void>
   /** Monotonic milliseconds. */
   readonly now: () => number
   readonly requests: PendingRequests
+  readonly ownEntries: OwnEntries
+  readonly traces?: CommandTraces | undefined
   readonly isDiskBusy: () => boolean
   /** Returns the start time of the current write, and Infinity between writes. */
   readonly diskWritingSinceMs: () => number
@@ -237,7 +238,8 @@ const makePacing = ({ isDiskBusy, requests }: Options, held: Held) => {
 
 /** Makes the timer that starts turns, and the record of how late it is. */
 const makeTiming = (
-  { initial, now, requests }: Options,
+  initial: NodeState,
+  { now, requests }: Options,
   heldUntilMs: (state: NodeState) => number,
   onDue: () => void
 ) => {
@@ -260,8 +262,13 @@ const makeEventsOf = (
   delays: DelayMonitor
 ) =>
   function*(events: ReadonlyArray<Event>, nowMs: number, isApplyStalled: boolean): Generator<Event, void> {
-    const { first, isDue } = gather(events, held, state())
+    const { ownEntries, requests } = options
+    const { first, isDue, reads } = gather(events, held, state())
     for (const event of first) yield event
+    for (const read of reads) {
+      if (!ownEntries.refusesReads(state(), read.by)) yield read
+      else requests.refuse(read.requestIds, { _tag: "NotLeader", leaderId: undefined })
+    }
     for (const event of held.takeOpenings(state())) yield event
     // A leader ticks with every heartbeat, so this check runs often enough. It comes before the
     // proposals, so that they are refused at once if leadership ends.
@@ -269,66 +276,70 @@ const makeEventsOf = (
     if (isApplyStalled) yield applyStalled
     if (!held.isEmpty && pacing.mayPropose(state(), nowMs)) {
       pacing.proposed(nowMs)
-      yield { _tag: "Propose", proposals: held.take() }
+      const commands = held.take()
+      const batch = ownEntries.batchOf(state(), commands)
+      if (batch === "TooEarly") requests.refuse(commands.map(({ requestId }) => requestId), { _tag: "Overloaded" })
+      else {
+        yield { _tag: "Propose", proposals: batch.proposals }
+        ownEntries.onProposed(batch, state())
+      }
     }
     // Time comes last: after a pause, what arrived meanwhile may show that nothing is overdue.
     if (isDue) yield ticked
     delays.observe(state(), isDue, nowMs)
   }
 
-export const make = (options: Options): TurnLoop => {
-  const { now, onTurn, requests, step } = options
+export const make = (initial: NodeState, handoffs: Handoffs): TurnLoop => {
   const held = new Held()
-  const logStall = makeStallLog(options.initial)
-  const inbox = options.handoffs.mailbox<Event>()
-  let state = options.initial
-  const pacing = makePacing(options, held)
+  const inbox = handoffs.mailbox<Event>()
+  let state = initial
   let isClosed = false
-  /** The number of proposals that the core has not received yet. */
-  let proposed = 0
   const offer = (event: Event): void => {
-    if (event._tag === "Propose") proposed += event.proposals.length
+    if (event._tag === "Propose") held.offered += event.proposals.length
     inbox.offer(event)
   }
-  const { arm, delays, timer } = makeTiming(options, pacing.heldUntilMs, () => offer(ticked))
-  const eventsOf = makeEventsOf(options, () => state, held, pacing, delays)
 
-  const turn = (events: ReadonlyArray<Event>, interpret: Interpret): Effect.Effect<void> => {
-    const before = state
-    const nowMs = now()
-    const news = delays.eventsFor(state, nowMs)
-    const stall = options.applyStall(nowMs, diskStallMs(state.settings) + delays.graceMs(nowMs))
-    const all = news.length === 0 ? events : [...news, ...events]
-    const taken = Eager.forEach(eventsOf(all, nowMs, stall !== undefined), (event) => {
-      const stepped = step(state, event, nowMs)
-      state = stepped.state
-      if (event._tag === "Propose") proposed -= event.proposals.length
-      const isRepeated = answersTwice(stepped.commands) && !options.isDiskBusy()
-      const commands = isRepeated ? stepped.commands.slice(1) : stepped.commands
-      // Callers have been told that nothing more is taken. That must hold even within a turn.
-      return Eager.forEach(commands.values(), (command) => isClosed ? Effect.never : interpret(command))
-    })
-    return Eager.andThen(taken, () => {
-      if (!isRoutine(before, all, state)) onTurn(state, nowMs)
-      requests.expire(nowMs)
-      arm(state)
-      return stall === undefined ? Effect.void : logStall(stall)
-    })
+  const run = (options: Options): Effect.Effect<never> => {
+    const { interpret, now, onTurn, requests, step, traces } = options
+    const logStall = makeStallLog(initial)
+    const pacing = makePacing(options, held)
+    const { arm, delays, timer } = makeTiming(initial, options, pacing.heldUntilMs, () => offer(ticked))
+    const eventsOf = makeEventsOf(options, () => state, held, pacing, delays)
+
+    const turn = (events: ReadonlyArray<Event>): Effect.Effect<void> => {
+      const before = state
+      const nowMs = now()
+      const news = delays.eventsFor(state, nowMs)
+      const stall = options.applyStall(nowMs, diskStallMs(state.settings) + delays.graceMs(nowMs))
+      const all = news.length === 0 ? events : [...news, ...events]
+      const taken = Eager.forEach(eventsOf(all, nowMs, stall !== undefined), (event) => {
+        const stepped = step(state, event, nowMs)
+        state = stepped.state
+        traces?.onStep(event, stepped, nowMs)
+        const isRepeated = answersTwice(stepped.commands) && !options.isDiskBusy()
+        const commands = isRepeated ? stepped.commands.slice(1) : stepped.commands
+        // Callers have been told that nothing more is taken. That must hold even within a turn.
+        return Eager.forEach(commands.values(), (command) => isClosed ? Effect.never : interpret(command))
+      })
+      return Eager.andThen(taken, () => {
+        if (!isRoutine(before, all, state)) onTurn(state, nowMs)
+        requests.expire(nowMs)
+        arm(state)
+        return stall === undefined ? Effect.void : logStall(stall)
+      })
+    }
+    arm(state)
+    return Effect.raceFirst(inbox.run(turn), timer.run)
   }
 
   return {
     offer,
     state: () => state,
-    hasProposals: () => proposed > 0,
+    hasProposals: () => held.offered > 0,
     onDiskIdle: () => {
       if (!held.isEmpty) offer(ticked)
     },
-    run: (interpret) =>
-      Effect.suspend(() => {
-        arm(state)
-        const turns = inbox.run((events) => turn(events, interpret))
-        return Effect.raceFirst(turns, timer.run)
-      }),
+    run: (options) => Effect.suspend(() => run(options)),
     close: () => {
       isClosed = true
       inbox.close()

@@ -10,6 +10,7 @@ import { type Event, ticked } from "../../../src/domain/Event.ts"
 import type { NodeState } from "../../../src/domain/NodeState.ts"
 import { step } from "../../../src/domain/Step.ts"
 import * as Handoffs from "../../../src/services/Handoffs.ts"
+import { OwnEntries, type Source } from "../../../src/services/node/OwnEntries.ts"
 import { PendingRequests } from "../../../src/services/node/PendingRequests.ts"
 import * as TurnLoop from "../../../src/services/node/TurnLoop.ts"
 import { leading } from "../../domain/Changes.ts"
@@ -21,40 +22,43 @@ const heard = received("n2", { _tag: "RequestVoteResponse", term: 1, voteGranted
  * A loop whose steps only return `commands`. Records the events that the steps get. The test
  * controls the disk and the state.
  */
-const looping = Effect.fnUntraced(function*(commands: ReadonlyArray<Command>, initial = node()) {
-  const seen: Array<Event> = []
-  const given = {
-    isDiskBusy: false,
-    commitIndex: initial.commitIndex,
-    diskWritingSinceMs: Infinity,
-    isApplyStalled: false,
-    hasRoom: true,
-    /** Changes that the steps make to the state. */
-    changes: {} as Partial<NodeState>
+const looping = Effect.fnUntraced(
+  function*(commands: ReadonlyArray<Command>, initial = node(), sources: Array<Source> = []) {
+    const seen: Array<Event> = []
+    const given = {
+      isDiskBusy: false,
+      commitIndex: initial.commitIndex,
+      diskWritingSinceMs: Infinity,
+      isApplyStalled: false,
+      hasRoom: true,
+      /** Changes that the steps make to the state. */
+      changes: {} as Partial<NodeState>
+    }
+    const observed: Array<NodeState> = []
+    const taking: typeof step = (before, event) => {
+      seen.push(event)
+      return { state: { ...before, commitIndex: given.commitIndex, ...given.changes }, commands }
+    }
+    const requests = new PendingRequests({ timeoutMs: 1000, waitingMax: 10, waitingBytesMax: 1000 })
+    const clock = yield* Clock.Clock
+    const turns = TurnLoop.make(initial, yield* Handoffs.make)
+    const options: Omit<TurnLoop.Options, "interpret"> = {
+      ownEntries: new OwnEntries(sources, turns.offer),
+      step: taking,
+      now: () => Number(clock.monotonicTimeNanosUnsafe()) / 1e6,
+      requests,
+      isDiskBusy: () => given.isDiskBusy,
+      diskWritingSinceMs: () => given.diskWritingSinceMs,
+      applyStall: () => given.isApplyStalled ? { work: "Apply" as const, from: 1, to: 2, ms: 600 } : undefined,
+      hasRoom: () => given.hasRoom,
+      onTurn: (state) => void observed.push(state)
+    }
+    const loop = { ...turns, run: (interpret: TurnLoop.Options["interpret"]) => turns.run({ ...options, interpret }) }
+    const proposed = () =>
+      seen.flatMap((event) => event._tag === "Propose" ? [event.proposals.map(({ requestId }) => requestId)] : [])
+    return { given, loop, observed, proposed, requests, seen }
   }
-  const observed: Array<NodeState> = []
-  const taking: typeof step = (before, event) => {
-    seen.push(event)
-    return { state: { ...before, commitIndex: given.commitIndex, ...given.changes }, commands }
-  }
-  const requests = new PendingRequests({ timeoutMs: 1000, waitingMax: 10, waitingBytesMax: 1000 })
-  const clock = yield* Clock.Clock
-  const loop = TurnLoop.make({
-    handoffs: yield* Handoffs.make,
-    initial,
-    step: taking,
-    now: () => Number(clock.monotonicTimeNanosUnsafe()) / 1e6,
-    requests,
-    isDiskBusy: () => given.isDiskBusy,
-    diskWritingSinceMs: () => given.diskWritingSinceMs,
-    applyStall: () => given.isApplyStalled ? { work: "Apply" as const, from: 1, to: 2, ms: 600 } : undefined,
-    hasRoom: () => given.hasRoom,
-    onTurn: (state) => void observed.push(state)
-  })
-  const proposed = () =>
-    seen.flatMap((event) => event._tag === "Propose" ? [event.proposals.map(({ requestId }) => requestId)] : [])
-  return { given, loop, observed, proposed, requests, seen }
-})
+)
 
 const propose = (requestId: number, bytes = 1): Event => ({
   _tag: "Propose",
@@ -72,6 +76,21 @@ describe("proposals", () => {
     yield* Effect.forkChild(looped.loop.run(() => Effect.void), { startImmediately: true })
     return looped
   })
+
+  it.effect("that come too early are refused without reaching the core", () =>
+    Effect.gen(function*() {
+      const leader = { ...leading().state("n1"), deadlineMs: Infinity }
+      const { loop, requests, seen } = yield* looping([], leader, [{
+        entriesDue: () => "TooEarly",
+        refusesReads: () => true
+      }])
+      yield* Effect.forkChild(loop.run(() => Effect.void), { startImmediately: true })
+      loop.offer({ _tag: "Read", requestIds: [99], by: "Round" })
+      const error = yield* Effect.flip(Effect.callback<Uint8Array, { readonly _tag: string }>((resume) => {
+        loop.offer(propose(requests.proposal(0, 1, resume)))
+      }))
+      assert.deepStrictEqual([error._tag, seen, loop.hasProposals()], ["Overloaded", [], false])
+    }))
 
   it.effect("wait while the disk is busy, and then become one batch", () =>
     Effect.gen(function*() {

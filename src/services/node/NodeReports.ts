@@ -1,0 +1,101 @@
+/** Collects the status and the measurements of a node from its parts. */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { NodeState } from "../../domain/NodeState.ts"
+import * as Settings from "../../domain/Settings.ts"
+import type { Measures } from "../Measures.ts"
+import type { StateMachine } from "../StateMachine.ts"
+import type { LeaderlessClock } from "../status/LeaderlessClock.ts"
+import type { LogProgress } from "../status/LogProgress.ts"
+import * as NodeLimits from "../status/NodeLimits.ts"
+import { describeNode, type Status } from "../status/NodeStatus.ts"
+import type { Storage } from "../Storage.ts"
+import type { Transport } from "../Transport.ts"
+import type { Applier } from "./Applier.ts"
+import type { ApplyMonitor } from "./ApplyMonitor.ts"
+import type { Comparisons } from "./Comparisons.ts"
+import type { FeatureLevels } from "./FeatureLevels.ts"
+import type * as NodeOptions from "./NodeOptions.ts"
+import type { PendingRequests } from "./PendingRequests.ts"
+import * as ReadRequests from "./ReadRequests.ts"
+import type { SnapshotWork } from "./SnapshotWork.ts"
+import type { Subscriptions } from "./Subscriptions.ts"
+
+interface Parts {
+  readonly options: NodeOptions.Checked
+  readonly storage: Storage["Service"]
+  readonly transport: Transport["Service"]
+  readonly machine: StateMachine["Service"]
+  readonly applier: Applier
+  readonly watch: ApplyMonitor
+  readonly comparisons: Comparisons
+  readonly levels: FeatureLevels
+  readonly requests: PendingRequests
+  readonly snapshots: SnapshotWork
+  readonly subscriptions: Subscriptions
+  readonly leaderless: LeaderlessClock
+  readonly progress: LogProgress
+  readonly state: () => NodeState
+  readonly isStopped: () => boolean
+  readonly now: () => number
+}
+
+export interface Reports {
+  readonly measures: Effect.Effect<Measures>
+  readonly status: Effect.Effect<Status>
+}
+
+export const make = ({
+  applier,
+  comparisons,
+  isStopped,
+  leaderless,
+  levels,
+  machine,
+  now,
+  options,
+  progress,
+  requests,
+  snapshots: { disk, receiver, sender },
+  state,
+  storage: { hasRoom, identity: { clusterId }, writes },
+  subscriptions,
+  transport,
+  watch
+}: Parts): Reports => ({
+  measures: Effect.sync(() => ({
+    counts: requests.counts,
+    waiting: { requests: requests.size, bytes: requests.bytes },
+    sessions: applier.sessions().size,
+    hashingSeconds: comparisons.hashingSeconds,
+    subscriptions: subscriptions.counts,
+    leaderContactAgeMs: ReadRequests.contactAgeMs(state(), now()),
+    writes,
+    traffic: transport.traffic?.() ?? []
+  })),
+  status: Effect.zipWith(transport.contacts, Clock.currentTimeMillis, (peers, timeMs): Status => {
+    const status = {
+      ...describeNode(state(), clusterId, now()),
+      leaderless: leaderless.gap(),
+      ...progress.report(state()),
+      disk: hasRoom() && !disk.isFull ? "ok" as const : "full" as const,
+      ...(hasRoom() && disk.isFull && { hasDiskReserve: true as const }),
+      ...disk.sharing(),
+      stalled: watch.stall(now(), Settings.diskStallMs(state().settings)),
+      ...requests.counts.reported,
+      sending: sender.sending(),
+      receiving: receiver.receiving(),
+      peers,
+      supportedLevels: levels.announced,
+      ...levels.reportTitan(state()),
+      timeMs,
+      isStopped: isStopped(),
+      timeline: machine.timelines?.idIn(clusterId),
+      machines: machine.machines?.statuses?.(),
+      comparison: comparisons.status,
+      limits: NodeLimits.of(state(), options, { requests, applier, subscriptions, machine })
+    }
+    // A stopped server leads nobody, whatever its last role was.
+    return isStopped() ? { ...status, role: "Follower", leaderId: undefined, followers: [] } : status
+  })
+})
