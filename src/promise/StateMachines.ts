@@ -6,10 +6,11 @@ import * as Stream from "effect/Stream"
 import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
 import * as Arguments from "../layers/kv/Arguments.ts"
 import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
-import { untilAnswered } from "../services/machine/TypedSubscriptions.ts"
 import * as PlainMachine from "../services/named-machines/PlainMachine.ts"
 import { type ProposeError, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import { SettingsError } from "../services/RaftErrors.ts"
+import { untilAnswered, waitWarning } from "../services/retries/Retry.ts"
+import { StartBarrier } from "../services/retries/StartBarrier.ts"
 import type { Emitted, EventOptions, Positioned, ReadOptions } from "../services/StateMachine.ts"
 import { forCaller } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises, streamWithOnlySignal } from "./Runner.ts"
@@ -42,39 +43,24 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
   readonly events: (options?: EventOptions & Abortable) => AsyncIterableIterator<Emitted<PlainMachine.Event<M>>>
 }
 
-/** The position after which a subscription begins, once the cluster has told it. */
-interface Start {
-  after?: number
-}
-
 /** Lets commands wait until earlier subscriptions have a position, so that these miss no event. */
 const withStarts = <M extends PlainMachine.PlainMachine>(
   machine: ReturnType<typeof PlainMachine.on<M, ProposeError, ReadError>>,
-  unfixed: Set<Start>
+  starts: StartBarrier
 ) => {
-  const fix = Effect.suspend(() => {
-    const earlier = [...unfixed]
-    const fixAt = (after: number): void => {
-      for (const start of earlier) if (unfixed.delete(start)) start.after = after
-    }
-    // A subscription that the servers can't serve must not keep commands from working.
-    const giveUp = Effect.sync(() => earlier.forEach((start) => unfixed.delete(start)))
-    return earlier.length === 0
-      ? Effect.void
-      : Effect.catchTag(Effect.map(machine.position, fixAt), "Malformed", () => giveUp)
-  })
+  // A subscription that the servers can't serve must not keep commands from working.
+  const present = Effect.catchTag(machine.position, "Malformed", () => Effect.undefined)
   return {
     ...machine,
-    propose: (command: PlainMachine.Command<M>) =>
-      unfixed.size === 0 ? machine.propose(command) : Effect.andThen(fix, machine.propose(command)),
+    propose: starts.holding(present, machine.propose),
     startEvents: (options: EventOptions = {}) => {
       if (typeof options !== "object" || options === null || options.after !== undefined) {
         return Effect.succeed(machine.events(options))
       }
-      const start: Start = {}
-      unfixed.add(start)
-      const events = Stream.unwrap(Effect.map(untilAnswered(fix), () => machine.events({ ...options, ...start })))
-      return Effect.as(Effect.ignore(fix), events)
+      return Effect.map(starts.begin(present), (start) => {
+        const position = untilAnswered(start, waitWarning("a subscription"))
+        return Stream.unwrap(Effect.map(position, (after) => machine.events({ ...options, after })))
+      })
     }
   }
 }
@@ -84,17 +70,17 @@ export const make = (
   { followStarted, iterate, run }: Pick<Promises, "followStarted" | "iterate" | "run">,
   runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>
 ) => {
-  const starts = new Map<string, Set<Start>>()
+  const barriers = new Map<string, StartBarrier>()
   return <M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(name: string): MachineClient<M> => {
     if (!isNodeId(name)) {
       throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
     }
-    const unfixed = starts.get(name) ?? new Set()
-    starts.set(name, unfixed)
+    const starts = barriers.get(name) ?? new StartBarrier()
+    barriers.set(name, starts)
     const machine = Effect.map(
       Effect.promise(() => runtime.context()),
       (context) =>
-        withStarts<M>(PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name), unfixed)
+        withStarts<M>(PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name), starts)
     )
     return {
       propose: (command, options) =>

@@ -1,22 +1,33 @@
-/** Pauses before work that should always go on is started again. */
+/** Growing pauses between attempts. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 
+export interface Growth {
+  readonly firstMs: number
+  readonly longestMs: number
+  /** The default is 2. */
+  readonly factor?: number
+}
+
+/** Returns the pause that follows so many `earlier` pauses. */
+export const pauseMs = ({ factor = 2, firstMs, longestMs }: Growth, earlier: number): number =>
+  // The power can reach infinity, whose product with 0 is NaN.
+  firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** earlier)
+
 /**
- * Returns a schedule for `Effect.retry` around work that may run for months. The pause doubles from
+ * Returns a schedule for `Effect.retry` around work that may run for months. The pause grows from
  * `firstMs` to `longestMs` while failures follow each other. Once the work has lasted for
  * `longestMs`, the next pause is short again.
  */
-export const growing = (
-  { firstMs, longestMs }: { readonly firstMs: number; readonly longestMs: number }
-): Schedule.Schedule<number> =>
+export const growing = (growth: Growth): Schedule.Schedule<number> =>
   Schedule.fromStepWithMetadata(Effect.sync(() => {
-    let pauseMs = 0
+    let earlier = 0
+    let lastMs = 0
     return ({ elapsedSincePrevious }: Schedule.InputMetadata<unknown>) => {
-      const lastedMs = elapsedSincePrevious - pauseMs
-      pauseMs = pauseMs === 0 || lastedMs >= longestMs ? firstMs : Math.min(2 * pauseMs, longestMs)
-      return Effect.succeed<[number, Duration.Duration]>([pauseMs, Duration.millis(pauseMs)])
+      if (elapsedSincePrevious - lastMs >= growth.longestMs) earlier = 0
+      lastMs = pauseMs(growth, earlier++)
+      return Effect.succeed<[number, Duration.Duration]>([lastMs, Duration.millis(lastMs)])
     }
   }))
 

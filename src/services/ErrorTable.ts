@@ -1,6 +1,6 @@
 /**
  * Describes how each error of Titan reaches users: over HTTP, from the command line, and on the
- * etcd port. Clients load this file, so it imports nothing.
+ * etcd port. It also marks the transient errors. Clients load this file, so it imports nothing.
  *
  * To add an error, add its row, explain it on its page, and run `npm run docs:settings`.
  */
@@ -14,6 +14,8 @@ export interface Row {
   readonly exitCode?: 2 | 3 | 4
   /** The name of etcd's error in `etcd/Errors.ts`. Without one, the error keeps its own text. */
   readonly etcd?: string
+  /** Set if the error passes by itself, so that work without a deadline asks again. */
+  readonly transient?: true
   /** The page that explains the error, relative to `docs/reference`. */
   readonly page: string
 }
@@ -29,16 +31,16 @@ export const rows = {
   RevisionMismatch: { status: 409, exitCode: 3, page: requests },
   PreconditionFailed: { status: 412, page: requests },
   KeyNotFound: { status: 404, exitCode: 3, etcd: "keyNotFound", page: requests },
-  NotLeader: { status: 307, etcd: "leaderChanged", page: requests },
-  NoLeader: { status: 503, exitCode: 4, etcd: "noLeader", page: requests },
-  OutcomeUnknown: { status: 504, etcd: "timedOut", page: requests },
-  SessionExpired: { status: 410, etcd: "timedOut", page: requests },
-  Overloaded: { status: 503, exitCode: 4, etcd: "tooManyRequests", page: requests },
+  NotLeader: { status: 307, etcd: "leaderChanged", transient: true, page: requests },
+  NoLeader: { status: 503, exitCode: 4, etcd: "noLeader", transient: true, page: requests },
+  OutcomeUnknown: { status: 504, etcd: "timedOut", transient: true, page: requests },
+  SessionExpired: { status: 410, etcd: "timedOut", transient: true, page: requests },
+  Overloaded: { status: 503, exitCode: 4, etcd: "tooManyRequests", transient: true, page: requests },
   DiskFull: { status: 507, exitCode: 4, etcd: "noSpace", page: requests },
   TooLarge: { status: 413, etcd: "requestTooLarge", page: requests },
-  ReadUnconfirmed: { status: 503, etcd: "leaderChanged", page: requests },
+  ReadUnconfirmed: { status: 503, etcd: "leaderChanged", transient: true, page: requests },
   Behind: { status: 503, etcd: "timedOut", page: requests },
-  DeadlineExceeded: { status: 503, exitCode: 4, etcd: "timedOut", page: requests },
+  DeadlineExceeded: { status: 503, exitCode: 4, etcd: "timedOut", transient: true, page: requests },
   Stopped: { status: 503, etcd: "stopped", page: requests },
   TooManyConnections: { status: 503, page: requests },
   Closed: { status: 503, statusIf: { unknown: 504 }, etcd: "stopped", page: requests },
@@ -83,6 +85,8 @@ export type Tag = keyof typeof rows
 
 /** Returns the row of a tag. Faults of a program or of its settings have none. */
 export const rowOf = (tag: string): Row | undefined => Object.hasOwn(rows, tag) ? rows[tag as Tag] : undefined
+
+export const isTransient = ({ _tag }: { readonly _tag: string }): boolean => rowOf(_tag)?.transient === true
 
 /** Returns the HTTP status of an error, or 500 if it has no row. */
 export const statusOf = (

@@ -1,8 +1,8 @@
 /** Notices that the servers refuse a program that would otherwise try again forever. */
 import * as Effect from "effect/Effect"
-import { untilAnswered } from "../../layers/coordination/TransientFailures.ts"
 import * as Txn from "../../layers/kv/client/Txn.ts"
 import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
+import { untilAnswered } from "../../services/retries/Retry.ts"
 
 /**
  * Fails if this program may not write a key, and never succeeds. A job that has begun tries again

@@ -1,12 +1,13 @@
 /** Work on the archive that may fail. A failure is reported, and never stops a server. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Backoff from "../../services/Backoff.ts"
 import { uploadEveryMs } from "./Limits.ts"
 
 export class Job {
   readonly #name: string
   readonly #now: () => number
-  readonly #retryMsMax: number
+  readonly #pauses: Backoff.Growth
   #isRunning = false
   #retryMs = -Infinity
   /** The number of failures since the last success. */
@@ -17,7 +18,7 @@ export class Job {
   constructor(name: string, now: () => number, retryMsMax: number) {
     this.#name = name
     this.#now = now
-    this.#retryMsMax = retryMsMax
+    this.#pauses = { firstMs: uploadEveryMs, longestMs: retryMsMax }
   }
 
   /** True unless the job is running, or pauses after a failure. */
@@ -46,7 +47,7 @@ export class Job {
   }
 
   #fail(cause: Cause.Cause<unknown>): Effect.Effect<void> {
-    this.#retryMs = this.#now() + Math.min(this.#retryMsMax, uploadEveryMs * 2 ** this.failures++)
+    this.#retryMs = this.#now() + Backoff.pauseMs(this.#pauses, this.failures++)
     const reason = Cause.prettyErrors(cause).map(({ message, name }) => message || name).join("; ")
     this.problem = `could not ${this.#name}: ${reason}`
     // An archive that is away for a day would otherwise fill the server's log.

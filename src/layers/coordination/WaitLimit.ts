@@ -3,16 +3,13 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import { NoLeader } from "../../services/RaftClient.ts"
-import { isPassing, retrying } from "./TransientFailures.ts"
+import { isPassing, retrying, waitWarning, type Warn } from "../../services/retries/Retry.ts"
 
 /**
  * The time for which a request can outlast the wait, to find out how the wait has ended. The caller
  * may also wait `releaseMsMax` for the end of its lease.
  */
 const answerMs = 1000
-
-/** The time between two warnings about a cluster that does not answer. */
-const warnMs = 60_000
 
 interface Failure {
   readonly _tag: string
@@ -23,7 +20,7 @@ export class Patience {
   readonly #name: string
   readonly #clock: Clock.Clock
   readonly #waitMs: number
-  #warnedMs = -Infinity
+  #warn: Warn | undefined
   readonly beganMs: number
 
   /** `name` is what the caller waits for. Without a limit, `waitMs` is `Infinity`. */
@@ -78,10 +75,7 @@ export class Patience {
 
   /** Tells from time to time why the caller still waits. */
   warn(error: Failure): Effect.Effect<void> {
-    return Effect.suspend(() => {
-      if (this.nowMs - this.#warnedMs < warnMs) return Effect.void
-      this.#warnedMs = this.nowMs
-      return Effect.logWarning(`${JSON.stringify(this.#name)} waits until the cluster answers: ${error.message}`)
-    })
+    this.#warn ??= waitWarning(JSON.stringify(this.#name))
+    return this.#warn(error)
   }
 }

@@ -5,12 +5,13 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { untilAnswered } from "../../services/retries/Retry.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type { KeyRange, Lease, Service } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import type { Request } from "./LockOptions.ts"
 import type { SharedLease } from "./SharedLeases.ts"
-import { type RequestError, untilAnswered } from "./TransientFailures.ts"
+import type { RequestError } from "./TransientFailures.ts"
 
 /** The queue before a place, as it was at `revision`. */
 export interface View {

@@ -3,7 +3,8 @@
  * job again. So the same transaction can be sent until it is answered, and takes effect once.
  */
 import * as Effect from "effect/Effect"
-import { type RequestError, untilAnswered } from "../coordination/TransientFailures.ts"
+import { untilAnswered } from "../../services/retries/Retry.ts"
+import type { RequestError } from "../coordination/TransientFailures.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type { Lease, Service } from "../kv/KeyValueClient.ts"
 import * as Decision from "./CronDecision.ts"

@@ -10,6 +10,7 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Path from "node:path"
+import * as Backoff from "../../services/Backoff.ts"
 import * as Backup from "../../services/Backup.ts"
 import { bootMs } from "../../services/BootClock.ts"
 import * as Durations from "../../services/Durations.ts"
@@ -62,9 +63,8 @@ export const parse = (values: Complete, name: Name): Effect.Effect<Options | und
     : refuse(`${name("backupEvery")} ${backupEvery}: expected a duration of at least 1s, such as 15min, 6h or 1d`)
 }
 
-/** The pause after the first failure. It doubles, because each attempt may take a snapshot. */
-const retryMsMin = 10_000
-const retryMsMax = 600_000
+/** The pauses after failures grow, because each attempt may take a snapshot. */
+const pauses: Backoff.Growth = { firstMs: 10_000, longestMs: 600_000 }
 
 type Node = Pick<RaftNode["Service"], "read" | "takeSnapshot" | "openSnapshot">
 
@@ -110,7 +110,7 @@ export const run = Effect.fnUntraced(function*(
     failures = 0
   })
   const report = (cause: Cause.Cause<unknown>) => {
-    const pauseMs = Math.min(everyMs, retryMsMax, retryMsMin * 2 ** failures++)
+    const pauseMs = Math.min(everyMs, Backoff.pauseMs(pauses, failures++))
     // A backup that is saved stays valid if old ones can't be deleted.
     dueMs = Math.max(dueMs, bootMs(clock) + pauseMs)
     problem = Cause.prettyErrors(cause).map(({ message, name }) => message || name).join("; ")

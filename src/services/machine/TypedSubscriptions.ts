@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import * as Formatter from "effect/Formatter"
 import * as Option from "effect/Option"
-import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { ownMachinesLevel } from "../../domain/Levels.ts"
@@ -10,6 +9,8 @@ import * as Backoff from "../Backoff.ts"
 import { Compacted } from "../Compacted.ts"
 import * as KnownOptions from "../KnownOptions.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
+import { follow } from "../retries/Follow.ts"
+import { untilAnswered, waitWarning } from "../retries/Retry.ts"
 import * as Reply from "./Reply.ts"
 import { areSame } from "./SchemaNotes.ts"
 import { type Message, messages, positionQuery, positions, type Request, requests } from "./SubscriptionMessages.ts"
@@ -83,18 +84,6 @@ export interface Parts<Q, A, E, ReadError> {
 /** These take about five seconds, in which a new cluster raises its level. */
 const levelRetries = 7
 
-const passing: ReadonlySet<unknown> = new Set([
-  "NoLeader",
-  "NotLeader",
-  "DeadlineExceeded",
-  "Overloaded",
-  "ReadUnconfirmed"
-])
-
-/** Repeats a read without a deadline, because a program can start before its cluster. */
-export const untilAnswered = <A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Effect.retry(read, { while: (error) => passing.has(Object(error)._tag), schedule: Backoff.reconnecting })
-
 const unsupported = (message: string): Stream.Stream<never, SubscriptionFailed> =>
   Stream.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
 
@@ -138,30 +127,24 @@ const positionOf = <X>({ read }: Connection<X>): Effect.Effect<LogIndex, X | Rep
     Effect.filterOrFail((index) => index > 0, tooNew)
   )
 
-const ended = (): SubscriptionFailed =>
-  new SubscriptionFailed({ reason: "Interrupted", message: "the server has ended" })
-
 /**
  * Subscribes again after each interruption. `request` gets the present position each time, because
  * the next server may be behind, and the cluster may have been restored.
  */
-const follow = <X, E>(
+const messagesOf = <X, E>(
   connection: Connection<X>,
   request: (present: LogIndex) => Effect.Effect<Request, E>,
   hasDeadline = false
-): Stream.Stream<Message, Failure | X | E> =>
-  (hasDeadline ? positionOf(connection) : untilAnswered(positionOf(connection))).pipe(
-    Effect.flatMap(request),
-    Effect.map((asked) =>
-      connection.subscribe(requests.encode(asked)) ?? unsupported("this client has no subscriptions")
-    ),
-    Stream.unwrap,
-    Stream.concat(Stream.failSync(ended)),
-    Stream.retry(($) =>
-      $(Backoff.reconnecting).pipe(Schedule.while(({ input }) => input instanceof SubscriptionFailed && input.canRetry))
-    ),
-    Stream.map(messages.decode)
-  )
+): Stream.Stream<Message, Failure | X | E> => {
+  const position = positionOf(connection)
+  const present = hasDeadline ? position : untilAnswered(position, waitWarning("a subscription"))
+  const subscribe = (asked: Request): Stream.Stream<Uint8Array, SubscriptionFailed | X> =>
+    connection.subscribe(requests.encode(asked)) ?? unsupported("this client has no subscriptions")
+  return follow({
+    connect: () => Stream.unwrap(Effect.map(Effect.flatMap(present, request), subscribe)),
+    read: (received) => Stream.map(received, messages.decode)
+  })
+}
 
 const answers = <Q, A, E, X>(
   parts: Parts<Q, A, E, X>,
@@ -172,7 +155,7 @@ const answers = <Q, A, E, X>(
   if (query instanceof Reply.Malformed) return Stream.fail(query)
   let last: Uint8Array | undefined
   const request = (from: LogIndex): Effect.Effect<Request> => Effect.succeed({ _tag: "Watch", query, from, isExact })
-  return Stream.flatMap(follow(parts, request, isExact), (message) => {
+  return Stream.flatMap(messagesOf(parts, request, isExact), (message) => {
     if (message._tag !== "Answer") return Stream.empty
     const { index: position, reply } = message
     if (last !== undefined && areSame(last, reply)) return Stream.empty
@@ -202,12 +185,15 @@ const eventsOf = <Q, A, E, X>(
       ? Effect.fail(new AheadOfCluster({ revision: present }))
       : Effect.succeed({ _tag: "Events", after })
   }
-  return Stream.flatMap(follow(parts, request), (message): Stream.Stream<Emitted<E>, Reply.Malformed | Compacted> => {
-    if (message._tag === "Compacted") return Stream.fail(new Compacted({ revision: message.index }))
-    if (message._tag !== "Events") return Stream.empty
-    after = message.all.at(-1)?.index ?? after
-    return Stream.mapEffect(Stream.fromArray(message.all), decoded)
-  })
+  return Stream.flatMap(
+    messagesOf(parts, request),
+    (message): Stream.Stream<Emitted<E>, Reply.Malformed | Compacted> => {
+      if (message._tag === "Compacted") return Stream.fail(new Compacted({ revision: message.index }))
+      if (message._tag !== "Events") return Stream.empty
+      after = message.all.at(-1)?.index ?? after
+      return Stream.mapEffect(Stream.fromArray(message.all), decoded)
+    }
+  )
 }
 
 export const make = <Q, A, E, ReadError>(parts: Parts<Q, A, E, ReadError>): Subscriptions<Q, A, E, ReadError> => ({

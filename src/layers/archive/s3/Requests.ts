@@ -7,6 +7,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { IncomingHttpHeaders } from "node:http"
+import * as Backoff from "../../../services/Backoff.ts"
 import * as Bucket from "./Bucket.ts"
 import * as Exchange from "./Exchange.ts"
 import * as Failure from "./Failure.ts"
@@ -39,8 +40,7 @@ export const attemptsMax = 5
 /** The pauses between these attempts add up to between two and five minutes. */
 const patientAttemptsMax = 24
 
-const firstPauseMs = 250
-const pauseMsMax = 15_000
+const pauses: Backoff.Growth = { firstMs: 250, longestMs: 15_000 }
 
 /** A page of a list has at most 1000 keys of 1 KiB, which escapes can make six times as long. */
 const answerBytesMax = 8 << 20
@@ -52,7 +52,7 @@ export const backOff = (
   isPatient = false
 ): Effect.Effect<void, Failure.Failure> => {
   if (!failure.isTransient || attempts >= (isPatient ? patientAttemptsMax : attemptsMax)) return Effect.fail(failure)
-  const pauseMs = Math.min(pauseMsMax, firstPauseMs * 2 ** (attempts - 1))
+  const pauseMs = Backoff.pauseMs(pauses, attempts - 1)
   return Effect.flatMap(Random.next, (share) => Effect.sleep(pauseMs * (1 + share) / 2))
 }
 

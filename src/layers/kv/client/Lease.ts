@@ -13,6 +13,7 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type * as Durations from "../../../services/Durations.ts"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
+import { isTransient } from "../../../services/ErrorTable.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
@@ -26,7 +27,6 @@ import { briefly, type Client } from "./ShutdownDeadline.ts"
 import { refuseIf, type StoreAccess } from "./StoreAccess.ts"
 import * as Arguments from "./StoreArguments.ts"
 import { LeaseNotFound, type StoreError } from "./StoreErrors.ts"
-import { passing } from "./TransientErrors.ts"
 
 /**
  * The lease has ended, or this client could not renew it in time. Its keys are deleted, or will be
@@ -233,7 +233,7 @@ type Granted = Extract<StoreResult, { readonly _tag: "Granted" }>
  */
 const revoke = (store: StoreAccess, { grantRevision, lease }: Granted) =>
   Effect.retry(store.write({ _tag: "RevokeLease", lease, grantRevision }, ["Revoked"]), {
-    while: ({ _tag }) => passing.has(_tag),
+    while: isTransient,
     schedule: Schedule.spaced("1 second")
   })
 

@@ -4,11 +4,11 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Pull from "effect/Pull"
-import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import * as Backoff from "../../../services/Backoff.ts"
 import * as RaftClient from "../../../services/RaftClient.ts"
-import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import { follow, isInterruption } from "../../../services/retries/Follow.ts"
+import { waitWarning } from "../../../services/retries/Retry.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as Keepable from "../../../support/Keepable.ts"
 import { store } from "../v1/Protocol.ts"
@@ -254,11 +254,6 @@ const unpacked =
       return Effect.succeed(Effect.suspend(next))
     })
 
-const canRetry = (error: WatchError): boolean => error._tag === "SubscriptionFailed" && error.canRetry
-
-/** The number of failures for each warning. */
-const failuresPerWarning = 10
-
 /**
  * Decides whether a watch that has not started waits. It does while the cluster answers nothing
  * else, because a program can start before its cluster. A cluster that answers, but serves no
@@ -266,7 +261,7 @@ const failuresPerWarning = 10
  */
 class Start {
   readonly isAnswering: Effect.Effect<boolean>
-  #failures = 0
+  readonly #warn = waitWarning("a watch")
   #hasAnswered = false
   canWait = true
 
@@ -283,20 +278,16 @@ class Start {
     })
   }
 
-  failed({ message }: { readonly message: string }): Effect.Effect<void> {
+  failed(error: WatchError): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
       // The cluster can have started after the watch failed, so one more attempt follows.
       this.canWait = !this.#hasAnswered
       if (!this.canWait) return
       this.#hasAnswered = yield* this.isAnswering
-      if (!this.#hasAnswered && this.#failures++ % failuresPerWarning === 0) {
-        yield* Effect.logWarning(`a watch waits until the cluster answers: ${message}`)
-      }
+      if (!this.#hasAnswered) yield* this.#warn(error)
     })
   }
 }
-
-export const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
 
 /** Servers of earlier versions refuse `valuesOf`, so they are asked again for all values. */
 const subscribe = (
@@ -332,19 +323,17 @@ export const revisions = (
       ...(valuesOf === undefined ? {} : { valuesOf: valuesOf.map(encodeKey) })
     })
     const start = new Start(client)
-    return Stream.suspend(() => subscribe(client, cursor.connect(), atLeader)).pipe(
-      Stream.concat(Stream.fail(serverEnded)),
-      unpacked((message) => {
-        start.accepted()
-        return WatchFrames.decode(message).map((event) => cursor.accept(event)).filter((item) => item !== undefined)
-      }),
-      Stream.tapError((error) => cursor.hasStarted || !canRetry(error) ? Effect.void : start.failed(error)),
-      Stream.retry(($) =>
-        $(Backoff.reconnecting).pipe(
-          Schedule.while(({ input }) => canRetry(input) && (cursor.hasStarted || start.canWait))
-        )
-      )
-    )
+    const items = unpacked((message) => {
+      start.accepted()
+      return WatchFrames.decode(message).map((event) => cursor.accept(event)).filter((item) => item !== undefined)
+    })
+    const onError = (error: WatchError): Effect.Effect<void> =>
+      cursor.hasStarted || !isInterruption(error) ? Effect.void : start.failed(error)
+    return follow({
+      connect: () => subscribe(client, cursor.connect(), atLeader),
+      read: (messages) => Stream.tapError(items(messages), onError),
+      canResume: () => cursor.hasStarted || start.canWait
+    })
   })
 
 /** Returns the changes of `keys` one by one. */

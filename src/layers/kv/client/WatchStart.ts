@@ -2,68 +2,31 @@
  * Fixes the first revision of a watch before the watch has reached a server, so that a program can
  * call `watch`, write, and then iterate.
  */
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
 import { bound } from "../../../services/BoundService.ts"
 import type { NoLeader, RaftClient } from "../../../services/RaftClient.ts"
+import { patienceMs, type Position, StartBarrier } from "../../../services/retries/StartBarrier.ts"
 import type { Service } from "./Service.ts"
 import type { WatchOptions } from "./Watch.ts"
 
 type Client = RaftClient["Service"]
 
-/** The first revision of a watch, or `undefined` if the cluster refuses to tell it. */
-type Start = Deferred.Deferred<number | undefined>
-
 /** A member of the store, so that a decorator's spread copies it. */
-const unfixed = Symbol("titan/kv/unfixedStarts")
+const barrier = Symbol("titan/kv/startBarrier")
 
-/** The starts of stores that lack this member. Their writes don't wait. */
-const ofOtherStores = new WeakMap<Service, Set<Start>>()
-
-/** Returns the starts that are not fixed yet. */
-const unfixedOf = (store: Service): Set<Start> => {
-  const open: Set<Start> = Reflect.get(store, unfixed) ?? ofOtherStores.get(store) ?? new Set()
-  if (!(unfixed in store)) ofOtherStores.set(store, open)
-  return open
-}
-
-/** The time after which a caller that waits for a start sends a request of its own. */
-const patienceMs = 250
-
-/** Fixes the starts of all earlier watches. They stay open if no leader answers. */
-const fix = (store: Service): Effect.Effect<void, NoLeader> =>
-  Effect.suspend(() => {
-    const open = unfixedOf(store)
-    const earlier = [...open]
-    const next = Effect.matchEffect(store.describe, {
-      onSuccess: ({ revision }) => Effect.succeed(revision + 1),
-      onFailure: (error) => error._tag === "NoLeader" ? Effect.fail(error) : Effect.undefined
-    })
-    return Effect.map(next, (revision) => {
-      for (const start of earlier) open.delete(start)
-      for (const start of earlier) Deferred.doneUnsafe(start, Exit.succeed(revision))
-    })
+const nextRevision = (store: Service): Effect.Effect<Position, NoLeader> =>
+  Effect.matchEffect(store.describe, {
+    onSuccess: ({ revision }) => Effect.succeed(revision + 1),
+    onFailure: (error) => error._tag === "NoLeader" ? Effect.fail(error) : Effect.undefined
   })
-
-const fixLater = (store: Service): Effect.Effect<void, NoLeader> => Effect.delay(fix(store), patienceMs)
-
-/** Waits until `starts` are fixed. Without a leader, it fails at the deadline of the client. */
-const untilFixed = (store: Service, starts: ReadonlyArray<Start>): Effect.Effect<void, NoLeader> =>
-  Effect.raceFirst(Effect.forEach(starts, Deferred.await, { discard: true }), fixLater(store))
 
 /** Makes a store whose writes wait for earlier calls of {@link begin}. */
 export const orderingWrites = (client: Client, make: (client: Client) => Service): Service => {
-  const open = new Set<Start>()
-  const propose: Client["propose"] = (command) =>
-    Effect.suspend(() =>
-      open.size === 0
-        ? client.propose(command)
-        : Effect.andThen(untilFixed(store, [...open]), () => client.propose(command))
-    )
-  const store = make({ ...bound(client), propose })
-  return Object.assign(store, { [unfixed]: open })
+  const starts = new StartBarrier()
+  const present = Effect.suspend(() => nextRevision(store))
+  const store: Service = make({ ...bound(client), propose: starts.holding(present, client.propose, client) })
+  return Object.assign(store, { [barrier]: starts })
 }
 
 /**
@@ -72,10 +35,9 @@ export const orderingWrites = (client: Client, make: (client: Client) => Service
  */
 export const begin = (store: Service): Effect.Effect<Effect.Effect<number | undefined>> =>
   Effect.suspend(() => {
-    const start: Start = Deferred.makeUnsafe()
-    unfixedOf(store).add(start)
-    const fixed = Effect.andThen(Effect.eventually(untilFixed(store, [start])), Deferred.await(start))
-    return Effect.as(Effect.ignore(fix(store)), fixed)
+    // A store that a program has built itself has no barrier, so its writes don't wait.
+    const starts: StartBarrier = Reflect.get(store, barrier) ?? new StartBarrier()
+    return Effect.map(starts.begin(nextRevision(store)), Effect.eventually)
   })
 
 /** Opens a stream once its start is known. Invalid arguments fail even while that takes long. */

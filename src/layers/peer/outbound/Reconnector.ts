@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
+import * as Backoff from "../../../services/Backoff.ts"
 import type * as Outbox from "../messages/Outbox.ts"
 import type { TransportState } from "../TransportState.ts"
 import { attempt } from "./ConnectionAttempt.ts"
@@ -12,7 +13,7 @@ import { attempt } from "./ConnectionAttempt.ts"
 export const keepConnected = Effect.fnUntraced(function*(state: TransportState, outbox: Outbox.Outbox) {
   const { addresses } = state
   const { peer } = outbox
-  let delayMs = state.limits.retryMsMin
+  let pauses = 0
   /** Addresses that have failed since the last wait. */
   const tried = new Set<string>()
   for (;;) {
@@ -20,7 +21,7 @@ export const keepConnected = Effect.fnUntraced(function*(state: TransportState, 
     const url = urls.find((one) => !tried.has(one))
     if (url === undefined) return
     const { refusedRetryMs, retryMsMax, retryMsMin } = state.limits
-    if (urls[0] !== outbox.first) delayMs = retryMsMin
+    if (urls[0] !== outbox.first) pauses = 0
     outbox.first = urls[0]
     outbox.url = url
     outbox.moved.closeUnsafe()
@@ -32,9 +33,9 @@ export const keepConnected = Effect.fnUntraced(function*(state: TransportState, 
     if (!isOver) continue
     if (!wasConnected && !addresses.unreachable(peer)) return
     tried.clear()
-    if (isSteady) delayMs = retryMsMin
+    if (isSteady) pauses = 0
+    const delayMs = Backoff.pauseMs({ firstMs: retryMsMin, longestMs: retryMsMax }, pauses++)
     const jitter = yield* Random.nextBetween(0.75, 1.25)
     yield* Effect.timeoutOption(outbox.retryNow.await, jitter * (refusal === undefined ? delayMs : refusedRetryMs))
-    delayMs = Math.min(delayMs * 2, retryMsMax)
   }
 })

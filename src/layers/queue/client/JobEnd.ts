@@ -1,7 +1,7 @@
 /** Waits for the end of a job that this worker has had, in whichever worker that happens. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { pauses } from "../../coordination/TransientFailures.ts"
+import { pauses } from "../../../services/retries/Retry.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { countKey, type QueueClient, readAll } from "./QueueClient.ts"
 

@@ -1,6 +1,7 @@
 /** Handles the ends of attempts for which the store has no room: they shrink, or wait for it. */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
+import * as Backoff from "../../../services/Backoff.ts"
 import { textSize } from "../model/JobCommands.ts"
 import { parkedMsMin, reportRetryMs, shortTextMax, warningMs } from "../model/Limits.ts"
 import { type Ended, type Ending, released } from "./HeldJobs.ts"
@@ -42,7 +43,7 @@ export class ParkedEnds {
   readonly #resend: (ends: ReadonlyArray<Ended>) => void
   readonly #ends: Array<Ended> = []
   readonly #hasEnds = Latch.makeUnsafe()
-  #pauseMs = parkedMsMin
+  #pauses = 0
 
   constructor(resend: (ends: ReadonlyArray<Ended>) => void) {
     this.#resend = resend
@@ -60,14 +61,14 @@ export class ParkedEnds {
   /** Waits for parked ends, and retries two of them after a growing pause. */
   readonly retryLater = Effect.fnUntraced({ self: this }, function*(this: ParkedEnds) {
     yield* this.#hasEnds.await
-    yield* Effect.sleep(this.#pauseMs)
-    this.#pauseMs = Math.min(reportRetryMs, 2 * this.#pauseMs)
+    yield* Effect.sleep(Backoff.pauseMs({ firstMs: parkedMsMin, longestMs: reportRetryMs }, this.#pauses))
+    this.#pauses++
     this.#unpark(1)
   })
 
   /** Retries the oldest end at once, because another one has found room. */
   retryOldest(): void {
-    this.#pauseMs = parkedMsMin
+    this.#pauses = 0
     this.#unpark(0)
   }
 

@@ -2,8 +2,9 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
+import * as Backoff from "../../../services/Backoff.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
-import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
+import type { JobHeader, StoredOptions } from "../model/Job.ts"
 import type { JobOptions } from "../model/JobOptions.ts"
 import { attemptsDefault, backoffDefault, declines, stepAttemptsMax, timeMax } from "../model/Limits.ts"
 import { detailsOf, errorText } from "./ErrorDetails.ts"
@@ -13,8 +14,7 @@ import { problem, toStoredOptions, wholeProblem } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
 
 /** Returns the pause after so many attempts. */
-export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
-  firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
+export const pauseMs = (growth: Backoff.Growth, attempts: number): number => Backoff.pauseMs(growth, attempts - 1)
 
 /** Returns the pause that a job's own options ask for, if any. */
 export const ownPauseMs = ({ attempts, options }: JobHeader): number | undefined =>

@@ -12,6 +12,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import * as Backoff from "../../../services/Backoff.ts"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
 import { hostOf, programLabel } from "../../coordination/ProgramLabel.ts"
@@ -56,7 +57,7 @@ const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>
         ...FailureLog.formatFailure("A worker of a job queue has failed, and starts again", exit.cause)
       )
     }
-    yield* Effect.sleep(Math.min(5000, 50 * 2 ** failures))
+    yield* Effect.sleep(Backoff.pauseMs({ firstMs: 50, longestMs: 5000 }, failures))
   }
 })
 

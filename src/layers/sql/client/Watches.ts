@@ -3,16 +3,15 @@
  * exactly once, in order.
  */
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import * as Backoff from "../../../services/Backoff.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
-import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import { follow } from "../../../services/retries/Follow.ts"
+import { untilAnswered, waitWarning, type Warn } from "../../../services/retries/Retry.ts"
+import { type Position, StartBarrier } from "../../../services/retries/StartBarrier.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Arguments from "../../kv/client/StoreArguments.ts"
 import { Compacted } from "../../kv/client/StoreErrors.ts"
-import { passing } from "../../kv/client/TransientErrors.ts"
-import { serverEnded } from "../../kv/client/Watch.ts"
 import { positionAfter, startAfter } from "../../kv/v2/ResumePosition.ts"
 import { Input } from "../../wire/MessageBytes.ts"
 import { events, kinds, type Run, type WatchEvent } from "../model/Changes.ts"
@@ -167,19 +166,20 @@ class Cursor {
   }
 }
 
-const canRetry = (error: WatchError): boolean => error._tag === "SubscriptionFailed" && error.canRetry
-
-const follow = (access: Access, table: string, cursor: Cursor, { atLeader }: WatchOptions) =>
-  Stream.suspend(() => {
-    const { clusterId, from } = cursor
-    return access.subscribe({ _tag: "Watch", table, from, ...(clusterId === undefined ? {} : { clusterId }) }, {
-      atLeader
-    })
-  }).pipe(
-    Stream.concat(Stream.fail(serverEnded)),
-    Stream.retry(($) => $(Backoff.reconnecting).pipe(Schedule.while(({ input }) => canRetry(input)))),
-    Stream.flatMap((message) => decoded(cursor, cursor.accept(events.decode(message))))
-  )
+const changesFrom = (
+  access: Access,
+  table: string,
+  cursor: Cursor,
+  { atLeader }: WatchOptions
+): Stream.Stream<Change, WatchError> =>
+  follow({
+    connect: () => {
+      const { clusterId, from } = cursor
+      const position = clusterId === undefined ? { from } : { from, clusterId }
+      return access.subscribe({ _tag: "Watch", table, ...position }, { atLeader })
+    },
+    read: (messages) => Stream.flatMap(messages, (message) => decoded(cursor, cursor.accept(events.decode(message))))
+  })
 
 /** The bytes of rows that are decoded together. */
 const decodeBytes = 64 << 10
@@ -199,11 +199,6 @@ const decoded = (cursor: Cursor, pieces: ReadonlyArray<Piece | Compacted>): Stre
     return Effect.succeed([changes.flat(), at] as const)
   }))
 
-/** The first revision of a watch, once the cluster has told it. */
-interface Start {
-  from?: number
-}
-
 const lookUp = "select name, type from pragma_table_list where schema = 'main' and name = ? collate nocase"
 
 const noTable = (table: string, type: Value | undefined, problem = "no such table"): DatabaseError =>
@@ -214,74 +209,64 @@ const noTable = (table: string, type: Value | undefined, problem = "no such tabl
       : `cannot watch ${table}: views, virtual tables and internal tables have no changes. Watch an ordinary table`
   })
 
-/** The pause before a watch that has not started asks again, in milliseconds. */
-const startPauseMs = 250
-
-const logWait = ({ message }: { readonly message: string }): Effect.Effect<void> =>
-  Effect.andThen(Effect.logWarning(`a watch waits until the cluster answers: ${message}`), Effect.sleep(startPauseMs))
-
-/** Repeats a request without a deadline, because a program can start before its cluster. */
-const untilAnswered = <A>(request: Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> =>
-  Effect.catchIf(
-    request,
-    ({ _tag }) => passing.has(_tag),
-    (error) => Effect.andThen(logWait(error), untilAnswered(request))
-  )
+const migrationPollMs = 250
 
 /** Waits while the leader has migrations to apply, which may create the missing table. */
-const untilMigrated = (access: Access, table: string): Effect.Effect<void, SqlFailure> => {
+const untilMigrated = (access: Access, table: string, warn: Warn): Effect.Effect<void, SqlFailure> => {
   const statement = { sql: `select 1 from "${table.replaceAll("\"", "\"\"")}" limit 0`, values: [] }
   return Effect.flatMap(
-    untilAnswered(access.ask({ _tag: "Read", statement })),
+    untilAnswered(access.ask({ _tag: "Read", statement }), warn),
     (outcome) => {
       if (outcome._tag !== "Failed") return Effect.void
       // The server's message names a migration that has failed.
       if (outcome.reason === "Statement") return Effect.fail(noTable(table, undefined, outcome.message))
       if (outcome.reason !== "Migration") return Effect.void
-      return Effect.andThen(logWait(outcome), () => untilMigrated(access, table))
+      return Effect.andThen(warn(outcome), () => Effect.delay(untilMigrated(access, table, warn), migrationPollMs))
     }
   )
 }
 
+/** Returns the first row of an answer, and the revision that follows it. */
+const ask = (
+  access: Access,
+  query: Query
+): Effect.Effect<{ readonly row: ReadonlyArray<Value>; readonly next: number }, SqlFailure> =>
+  Effect.flatMap(Effect.suspend(() => access.ask(query)), (outcome) => {
+    if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
+    if (outcome._tag !== "Done") return unexpected(outcome)
+    return Effect.succeed({ row: outcome.results[0]?.rows[0] ?? [], next: outcome.revision + 1 })
+  })
+
 /** Returns the watches of a database, and an access whose writes wait for them to start. */
 export const make = (access: Access) => {
-  const unfixed = new Set<Start>()
-  /** Returns the first row of an answer, whose revision fixes the starts of all earlier watches. */
-  const ask = (query: Query): Effect.Effect<ReadonlyArray<Value>, SqlFailure> =>
-    Effect.suspend(() => {
-      const earlier = [...unfixed]
-      return Effect.flatMap(access.ask(query), (outcome) => {
-        if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
-        if (outcome._tag !== "Done") return unexpected(outcome)
-        for (const start of earlier) if (unfixed.delete(start)) start.from = outcome.revision + 1
-        return Effect.succeed(outcome.results[0]?.rows[0] ?? [])
-      })
-    })
-  const fix = ask({ _tag: "Revision" })
-  const waitFor = Effect.fnUntraced(function*(table: string): Effect.fn.Return<ReadonlyArray<Value>, SqlFailure> {
-    const find = untilAnswered(ask({ _tag: "Read", statement: { sql: lookUp, values: [table] } }))
-    const found = yield* find
-    return found.length > 0 ? found : yield* Effect.andThen(untilMigrated(access, table), find)
+  const starts = new StartBarrier()
+  const present = Effect.map(ask(access, { _tag: "Revision" }), ({ next }) => next)
+  const open = Effect.fnUntraced(function*(
+    table: string,
+    options: WatchOptions,
+    start: Effect.Effect<Position, SqlFailure>
+  ): Effect.fn.Return<Stream.Stream<Change, WatchError>, SqlFailure> {
+    const warn = waitWarning("a watch")
+    const read = ask(access, { _tag: "Read", statement: { sql: lookUp, values: [table] } })
+    const find = untilAnswered(starts.fix(read, ({ next }) => next), warn)
+    let found = yield* find
+    if (found.row.length === 0) found = yield* Effect.andThen(untilMigrated(access, table, warn), find)
+    const [name, type] = found.row
+    if (type !== "table" || /^(?:sqlite_|_titan)/.test(String(name))) return yield* noTable(table, type)
+    const position = options.after === undefined ? undefined : beginningAfter(options.after)
+    return changesFrom(access, String(name), new Cursor(position ?? { from: (yield* start) ?? 0 }), options)
   })
-  const open = (table: string, options: WatchOptions, start: Start): Stream.Stream<Change, WatchError> =>
-    Stream.unwrap(Effect.map(waitFor(table), ([name, type]): Stream.Stream<Change, WatchError> => {
-      if (type !== "table" || /^(?:sqlite_|_titan)/.test(String(name))) return Stream.fail(noTable(table, type))
-      const { after, from = start.from ?? 0 } = options
-      const position = after === undefined ? undefined : beginningAfter(after)
-      return follow(access, String(name), new Cursor(position ?? { from }), options)
-    }))
   const startWatch = <R>(table: string, options: WatchOptions = {}) =>
     Effect.suspend((): Effect.Effect<Stream.Stream<Change<R>, WatchError>> => {
       const problem = watchProblem(table, options)
       if (problem !== undefined) return Effect.succeed(Stream.fail(malformed(problem)))
-      const start: Start = {}
-      const changes = Stream.suspend(() => open(table, options, start)) as Stream.Stream<Change<R>, WatchError>
-      if (options.from !== undefined || options.after !== undefined) return Effect.succeed(changes)
-      unfixed.add(start)
-      return Effect.as(Effect.ignore(fix), changes)
+      const changes = (start: Effect.Effect<Position, SqlFailure>) =>
+        Stream.unwrap(open(table, options, start)) as Stream.Stream<Change<R>, WatchError>
+      return options.from === undefined && options.after === undefined
+        ? Effect.map(starts.begin(present), changes)
+        : Effect.succeed(changes(Effect.succeed(options.from)))
     })
-  const run: Access["run"] = (...given) =>
-    Effect.suspend(() => unfixed.size === 0 ? access.run(...given) : Effect.andThen(fix, () => access.run(...given)))
+  const run: Access["run"] = starts.holding(present, access.run)
   return {
     access: { ...access, run },
     startWatch,

@@ -5,6 +5,7 @@
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as Backoff from "../../../services/Backoff.ts"
 import { detailOf, type SqlFailure } from "../client/DatabaseError.ts"
 import type { Database } from "../client/Service.ts"
 import { fromStatement } from "../model/SqlText.ts"
@@ -83,7 +84,7 @@ const persist = Effect.fnUntraced(function*<A>(
   failure: (reason: string) => string
 ) {
   let warnAtMs = (yield* Clock.currentTimeMillis) + firstWarningMs
-  for (let pauseMs = 25;; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
+  for (let pauses = 0;; pauses++) {
     const result = yield* Effect.result(request)
     if (result._tag === "Success") return result.success
     const problem = detailOf(result.failure)
@@ -94,7 +95,7 @@ const persist = Effect.fnUntraced(function*<A>(
       warnAtMs = nowMs + nextWarningMs
       yield* Effect.annotateLogs(Effect.logWarning("cannot apply migrations yet, and keeps trying"), { problem })
     }
-    yield* Effect.sleep(pauseMs)
+    yield* Effect.sleep(Backoff.pauseMs({ firstMs: 25, longestMs: pauseMsMax }, pauses))
   }
 })
 

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import { createHash } from "node:crypto"
-import { isPassing, retrying } from "../../../coordination/TransientFailures.ts"
+import { isPassing, retrying } from "../../../../services/retries/Retry.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
 import { valueBytesMax } from "../../../kv/model/Limits.ts"
 import { roomMs } from "../../model/Limits.ts"

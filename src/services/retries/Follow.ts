@@ -1,0 +1,26 @@
+/** The resumable subscription behind the watches of keys, rows and state machines. */
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import * as Backoff from "../Backoff.ts"
+import { SubscriptionFailed } from "../RaftErrors.ts"
+
+/** A feature's part of a subscription. It keeps the position from one connection to the next. */
+export interface Cursor<A, E, E2> {
+  /** Subscribes at the position that has been reached. */
+  readonly connect: () => Stream.Stream<Uint8Array, E>
+  /** Turns the messages of one connection into items. */
+  readonly read: (messages: Stream.Stream<Uint8Array, E | SubscriptionFailed>) => Stream.Stream<A, E2>
+  /** Returns false to give up after an interruption. By default, the subscription never does. */
+  readonly canResume?: () => boolean
+}
+
+const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
+
+export const isInterruption = (error: unknown): boolean => error instanceof SubscriptionFailed && error.canRetry
+
+/** Connects again whenever a connection ends or is interrupted. Other errors end the stream. */
+export const follow = <A, E, E2>({ canResume = () => true, connect, read }: Cursor<A, E, E2>): Stream.Stream<A, E2> =>
+  Stream.retry(
+    read(Stream.concat(Stream.suspend(connect), Stream.fail(serverEnded))),
+    ($) => $(Backoff.reconnecting).pipe(Schedule.while(({ input }) => isInterruption(input) && canResume()))
+  )
