@@ -63,7 +63,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG7",
     bug: "pages are shared at a level that earlier versions must read",
-    file: "src/layers/storage/pages/DatabaseFrames.ts",
+    file: "src/services/named-machines/ContentPages.ts",
     find: "const sharingLevel = 5",
     replace: "const sharingLevel = 4",
     property: /stay whole below/

@@ -1,5 +1,5 @@
 /**
- * A snapshot that is being written under a `.partial` name. The pages of its databases go to the
+ * A snapshot that is being written under a `.partial` name. Its pages go to the
  * file `pages`, and everything else to its own file.
  *
  * Files are written in small pieces and synced every few MiB, because one long sync at the end
@@ -9,20 +9,28 @@ import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
+import { findPages } from "../../services/named-machines/ContentPages.ts"
 import type { StorageError } from "../../services/Storage.ts"
+import type { Plan } from "../../support/CuttingPlan.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import { unsyncedBytesMax } from "./Limits.ts"
 import { Cutter } from "./pages/Cutter.ts"
-import * as DatabaseFrames from "./pages/DatabaseFrames.ts"
 import type { PageStore } from "./pages/PageStore.ts"
-import { fill, type Filling, Run } from "./pages/Run.ts"
+import { fill, type Filling, Run, runBytesMax } from "./pages/Run.ts"
 import * as SharedSnapshot from "./pages/SharedSnapshot.ts"
+import { pageBytes } from "./pages/Slots.ts"
 import { Checksums } from "./SnapshotBlocks.ts"
 import { type Layout, remove } from "./SnapshotRecovery.ts"
 import * as File from "./wal/File.ts"
 
 /** The size of one write. Each one wakes a thread, which takes longer than copying 64 KiB. */
 const writeBytes = 1 << 18
+
+/** The plan only chooses the file for each byte, so no mistake in it can change a snapshot. */
+function* plan(): Plan<"Plain" | "Pages"> {
+  yield* SnapshotFormat.skipHead()
+  yield* findPages({ bytesMin: pageBytes, bytesMax: runBytesMax })
+}
 
 export interface Options {
   readonly path: string
@@ -36,7 +44,7 @@ export class PartialSnapshot {
   readonly store: PageStore
   readonly #fd: number
   readonly #scope: Scope.Scope
-  readonly #cutter = new Cutter(DatabaseFrames.plan(), "Plain")
+  readonly #cutter = new Cutter(plan(), "Plain")
   readonly #collected = Buffer.allocUnsafeSlow(writeBytes)
   #collectedBytes = 0
   #position = 0
@@ -126,7 +134,7 @@ export class PartialSnapshot {
     return run
   })
 
-  /** Adds the next bytes of the snapshot. `addPages` gets the frames of databases among them. */
+  /** Adds the next bytes of the snapshot. `addPages` gets the frames with pages among them. */
   readonly add = Effect.fnUntraced(function*(
     this: PartialSnapshot,
     bytes: Uint8Array,

@@ -15,3 +15,12 @@ export const countBytes = (pieces: ReadonlyArray<Uint8Array>): number => {
   for (const { length } of pieces) size += length
   return size
 }
+
+/** Returns an allocator whose results share their memory, which it does not clear. */
+export const reusedMemory = (): (length: number) => Buffer => {
+  let memory = Buffer.alloc(0)
+  return (length) => {
+    if (memory.length < length) memory = Buffer.allocUnsafeSlow(length * 2)
+    return memory.subarray(0, length)
+  }
+}

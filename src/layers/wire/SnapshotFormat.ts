@@ -28,6 +28,8 @@ import type { Entry, EntryId } from "../../domain/Entry.ts"
 import type { Raised } from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
+import { look, type Plan, skip } from "../../support/CuttingPlan.ts"
+import { toBuffer } from "./Buffers.ts"
 import { ConfigurationData, fromData, problem as configurationProblem, toData } from "./ConfigurationCodec.ts"
 import { joining } from "./Crc32.ts"
 
@@ -93,6 +95,10 @@ const encodeHead = ({ clusterId, takenBy, ...of }: Head): Buffer => {
   json.copy(head, fixedBytes)
   head.writeUInt32BE(headCrc(head), 12)
   return head
+}
+
+export function* skipHead(): Plan<"Plain"> {
+  yield skip(toBuffer(yield look(fixedBytes)).readUInt32BE(16))
 }
 
 /** Returns the bytes that replace the first ones of `begun`, a whole head, in a shared file. */

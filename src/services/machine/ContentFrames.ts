@@ -2,6 +2,10 @@
 import * as Effect from "effect/Effect"
 import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
+import { ChunkReader } from "../../support/ChunkReader.ts"
+
+/** Returns the length with which a frame begins. */
+export const lengthOf = (frame: Uint8Array): number => new DataView(frame.buffer, frame.byteOffset).getUint32(0)
 
 export const framed = (bytes: Uint8Array): Uint8Array => {
   const frame = new Uint8Array(4 + bytes.length)
@@ -23,25 +27,23 @@ export const framedInPieces = (bytes: Uint8Array): ReadonlyArray<Uint8Array> => 
 
 export const unreadable = (problem: string): Error => new Error(`the snapshot cannot be restored: ${problem}`)
 
-/** Reads the pieces of a stream in other lengths. */
+/** A `ChunkReader` that pulls its chunks from a stream. */
 export class Incoming<E> {
   readonly #pull: Pull.Pull<ReadonlyArray<Uint8Array>, E>
-  #pieces: Array<Uint8Array> = []
-  #bytes = 0
+  readonly #endsEarly: () => Error
+  readonly #chunks = new ChunkReader<Uint8Array>((length) => new Uint8Array(length))
 
-  constructor(pull: Pull.Pull<ReadonlyArray<Uint8Array>, E>) {
+  constructor(pull: Pull.Pull<ReadonlyArray<Uint8Array>, E>, endsEarly = (): Error => unreadable("it ends too early")) {
     this.#pull = pull
+    this.#endsEarly = endsEarly
   }
 
   /** Waits until `count` bytes are there, or the end. */
   #fill(count: number): Effect.Effect<void, E> {
     return Effect.suspend(() =>
-      this.#bytes >= count ? Effect.void : this.#pull.pipe(
+      this.#chunks.left >= count ? Effect.void : this.#pull.pipe(
         Effect.flatMap((pieces) => {
-          for (const piece of pieces) {
-            this.#pieces.push(piece)
-            this.#bytes += piece.length
-          }
+          for (const piece of pieces) this.#chunks.push(piece)
           return this.#fill(count)
         }),
         Pull.catchDone(() => Effect.void)
@@ -51,44 +53,30 @@ export class Incoming<E> {
 
   /** Returns the next bytes without taking them: fewer than `count` at the end. */
   peek(count: number): Effect.Effect<Uint8Array, E> {
-    return Effect.map(this.#fill(count), () => {
-      const [first = new Uint8Array()] = this.#pieces
-      if (first.length >= count) return first.subarray(0, count)
-      const all = new Uint8Array(this.#bytes)
-      let at = 0
-      for (const piece of this.#pieces) {
-        all.set(piece, at)
-        at += piece.length
-      }
-      this.#pieces = [all]
-      return all.subarray(0, count)
-    })
+    return Effect.map(this.#fill(count), () => this.#chunks.peek(count))
   }
 
   take(count: number): Effect.Effect<Uint8Array, E> {
-    return Effect.map(this.peek(count), (bytes) => {
-      if (bytes.length < count) throw unreadable("it ends too early")
-      const [first = bytes, ...others] = this.#pieces
-      this.#pieces = first.length === count ? others : [first.subarray(count), ...others]
-      this.#bytes -= count
-      return bytes
+    return Effect.map(this.#fill(count), () => {
+      if (this.#chunks.left < count) throw this.#endsEarly()
+      return this.#chunks.take(count)
     })
   }
 
   /** Takes at least one byte and at most `count`, without a copy. */
   takeSome(count: number): Effect.Effect<Uint8Array, E> {
-    return Effect.flatMap(this.peek(1), () => this.take(Math.min(count, this.#pieces[0]?.length || 1)))
+    return Effect.flatMap(this.#fill(1), () => this.take(Math.min(count, this.#chunks.contiguous || 1)))
   }
 
   readonly frame: Effect.Effect<Uint8Array, E> = Effect.flatMap(
     Effect.suspend(() => this.take(4)),
-    (bytes) => this.take(new DataView(bytes.buffer, bytes.byteOffset).getUint32(0))
+    (bytes) => this.take(lengthOf(bytes))
   )
 
   /** Everything that is left. */
   get rest(): Stream.Stream<Uint8Array, E> {
     return Stream.concat(
-      Stream.fromArray(this.#pieces),
+      Stream.fromArray(this.#chunks.unread),
       Stream.fromPull(Effect.succeed(this.#pull as Pull.Pull<readonly [Uint8Array, ...Array<Uint8Array>], E>))
     )
   }

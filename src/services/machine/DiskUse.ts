@@ -22,8 +22,14 @@ export interface Footprint {
   readonly looseBytes: number
   /** True during a large transaction, whose parts a snapshot would have to copy too. */
   readonly isChanging: boolean
-  /** True until a large transaction has left the working files, which a snapshot would delay. */
-  readonly isSettling?: boolean
+}
+
+/** The size of the log, and its limits. */
+export interface LogUse {
+  readonly bytes: number
+  readonly bytesMax: number
+  readonly entries: number
+  readonly entriesMax: number
 }
 
 /** `historyBytes` is the history for watches that a machine may keep when room is short. */
@@ -33,6 +39,8 @@ export interface DiskUser {
   readonly release: (historyBytes: number) => Effect.Effect<void>
   /** Deletes files that a snapshot can replace, and makes them again after `until`. */
   readonly vacate?: (until: Effect.Effect<void>) => Effect.Effect<void>
+  /** Returns a wait if a due snapshot would cost less afterwards. The node may end it early. */
+  readonly delaySnapshot?: (log: () => LogUse) => Effect.Effect<void> | undefined
 }
 
 export interface DiskUse {

@@ -5,16 +5,18 @@
  * content = "tsm" · 1 · length u32 · JSON of the machines · store · machine × machines · sizes   (big-endian)
  *         | the content of the store alone, if no machine is open
  * store, machine = (length u32 · bytes) × pieces · 0 u32
- * sizes   = size of a machine u48 × machines · "tsms", or nothing if no machine is a database
+ * sizes   = size of a machine u48 × machines · "tsms", or nothing if no machine has pages
  * ```
  *
- * The sizes let a reader jump over the pages of a database. Earlier versions neither write nor read
+ * The sizes let a reader jump over pages. Earlier versions neither write nor read
  * them.
  */
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { framed, framedInPieces, Incoming, unreadable } from "../machine/ContentFrames.ts"
+import { look, type Plan, skip } from "../../support/CuttingPlan.ts"
+import { framed, framedInPieces, Incoming, lengthOf, unreadable } from "../machine/ContentFrames.ts"
 import { databaseOf } from "../machine/MachineNames.ts"
 import { SchemaLayout } from "../machine/SchemaLayout.ts"
 import { jsonBytes } from "../machine/SchemaNotes.ts"
@@ -43,11 +45,22 @@ const format = 1
 const sizesMark = new TextEncoder().encode("tsms")
 const sizeBytes = 6
 
-/** Only a database's pieces pass without a copy, because other machines may reuse their memory. */
-const framedContent = (content: Stream.Stream<Uint8Array>, isDatabase: boolean): Stream.Stream<Uint8Array> =>
+/**
+ * Returns for the store and each machine whether it has pages. The format records this only in the
+ * name, so a machine can't declare it.
+ */
+const partsWithPages = (machines: ReadonlyArray<Pick<Head, "name">>): ReadonlyArray<boolean> => [
+  false,
+  ...machines.map(({ name }) => databaseOf(name) !== undefined)
+]
+
+const hasMark = (beginning: Uint8Array): boolean => mark.every((byte, i) => beginning[i] === byte)
+
+/** Only pages pass without a copy, because other machines may reuse their memory. */
+const framedContent = (content: Stream.Stream<Uint8Array>, hasPages: boolean): Stream.Stream<Uint8Array> =>
   content.pipe(
     Stream.filter(({ length }) => length > 0),
-    (pieces) => isDatabase ? Stream.flattenIterable(Stream.map(pieces, framedInPieces)) : Stream.map(pieces, framed),
+    (pieces) => hasPages ? Stream.flattenIterable(Stream.map(pieces, framedInPieces)) : Stream.map(pieces, framed),
     Stream.concat(Stream.succeed(framed(new Uint8Array())))
   )
 
@@ -69,9 +82,9 @@ export const write = (
 ): Stream.Stream<Uint8Array> =>
   Stream.suspend(() => {
     const sizes = contents.map(() => 0)
-    const isDatabase = [false, ...machines.map(({ name }) => databaseOf(name) !== undefined)]
+    const hasPages = partsWithPages(machines)
     const counted = (content: Stream.Stream<Uint8Array>, i: number): Stream.Stream<Uint8Array> =>
-      Stream.map(framedContent(content, isDatabase[i] === true), (frame) => {
+      Stream.map(framedContent(content, hasPages[i] === true), (frame) => {
         sizes[i] = (sizes[i] ?? 0) + frame.length
         return frame
       })
@@ -79,8 +92,31 @@ export const write = (
       (before, content) => Stream.concat(before, content),
       Stream.make(Uint8Array.of(...mark, format), framed(heads.encode(machines)))
     )
-    return isDatabase.includes(true) ? Stream.concat(parts, Stream.sync(() => encodeSizes(sizes.slice(1)))) : parts
+    return hasPages.includes(true) ? Stream.concat(parts, Stream.sync(() => encodeSizes(sizes.slice(1)))) : parts
   })
+
+/** The sizes of the frames that a storage can share. It holds no larger part in memory. */
+export interface FrameSizes {
+  readonly bytesMin: number
+  readonly bytesMax: number
+}
+
+const decodeNames = Schema.decodeOption(Schema.fromJsonString(Schema.Array(Schema.Struct({ name: Head.fields.name }))))
+
+/** Marks the frames with pages. It never throws, because its bytes may not be verified yet. */
+export function* findPages({ bytesMax, bytesMin }: FrameSizes): Plan<"Plain" | "Pages"> {
+  const beginning = yield look(mark.length + 1)
+  if (!hasMark(beginning) || beginning[mark.length] !== format) return
+  const headsBytes = lengthOf(yield look(4))
+  if (headsBytes > bytesMax) return
+  const machines = decodeNames(new TextDecoder().decode(yield look(headsBytes)))
+  const parts = partsWithPages(Option.getOrElse(machines, () => []))
+  for (const hasPages of parts.slice(0, parts.lastIndexOf(true) + 1)) {
+    for (let bytes; (bytes = lengthOf(yield look(4))) > 0;) {
+      yield hasPages && bytes >= bytesMin && bytes <= bytesMax ? { kind: "Pages", bytes, isWhole: true } : skip(bytes)
+    }
+  }
+}
 
 const noBytes = Effect.succeed(new Uint8Array())
 
@@ -132,7 +168,7 @@ export const read = <E>(
   Effect.scoped(Effect.gen(function*() {
     let incoming = new Incoming(yield* Stream.toPull(content))
     const beginning = yield* incoming.peek(mark.length + 1)
-    if (!mark.every((byte, i) => beginning[i] === byte)) {
+    if (!hasMark(beginning)) {
       receive.begin([])
       return yield* receive.store(incoming.rest)
     }

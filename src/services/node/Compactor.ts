@@ -16,7 +16,8 @@ import * as Log from "../../domain/Log.ts"
 import { configurationAt, isRecovering, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import * as Histogram from "../Histogram.ts"
-import type { Footprint } from "../machine/DiskUse.ts"
+import type { DiskUser, LogUse } from "../machine/DiskUse.ts"
+import { together } from "../machine/EarlyWork.ts"
 import { SnapshotPostponed } from "../machine/SnapshotPostponed.ts"
 import type { Counts } from "../Measures.ts"
 import { SnapshotFailed } from "../RaftErrors.ts"
@@ -80,43 +81,24 @@ interface Parts {
   readonly counts: Counts
   /** Called when the state is copied. Its result gets the size of the snapshot. */
   readonly onCapture?: () => (sizeBytes: number) => void
-  readonly footprint?: () => Pick<Footprint, "isChanging" | "isSettling">
+  readonly users: ReadonlyArray<Pick<DiskUser, "delaySnapshot">>
 }
 
-/** A snapshot waits for a large transaction only if the log has at least this size. */
-const largeLogBytes = 8 << 20
-
-/**
- * It waits until this share of the log is full. The leader pauses the transaction at three
- * quarters, and the followers should have begun their snapshots by then.
- */
-const deferredShare = 11 / 16
-
-const pollMs = 20
-
-/**
- * The longest delay, and its longest part after the transaction, which a reader can prolong. Teams
- * and followers may be waiting for the snapshot.
- */
+/** The longest delay of a snapshot, for which teams and followers may be waiting. */
 const deferredMsMax = 30_000
-const settlingMsMax = 3000
 
-/**
- * Delays a due snapshot during a large transaction, because each one copies all its parts so far.
- * Any other job ends the delay.
- */
-const defer = Effect.fnUntraced(function*({ footprint, state }: Parts, jobs: Queue.Queue<Job>) {
-  if (state().log.bytes < largeLogBytes || footprint?.().isChanging !== true) return
-  let endMs = deferredMsMax
-  for (let ms = 0; ms < endMs; ms += pollMs) {
-    const { log, settings } = state()
-    const { isChanging, isSettling = false } = footprint()
-    const hasRoom = log.bytes < deferredShare * settings.logBytesMax && 2 * Log.length(log) < settings.logEntriesMax
-    if (!(isChanging || isSettling) || !hasRoom || Queue.sizeUnsafe(jobs) > 0) return
-    if (!isChanging) endMs = Math.min(endMs, ms + settlingMsMax)
-    yield* Effect.sleep(pollMs)
-  }
+const logUseOf = ({ log, settings }: NodeState): LogUse => ({
+  bytes: log.bytes,
+  bytesMax: settings.logBytesMax,
+  entries: Log.length(log),
+  entriesMax: settings.logEntriesMax
 })
+
+/** Lets the machines delay a due snapshot. Any other job ends the delay. */
+const defer = ({ state, users }: Parts, jobs: Queue.Queue<Job>): Effect.Effect<unknown> => {
+  const delay = together(users.map((user) => user.delaySnapshot?.(() => logUseOf(state()))))
+  return delay === undefined ? Effect.void : Effect.raceAllFirst([Queue.peek(jobs), delay, Effect.sleep(deferredMsMax)])
+}
 
 const reports = {
   StorageError: "no room for a snapshot, so the log keeps growing: free some disk space",

@@ -36,8 +36,7 @@ export const add = (a: Footprint, b: Footprint): Footprint => ({
   sharedBytes: (a.sharedBytes ?? 0) + (b.sharedBytes ?? 0),
   reserveBytes: a.reserveBytes + b.reserveBytes,
   looseBytes: a.looseBytes + b.looseBytes,
-  isChanging: a.isChanging || b.isChanging,
-  isSettling: a.isSettling === true || b.isSettling === true
+  isChanging: a.isChanging || b.isChanging
 })
 
 /** Returns the new room that the next snapshot takes. */

@@ -26,11 +26,12 @@
  * time, so a large table does not block the process.
  */
 import * as Effect from "effect/Effect"
-import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import type { Raised } from "../../domain/Levels.ts"
-import type { Captured, Saved, SavedSession } from "../../domain/Session.ts"
+import { type Captured, nothingSaved, type Saved, type SavedSession } from "../../domain/Session.ts"
 import * as Bytes from "../../support/Bytes.ts"
+import { look, type Plan, skip } from "../../support/CuttingPlan.ts"
+import { Incoming, lengthOf } from "../machine/ContentFrames.ts"
 import * as SnapshotSeek from "../SnapshotSeek.ts"
 
 const format = 1
@@ -82,6 +83,8 @@ interface Head {
   readonly count: number
   readonly level?: Raised
 }
+
+const hasLevel = (found: number | undefined): boolean => found === levelFormat || found === ownersFormat
 
 /** Decodes a head of format 1, 3 or 4. */
 const decodeHead = (bytes: Uint8Array): Head => {
@@ -181,84 +184,31 @@ export const withLevel = <E>(content: Stream.Stream<Uint8Array, E>, level: Raise
   })
 
 /**
- * Reads the table from the pieces of a snapshot. Throws on content that `write` did not write,
- * because the checksum has been verified before.
+ * Passes the table, and returns the feature level. Returns `undefined` at once for a format without
+ * a level.
  */
-class Reader {
-  readonly #sessions: Array<SavedSession> = []
-  /** Pieces that have arrived and were not read yet. */
-  #pieces: Array<Uint8Array> = []
-  #bytes = 0
-  #head: Head | undefined
-  #hasOwners = false
-  isEnded = false
-  /** The format, if it is one without sessions and a state of its own. */
-  placeholder: number | undefined
-
-  get saved(): Saved & { readonly level?: Raised } {
-    if (this.#head === undefined || !this.isEnded) throw new Error("the snapshot ends within its sessions")
-    const { level, timeMs, timeoutMs } = this.#head
-    return { timeMs, timeoutMs, sessions: this.#sessions, ...(level === undefined ? {} : { level }) }
-  }
-
-  /** Reads a piece. Returns the part of it that belongs to the state machine. */
-  read(piece: Uint8Array): Uint8Array {
-    if (this.isEnded) return piece
-    if (this.#bytes === 0 && this.#head === undefined && (piece[0] === initialFormat || piece[0] === replayFormat)) {
-      this.#head = { timeMs: 0, timeoutMs: 0, count: 0 }
-      this.placeholder = piece[0]
-      this.isEnded = true
-      return new Uint8Array(0)
-    }
-    this.#pieces.push(piece)
-    this.#bytes += piece.length
-    while (this.#head === undefined || this.#sessions.length < this.#head.count) {
-      if (!this.#readOne()) return new Uint8Array(0)
-    }
-    this.isEnded = true
-    return this.#take(this.#bytes) ?? new Uint8Array(0)
-  }
-
-  /** Reads the head or one session. Returns false if its bytes have not all arrived yet. */
-  #readOne(): boolean {
-    if (this.#head === undefined) {
-      const found = this.#peek(1)?.[0]
-      if (found === undefined) return false
-      if (found !== format && found !== levelFormat && found !== ownersFormat) {
-        const problem =
-          `the snapshot's sessions have format ${found}, and this version of Titan reads formats ${format} to ${replayFormat}`
-        throw new Error(`${problem}: run the version that wrote it`)
-      }
-      const bytes = this.#take(found === format ? headBytes : headBytes + levelBytes)
-      if (bytes === undefined) return false
-      this.#head = decodeHead(bytes)
-      this.#hasOwners = found === ownersFormat
-      return true
-    }
-    const length = this.#peek(4)
-    if (length === undefined) return false
-    const bytes = this.#take(4 + toDataView(length).getUint32(0))
-    if (bytes === undefined) return false
-    this.#sessions.push(decodeSession(bytes.subarray(4), this.#hasOwners))
-    return true
-  }
-
-  /** Returns the next `count` bytes, or `undefined` if they have not all arrived yet. */
-  #peek(count: number): Uint8Array | undefined {
-    if (this.#bytes < count) return undefined
-    if ((this.#pieces[0]?.length ?? 0) < count) this.#pieces = [Bytes.concat(this.#pieces)]
-    return this.#pieces[0]?.subarray(0, count)
-  }
-
-  #take(count: number): Uint8Array | undefined {
-    const bytes = this.#peek(count)
-    const [first, ...others] = this.#pieces
-    if (bytes === undefined || first === undefined) return bytes
-    this.#pieces = first.length === count ? others : [first.subarray(count), ...others]
-    this.#bytes -= count
-    return bytes
-  }
+export function* skipSessions(): Plan<"Plain", number | undefined> {
+  const head = yield look(headBytes + levelBytes)
+  if (!hasLevel(head[0])) return undefined
+  const { count, level } = decodeHead(head)
+  for (let i = 0; i < count; i++) yield skip(lengthOf(yield look(4)))
+  return level?.level
 }
+
+const endsEarly = (): Error => new Error("the snapshot ends within its sessions")
+
+/** Dies on content that `write` did not write, because the checksum has been verified before. */
+const readTable = Effect.fnUntraced(function*<E>(incoming: Incoming<E>, found: number): Effect.fn.Return<Read, E> {
+  if (found !== format && !hasLevel(found)) {
+    const problem =
+      `the snapshot's sessions have format ${found}, and this version of Titan reads formats ${format} to ${replayFormat}`
+    throw new Error(`${problem}: run the version that wrote it`)
+  }
+  const { count, ...head } = decodeHead(yield* incoming.take(hasLevel(found) ? headBytes + levelBytes : headBytes))
+  const sessions: Array<SavedSession> = []
+  while (sessions.length < count) sessions.push(decodeSession(yield* incoming.frame, found === ownersFormat))
+  return { ...head, sessions }
+})
 
 export interface Read extends Saved {
   readonly level?: Raised
@@ -278,22 +228,12 @@ export const read = <E, E2>(
   restore: (machine: Stream.Stream<Uint8Array, E>, level: Raised | undefined) => Effect.Effect<void, E2>
 ): Effect.Effect<Read, E | E2> =>
   Effect.scoped(Effect.gen(function*() {
-    const pull = yield* Stream.toPull(content)
-    const next = Pull.catchDone(pull, () => Effect.succeed(noPieces))
-    const reader = new Reader()
-    /** State machine data that arrived together with the end of the table. */
-    let early: ReadonlyArray<Uint8Array> = []
-    while (!reader.isEnded) {
-      const pieces: ReadonlyArray<Uint8Array> = yield* next
-      if (pieces.length === 0) break
-      early = pieces.map((piece) => reader.read(piece)).filter((piece) => piece.length > 0)
-    }
-    const { saved } = reader
-    if (reader.placeholder === initialFormat) return { ...saved, isInitial: true }
-    if (reader.placeholder === replayFormat) return { ...saved, needsReplay: true }
-    const rest = Stream.concat(Stream.fromIterable(early), Stream.fromPull(Effect.succeed(pull)))
-    yield* restore(SnapshotSeek.attach(rest, SnapshotSeek.of(content)), saved.level)
+    const incoming = new Incoming<E>(yield* Stream.toPull(content), endsEarly)
+    const [found] = yield* incoming.peek(1)
+    if (found === undefined) throw endsEarly()
+    if (found === initialFormat) return { ...nothingSaved, isInitial: true }
+    if (found === replayFormat) return { ...nothingSaved, needsReplay: true }
+    const saved = yield* readTable(incoming, found)
+    yield* restore(SnapshotSeek.attach(incoming.rest, SnapshotSeek.of(content)), saved.level)
     return saved
   }))
-
-const noPieces: ReadonlyArray<Uint8Array> = []

@@ -76,7 +76,7 @@ export const make = Effect.fnUntraced(
       applier,
       counts,
       onCapture: disk.onCapture,
-      footprint: () => disk.footprint()
+      users: use?.users ?? []
     })
     const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
     const receiver = yield* SnapshotReceiver.make({ ...shared, counts, makeRoomFor: disk.makeRoomFor })

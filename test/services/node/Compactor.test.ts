@@ -13,6 +13,7 @@ import { ofVoters } from "../../../src/domain/Configuration.ts"
 import type { EntryId } from "../../../src/domain/Entry.ts"
 import type { Event } from "../../../src/domain/Event.ts"
 import type { NodeState } from "../../../src/domain/NodeState.ts"
+import { delaySnapshot, type Phase } from "../../../src/layers/sql/server/SnapshotDelay.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
 import { SnapshotPostponed } from "../../../src/services/machine/SnapshotPostponed.ts"
 import { Counts } from "../../../src/services/Measures.ts"
@@ -40,10 +41,10 @@ const compacting = Effect.gen(function*() {
   let released = 0
   let state: NodeState = node({ terms: repeat(1, 12), configuration })
   let onCapture = (): void => {}
-  const machine = { isChanging: false, isSettling: false }
+  const machine: { phase: Phase } = { phase: "Idle" }
   const compactor = yield* Compactor.make({
     storage,
-    footprint: () => machine,
+    users: [{ delaySnapshot: (log) => delaySnapshot(() => machine.phase, log) }],
     applier: {
       capture: Effect.sync(() => {
         onCapture()
@@ -173,7 +174,7 @@ describe("the compact loop", () => {
 describe("a snapshot that is due during a large transaction", () => {
   const due = Effect.fnUntraced(function*(mebibytes: number) {
     const given = yield* compacting
-    given.machine.isChanging = true
+    given.machine.phase = "Changing"
     given.fillLog(mebibytes)
     given.compactor.offer({ _tag: "TakeSnapshot" })
     const takenSoon = Effect.map(TestClock.adjust(1000), given.taken)
@@ -184,19 +185,21 @@ describe("a snapshot that is due during a large transaction", () => {
     Effect.gen(function*() {
       const { machine, takenSoon } = yield* due(64)
       assert.deepStrictEqual(yield* takenSoon, [])
-      Object.assign(machine, { isChanging: false, isSettling: true })
+      machine.phase = "Settling"
       assert.deepStrictEqual(yield* takenSoon, [])
-      machine.isSettling = false
+      machine.phase = "Idle"
       assert.deepStrictEqual(yield* takenSoon, [5])
     }))
 
-  it.effect.each([["a reader delays the checkpoint", false, 3], ["the transaction is slow", true, 30]] as const)(
+  it.effect.each(
+    [["a reader delays the checkpoint", "Settling", 3], ["the transaction is slow", "Changing", 30]] as const
+  )(
     "waits no longer than its limit if %s",
-    ([, isChanging, seconds]) =>
+    ([, phase, seconds]) =>
       Effect.gen(function*() {
         const { machine, takenSoon } = yield* due(64)
         assert.deepStrictEqual(yield* takenSoon, [])
-        Object.assign(machine, { isChanging, isSettling: true })
+        machine.phase = phase
         yield* TestClock.adjust((seconds - 3) * 1000)
         assert.deepStrictEqual(yield* takenSoon, [])
         yield* TestClock.adjust(2000)

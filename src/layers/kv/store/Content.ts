@@ -38,13 +38,14 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { ChunkReader } from "../../../support/ChunkReader.ts"
+import { reusedMemory, toBuffer } from "../../wire/Buffers.ts"
 import type { Timeline } from "../v2/Messages.ts"
 import * as ByteKeys from "./ByteKeys.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 import { pieceBytes, Pieces } from "./ContentPieces.ts"
 import type { GrantsView } from "./Grants.ts"
 import type { View } from "./History.ts"
-import { Incoming } from "./Incoming.ts"
 import type { Grant } from "./Replica.ts"
 import * as StoredValue from "./StoredValue.ts"
 import { ValueMemory } from "./ValueMemory.ts"
@@ -243,7 +244,7 @@ interface Section {
 }
 
 class Reader {
-  readonly #incoming = new Incoming()
+  readonly #incoming = new ChunkReader(reusedMemory())
   readonly #receiver: Receiver
   readonly #values: ValueMemory
   #header: Header | undefined
@@ -262,7 +263,7 @@ class Reader {
   }
 
   push(piece: Uint8Array): void {
-    this.#incoming.push(piece)
+    this.#incoming.push(toBuffer(piece))
   }
 
   /**
@@ -274,7 +275,7 @@ class Reader {
     for (let section = this.#current(); section !== undefined; section = this.#current()) {
       const bytes = section.read()
       if (bytes === undefined) return false
-      this.#incoming.take(bytes)
+      this.#incoming.advance(bytes)
       this.#records++
       this.#spentBytes += bytes + recordCostBytes
       if (this.#spentBytes < pieceBytes) continue
@@ -325,7 +326,7 @@ class Reader {
       ...(format >= 4 && u48(35) > 0 ? { deletions: u48(35) - 1 } : {}),
       timeline: readTimeline(bytes, at + headerBytes[format], at + length)
     }
-    this.#incoming.take(length)
+    this.#incoming.advance(length)
     const { changes, count, deletions = 0, leases } = this.#header
     this.#sections = [
       { name: "lease", count: leases, read: () => this.#readLease(format === 5) },

@@ -5,6 +5,7 @@ import { reserveOf } from "../engine/SpaceLimit.ts"
 import { pageBytes } from "../pages/ChangedPages.ts"
 import { distanceMax } from "../pages/RecentBytes.ts"
 import type { Replica } from "./Replica.ts"
+import { delaySnapshot, type Phase } from "./SnapshotDelay.ts"
 import type { Writes } from "./Writes.ts"
 
 const footprintOf = ({ pages: { copy, history, ledger }, statements }: Replica, historyBytes: number): Footprint => {
@@ -19,16 +20,19 @@ const footprintOf = ({ pages: { copy, history, ledger }, statements }: Replica, 
     reserveBytes: reserveOf(usedBytes, fileBytes),
     // The history is in its file, and the node holds room for it in two snapshots.
     looseBytes: 3 * history.excessOver(historyBytes) + (copy?.file.walBytes ?? 0),
-    isChanging: staged !== undefined,
-    isSettling: copy?.isWalLong === true
+    isChanging: staged !== undefined
   }
 }
+
+const phaseOf = ({ pages: { copy, ledger } }: Replica): Phase =>
+  ledger.staged !== undefined ? "Changing" : copy?.isWalLong === true ? "Settling" : "Idle"
 
 /** The writer checks the room of each write, because only it knows the changed pages. */
 export const diskUseOf = (replica: Replica, writes: Writes): DiskUse => ({
   demandOf: () => "None",
   users: [{
     footprint: (historyBytes) => footprintOf(replica, historyBytes),
+    delaySnapshot: (log) => delaySnapshot(() => phaseOf(replica), log),
     vacate: (until) => Effect.suspend(() => replica.pages.vacate(until)),
     release: Effect.fnUntraced(function*(historyBytes) {
       const { pages } = replica

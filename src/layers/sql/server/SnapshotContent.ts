@@ -7,9 +7,9 @@
  * ```
  */
 import * as Effect from "effect/Effect"
-import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import { Incoming } from "../../../services/machine/ContentFrames.ts"
 import { Reuse } from "../../../services/SharedPages.ts"
 import { toBuffer } from "../../wire/Buffers.ts"
 import { bytes, count, flag, type Format, struct, type TypeOf, union } from "../../wire/Encoding.ts"
@@ -151,23 +151,19 @@ export const write = (
   return Stream.succeed(head).pipe(Stream.concat(Stream.unwrap(state)), Stream.concat(pages))
 }
 
+const nextPiece = Effect.fnUntraced(function*<E>(incoming: Incoming<E>) {
+  if ((yield* incoming.peek(1)).length === 0) return undefined
+  // A copy, because the frame may be the storage's own memory.
+  return [pieces.decode(Buffer.from(yield* incoming.frame)), incoming] as const
+})
+
 const piecesIn = <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Piece, E> =>
-  Stream.suspend(() => {
-    let rest = Buffer.alloc(0)
-    let at = 1
-    return Stream.flattenIterable(Stream.map(content, (next) => {
-      const complete: Array<Piece> = []
-      rest = Buffer.concat([rest, next])
-      while (rest.length >= at + 4 && rest.length >= at + 4 + rest.readUInt32BE(at)) {
-        complete.push(pieces.decode(rest.subarray(at + 4, at += 4 + rest.readUInt32BE(at))))
-      }
-      if (complete.length > 0) {
-        rest = rest.subarray(at)
-        at = 0
-      }
-      return complete
-    }))
-  })
+  Stream.unwrap(Effect.gen(function*() {
+    const incoming = new Incoming<E>(yield* Stream.toPull(content))
+    // Passes the format.
+    yield* incoming.take(1)
+    return Stream.unfold(incoming, nextPiece<E>)
+  }))
 
 const take = (
   ledger: PageLedger,
@@ -228,7 +224,8 @@ export const byFormat = <E>(
   read: (format: number | undefined, content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
 ): Effect.Effect<void, E> =>
   Effect.scoped(Effect.gen(function*() {
-    const pull = yield* Stream.toPull(Stream.filter(content, ({ length }) => length > 0))
-    const first = yield* Pull.catchDone(pull, () => Effect.die(new Error("a database of the snapshot is empty")))
-    yield* read(first[0][0], Stream.concat(Stream.fromArray(first), Stream.fromPull(Effect.succeed(pull))))
+    const incoming = new Incoming<E>(yield* Stream.toPull(content))
+    const [found] = yield* incoming.peek(1)
+    if (found === undefined) throw new Error("a database of the snapshot is empty")
+    yield* read(found, incoming.rest)
   }))

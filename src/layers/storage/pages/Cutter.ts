@@ -1,14 +1,9 @@
-/** Cuts bytes that arrive in pieces of any size into the parts that a plan asks for. */
+/**
+ * Cuts bytes that arrive in pieces of any size into the parts that a plan asks for. Unlike a
+ * `ChunkReader`, it keeps no piece, because the writer of a snapshot may reuse its memory.
+ */
 import { Buffer } from "node:buffer"
-
-/** The next part. A whole one comes in one piece, which the plan gets too. */
-export interface Part<Kind> {
-  readonly kind: Kind
-  readonly bytes: number
-  readonly isWhole: boolean
-}
-
-export type Plan<Kind, Result = void> = Generator<Part<Kind>, Result, Buffer>
+import type { Part, Plan } from "../../../support/CuttingPlan.ts"
 
 const nothing = Buffer.alloc(0)
 
@@ -29,7 +24,7 @@ export class Cutter<Kind> {
   #after(whole: Uint8Array): Part<Kind> {
     this.#doneBytes = 0
     this.#collected = undefined
-    return this.#plan.next(Buffer.from(whole.buffer, whole.byteOffset, whole.length)).value ?? this.#rest
+    return this.#plan.next(whole).value ?? this.#rest
   }
 
   /** Yields views that are valid until the next one. A piece that is one part is yielded itself. */

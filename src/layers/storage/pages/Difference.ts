@@ -13,7 +13,8 @@ import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { type Difference, keyBytes, type PageList } from "../../../services/SharedPages.ts"
 import type { StorageError } from "../../../services/Storage.ts"
-import type { Plan } from "./Cutter.ts"
+import type { Plan } from "../../../support/CuttingPlan.ts"
+import { toBuffer } from "../../wire/Buffers.ts"
 import { slicePages } from "./PageStore.ts"
 import { pagesFor, runBytesMax } from "./Run.ts"
 import { type Bytes, joined, pagesIn, plainBefore, plainBytesBefore, sizeOf, type Source } from "./SharedSnapshot.ts"
@@ -75,14 +76,16 @@ export type Kind = "Other" | "Pages" | "Plain" | { readonly keysOfBytes: number 
 
 /** Reads a difference. `onSize` gets the size of the snapshot before any of its bytes. */
 export function* plan(onSize: (sizeBytes: number) => void): Plan<Kind> {
-  const head = (yield { kind: "Other", bytes: magic.length + numbersBytes, isWhole: true }).subarray(magic.length)
+  const head = toBuffer(yield { kind: "Other", bytes: magic.length + numbersBytes, isWhole: true }).subarray(
+    magic.length
+  )
   const count = head.readUInt32BE(6)
   onSize(head.readUIntBE(0, 6))
   for (let left = count; left > 0; left -= slicePages) {
     yield { kind: "Pages", bytes: Math.min(left, slicePages) * pageBytes, isWhole: true }
   }
   for (;;) {
-    const lengths = yield { kind: "Other", bytes: numbersBytes, isWhole: true }
+    const lengths = toBuffer(yield { kind: "Other", bytes: numbersBytes, isWhole: true })
     const runBytes = lengths.readUInt32BE(6)
     yield { kind: "Plain", bytes: lengths.readUIntBE(0, 6), isWhole: false }
     if (runBytes === 0 || runBytes > runBytesMax) return

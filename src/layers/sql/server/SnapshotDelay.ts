@@ -1,0 +1,34 @@
+/** Delays a due snapshot during a large transaction, because it would copy all parts so far. */
+import * as Effect from "effect/Effect"
+import type { LogUse } from "../../../services/machine/DiskUse.ts"
+
+/** A transaction is `Settling` until it has left the WAL, which a snapshot would delay. */
+export type Phase = "Changing" | "Settling" | "Idle"
+
+/** A snapshot waits only if the log has at least this size. */
+const largeLogBytes = 8 << 20
+
+/**
+ * It waits until this share of the log is full. The leader pauses the transaction at three
+ * quarters, and the followers should have begun their snapshots by then.
+ */
+const deferredShare = 11 / 16
+
+/** The longest wait after the transaction, which a reader can prolong. */
+const settlingMsMax = 3000
+
+const pollMs = 20
+
+const hasRoom = ({ bytes, bytesMax, entries, entriesMax }: LogUse): boolean =>
+  bytes < deferredShare * bytesMax && 2 * entries < entriesMax
+
+const untilIdle = Effect.fnUntraced(function*(phase: () => Phase, log: () => LogUse) {
+  while (phase() === "Changing" && hasRoom(log())) yield* Effect.sleep(pollMs)
+  for (let ms = 0; ms < settlingMsMax && phase() !== "Idle" && hasRoom(log()); ms += pollMs) {
+    yield* Effect.sleep(pollMs)
+  }
+})
+
+/** See `DiskUser.delaySnapshot`. */
+export const delaySnapshot = (phase: () => Phase, log: () => LogUse): Effect.Effect<void> | undefined =>
+  phase() === "Changing" && log().bytes >= largeLogBytes ? untilIdle(phase, log) : undefined
