@@ -18,6 +18,12 @@ export type Reservation = DiskFull | Overloaded | TooLarge | (() => void) | unde
 /** The published type has none of these members. */
 export interface NodeHooks {
   /**
+   * True if every version of the program computes the same state from the same log.
+   *
+   * @internal
+   */
+  readonly hasFixedRules?: boolean
+  /**
    * Tells a machine of `make` Titan's feature level, alone and beside the store. Called like
    * `Levels.onLevel`.
    *

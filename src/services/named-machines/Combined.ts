@@ -336,6 +336,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     ...reserving(store, parts),
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     ...filesOf(all),
+    hasFixedRules: all.every(({ hasFixedRules }) => hasFixedRules === true),
     disk: diskUseOf(store, parts, all),
     ...earlyWorkOf(parts),
     ...hashingOf(store, parts),

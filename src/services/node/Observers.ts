@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as NodeState from "../../domain/NodeState.ts"
-import { databaseOf } from "../machine/MachineNames.ts"
 import type { StateMachine } from "../StateMachine.ts"
 
 export type Watcher = (latest: NodeState.NodeState) => void
@@ -20,8 +19,7 @@ export interface Watching {
 export const make = (machine: StateMachine["Service"], state: Watching["state"], watchers: Set<Watcher>): Watching => ({
   state,
   hasTimelines: machine.timelines !== undefined,
-  hasOwnMachines: machine.timelines === undefined ||
-    Object.keys(machine.machines?.supported ?? {}).some((name) => databaseOf(name) === undefined),
+  hasOwnMachines: machine.hasFixedRules !== true,
   watch: (watcher) =>
     Effect.acquireRelease(
       Effect.sync(() => void watchers.add(watcher)),

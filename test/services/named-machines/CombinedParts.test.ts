@@ -46,6 +46,15 @@ const forms = [
 ]
 
 describe("a machine of one's own beside the store", () => {
+  it.effect("has fixed rules only if it declares them, whatever its name", () =>
+    Effect.gen(function*() {
+      for (const hasFixedRules of [true, false]) {
+        const list = Layer.sync(StateMachine, () => ({ ...makeList(), hasFixedRules }))
+        const combined = yield* Effect.provide(StateMachine, KeyValueStore.layerWithMachines({ "sql.list": list }))
+        assert.strictEqual(combined.hasFixedRules, hasFixedRules)
+      }
+    }))
+
   it.effect.each(forms)("does all of its work as an $form", ({ make }) =>
     Effect.gen(function*() {
       const stateMachine = KeyValueStore.layerWithMachines({ list: Layer.sync(StateMachine, make) })

@@ -244,6 +244,7 @@ export const make = (
     ...old,
     ...localWork,
     whileLeading: (leader) => onDisk.whileLeading(leader, localWork.whileLeading?.(leader) ?? Effect.never),
+    hasFixedRules: true,
     disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
     apply: Eager.lazy(applying(store, extension, old)),
     query: PromptQueries.make((query, read) => {

@@ -190,6 +190,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads, local, fork }),
     subscribe: subscribing(replica, writes, new Exports(replica, path), options),
     early: Object.assign(writes, RequestLimits.ofCommands(options)),
+    hasFixedRules: true,
     disk: diskUseOf(replica, writes),
     whileLeading: (leader) => writes.whileLeading(leader),
     attach: (node) => {
