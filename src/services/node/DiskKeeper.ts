@@ -1,6 +1,6 @@
 /**
  * Keeps the room that leads out of a full disk (`DiskPlan.ts`). It measures the free space, makes
- * room when that is short, and tells the leader which commands to refuse.
+ * room when `DiskStep.ts` says so, and tells the leader which commands to refuse.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -10,6 +10,7 @@ import type { Budget, DiskAccess, DiskUse, DiskUser, Footprint } from "../machin
 import type { PageStorage } from "../SharedPages.ts"
 import type { Space } from "../Storage.ts"
 import * as DiskPlan from "./DiskPlan.ts"
+import * as DiskStep from "./DiskStep.ts"
 
 export interface Parts {
   readonly id: NodeId
@@ -31,15 +32,6 @@ const bytesPerMs = 500_000
 const pauseMsMin = 50
 const pauseMsMax = 1000
 
-/** Without new entries, an attempt to make room is repeated after this time. */
-const repeatMs = 5000
-
-/** A snapshot that seems of no use is tried this often, because its size is only an estimate. */
-const doubtfulMs = 60_000
-
-/** A disk that has room only for smaller writes counts as full for so long after a refusal. */
-const refusedMs = 60_000
-
 /** A command gets into the log and into two snapshots, each time with some bytes of its own. */
 const copies = 3
 const overheadBytes = 128
@@ -52,24 +44,15 @@ const vacating =
 export class DiskKeeper implements DiskAccess {
   readonly #parts: Parts
   readonly #woken = Latch.makeUnsafe()
-  #space: Space | undefined
-  /** The room that the latest snapshot took when `#space` was measured. */
-  #latestBytes = 0
-  #plan: DiskPlan.Plan | undefined
+  #state = DiskStep.initial
+  #measured: DiskStep.Measurement | undefined
+  /** The size of the log's tail, and of all history for watches, when room is short. */
+  #keptBytes = Infinity
   /** The room of the plan that later commands have not taken. */
   #leftBytes = Infinity
   /** The part of a snapshot that no machine reports, such as the sessions. */
   #otherBytes = 0
   #requested: Deferred.Deferred<void> | undefined
-  #reclaimed = { atMs: -Infinity, index: -1 }
-  #progress = { atMs: -Infinity, index: -1 }
-  #doubtedAtMs = -Infinity
-  #isFull = false
-  #isOverdrawn = false
-  /** The room after the latest attempt that a write has asked for. */
-  #settledBytes = 0
-  /** The last write that was too large, until there is more room. */
-  #refusedAt: { readonly atMs: number; readonly roomBytes: number } | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -78,7 +61,7 @@ export class DiskKeeper implements DiskAccess {
 
   /** True while growth is refused for lack of room. */
   get isFull(): boolean {
-    return this.#isFull || this.#refusedAt !== undefined
+    return DiskStep.conditions[this.#state.condition].isFull || this.#state.refused !== undefined
   }
 
   /** Call it when the state is copied, and its result with the size of that snapshot. */
@@ -88,8 +71,7 @@ export class DiskKeeper implements DiskAccess {
   }
 
   #historyBytes(): number {
-    const users = this.#parts.use?.users.length ?? 1
-    return this.#space === undefined ? Infinity : DiskPlan.keptBytesOf(this.#space, this.#latestBytes) / users
+    return this.#keptBytes / (this.#parts.use?.users.length ?? 1)
   }
 
   footprint(): Footprint {
@@ -111,21 +93,21 @@ export class DiskKeeper implements DiskAccess {
 
   /** Takes room for a command. With `Later`, the node may still make some. */
   admit(command: Uint8Array): "Fits" | "Later" | "Full" {
-    const plan = this.#plan
+    const plan = this.#measured?.plan
     if (plan === undefined) return "Fits"
     const costBytes = copies * (command.length + overheadBytes)
-    if (this.#isFull || costBytes > this.#leftBytes) {
+    const { isFull } = DiskStep.conditions[this.#state.condition]
+    if (isFull || costBytes > this.#leftBytes) {
       const demand = this.#parts.use?.demandOf(command) ?? "None"
       // The other half of the reserve stays for deletes.
       const fits = demand === "None" || (demand === "Reserve" && costBytes <= this.#leftBytes + plan.reserveBytes / 2)
-      if (!fits) return this.#refuse(plan, costBytes)
+      if (!fits) return isFull ? "Full" : this.#refuse(plan, costBytes)
     }
     this.#leftBytes -= costBytes
     return "Fits"
   }
 
   #refuse(plan: DiskPlan.Plan, costBytes: number): "Later" | "Full" {
-    if (this.#isFull) return "Full"
     this.#woken.openUnsafe()
     if (costBytes <= plan.roomBytes) return "Later"
     this.#requested ??= Deferred.makeUnsafe()
@@ -135,18 +117,15 @@ export class DiskKeeper implements DiskAccess {
   }
 
   readonly budget = (): Budget | undefined => {
-    if (this.#space === undefined) return undefined
-    const { heldBytes, reserveBytes } = DiskPlan.make(this.#space, this.footprint(), this.#latestBytes)
-    return {
-      heldBytes: heldBytes + this.#parts.waitingBytes(),
-      reserveBytes,
-      isFull: this.#isFull,
-      isOverdrawn: this.#isOverdrawn
-    }
+    if (this.#measured === undefined) return undefined
+    const { latestBytes, space } = this.#measured
+    const { heldBytes, reserveBytes } = DiskPlan.make(space, this.footprint(), latestBytes)
+    const condition = DiskStep.conditions[this.#state.condition]
+    return { heldBytes: heldBytes + this.#parts.waitingBytes(), reserveBytes, ...condition }
   }
 
   readonly reclaim: Effect.Effect<void> = Effect.suspend(() => {
-    if (this.#plan === undefined) return Effect.void
+    if (this.#measured === undefined) return Effect.void
     const requested = this.#requested ??= Deferred.makeUnsafe()
     this.#woken.openUnsafe()
     return Deferred.await(requested)
@@ -171,80 +150,52 @@ export class DiskKeeper implements DiskAccess {
     }
   )
 
-  /** A huge write doesn't make a disk full that is mostly empty. */
   readonly onRefused = (): void => {
-    if (this.#plan === undefined || this.#space === undefined) return
-    // The refused write may still take room.
-    const roomBytes = Math.max(this.#plan.roomBytes, this.#settledBytes)
-    if (2 * roomBytes >= DiskPlan.capacityOf(this.#space, this.#latestBytes)) return
-    this.#refusedAt = { atMs: this.#parts.now(), roomBytes }
+    if (this.#measured !== undefined) this.#state = DiskStep.onRefused(this.#state, this.#measured, this.#parts.now())
   }
 
-  /** Keeps the previous plan if the storage can't tell its space. */
-  readonly #measure: Effect.Effect<DiskPlan.Plan | undefined> = Effect.suspend(() =>
+  /** Keeps the previous measurement if the storage can't tell its space. */
+  readonly #measure: Effect.Effect<void> = Effect.suspend(() =>
     Effect.map(this.#parts.space, (space) => {
-      if (space === undefined) return this.#plan
-      this.#space = space
-      this.#latestBytes = this.#parts.latestBytes() + (this.#parts.pages?.spareBytes() ?? 0)
-      this.#plan = DiskPlan.make(space, this.footprint(), this.#latestBytes)
-      this.#leftBytes = this.#plan.roomBytes - copies * this.#parts.waitingBytes()
-      return this.#plan
+      if (space === undefined) return
+      const latestBytes = this.#parts.latestBytes() + (this.#parts.pages?.spareBytes() ?? 0)
+      this.#keptBytes = DiskPlan.keptBytesOf(space, latestBytes)
+      const plan = DiskPlan.make(space, this.footprint(), latestBytes)
+      this.#measured = { space, latestBytes, plan }
+      this.#leftBytes = plan.roomBytes - copies * this.#parts.waitingBytes()
     })
   )
 
-  /** Making room begins while as much is left as it makes, so that writes go on meanwhile. */
-  #isDue({ gainBytes, marginBytes, roomBytes }: DiskPlan.Plan): boolean {
-    const { lastApplied, now } = this.#parts
-    const { isChanging, looseBytes } = this.footprint()
-    if (lastApplied() !== this.#progress.index) this.#progress = { atMs: now(), index: lastApplied() }
-    // A large transaction has checked its room, so it may end first, unless it stands still.
-    if (isChanging && now() < this.#progress.atMs + pauseMsMax) return false
-    if (roomBytes < marginBytes && !this.#isFull) return true
-    if (lastApplied() === this.#reclaimed.index && now() < this.#reclaimed.atMs + repeatMs) return false
-    return this.#mayHaveShrunk(marginBytes) ||
-      gainBytes + looseBytes >= Math.max(roomBytes - marginBytes, marginBytes / 4)
+  #step(event: DiskStep.Event, isRequested: boolean): DiskStep.Step["action"] {
+    if (this.#measured === undefined) return "Pause"
+    const { action, state } = DiskStep.step(this.#state, event, {
+      ...this.#measured,
+      now: { atMs: this.#parts.now(), index: this.#parts.lastApplied() },
+      footprint: this.footprint(),
+      otherBytes: this.#otherBytes,
+      isRequested
+    })
+    this.#state = state
+    return action
   }
 
-  /** Only a snapshot shows whether the part that no machine reports has become smaller. */
-  #mayHaveShrunk(marginBytes: number): boolean {
-    return this.#isFull && this.#otherBytes > marginBytes && this.#parts.now() >= this.#doubtedAtMs + doubtfulMs
-  }
-
-  #maySnapshot({ freeBytes }: Space, { gainBytes, marginBytes }: DiskPlan.Plan): boolean {
-    if (gainBytes === 0 && !this.#mayHaveShrunk(marginBytes)) return false
-    if (gainBytes > 0 && freeBytes > DiskPlan.writtenBytesOf(this.footprint())) return true
-    if (this.#parts.now() < this.#doubtedAtMs + doubtfulMs) return false
-    this.#doubtedAtMs = this.#parts.now()
-    return true
-  }
-
-  readonly #makeRoom = Effect.fnUntraced(function*(this: DiskKeeper) {
-    const { lastApplied, now, trimLog, use } = this.#parts
-    this.#reclaimed = { atMs: now(), index: lastApplied() }
+  readonly #makeRoom = Effect.fnUntraced(function*(this: DiskKeeper, isRequested: boolean) {
+    const { trimLog, use } = this.#parts
     for (const user of use?.users ?? []) yield* user.release(this.#historyBytes())
-    const plan = yield* this.#measure
-    if (this.#space === undefined || plan === undefined || !this.#maySnapshot(this.#space, plan)) return
+    yield* this.#measure
+    if (this.#step("Released", isRequested) !== "Trim") return
     // Writes go on during a snapshot, and need fresh figures.
     const measuring = Effect.forever(Effect.delay(this.#measure, pauseMsMin))
-    yield* Effect.raceFirst(trimLog(DiskPlan.keptBytesOf(this.#space, this.#latestBytes)), measuring)
+    yield* Effect.raceFirst(trimLog(this.#keptBytes), measuring)
     yield* this.#measure
+    this.#step("Trimmed", isRequested)
   })
 
-  /** The disk becomes full only after an attempt to make room. */
-  #judge({ gainBytes, marginBytes, reserveBytes, roomBytes }: DiskPlan.Plan, hasTried: boolean): Effect.Effect<void> {
-    const wasFull = this.#isFull
-    // Writes during the attempt may have left more to reclaim.
-    const isQuiet = this.#parts.lastApplied() === this.#reclaimed.index
-    const bestBytes = roomBytes + (isQuiet ? 0 : gainBytes + this.footprint().looseBytes)
-    this.#isFull = wasFull ? roomBytes < 1.25 * marginBytes : hasTried && bestBytes < marginBytes
-    this.#isOverdrawn = (hasTried || this.#isOverdrawn) && roomBytes + reserveBytes < marginBytes
-    const refused = this.#refusedAt
-    if (refused && (roomBytes > refused.roomBytes + marginBytes || this.#parts.now() > refused.atMs + refusedMs)) {
-      this.#refusedAt = undefined
-    }
-    if (wasFull === this.#isFull) return Effect.void
-    const line = wasFull ? Effect.logInfo("the disk has room for more data again") : Effect.logWarning(shortOfRoom)
-    return Effect.annotateLogs(line, { node: this.#parts.id, freeBytes: this.#space?.freeBytes })
+  #logChange(before: DiskStep.Condition): Effect.Effect<void> {
+    const { isFull } = DiskStep.conditions[this.#state.condition]
+    if (isFull === DiskStep.conditions[before].isFull) return Effect.void
+    const line = isFull ? Effect.logWarning(shortOfRoom) : Effect.logInfo("the disk has room for more data again")
+    return Effect.annotateLogs(line, { node: this.#parts.id, freeBytes: this.#measured?.space.freeBytes })
   }
 
   readonly run: Effect.Effect<never> = Effect.gen({ self: this }, function*() {
@@ -252,14 +203,12 @@ export class DiskKeeper implements DiskAccess {
       this.#woken.closeUnsafe()
       const requested = this.#requested
       this.#requested = undefined
-      const plan = yield* this.#measure
-      const isDue = plan !== undefined && (requested !== undefined || this.#isDue(plan))
-      if (isDue) yield* this.#makeRoom()
-      if (this.#plan !== undefined) yield* this.#judge(this.#plan, isDue)
-      if (requested !== undefined) {
-        this.#settledBytes = this.#plan?.roomBytes ?? 0
-        yield* Deferred.succeed(requested, undefined)
-      }
+      const isRequested = requested !== undefined
+      const before = this.#state.condition
+      yield* this.#measure
+      if (this.#step("Measured", isRequested) === "Release") yield* this.#makeRoom(isRequested)
+      yield* this.#logChange(before)
+      if (isRequested) yield* Deferred.succeed(requested, undefined)
       const pauseMs = Math.min(Math.max(this.#leftBytes / bytesPerMs, pauseMsMin), pauseMsMax)
       yield* Effect.timeoutOption(this.#woken.await, Math.ceil(pauseMs))
     }
