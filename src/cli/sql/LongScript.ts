@@ -36,16 +36,15 @@ const attempt = Effect.fnUntraced(function*(access: Access, requests: Requests, 
   const given = { ...yield* access.circumstances, isMigration }
   const results: Array<StatementResult> = []
   // It keeps no statements for a replay, because the whole script can run again.
-  const transaction = new OpenTransaction(access, given, lockHoldMs, 0)
-  transaction.isLong = true
-  transaction.tieToConnection()
+  const options = { holdMs: lockHoldMs, keptBytes: 0, isLong: true, isTiedToConnection: true }
+  const transaction = new OpenTransaction(access, given, options)
   yield* Effect.addFinalizer(() => transaction.release)
   for (const statements of requests) {
     const outcome = yield* transaction.run(statements[0] as Statement, ...statements.slice(1))
     const failure = outcome._tag === "Open" ? outcome.failure : outcome._tag === "Failed" ? outcome : undefined
     if (failure) return yield* fromFailure({ ...failure, position: results.length + failure.position }, true)
     if (outcome._tag !== "Open" || !outcome.isHeld) return undefined
-    for (const statement of statements) transaction.add(statement, {})
+    for (const statement of statements) transaction.transcript.add(statement, {})
     results.push(...outcome.results)
   }
   const outcome = yield* transaction.commit(undefined)

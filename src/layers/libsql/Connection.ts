@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import { databaseReason } from "../../services/ReleasedTexts.ts"
 import type { Access } from "../sql/client/Access.ts"
 import { fromFailure } from "../sql/client/DatabaseError.ts"
-import { repeatedBytes, repeatedSteps, sizeOf } from "../sql/client/OpenTransaction.ts"
+import { repeatedBytes, repeatedSteps, sizeOf } from "../sql/client/Transcript.ts"
 import * as Writes from "../sql/client/Writes.ts"
 import { noResult, type Statement, type StatementResult } from "../sql/model/Messages.ts"
 import { changesRows } from "../sql/model/SqlText.ts"
@@ -172,19 +172,19 @@ export class Connection {
 
   #savepoint(open: Transaction, { kind, name }: Extract<Control, { name: string }>, statement: Statement): Running {
     const { isOfSavepoint, savepoints } = open
-    const at = savepoints.findLastIndex((one) => one.name === name)
+    const at = savepoints.indexOf(name)
     if (kind === "release" && at === 0 && isOfSavepoint) return this.#commit(open)
     // Before the first write, there is nothing to take back.
     const isLocal = !open.hasLock && isWellFormed(statement.sql)
     if (isLocal && kind !== "savepoint" && at < 0) return refuse(`no such savepoint: ${name}`)
     const ran = Effect.map(isLocal ? done : open.write([statement]), (answer) => {
       if (answer.error !== undefined) return answer
-      if (kind === "savepoint") savepoints.push({ name, statement })
-      else if (at >= 0) savepoints.length = kind === "release" ? at : at + 1
+      if (kind === "savepoint") savepoints.add({ name, statement })
+      else savepoints.unwind(kind, name)
       return answer
     })
     // A savepoint that SQLite refuses has begun no transaction.
-    return Effect.onExit(ran, () => isOfSavepoint && savepoints.length === 0 ? this.close : Effect.void)
+    return Effect.onExit(ran, () => isOfSavepoint && savepoints.all.length === 0 ? this.close : Effect.void)
   }
 
   /** Runs the first statement, and those that can travel with it. */

@@ -3,10 +3,9 @@
  * of each result. So it can go on with a later state that gives the same results.
  */
 import * as Effect from "effect/Effect"
-import { Buffer } from "node:buffer"
 import { type Access, unexpected } from "../sql/client/Access.ts"
 import type { SqlFailure } from "../sql/client/DatabaseError.ts"
-import { sizeOf } from "../sql/client/OpenTransaction.ts"
+import { isAsSeen, type Step, Transcript } from "../sql/client/Transcript.ts"
 import type { Counters } from "../sql/engine/Reader.ts"
 import { snapshotLimits } from "../sql/model/Limits.ts"
 import { isCatchable, type Outcome, replies, type Seen, type Statement } from "../sql/model/Messages.ts"
@@ -32,9 +31,6 @@ const seenOf = (outcome: Outcome): Seen | undefined => {
   return digest && { digest: new Uint8Array(digest) }
 }
 
-const isSame = ({ code, digest = new Uint8Array() }: Seen, other: Seen | undefined): boolean =>
-  code === other?.code && Buffer.compare(digest, other?.digest ?? new Uint8Array()) === 0
-
 export class ReadPhase {
   readonly #access: Access
   readonly #local: LocalDatabase | undefined
@@ -42,14 +38,17 @@ export class ReadPhase {
   #snapshot: Snapshot | undefined
   /** The revision at which all reads have their results. */
   #revision: number | undefined
-  #bytes = 0
-  /** Absent once they have become too many to keep. */
-  reads: Array<{ readonly statement: Statement; readonly seen: Seen }> | undefined = []
+  /** Absent once the reads have become too many to keep. */
+  #transcript: Transcript | undefined = new Transcript()
 
   constructor(access: Access, local: LocalDatabase | undefined, counters: Counters) {
     this.#access = access
     this.#local = local
     this.#counters = counters
+  }
+
+  get reads(): ReadonlyArray<Step> | undefined {
+    return this.#transcript?.steps
   }
 
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
@@ -71,10 +70,10 @@ export class ReadPhase {
   readonly #repeatOn = Effect.fnUntraced(function*(this: ReadPhase, snapshot: Snapshot) {
     if (this.reads?.length === 0 || (yield* this.isCurrent)) return true
     if (this.reads === undefined) return yield* problem("SQLITE_BUSY", ended)
-    for (const { seen, statement } of this.reads) {
-      const reply = yield* snapshot.read(statement)
+    for (const step of this.reads) {
+      const reply = yield* snapshot.read(step.statement)
       if (reply === undefined) return false
-      if (!isSame(seen, seenOf(replies.decode(reply)))) return yield* problem("SQLITE_BUSY", ended)
+      if (!isAsSeen(step, replies.decode(reply))) return yield* problem("SQLITE_BUSY", ended)
     }
     return true
   })
@@ -94,12 +93,11 @@ export class ReadPhase {
   #note(statement: Statement, outcome: Outcome): Effect.Effect<void> {
     const isRead = outcome._tag === "Done" && statement.isDescribed !== true
     // As in SQLite, only a statement that runs begins the snapshot.
-    if (!isRead && this.#bytes === 0) return this.close
+    if (!isRead && this.reads?.length === 0) return this.close
     const seen = seenOf(outcome)
-    if (seen === undefined) return Effect.void
-    this.#bytes += sizeOf(statement)
-    if (this.#bytes > keptBytesMax) this.reads = undefined
-    this.reads?.push({ statement, seen })
+    if (seen === undefined || this.#transcript === undefined) return Effect.void
+    this.#transcript.add(statement, seen)
+    if (this.#transcript.bytes > keptBytesMax) this.#transcript = undefined
     return Effect.void
   }
 

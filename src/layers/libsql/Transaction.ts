@@ -12,6 +12,7 @@ import {
   type StatementResult,
   type Work
 } from "../sql/model/Messages.ts"
+import { Savepoints } from "../sql/model/Savepoints.ts"
 import { changesRows, codeOf, keywordOf } from "../sql/model/SqlText.ts"
 import { fromError, type LibsqlError, problem } from "./Errors.ts"
 import { keptBytesMax } from "./Limits.ts"
@@ -66,7 +67,7 @@ export class Transaction {
   #steps: OpenTransaction | undefined
   /** An action of a foreign key may have run, so the steps can't run again without them. */
   #mayCascade = false
-  readonly savepoints: Array<Savepoint> = []
+  readonly savepoints = new Savepoints<Savepoint>()
   /** True if the first savepoint has begun it. */
   isOfSavepoint = false
   /** The reason why it was taken back. Its further statements must not commit one by one. */
@@ -99,7 +100,7 @@ export class Transaction {
 
   #addResults(steps: OpenTransaction, given: Statements, results: Ran["results"]): void {
     for (const [i, result] of results.entries()) {
-      const step = steps.addResult(given[i] as Statement, result)
+      const step = steps.transcript.addResult(given[i] as Statement, result)
       // The client has got the rowid, so a second run must have the same.
       if (result.changes > 0) step.seen = { ...step.seen, lastInsertRowid: result.lastInsertRowid }
     }
@@ -125,10 +126,10 @@ export class Transaction {
     this.#addResults(steps, given, results)
     if (failure === undefined) return Effect.succeed({ results })
     if (failure.reason === "Limit" && failure.code === 0 && results.length > 0) {
-      steps.add(placeholder, {})
+      steps.transcript.add(placeholder, {})
       return Effect.succeed({ results })
     }
-    steps.add(given[count] as Statement, { code: failure.code })
+    steps.transcript.add(given[count] as Statement, { code: failure.code })
     return Effect.succeed({ results, error: fromFailure(failure) })
   }
 
@@ -140,11 +141,14 @@ export class Transaction {
   }
 
   #newSteps(reads: ReadPhase["reads"] = []): OpenTransaction {
-    const steps = new OpenTransaction(this.#access, this.#circumstances, lockHoldMs, keptBytesMax)
-    // Otherwise the crash of this server would block all writes until the idle timeout.
-    steps.tieToConnection()
-    for (const { seen, statement } of reads) steps.add(statement, seen)
-    for (const { statement } of this.savepoints) steps.add(statement, {})
+    const steps = new OpenTransaction(this.#access, this.#circumstances, {
+      holdMs: lockHoldMs,
+      keptBytes: keptBytesMax,
+      // Otherwise the crash of this server would block all writes until the idle timeout.
+      isTiedToConnection: true
+    })
+    for (const { seen, statement } of reads) steps.transcript.add(statement, seen)
+    for (const { statement } of this.savepoints.all) steps.transcript.add(statement, {})
     return this.#steps = steps
   }
 

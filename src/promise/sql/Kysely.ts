@@ -5,6 +5,7 @@
  */
 import * as Kysely from "kysely"
 import { toRow } from "../../layers/sql/model/Rows.ts"
+import { Savepoints } from "../../layers/sql/model/Savepoints.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 import type { Database, OpenTransaction, Transaction } from "./Database.ts"
 import { checkDatabase } from "./DriverChecks.ts"
@@ -42,7 +43,7 @@ class Connection implements Kysely.DatabaseConnection {
   /** The attempt that `transaction` has begun, and will commit. */
   lent: Transaction | undefined
   open: Omit<OpenTransaction, keyof AsyncDisposable> | undefined
-  #savepoints: Array<Savepoint & { readonly name: string }> = []
+  #savepoints = new Savepoints<Savepoint & { readonly name: string }>()
 
   constructor(config: TitanDialectConfig) {
     this.config = config
@@ -72,26 +73,17 @@ class Connection implements Kysely.DatabaseConnection {
     this.open = this.lent === undefined
       ? await this.config.database.begin({ deferred: accessMode === "read only" })
       : { ...this.lent, commit: async () => {}, rollback: async () => {} }
-    this.#savepoints = []
+    this.#savepoints = new Savepoints()
   }
 
   async savepoint(name: string): Promise<void> {
-    this.#savepoints.push({ ...await this.transaction.savepoint(), name })
+    this.#savepoints.add({ ...await this.transaction.savepoint(), name })
   }
 
-  /** Removes the latest savepoint with this name, and all later ones. Returns it. */
-  release(name: string): Savepoint & { readonly name: string } {
-    const at = this.#savepoints.findLastIndex((one) => one.name === name)
-    const savepoint = this.#savepoints[at]
+  async unwind(kind: "release" | "rollback to", name: string): Promise<void> {
+    const savepoint = this.#savepoints.unwind(kind, name)
     if (savepoint === undefined) throw new Error(`the transaction has no savepoint ${name}; create it first`)
-    this.#savepoints.length = at
-    return savepoint
-  }
-
-  async rollbackTo(name: string): Promise<void> {
-    const savepoint = this.release(name)
-    this.#savepoints.push(savepoint)
-    await savepoint.rollback()
+    if (kind === "rollback to") await savepoint.rollback()
   }
 }
 
@@ -109,8 +101,8 @@ const driverOf = (config: TitanDialectConfig): Kysely.Driver => ({
     connection.open = undefined
   },
   savepoint: (connection: Connection, name) => connection.savepoint(name),
-  rollbackToSavepoint: (connection: Connection, name) => connection.rollbackTo(name),
-  releaseSavepoint: async (connection: Connection, name) => void connection.release(name),
+  rollbackToSavepoint: (connection: Connection, name) => connection.unwind("rollback to", name),
+  releaseSavepoint: (connection: Connection, name) => connection.unwind("release", name),
   releaseConnection: async () => {},
   destroy: async () => {}
 })

@@ -5,31 +5,35 @@
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import { digestOf } from "../model/Digests.ts"
-import { firstLockHoldMs, keptBytesMax, lockHoldMs, longHoldMs } from "../model/Limits.ts"
-import {
-  encodeWork,
-  type Outcome,
-  type Run,
-  type Seen,
-  type Statement,
-  type StatementResult,
-  type Version,
-  type Work
-} from "../model/Messages.ts"
+import { firstLockHoldMs, keptBytesMax } from "../model/Limits.ts"
+import { encodeWork, type Outcome, type Run, type Statement, type Work } from "../model/Messages.ts"
 import { changesRows } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
-import { isQuery, isSetting, SnapshotReads } from "./SnapshotReads.ts"
+import { isQuery, SnapshotReads } from "./SnapshotReads.ts"
+import { initial, isRepeatable, type RequestKind, type State, step } from "./TransactionStep.ts"
+import { repeatedBytes, sizeOf, type Step, Transcript, unrepeatable } from "./Transcript.ts"
 import { attemptsMax } from "./Writes.ts"
 
-/** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
-export interface Step {
-  readonly statement: Statement
-  readonly bytes: number
-  seen: Seen
-  rowid?: StatementResult["lastInsertRowid"]
+export interface Options {
+  /**
+   * The first `State.holdMs`. With `lockHoldMs`, the first request to the writer takes the lock.
+   */
+  readonly holdMs: number
+  /** Reads one snapshot until the first write. */
+  readonly usesSnapshot?: boolean
+  /** Lets the leader free the lock when this client disconnects. */
+  readonly isTiedToConnection?: boolean
+  /**
+   * Lets the first statements return without waiting for earlier commits. The caller must end with
+   * `confirm`.
+   */
+  readonly acceptsTentative?: boolean
+  /** Gives the statements the time of a migration. */
+  readonly isLong?: boolean
+  /** The holder of a turn forgets its statements beyond this size. */
+  readonly keptBytes?: number
 }
 
 /** The request of the program: its next statements, or the commit. */
@@ -37,35 +41,20 @@ type End =
   | { readonly _tag: "Statements"; readonly statements: ReadonlyArray<Statement> }
   | { readonly _tag: "Commit"; readonly store: Uint8Array | undefined }
 
-/** The positions of the steps of one request. The last one also has the `End`. */
-interface Piece {
-  readonly from: number
-  readonly to: number
+interface Request {
+  readonly kind: RequestKind
+  readonly run: Run
+  readonly way: Way
+  readonly store?: Uint8Array | undefined
+  /** The number of statements in this request and before it. */
+  readonly sent: number
+  /** True if it has the `End`. */
   readonly isLast: boolean
 }
 
 /** A short transaction holds no turn, and sends all its statements each time. */
 const shortSteps = 4
 const shortBytes = 16 << 10
-
-/** One request repeats at most so many statements, or bytes. */
-export const repeatedSteps = 1000
-export const repeatedBytes = 256 << 10
-
-/** A second run would have other results, and tests give the writer their clock and seed. */
-const unrepeatable =
-  /\b(?:random|randomblob|date|time|datetime|julianday|unixepoch|strftime|timediff)\s*\(|\bcurrent_[dt]/i
-
-export const sizeOf = ({ sql, values }: Statement): number =>
-  values.reduce(
-    (sum: number, one) => sum + (typeof one === "string" || one instanceof Uint8Array ? one.length : 8),
-    64 + sql.length
-  )
-
-const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefined && unrepeatable.test(statement.sql)
-
-/** Times don't count, because tools store one for each migration, and read only the names. */
-const storesRandom = ({ statement: { sql } }: Step): boolean => changesRows(sql) && /\brandom(?:blob)?\s*\(/i.test(sql)
 
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
 
@@ -75,7 +64,6 @@ const hasNotRun = (reason: Cause.Reason<SqlFailure>): boolean =>
 const noStatements: End = { _tag: "Statements", statements: [] }
 
 const conflict: Outcome = { _tag: "Conflict" }
-const again: Outcome = { _tag: "Again" }
 
 /** A statement fails when so many requests have got no answer until their deadline. */
 const lossesMax = 3
@@ -89,181 +77,115 @@ const unanswered = (): DatabaseError =>
 
 export class OpenTransaction {
   readonly #access: Access
+  readonly #options: Options
+  readonly #connection: LockConnection | undefined
+  readonly transcript = new Transcript()
   #circumstances: Omit<Work, "statements">
-  readonly #keptBytes: number
-  /** The time for which others wait for the next statement. With 0, they don't. */
-  #holdMs: number
-  #steps: Array<Step> = []
-  #bytes = 0
-  /** The turn in which the leader has run the first `#ran` steps. */
-  #turn: Version | undefined
-  #ran = 0
-  #isHeld = false
-  #revision: number | undefined
-  #isRepeatable = true
-  #isWrite = false
-  /** The requests of the present statement that have got no answer. */
-  #losses = 0
-  /** Present until the first request to the writer. */
-  #reads: SnapshotReads | undefined
-  #connection: LockConnection | undefined
-  /** True if the program has got results whose rows the log may never commit. */
-  #isUnconfirmed = false
-  /**
-   * Lets the first statements return without waiting for earlier commits. The caller
-   * must end with `confirm`. It becomes false if the leader is too old.
-   */
-  acceptsTentative = false
-  /** Gives the statements the time of a migration. */
-  isLong = false
+  #state: State
+  /** True once a leader was too old for tentative results. */
+  isTentativeRefused = false
 
-  constructor(access: Access, circumstances: Omit<Work, "statements">, holdMs: number, keptBytes = keptBytesMax) {
-    this.#keptBytes = keptBytes
+  constructor(access: Access, circumstances: Omit<Work, "statements">, options: Options) {
+    const { holdMs, isTiedToConnection = false, usesSnapshot = false } = options
     this.#access = access
+    this.#options = options
+    this.#connection = isTiedToConnection ? new LockConnection(access) : undefined
     this.#circumstances = circumstances
-    this.#holdMs = holdMs
-    if (holdMs === 0) this.#reads = new SnapshotReads(access, false)
-  }
-
-  /** Lets a new transaction read one snapshot until its first write. */
-  useSnapshot(): void {
-    this.#reads = new SnapshotReads(this.#access, true)
+    this.#state = initial(holdMs, usesSnapshot || holdMs === 0 ? new SnapshotReads(access, usesSnapshot) : undefined)
   }
 
   get isReading(): boolean {
-    return this.#reads !== undefined
+    return this.#state.phase._tag === "Reading"
   }
 
   get isWrite(): boolean {
-    return this.#isWrite
+    return this.#state.isWrite
+  }
+
+  get isUnconfirmed(): boolean {
+    return this.#state.isUnconfirmed
   }
 
   /** False if a second run of the steps is impossible, or would probably have other results. */
   get canRunAgain(): boolean {
-    const lastRead = this.#steps.findLastIndex(({ seen }) => seen.digest !== undefined)
-    return this.#isRepeatable && !this.#steps.some((step, i) => mayDiffer(step) || (i < lastRead && storesRandom(step)))
+    return isRepeatable(this.#state.phase) && this.transcript.isDeterministic
   }
 
   /** A statement that has failed may have ended the transaction, which only its commit reports. */
   get needsCommit(): boolean {
-    if (this.isReading) return false
-    if (this.#isWrite || this.#isUnconfirmed) return true
-    return this.#turn === undefined && this.#steps.some(({ seen }) => seen.code !== undefined)
+    const { isUnconfirmed, isWrite, phase } = this.#state
+    if (phase._tag === "Reading") return false
+    if (isWrite || isUnconfirmed) return true
+    return phase.turn === undefined && this.transcript.steps.some(({ seen }) => seen.code !== undefined)
   }
 
-  /** Adds a statement that has run, or that the next request runs first. */
-  add(statement: Statement, seen: Seen): Step {
-    const step = { statement, seen, bytes: sizeOf(statement) }
-    this.#steps.push(step)
-    this.#bytes += step.bytes
-    return step
-  }
-
-  addResult(statement: Statement, { changes, columns, digest, lastInsertRowid, rows }: StatementResult): Step {
-    const seen = { changes, ...(columns.length > 0 && { digest: digest ?? digestOf(statement.sql, rows) }) }
-    const step = this.add(statement, seen)
-    step.rowid = lastInsertRowid
-    return step
-  }
-
-  /** Returns false if a second run has changed a rowid that the program has looked at meanwhile. */
-  #updateRowids(from: number, results: ReadonlyArray<StatementResult>): boolean {
-    return results.every(({ lastInsertRowid }, i) => {
-      const step = this.#steps[from + i]
-      if (step !== undefined) step.rowid = lastInsertRowid
-      return (step?.seen.lastInsertRowid ?? lastInsertRowid) === lastInsertRowid
-    })
-  }
-
-  /** Returns the steps of the next request. Without a held turn, it begins with the first one. */
-  #nextPiece(endBytes: number): Piece {
-    const from = this.#isHeld ? this.#ran : 0
-    let to = from
-    let bytes = 0
-    for (let step; (step = this.#steps[to]) !== undefined; to++) {
-      const isFull = to - this.#ran >= repeatedSteps || bytes + step.bytes > repeatedBytes
-      if (isFull && to > this.#ran) break
-      bytes += step.bytes
-    }
-    return { from, to, isLast: to === this.#steps.length && (bytes === 0 || bytes + endBytes <= repeatedBytes) }
-  }
-
-  /** Sends steps, and then the statement or the commit of `end`. */
-  #request({ from, to }: Piece, end: End | undefined): Effect.Effect<Outcome, SqlFailure> {
-    const statements = this.#steps.slice(from, to).map(withSeen)
-    if (end?._tag === "Statements") statements.push(...end.statements)
+  /** Returns a request with the next steps that the leader may lack, and with `end` if it fits. */
+  #nextRequest(end: End, endBytes: number): Request {
+    const { phase, revision } = this.#state
+    const isHeld = phase._tag === "Holding"
+    const ran = isHeld || phase._tag === "Optimistic" ? phase.ran : 0
+    const from = isHeld ? ran : 0
+    const { isLast, to } = this.transcript.piece(from, ran, endBytes)
+    const added = isLast && end._tag === "Statements" ? end.statements : []
+    const statements = this.transcript.steps.slice(from, to).map(withSeen).concat(added)
+    const sent = to + added.length
     const run = {
       work: encodeWork({ ...this.#circumstances, statements }),
-      ...((this.isLong || this.#circumstances.isMigration) && { isLong: true }),
-      ...(this.#turn && { turn: this.#turn }),
-      ...(!this.#isHeld && { skip: this.#ran }),
-      ...(this.#revision !== undefined && { revision: this.#revision })
+      ...((this.#options.isLong || this.#circumstances.isMigration) && { isLong: true }),
+      ...(phase.turn && { turn: phase.turn }),
+      ...(!isHeld && { skip: ran }),
+      ...(revision !== undefined && { revision })
     }
-    if (end?._tag === "Commit" && this.#isHeld && this.#circumstances.keepsResults === true && from === to) {
-      return this.#access.run({ ...run, staysOpen: true }, "holder", end.store)
+    if (isLast && end._tag === "Commit") {
+      const staysOpen = isHeld && this.#circumstances.keepsResults === true && from === to
+      const way = isHeld ? "holder" : "grouped"
+      return { kind: "Commit", run: staysOpen ? { ...run, staysOpen } : run, way, store: end.store, sent, isLast }
     }
-    if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "grouped", end.store)
-    const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
+    const way = isHeld ? "holder" : this.#state.holdMs > 0 ? "waiter" : "shared"
     // The client may vanish while it waits, so only its subscription makes a new lock last.
-    const holdMs = this.#connection !== undefined && !this.#isHeld ? firstLockHoldMs : this.#holdMs
+    const holdMs = this.#connection !== undefined && !isHeld ? firstLockHoldMs : this.#state.holdMs
     // A transaction that only reads and has no lock would need a further request at its end.
-    const mayBeTentative = this.acceptsTentative && to < shortSteps
-      && end?.statements.some(({ sql }) => holdMs > 0 || changesRows(sql)) === true
-    // Only a commit can have an effect, so the loss of another request costs just the turn.
-    return Effect.catchTag(
-      mayBeTentative ? this.#runTentative({ ...run, holdMs }, way) : this.#runFinal({ ...run, holdMs }, way, end),
-      ["OutcomeUnknown", "SessionExpired"],
-      () => ++this.#losses >= lossesMax ? Effect.fail(unanswered()) : Effect.as(this.release, again)
+    const isTentative = this.#options.acceptsTentative === true && !this.isTentativeRefused && to < shortSteps
+      && added.some(({ sql }) => holdMs > 0 || changesRows(sql))
+    return {
+      kind: isTentative ? "Tentative" : isLast ? "Final" : "Partial",
+      run: { ...run, holdMs },
+      way,
+      sent,
+      isLast
+    }
+  }
+
+  /** Returns `undefined` if the request has got no answer. */
+  #exchange(request: Request): Effect.Effect<Outcome | undefined, SqlFailure> {
+    const { kind, run, store, way } = request
+    return Effect.matchEffect(
+      this.#access.run(kind === "Tentative" ? { ...run, isTentative: true } : run, way, store),
+      {
+        onSuccess: (outcome) => Effect.succeed(this.#note(request, outcome)),
+        onFailure: (error) => {
+          if (kind === "Tentative" && error._tag === "Malformed") {
+            this.isTentativeRefused = true
+            return this.#exchange({ ...request, kind: "Partial" })
+          }
+          const isLost = error._tag === "OutcomeUnknown" || error._tag === "SessionExpired"
+          // Only a commit can have an effect, so the loss of another request costs just the turn.
+          return isLost && kind !== "Commit" ? Effect.as(this.release, undefined) : Effect.fail(error)
+        }
+      }
     )
   }
 
-  #runFinal(run: Run, way: Way, end?: End): Effect.Effect<Outcome, SqlFailure> {
-    return Effect.map(this.#access.run(run, way), (outcome) => {
-      if (outcome._tag !== "Open") return outcome
-      this.#revision = outcome.revision
-      if (end !== undefined) this.#isUnconfirmed = false
-      return outcome
-    })
-  }
-
-  /** Ignores the revision of the reply, because it may come from a deposed leader. */
-  #runTentative(run: Run, way: Way): Effect.Effect<Outcome, SqlFailure> {
-    return Effect.matchEffect(this.#access.run({ ...run, isTentative: true }, way), {
-      onSuccess: (outcome) => {
-        this.#isUnconfirmed ||= outcome._tag === "Open"
-        return Effect.succeed(outcome)
-      },
-      onFailure: (error) => {
-        if (error._tag !== "Malformed") return Effect.fail(error)
-        this.acceptsTentative = false
-        return this.#runFinal(run, way)
-      }
-    })
-  }
-
-  #lose(): void {
-    this.#connection?.close()
-    this.#turn = undefined
-    this.#ran = 0
-    this.#isHeld = false
-  }
-
-  /** Notes the state of the leader's transaction, which has got `sent` statements. */
-  #note(outcome: Outcome, sent: number): Outcome {
+  #note({ kind, sent }: Request, outcome: Outcome): Outcome {
+    this.#state = step(this.#state, { _tag: "Answered", kind, sent, outcome })
     if (outcome._tag !== "Open") {
-      if (outcome._tag === "Done") this.#updateRowids(sent - outcome.results.length, outcome.results)
-      this.#lose()
+      if (outcome._tag === "Done") this.transcript.updateRowids(sent - outcome.results.length, outcome.results)
+      this.#connection?.close()
       return outcome
     }
-    const { failure, isHeld, isWrite, results, skipped = 0, turn } = outcome
-    const count = sent - skipped
-    this.#turn = turn
-    this.#ran = count
-    this.#isHeld = isHeld
-    this.#isWrite ||= isWrite
-    if (isHeld) this.#holdMs ||= longHoldMs
-    const succeeded = failure === undefined ? count : count - 1
-    return this.#updateRowids(succeeded - results.length, results) ? outcome : conflict
+    const { failure, results, skipped = 0 } = outcome
+    const succeeded = sent - skipped - (failure === undefined ? 0 : 1)
+    return this.transcript.updateRowids(succeeded - results.length, results) ? outcome : conflict
   }
 
   /** Fails if the servers refuse statements for their size. Otherwise they only compile them. */
@@ -275,44 +197,46 @@ export class OpenTransaction {
 
   /** Runs the steps that the leader lacks, in as many requests as they need, and then `end`. */
   readonly #send = Effect.fnUntraced(function*(this: OpenTransaction, end: End) {
-    this.#losses = 0
     const added = end._tag === "Statements" ? end.statements : []
     const endBytes = end._tag === "Commit" ? end.store?.length ?? 0 : added.reduce((sum, one) => sum + sizeOf(one), 0)
-    if (this.#steps.length >= shortSteps || this.#bytes + endBytes > shortBytes) this.#holdMs ||= longHoldMs
+    if (this.transcript.steps.length >= shortSteps || this.transcript.bytes + endBytes > shortBytes) {
+      this.#state = step(this.#state, { _tag: "NeedsTurn" })
+    }
     let attempt = 1
-    while (attempt <= attemptsMax) {
-      if (!this.#isHeld && !this.#isRepeatable) break
-      const piece = this.#nextPiece(endBytes)
-      const count = piece.to + (piece.isLast ? added.length : 0)
-      const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
-      if (this.#connection !== undefined && this.#turn !== undefined) yield* this.#connection.keep(this.#turn)
+    let losses = 0
+    while (attempt <= attemptsMax && this.#state.phase._tag !== "Ended") {
+      const request = this.#nextRequest(end, endBytes)
+      const outcome = yield* this.#exchange(request)
+      if (outcome === undefined && ++losses >= lossesMax) return yield* unanswered()
+      const { turn } = this.#state.phase
+      if (this.#connection !== undefined && turn !== undefined) yield* this.#connection.keep(turn)
       // SQLite refuses too large a statement before it looks at the snapshot. No retry would help.
-      if (outcome._tag === "Conflict" && !piece.isLast && added.length > 0 && endBytes > repeatedBytes) {
+      if (outcome?._tag === "Conflict" && !request.isLast && added.length > 0 && endBytes > repeatedBytes) {
         yield* this.#checkSize(added)
       }
-      if (outcome._tag === "Again") attempt++
-      else if (piece.isLast || outcome._tag !== "Open") return outcome
+      if (outcome === undefined || outcome._tag === "Again") attempt++
+      else if (request.isLast || outcome._tag !== "Open") return outcome
       else if (outcome.failure !== undefined) break
     }
     return conflict
   })
 
-  /** Runs statements until one fails. The caller then adds those that have run in the turn. */
+  /** Runs statements until one fails. The caller then adds those that have run to `transcript`. */
   run(statement: Statement, ...others: ReadonlyArray<Statement>): Effect.Effect<Outcome, SqlFailure> {
-    if (this.#isHeld && this.#bytes > this.#keptBytes) {
-      this.#steps = this.#steps.slice(this.#ran)
-      this.#bytes = this.#ran = 0
-      this.#isRepeatable = false
+    const { phase } = this.#state
+    if (phase._tag === "Holding" && this.transcript.bytes > (this.#options.keptBytes ?? keptBytesMax)) {
+      this.transcript.forget(phase.ran)
+      this.#state = step(step(this.#state, { _tag: "Forgot" }), { _tag: "Rewound" })
     }
-    if (others.length > 0 || unrepeatable.test(statement.sql)) this.#holdMs ||= longHoldMs
+    if (others.length > 0 || unrepeatable.test(statement.sql)) this.#state = step(this.#state, { _tag: "NeedsTurn" })
     const end: End = { _tag: "Statements", statements: [statement, ...others] }
-    const reads = this.#reads
+    if (phase._tag !== "Reading" || others.length > 0) return this.#toWriter(end)
     // Without a snapshot, the next read would repeat this one.
-    const mayRead = reads !== undefined && (reads.isEager || (this.#holdMs === 0 && isQuery(statement)))
-    if (!mayRead || others.length > 0) return this.#sendOrLose(end)
-    return Effect.flatMap(reads.read(this.#steps, statement), (outcome) => {
-      if (outcome === undefined) return this.#sendOrLose(end)
-      if (outcome._tag === "Done") this.#revision = outcome.revision
+    const mayRead = phase.reads.isEager || (this.#state.holdMs === 0 && isQuery(statement))
+    if (!mayRead) return this.#toWriter(end)
+    return Effect.flatMap(phase.reads.read(this.transcript.steps, statement), (outcome) => {
+      if (outcome === undefined) return this.#toWriter(end)
+      if (outcome._tag === "Done") this.#state = step(this.#state, { _tag: "Read", revision: outcome.revision })
       return Effect.succeed(outcome)
     })
   }
@@ -324,83 +248,80 @@ export class OpenTransaction {
   readonly #sendIfCurrent = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
     yield* this.release
     if (!(yield* reads.isCurrent)) return conflict
-    this.#steps = this.#steps.filter(isSetting)
-    this.#holdMs ||= longHoldMs
-    const locked = yield* Effect.ensuring(this.#send(noStatements), Effect.sync(() => this.#isRepeatable = false))
+    this.transcript.forgetReads()
+    this.#state = step(this.#state, { _tag: "NeedsTurn" })
+    const forgot = Effect.sync(() => this.#state = step(this.#state, { _tag: "Forgot" }))
+    const locked = yield* Effect.ensuring(this.#send(noStatements), forgot)
     return locked._tag === "Open" && (yield* reads.isCurrent) ? yield* this.#send(end) : conflict
   })
 
   readonly #sendAfterSnapshot = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
     // The conflict of a commit enters the log, and would then look like another's write.
-    const first = end._tag === "Commit" && this.#holdMs > 0 && this.#steps.length > 0 ? noStatements : end
+    const first = end._tag === "Commit" && this.#state.holdMs > 0 && this.transcript.steps.length > 0
+      ? noStatements
+      : end
     const outcome = yield* this.#send(first)
     if (outcome._tag === "Conflict" && first._tag !== "Commit") return yield* this.#sendIfCurrent(end, reads)
     return first !== end && outcome._tag === "Open" ? yield* this.#send(end) : outcome
   })
 
-  /** After an error or an interruption, the leader may have run a statement that is no step. */
-  #sendOrLose(end: End): Effect.Effect<Outcome, SqlFailure> {
-    const reads = this.#reads
-    this.#reads = undefined
-    const sent = Effect.onError(
-      reads?.isEager === true ? this.#sendAfterSnapshot(end, reads) : this.#send(end),
-      (cause) => end._tag === "Statements" && cause.reasons.every(hasNotRun) ? this.#goOn(reads) : this.release
-    )
-    if (reads?.isEager !== true) return reads?.closeBefore(sent) ?? sent
+  /** Ends the phase `Reading`, and sends `end`. */
+  #toWriter(end: End): Effect.Effect<Outcome, SqlFailure> {
+    const { phase } = this.#state
+    const reads = phase._tag === "Reading" ? phase.reads : undefined
+    if (reads !== undefined) this.#state = step(this.#state, { _tag: "LeftReaders" })
+    if (reads?.isEager !== true) {
+      const direct = Effect.onError(this.#send(end), (cause) => this.#onError(end, cause))
+      return reads?.closeBefore(direct) ?? direct
+    }
+    const sent = Effect.onError(this.#sendAfterSnapshot(end, reads), (cause) => this.#onError(end, cause, reads))
     // After a refusal, the transaction still needs its snapshot.
     return Effect.onExit(sent, () => this.isReading ? Effect.void : reads.closeBefore(Effect.void))
   }
 
-  /** A refused request leaves a transaction as it was: with its lock, or reading without one. */
-  #goOn(reads: SnapshotReads | undefined): Effect.Effect<void> {
-    if (reads?.isEager !== true || !this.#isRepeatable) return Effect.void
-    return Effect.map(this.release, () => void (this.#reads = reads))
+  #onError(end: End, cause: Cause.Cause<SqlFailure>, reads?: SnapshotReads): Effect.Effect<void> {
+    // After an error or an interruption, the leader may have run a statement that is no step.
+    if (end._tag === "Commit" || !cause.reasons.every(hasNotRun)) return this.release
+    // A refused request leaves a transaction as it was: with its lock, or reading without one.
+    if (reads === undefined || !isRepeatable(this.#state.phase)) return Effect.void
+    return Effect.map(this.release, () => void (this.#state = step(this.#state, { _tag: "Refused", reads })))
   }
 
   commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {
-    // A commit that may have taken effect must not lead to a conflict, and so to another attempt.
-    this.#isUnconfirmed = false
-    return this.#sendOrLose({ _tag: "Commit", store })
-  }
-
-  get isUnconfirmed(): boolean {
-    return this.#isUnconfirmed
+    this.#state = step(this.#state, { _tag: "Committing" })
+    return this.#toWriter({ _tag: "Commit", store })
   }
 
   /** Waits until the log has all rows that the steps have seen, or returns `Conflict`. */
   confirm(): Effect.Effect<Outcome, SqlFailure> {
-    return this.#sendOrLose(noStatements)
+    return this.#toWriter(noStatements)
   }
 
   /**
    * Waits for the write lock, and keeps it until the end or the idle timeout. The steps so far run
-   * again under it. Returns `Open`, `Conflict` if their results differ, or `Failed`. With
-   * `lockHoldMs` in the constructor, the first statement takes the lock without this request.
+   * again under it. Returns `Open`, `Conflict` if their results differ, or `Failed`.
    */
   readonly lock: Effect.Effect<Outcome, SqlFailure> = Effect.suspend(() => {
-    this.#holdMs = lockHoldMs
+    this.#state = step(this.#state, { _tag: "NeedsLock" })
     return this.confirm()
   })
-
-  /** Lets the leader free the lock when this client disconnects. */
-  tieToConnection(): void {
-    this.#connection ??= new LockConnection(this.#access)
-  }
 
   /** Turns the transaction into a migration. Its steps then run again, without foreign keys. */
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#circumstances.isMigration === true) return Effect.void
     this.#circumstances = { ...this.#circumstances, isMigration: true }
     // A leader of level 4 can't begin again under the same lock.
-    if (!this.#isHeld || this.#circumstances.keepsResults !== true) return this.release
-    this.#ran = 0
+    if (this.#state.phase._tag !== "Holding" || this.#circumstances.keepsResults !== true) return this.release
+    this.#state = step(this.#state, { _tag: "Rewound" })
     return Effect.void
   })
 
   /** Gives up the turn, without waiting for the leader. */
   readonly release: Effect.Effect<void> = Effect.suspend(() => {
-    const turn = this.#isHeld ? this.#turn : undefined
-    this.#lose()
-    return turn === undefined ? this.#reads?.closeBefore(Effect.void) ?? Effect.void : release(this.#access, turn)
+    const { phase } = this.#state
+    if (phase._tag === "Reading") return phase.reads.closeBefore(Effect.void)
+    this.#connection?.close()
+    this.#state = step(this.#state, { _tag: "Released" })
+    return phase._tag === "Holding" ? release(this.#access, phase.turn) : Effect.void
   })
 }

@@ -3,31 +3,22 @@
  * database, and take no lock. The result `undefined` leaves them to the writer, as at level 4.
  */
 import * as Effect from "effect/Effect"
-import { Buffer } from "node:buffer"
-import { digestOf } from "../model/Digests.ts"
-import { isCatchable, type Outcome, type Query, replies, type Seen, type Statement } from "../model/Messages.ts"
+import { type Outcome, type Query, replies, type Statement } from "../model/Messages.ts"
 import { keywordOf } from "../model/SqlText.ts"
 import type { Access } from "./Access.ts"
 import { fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type { Result } from "./Service.ts"
 import { toResult } from "./Statements.ts"
+import { isAsSeen, isSetting, type Step } from "./Transcript.ts"
 
 type Reads = Omit<Extract<Query, { readonly _tag: "Reads" }>, "_tag">
 type Reading<A> = Effect.Effect<A | undefined, SqlFailure>
-
-interface Step {
-  readonly statement: Statement
-  readonly seen: Seen
-}
 
 /** Each statement is a call of a process, so the writer is much faster with more. */
 const statementsMax = 1000
 
 /** Spares a request to readers for statements that seldom read. SQLite tells if it writes. */
 export const isQuery = ({ sql }: Statement): boolean => /^(?:select|with|values)$/.test(keywordOf(sql))
-
-/** Returns true for a step before the first write that later steps need, such as a savepoint. */
-export const isSetting = ({ seen }: Step): boolean => seen.digest === undefined && seen.code === undefined
 
 const conflict: Outcome = { _tag: "Conflict" }
 
@@ -41,14 +32,6 @@ const ask = (access: Access, reads: Reads): Reading<Extract<Outcome, { readonly 
 /** The writer allows some statements that a shared reader refuses. */
 const isFinal = (outcome: Outcome | undefined): boolean =>
   outcome?._tag === "Done" || (outcome?._tag === "Failed" && outcome.reason !== "Refused")
-
-const isAsSeen = ({ seen, statement }: Step, outcome: Outcome | undefined): boolean => {
-  if (outcome?._tag === "Failed") return isCatchable(outcome) && outcome.code === seen.code
-  const result = outcome?._tag === "Done" ? outcome.results[0] : undefined
-  if (result === undefined || seen.code !== undefined) return false
-  if (seen.digest === undefined) return true
-  return Buffer.compare(seen.digest, result.digest ?? digestOf(statement.sql, result.rows)) === 0
-}
 
 export const batch = (access: Access, statements: ReadonlyArray<Statement>): Reading<ReadonlyArray<Result>> => {
   if (access.hasOneCommand === true || !statements.every(isQuery)) return Effect.undefined

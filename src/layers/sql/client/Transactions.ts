@@ -11,12 +11,13 @@ import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { lockHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
 import { type Failure, isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
+import { Savepoints } from "../model/Savepoints.ts"
 import { savepointOf, type SavepointStatement } from "../model/StatementSplitter.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { Contention } from "./Contention.ts"
 import { conflict, type DatabaseError, fromFailure, lostLock, outdated, type SqlFailure } from "./DatabaseError.ts"
-import { OpenTransaction } from "./OpenTransaction.ts"
+import { OpenTransaction, type Options } from "./OpenTransaction.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
 import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
@@ -34,35 +35,27 @@ interface Savepoint {
 
 class Attempt {
   readonly #steps: OpenTransaction
+  readonly #toConflict: () => DatabaseError
   readonly #store = new StorePart()
   readonly #order = new CallOrder()
   /** The savepoints that SQLite still has, whether a statement or `savepoint` has made them. */
-  readonly #savepoints: Array<Savepoint> = []
+  readonly #savepoints = new Savepoints<Savepoint>()
   /** True after a statement such as `insert or rollback` has failed. */
   #isRolledBack = false
   #committed: Exit.Exit<void, SqlFailure> | undefined
   #isOver = false
-  #toConflict = (): DatabaseError => conflict(1)
   /** `begin` has no errors, so the first statement reports why it has got no lock. */
   #lockFailure: SqlFailure | undefined
   hasConflict = false
   hasFailedToConfirm = false
 
-  constructor(steps: OpenTransaction) {
+  constructor(steps: OpenTransaction, toConflict: () => DatabaseError) {
     this.#steps = steps
+    this.#toConflict = toConflict
   }
 
   lock(): Effect.Effect<unknown> {
-    this.#toConflict = lostLock
-    this.#steps.tieToConnection()
     return Effect.catch(this.#steps.lock, (error) => Effect.sync(() => this.#lockFailure = error))
-  }
-
-  defer(): Effect.Effect<unknown> {
-    this.#toConflict = outdated
-    this.#steps.tieToConnection()
-    this.#steps.useSnapshot()
-    return Effect.void
   }
 
   #run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
@@ -114,18 +107,15 @@ class Attempt {
 
   /** Does to jobs and keys what a statement does to rows. */
   #follow({ kind, name }: SavepointStatement): void {
-    if (kind === "savepoint") return void this.#savepoints.push({ name, mark: this.#store.mark() })
-    const at = this.#savepoints.findLastIndex((one) => one.name === name)
-    const savepoint = this.#savepoints[at]
-    if (savepoint === undefined) return
-    this.#savepoints.length = kind === "release" ? at : at + 1
-    if (kind === "rollback to") this.#store.rollbackTo(savepoint.mark)
+    if (kind === "savepoint") return this.#savepoints.add({ name, mark: this.#store.mark() })
+    const savepoint = this.#savepoints.unwind(kind, name)
+    if (savepoint !== undefined && kind === "rollback to") this.#store.rollbackTo(savepoint.mark)
   }
 
   #record(statement: Statement, result: StatementResult): Service.Result {
     const control = savepointOf(statement.sql)
     if (control !== undefined) this.#follow(control)
-    const step = this.#steps.addResult(statement, result)
+    const step = this.#steps.transcript.addResult(statement, result)
     // Every other insert changes the rowid, so it counts only if the program looks at it.
     return Object.defineProperty(Statements.toResult(result, 0), "lastInsertRowid", {
       get: () => {
@@ -142,7 +132,9 @@ class Attempt {
         const failure = outcome._tag === "Failed" ? outcome : outcome._tag === "Open" ? outcome.failure : undefined
         if (failure !== undefined) {
           // The program may go on, and then depends on this failure.
-          if (outcome._tag === "Open" || isCatchable(failure)) this.#steps.add(statement, { code: failure.code })
+          if (outcome._tag === "Open" || isCatchable(failure)) {
+            this.#steps.transcript.add(statement, { code: failure.code })
+          }
           const error = this.#toError(failure)
           // Any other violation leaves the transaction open.
           this.#isRolledBack ||= outcome._tag === "Failed" && failure.reason === "Constraint"
@@ -174,18 +166,18 @@ class Attempt {
 
   /** These statements have no result, so they travel with the next one. */
   #append(control: SavepointStatement): void {
-    this.#steps.add({ sql: `${control.kind} ${control.name}`, values: [] }, {})
+    this.#steps.transcript.add({ sql: `${control.kind} ${control.name}`, values: [] }, {})
     this.#follow(control)
   }
 
   readonly savepoint: Effect.Effect<Service.Savepoint, SqlFailure> = Effect.suspend(() =>
     this.#inOrder(() => {
-      const at = this.#savepoints.length
+      const at = this.#savepoints.all.length
       const name = `savepoint_${at + 1}`
       this.#append({ kind: "savepoint", name })
-      const savepoint = this.#savepoints[at]
+      const savepoint = this.#savepoints.all[at]
       const rollback = this.#inOrder(() =>
-        this.#savepoints[at] === savepoint
+        this.#savepoints.all[at] === savepoint
           ? Effect.succeed(this.#append({ kind: "rollback to", name }))
           : Effect.fail(malformed(takenBack))
       )
@@ -258,8 +250,6 @@ export const beginDeferred = ({ begin }: Service.Database): Service.Database["be
   Effect.provideService(begin, IsDeferred, true)
 
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
-  const start = (holdMs: number): Effect.Effect<OpenTransaction> =>
-    Effect.map(access.circumstances, (given) => new OpenTransaction(access, given, holdMs))
   let plainAttempts = 0
   const contention = new Contention()
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
@@ -271,15 +261,14 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
       // A function that is slow between its statements gets more time with each attempt.
       const takesNoLock = count === attemptsWithoutLock && !contention.needsLock()
       const holdMs = takesNoLock ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
-      const steps = yield* start(holdMs)
-      if (takesNoLock && count > 1) steps.useSnapshot()
-      const isTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
-      steps.acceptsTentative = isTentative
-      const attempt = new Attempt(steps)
+      const acceptsTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
+      const options: Options = { holdMs, usesSnapshot: takesNoLock && count > 1, acceptsTentative }
+      const steps = new OpenTransaction(access, yield* access.circumstances, options)
+      const attempt = new Attempt(steps, () => conflict(1))
       const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
       // After an abort, a function with promises goes on, and its next call has to fail.
       const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
-      if (isTentative && !steps.acceptsTentative) plainAttempts = plainAttemptsMax
+      if (steps.isTentativeRefused) plainAttempts = plainAttemptsMax
       hasFailedToConfirm ||= attempt.hasFailedToConfirm
       if (count === 1 && attempt.hasConflict && steps.isReading) attemptsWithoutLock++
       else if (takesNoLock) contention.note(attempt.hasConflict)
@@ -290,10 +279,11 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   return {
     attempts,
     transaction: (body) => attempts((open) => Effect.tap(body(Struct.omit(open, ["commit", "rollback"])), open.commit)),
-    begin: Effect.flatMap(start(lockHoldMs), (steps) => {
-      const attempt = new Attempt(steps)
-      const begun = Effect.flatMap(IsDeferred, (isDeferred) => isDeferred ? attempt.defer() : attempt.lock())
-      return Effect.as(begun, toTransaction(attempt))
-    })
+    begin: Effect.flatMap(IsDeferred, (isDeferred) =>
+      Effect.flatMap(access.circumstances, (given) => {
+        const options: Options = { holdMs: lockHoldMs, usesSnapshot: isDeferred, isTiedToConnection: true }
+        const attempt = new Attempt(new OpenTransaction(access, given, options), isDeferred ? outdated : lostLock)
+        return Effect.as(isDeferred ? Effect.void : attempt.lock(), toTransaction(attempt))
+      }))
   }
 }

@@ -1,0 +1,116 @@
+/**
+ * The states of a client's transaction, and their transitions as a pure function. The phase says
+ * which statements the leader has, and so which ones the next request repeats.
+ */
+import { lockHoldMs, longHoldMs } from "../model/Limits.ts"
+import type { Outcome, Version } from "../model/Messages.ts"
+import type { SnapshotReads } from "./SnapshotReads.ts"
+
+export type Phase =
+  /** Readers answer the statements, and the writer knows nothing of them. */
+  | { readonly _tag: "Reading"; readonly reads: SnapshotReads; readonly turn?: undefined }
+  /** The writer has none of the statements, so the next request begins with the first one. */
+  | { readonly _tag: "Replaying"; readonly turn?: undefined }
+  /** The writer has run `ran` statements in `turn`, but takes them back for any other request. */
+  | { readonly _tag: "Optimistic"; readonly turn: Version; readonly ran: number }
+  /** Other writes wait, so a request has only the statements after the first `ran`. */
+  | { readonly _tag: "Holding"; readonly turn: Version; readonly ran: number; readonly isRepeatable: boolean }
+  /** It holds no turn and lacks statements for a replay, so every further request is a conflict. */
+  | { readonly _tag: "Ended"; readonly turn?: Version | undefined }
+
+export interface State {
+  readonly phase: Phase
+  /** The time for which others wait for the next statement. With 0, they don't. */
+  readonly holdMs: number
+  /** A revision that the database has had since the transaction began. */
+  readonly revision: number | undefined
+  readonly isWrite: boolean
+  /** True if the program has got results whose rows the log may never commit. */
+  readonly isUnconfirmed: boolean
+}
+
+/**
+ * The reply to a `Final` request confirms all results so far, and that to a `Partial` one doesn't.
+ * The reply to a `Tentative` one may show rows that the log lacks.
+ */
+export type RequestKind = "Partial" | "Tentative" | "Final" | "Commit"
+
+export type Event =
+  | { readonly _tag: "Read"; readonly revision: number }
+  /** A statement needs the writer. */
+  | { readonly _tag: "LeftReaders" }
+  /** The servers have refused that statement without running it, and the turn is released. */
+  | { readonly _tag: "Refused"; readonly reads: SnapshotReads }
+  /** A replay has become costly, or would have other results. */
+  | { readonly _tag: "NeedsTurn" }
+  | { readonly _tag: "NeedsLock" }
+  /** `sent` counts the statements of this request and all before them. */
+  | { readonly _tag: "Answered"; readonly kind: RequestKind; readonly sent: number; readonly outcome: Outcome }
+  /** The holder must send all statements that it keeps. */
+  | { readonly _tag: "Rewound" }
+  /** The client no longer keeps all statements. */
+  | { readonly _tag: "Forgot" }
+  | { readonly _tag: "Committing" }
+  | { readonly _tag: "Released" }
+
+const replaying: Phase = { _tag: "Replaying" }
+
+export const initial = (holdMs: number, reads: SnapshotReads | undefined): State => ({
+  phase: reads === undefined ? replaying : { _tag: "Reading", reads },
+  holdMs,
+  revision: undefined,
+  isWrite: false,
+  isUnconfirmed: false
+})
+
+export const isRepeatable = (phase: Phase): boolean =>
+  phase._tag === "Holding" ? phase.isRepeatable : phase._tag !== "Ended"
+
+const withoutTurn = (state: State): State =>
+  state.phase.turn === undefined
+    ? state
+    : { ...state, phase: isRepeatable(state.phase) ? replaying : { _tag: "Ended" } }
+
+const onOpen = (state: State, outcome: Extract<Outcome, { _tag: "Open" }>, kind: RequestKind, sent: number): State => {
+  const { isHeld, skipped = 0, turn } = outcome
+  const ran = sent - skipped
+  const canRepeat = isRepeatable(state.phase)
+  const unheld: Phase = canRepeat ? { _tag: "Optimistic", turn, ran } : { _tag: "Ended", turn }
+  return {
+    phase: isHeld ? { _tag: "Holding", turn, ran, isRepeatable: canRepeat } : unheld,
+    holdMs: isHeld && state.holdMs === 0 ? longHoldMs : state.holdMs,
+    // A tentative reply may come from a deposed leader.
+    revision: kind === "Partial" || kind === "Final" ? outcome.revision : state.revision,
+    isWrite: state.isWrite || outcome.isWrite,
+    isUnconfirmed: kind === "Tentative" || (state.isUnconfirmed && kind !== "Final")
+  }
+}
+
+export const step = (state: State, event: Event): State => {
+  const { phase } = state
+  switch (event._tag) {
+    case "Read":
+      return { ...state, revision: event.revision }
+    case "LeftReaders":
+      return phase._tag === "Reading" ? { ...state, phase: replaying } : state
+    case "Refused":
+      return phase._tag === "Replaying" ? { ...state, phase: { _tag: "Reading", reads: event.reads } } : state
+    case "NeedsTurn":
+      return state.holdMs === 0 ? { ...state, holdMs: longHoldMs } : state
+    case "NeedsLock":
+      return { ...state, holdMs: lockHoldMs }
+    case "Answered":
+      return event.outcome._tag === "Open" ? onOpen(state, event.outcome, event.kind, event.sent) : withoutTurn(state)
+    case "Rewound":
+      return phase._tag === "Holding" ? { ...state, phase: { ...phase, ran: 0 } } : state
+    case "Forgot":
+      return phase._tag === "Holding"
+        ? { ...state, phase: { ...phase, isRepeatable: false } }
+        : { ...state, phase: { _tag: "Ended", turn: phase.turn } }
+    case "Committing":
+      // A commit that may have taken effect must not lead to a conflict, and so to another attempt.
+      return { ...state, isUnconfirmed: false }
+    case "Released":
+      return withoutTurn(state)
+  }
+}

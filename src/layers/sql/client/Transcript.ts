@@ -1,0 +1,105 @@
+/** The statements of a transaction with the results that its program has seen, for a replay. */
+import { Buffer } from "node:buffer"
+import { digestOf } from "../model/Digests.ts"
+import { isCatchable, type Outcome, type Seen, type Statement, type StatementResult } from "../model/Messages.ts"
+import { changesRows } from "../model/SqlText.ts"
+
+/** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
+export interface Step {
+  readonly statement: Statement
+  readonly bytes: number
+  seen: Seen
+  rowid?: StatementResult["lastInsertRowid"]
+}
+
+/** One request repeats at most so many statements, or bytes. */
+export const repeatedSteps = 1000
+export const repeatedBytes = 256 << 10
+
+/** A second run would have other results, and tests give the writer their clock and seed. */
+export const unrepeatable =
+  /\b(?:random|randomblob|date|time|datetime|julianday|unixepoch|strftime|timediff)\s*\(|\bcurrent_[dt]/i
+
+export const sizeOf = ({ sql, values }: Statement): number =>
+  values.reduce(
+    (sum: number, one) => sum + (typeof one === "string" || one instanceof Uint8Array ? one.length : 8),
+    64 + sql.length
+  )
+
+const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefined && unrepeatable.test(statement.sql)
+
+/** Times don't count, because tools store one for each migration, and read only the names. */
+const storesRandom = ({ statement: { sql } }: Step): boolean => changesRows(sql) && /\brandom(?:blob)?\s*\(/i.test(sql)
+
+/** Returns true for a step before the first write that later steps need, such as a savepoint. */
+export const isSetting = ({ seen }: Step): boolean => seen.digest === undefined && seen.code === undefined
+
+/** Returns true if a reader's second run of a step has the result of the first. */
+export const isAsSeen = ({ seen, statement }: Step, outcome: Outcome | undefined): boolean => {
+  if (outcome?._tag === "Failed") return isCatchable(outcome) && outcome.code === seen.code
+  const result = outcome?._tag === "Done" ? outcome.results[0] : undefined
+  if (result === undefined || seen.code !== undefined) return false
+  if (seen.digest === undefined) return true
+  return Buffer.compare(seen.digest, result.digest ?? digestOf(statement.sql, result.rows)) === 0
+}
+
+export class Transcript {
+  steps: Array<Step> = []
+  /** The size of the steps that were added since the last `forget`. */
+  bytes = 0
+
+  /** False if a second run would probably have other results. */
+  get isDeterministic(): boolean {
+    const lastRead = this.steps.findLastIndex(({ seen }) => seen.digest !== undefined)
+    return !this.steps.some((step, i) => mayDiffer(step) || (i < lastRead && storesRandom(step)))
+  }
+
+  /** Adds a statement that has run, or that the next request runs first. */
+  add(statement: Statement, seen: Seen): Step {
+    const step = { statement, seen, bytes: sizeOf(statement) }
+    this.steps.push(step)
+    this.bytes += step.bytes
+    return step
+  }
+
+  addResult(statement: Statement, { changes, columns, digest, lastInsertRowid, rows }: StatementResult): Step {
+    const seen = { changes, ...(columns.length > 0 && { digest: digest ?? digestOf(statement.sql, rows) }) }
+    const step = this.add(statement, seen)
+    step.rowid = lastInsertRowid
+    return step
+  }
+
+  /** Returns false if a second run has changed a rowid that the program has looked at meanwhile. */
+  updateRowids(from: number, results: ReadonlyArray<StatementResult>): boolean {
+    return results.every(({ lastInsertRowid }, i) => {
+      const step = this.steps[from + i]
+      if (step !== undefined) step.rowid = lastInsertRowid
+      return (step?.seen.lastInsertRowid ?? lastInsertRowid) === lastInsertRowid
+    })
+  }
+
+  /**
+   * Returns the end of the steps that one request carries from `from` on, with at least one after
+   * the first `ran`. With `isLast`, it has all the rest, and room for `endBytes` more.
+   */
+  piece(from: number, ran: number, endBytes: number): { readonly to: number; readonly isLast: boolean } {
+    let to = from
+    let bytes = 0
+    for (let step; (step = this.steps[to]) !== undefined; to++) {
+      const isFull = to - ran >= repeatedSteps || bytes + step.bytes > repeatedBytes
+      if (isFull && to > ran) break
+      bytes += step.bytes
+    }
+    return { to, isLast: to === this.steps.length && (bytes === 0 || bytes + endBytes <= repeatedBytes) }
+  }
+
+  /** Drops the first steps. */
+  forget(count: number): void {
+    this.steps = this.steps.slice(count)
+    this.bytes = 0
+  }
+
+  forgetReads(): void {
+    this.steps = this.steps.filter(isSetting)
+  }
+}
