@@ -119,9 +119,6 @@ export const entryOverheadBytes = 24
 /** Bytes of a feature level on the wire and on disk. */
 export const levelBytes = 6
 
-/** The feature level from which on sessions can have owners. */
-export const ownersLevel = 3
-
 /** Returns true if a session's owner can have this name. Each character takes one byte. */
 export const isOwner = (name: string): boolean => /^[!-~]{1,64}$/.test(name)
 

@@ -19,9 +19,6 @@ export interface Raised {
 /** In ascending order. The level before the first one is 0. */
 export type Levels = ReadonlyArray<Raised>
 
-/** The feature level from which users' machines have ordered snapshots, time and subscriptions. */
-export const ownMachinesLevel = 5
-
 /**
  * A user's machine that runs alone counts its own levels. The log then has Titan's level in the
  * same number, as a multiple of this one. So every earlier version of Titan refuses such a log.

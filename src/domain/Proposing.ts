@@ -4,9 +4,10 @@
  */
 import * as Compaction from "./Compaction.ts"
 import { isJoint } from "./Configuration.ts"
-import { command, type Entry, memoryBytes, ownersLevel, type Payload } from "./Entry.ts"
+import { command, type Entry, memoryBytes, type Payload } from "./Entry.ts"
 import * as EntryLimit from "./EntryLimit.ts"
 import type { Proposal, RequestId } from "./Event.ts"
+import { firstLevel } from "./Features.ts"
 import * as Levels from "./Levels.ts"
 import { isLeader, knownLeader, type LeaderState, mustMove, type NodeState } from "./NodeState.ts"
 import * as Pipeline from "./Pipeline.ts"
@@ -136,7 +137,7 @@ export const onOpenSession = (state: NodeState, requestId: RequestId, turn: Turn
   }
   if (isEnding(state)) return refuseAtTheEnd(state, [requestId], turn)
   if (mustMove(state)) return refuseAtTheBeginning(state, [requestId], turn)
-  const isTooNew = owner !== undefined && Levels.latest(state.levels) < ownersLevel
+  const isTooNew = owner !== undefined && Levels.latest(state.levels) < firstLevel.sessionOwners
   if (isTooNew || state.role.uncommittedBytes > state.settings.uncommittedBytesMax || Compaction.isFull(state)) {
     turn.commands.push({ _tag: "Refuse", requestIds: [requestId], refusal: { _tag: "Overloaded" } })
     return state

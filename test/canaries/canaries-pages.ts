@@ -63,9 +63,9 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG7",
     bug: "pages are shared at a level that earlier versions must read",
-    file: "src/services/named-machines/ContentPages.ts",
-    find: "const sharingLevel = 5",
-    replace: "const sharingLevel = 4",
+    file: "src/domain/Features.ts",
+    find: "sharedPages: 5",
+    replace: "sharedPages: 4",
     property: /stay whole below/
   },
   {

@@ -84,7 +84,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ8",
     bug: "a parent waits for a later command of the leader",
     file: flows,
-    find: "if (hasRule(store, \"followAtOnce\")) this.#afterChild(waiter, job)",
+    find: "if (hasFeature(store, \"followAtOnce\")) this.#afterChild(waiter, job)",
     replace: "",
     ...inBacklogs,
     property: /^the end of its last child releases a parent/

@@ -87,7 +87,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "timelines",
     bug: "the size of an answer in the session table depends on the text of a failure",
     file: "src/layers/kv/v2/Messages.ts",
-    find: "level > 1 || result._tag === \"Timeline\"",
+    find: "level >= firstLevel.fixedSizeFailures || result._tag === \"Timeline\"",
     replace: "result._tag === \"Timeline\"",
     caughtBy: "tests",
     tests: ["test/layers/kv/v2/FixedText.test.ts"],

@@ -5,7 +5,7 @@ import type * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as Path from "node:path"
 import type { Entry, LogIndex } from "../../src/domain/Entry.ts"
-import { timelineLevel } from "../../src/layers/kv/v2/Messages.ts"
+import { firstLevel } from "../../src/domain/Features.ts"
 import * as BackupFile from "../../src/layers/storage/BackupFile.ts"
 import * as Restore from "../../src/layers/storage/Restore.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
@@ -59,7 +59,7 @@ export const options = {
   urls: new Map([["n1", "http://127.0.0.1:1"]]),
   skippedIndices: Restore.skippedIndicesDefault,
   segmentBytes: 1 << 14,
-  levelMin: timelineLevel
+  levelMin: firstLevel.timelines
 }
 
 /** Restores into a temporary directory, and returns that. */

@@ -9,12 +9,12 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { dirname, resolve } from "node:path"
+import { firstLevel } from "../../domain/Features.ts"
 import { termAt } from "../../domain/Numbering.ts"
 import * as ArchiveReader from "../../layers/archive/ArchiveReader.ts"
 import * as ObjectNames from "../../layers/archive/ObjectNames.ts"
 import { formatTime } from "../../layers/archive/Periods.ts"
 import { locationOf } from "../../layers/archive/RestorePlan.ts"
-import { timelineLevel } from "../../layers/kv/v2/Messages.ts"
 import * as ClusterSettings from "../../layers/server/ClusterSettings.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import * as RestoreFiles from "../../layers/storage/Restore.ts"
@@ -93,7 +93,7 @@ type Target = Omit<RestoreFiles.Options, "levelMin">
 
 const create = (source: RestoreFiles.Source, target: Target, hasStore: boolean) =>
   Effect.map(
-    RestoreFiles.restore(source, { ...target, levelMin: hasStore ? timelineLevel : 0 }),
+    RestoreFiles.restore(source, { ...target, levelMin: hasStore ? firstLevel.timelines : 0 }),
     ({ directory, identity: { clusterId }, snapshot }) => ({ directory, clusterId, index: snapshot?.last.index ?? 0 })
   )
 

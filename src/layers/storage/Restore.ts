@@ -40,6 +40,7 @@ import { createHash } from "node:crypto"
 import * as Path from "node:path"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../../domain/Entry.ts"
+import { firstLevel } from "../../domain/Features.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { firstIndexAt, lostIndicesMax, termAt } from "../../domain/Numbering.ts"
@@ -170,7 +171,7 @@ export const planBeginning = (
  * the machine is a user's, and counts its own levels.
  */
 const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
-  (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= Levels.ownMachinesLevel
+  (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= firstLevel.ownMachines
 
 /**
  * Returns a cluster id that is the same on every server restored from this state with this list of

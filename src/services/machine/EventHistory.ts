@@ -1,5 +1,6 @@
 /**
- * The position of a machine in the log, and its latest events. Both begin at `ownMachinesLevel`.
+ * The position of a machine in the log, and its latest events. Both begin at
+ * `firstLevel.ownMachines`.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

@@ -2,7 +2,7 @@
  * The snapshot of a machine of `make`: its timers and events, and then its state.
  *
  * ```
- * content = "\0parts 1" · part × … · end · state           from `ownMachinesLevel` on
+ * content = "\0parts 1" · part × … · end · state           from `firstLevel.ownMachines` on
  *         | state                                          see `StateContent.ts`
  * part    = name · piece × … · end                         each is a frame; `end` is empty
  * ```

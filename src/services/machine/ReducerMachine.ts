@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { ownMachinesLevel } from "../../domain/Levels.ts"
+import { firstLevel } from "../../domain/Features.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import { EventHistory } from "./EventHistory.ts"
 import type { Format } from "./Extensions.ts"
@@ -103,7 +103,7 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
     }),
     restore: (bytes) => ReducerContent.read(bytes, content.read, parts, (state) => held.state = state),
     onTitanLevel: (level, index) => {
-      held.hasLevel = level >= ownMachinesLevel
+      held.hasLevel = level >= firstLevel.ownMachines
       if (held.hasLevel) history.advance(index)
       history.publish()
     },

@@ -67,7 +67,7 @@ export class ReducerState<S, C, R> {
   readonly #warnings = new Set<string>()
   #loggedWarnings = 0
   state: S
-  /** True from `ownMachinesLevel` on. */
+  /** True from `firstLevel.ownMachines` on. */
   hasLevel = false
   /** The checks that a test has turned on. */
   audit: Audit<S, R> | undefined

@@ -2,7 +2,7 @@
  * Writes and reads the state of a state machine that `make` has made.
  *
  * ```
- * content = "\0tree 1" · tree       from `ownMachinesLevel` on; see `state/Tokens.ts`
+ * content = "\0tree 1" · tree       from `firstLevel.ownMachines` on; see `state/Tokens.ts`
  *         | whole state             see `state/WholeState.ts`
  * ```
  */
@@ -22,7 +22,7 @@ import * as WholeState from "./state/WholeState.ts"
 import { LostPart } from "./StateRestoring.ts"
 
 /**
- * - `Whole` is the format below `ownMachinesLevel`. It takes one turn, and loses the order of
+ * - `Whole` is the format below `firstLevel.ownMachines`. It takes one turn, and loses the order of
  *   properties.
  * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
  * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`.

@@ -54,7 +54,9 @@ export type Message = typeof Message.Type
 
 export const messages: Codec<Message> = lazy(Message)
 
-/** Asks for the index of the machine's last entry. The answer is 0 below `ownMachinesLevel`. */
+/**
+ * Asks for the index of the machine's last entry. The answer is 0 below `firstLevel.ownMachines`.
+ */
 export const positionQuery: Uint8Array = new TextEncoder().encode("\0titan position")
 
 export const isPositionQuery = (query: Uint8Array): boolean => query[0] === 0 && areSame(query, positionQuery)

@@ -31,7 +31,7 @@ export const decode = (command: Uint8Array): number | undefined => {
   return Number.isSafeInteger(timeMs) ? timeMs : undefined
 }
 
-/** Shows the node a machine whose commands need `ownMachinesLevel`. */
+/** Shows the node a machine whose commands need `firstLevel.ownMachines`. */
 export interface MachineClock {
   /** Is false for a machine that only has events. */
   readonly usesTime: boolean

@@ -4,7 +4,7 @@ import * as Formatter from "effect/Formatter"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
-import { ownMachinesLevel } from "../../domain/Levels.ts"
+import { firstLevel } from "../../domain/Features.ts"
 import * as Backoff from "../Backoff.ts"
 import { Compacted } from "../Compacted.ts"
 import * as KnownOptions from "../KnownOptions.ts"
@@ -91,7 +91,7 @@ const tooNew = (): Reply.Malformed =>
   new Reply.Malformed({
     reason: "TooNew",
     message:
-      `not applied: subscriptions need feature level ${ownMachinesLevel}. Upgrade all servers, and start those that are down`
+      `not applied: subscriptions need feature level ${firstLevel.ownMachines}. Upgrade all servers, and start those that are down`
   })
 
 const unreadable = (cause: unknown): Reply.Malformed =>

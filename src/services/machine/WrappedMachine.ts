@@ -3,7 +3,7 @@
  * commands, so the checks concern the bytes that reach the inner `apply`, and not those of the log.
  */
 import * as Effect from "effect/Effect"
-import { ownMachinesLevel } from "../../domain/Levels.ts"
+import { firstLevel } from "../../domain/Features.ts"
 import type { Format } from "./Extensions.ts"
 import { completed } from "./InnerMachine.ts"
 import type { Service } from "./Machine.ts"
@@ -103,7 +103,7 @@ export const adopted = (given: Service): Service => {
     format: { ...format, apply, wrapper, isReadable: () => true },
     ...(onTitanLevel === undefined ? {} : {
       onTitanLevel: (level, index) => {
-        wrapper.hasLevel = level >= ownMachinesLevel
+        wrapper.hasLevel = level >= firstLevel.ownMachines
         onTitanLevel(level, index)
       }
     })

@@ -12,7 +12,7 @@ export interface Gate {
 }
 
 export interface Wrapper {
-  /** True from `ownMachinesLevel` on. */
+  /** True from `firstLevel.ownMachines` on. */
   readonly hasLevel: boolean
   /** Throws if the inner machine must not apply these commands. The node sets it. */
   check: (commands: ReadonlyArray<Committed>) => void

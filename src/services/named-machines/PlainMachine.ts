@@ -4,6 +4,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as Stream from "effect/Stream"
+import { firstLevel } from "../../domain/Features.ts"
 import * as DeepJson from "../machine/DeepJson.ts"
 import { guard } from "../machine/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/JsonDraft.ts"
@@ -131,9 +132,6 @@ export const problem = (given: object): string | undefined => {
 
 const finished = (state: object, name: string): object => Object(JsonDraft.finish(state, name))
 
-/** The feature level of the store from which drafts are not legacy drafts (`JsonDraft.make`). */
-const strictLevel = 3
-
 /** Returns a plain object as a reducer, which reads and updates `mode` at each command. */
 export const reducerOf = (
   given: PlainMachine,
@@ -172,7 +170,7 @@ const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> 
   const mode = { isLegacy: true, hasApplied: false }
   const { layer } = reducerOf(given, mode)
   const onStoreLevel = ({ format }: StateMachine.StateMachine["Service"], level: number): void => {
-    if (!mode.isLegacy || level < strictLevel) return
+    if (!mode.isLegacy || level < firstLevel.strictDrafts) return
     mode.isLegacy = false
     // Legacy drafts may have left values that a snapshot changes, such as NaN. Every server goes on
     // with the state that a snapshot has, whether it has started from one or not.

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import type { Entry } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
+import { levelMax } from "../../domain/Features.ts"
 import * as LevelChange from "../../domain/LevelChange.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -47,7 +48,7 @@ export const raisedBy = (
 }
 
 const levelProblem = (machine: Machine, { index, level }: Levels.Raised): string | undefined =>
-  Levels.ofMachine(level) <= supportedBy(machine) && Levels.ofTitan(level) <= Levels.ownMachinesLevel
+  Levels.ofMachine(level) <= supportedBy(machine) && Levels.ofTitan(level) <= levelMax
     ? undefined
     : `the cluster has used feature level ${
       Levels.describe(level)
@@ -162,7 +163,7 @@ export class FeatureLevels {
 
   /** Is 0 unless a user's machine runs alone and needs Titan's level. */
   get #titanSupported(): number {
-    return this.#machine.onTitanLevel === undefined ? 0 : Levels.ownMachinesLevel
+    return this.#machine.onTitanLevel === undefined ? 0 : levelMax
   }
 
   get #announcedOfTitan(): ReadonlyMap<NodeId, number> {

@@ -2,7 +2,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Proposal } from "../../domain/Event.ts"
-import { ownMachinesLevel } from "../../domain/Levels.ts"
+import { firstLevel } from "../../domain/Features.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
 import type { Service } from "../machine/Machine.ts"
 import * as Reply from "../machine/Reply.ts"
@@ -117,7 +117,7 @@ export class MachineClocks implements Source {
     for (const time of this.#times) {
       const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
       // These commands have arrived just before this server began to lead.
-      if (hasCommands && this.#parts.levels.titanLevel(state) < ownMachinesLevel) return "TooEarly"
+      if (hasCommands && this.#parts.levels.titanLevel(state) < firstLevel.ownMachines) return "TooEarly"
       if ((hasCommands && time.machine.usesTime) || (hasAsked && time.leftMs() <= 0)) entries.push(time.entry())
     }
     return entries
@@ -140,7 +140,7 @@ export class MachineClocks implements Source {
   tooNew(state: NodeState, command: Uint8Array): TooNew {
     if (this.#times.length === 0 || !isLeader(state)) return undefined
     const { levels, now } = this.#parts
-    const refusal = levels.refusalOfTitanLevel(state, ownMachinesLevel)
+    const refusal = levels.refusalOfTitanLevel(state, firstLevel.ownMachines)
     if (refusal === undefined || !this.#times.some((time) => time.isFor(command))) return undefined
     const { announced } = levels
     this.#patientUntilMs ??= now() + absenceMsMax

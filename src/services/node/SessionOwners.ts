@@ -10,7 +10,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { isOwner, ownersLevel, type Sequenced } from "../../domain/Entry.ts"
+import { isOwner, type Sequenced } from "../../domain/Entry.ts"
+import { firstLevel } from "../../domain/Features.ts"
 import * as Levels from "../../domain/Levels.ts"
 import { isLeader, knownLeader } from "../../domain/NodeState.ts"
 import { logTimeMs } from "../../domain/Proposing.ts"
@@ -83,12 +84,12 @@ const proposals = (parts: Parts, name: string): Omit<OwnedRequests, "openSession
  */
 const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
   const state = turns.state()
-  if (!isLeader(state) || Levels.latest(state.levels) >= ownersLevel) return undefined
+  if (!isLeader(state) || Levels.latest(state.levels) >= firstLevel.sessionOwners) return undefined
   const { announced } = levels
-  const servers = lacking(state.role.progress.keys(), announced, ownersLevel)
+  const servers = lacking(state.role.progress.keys(), announced, firstLevel.sessionOwners)
   if (servers.length === 0) return undefined
   if (servers.includes(state.id)) return needsEverything("write")
-  const part = `${untilLevelPart} ${ownersLevel}: ${levels.adviceFor(servers)}`
+  const part = `${untilLevelPart} ${firstLevel.sessionOwners}: ${levels.adviceFor(servers)}`
   return new Forbidden({ needed: "write", part })
 }
 

@@ -1,9 +1,9 @@
 /** Simulated servers whose cluster can be restored from a backup, or recovered from one disk. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../src/domain/Features.ts"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
 import type { Snapshot } from "../../../src/domain/Snapshot.ts"
-import { timelineLevel } from "../../../src/layers/kv/v2/Messages.ts"
 import * as LostQuorum from "../../../src/layers/storage/LostQuorum.ts"
 import * as Restore from "../../../src/layers/storage/Restore.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
@@ -54,7 +54,7 @@ export class ReplaceableServers extends Servers {
   #restore(disk: StorageMemory.Disk, { content, log, snapshot }: Backup): Effect.Effect<void> {
     const urls = new Map(this.ids.map((id) => [id, `http://${id}`]))
     const skippedIndices = Restore.skippedIndicesDefault
-    const options = { urls, skippedIndices, restoredAtMs: this.nextMs, levelMin: timelineLevel }
+    const options = { urls, skippedIndices, restoredAtMs: this.nextMs, levelMin: firstLevel.timelines }
     const beginning = Restore.planBeginning({ snapshot, log }, options)
     return Restore.begin({ content: Stream.fromIterable(content), log }, beginning).pipe(
       Effect.provide(StorageMemory.layer({ disk }), { local: true }),

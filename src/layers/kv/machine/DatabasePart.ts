@@ -2,11 +2,10 @@
  * Marks the store's part of a database's transaction, which may be longer than other transactions
  * and may change a key twice. The mark is not in the command's bytes, so no client can send it.
  */
+import { firstLevel } from "../../../domain/Features.ts"
 import type { Committed } from "../../../services/StateMachine.ts"
-
-/** The feature level from which the mark has an effect. */
-const partLevel = 4
 
 export const asPart = (committed: Committed): Committed & { readonly isPart: true } => ({ ...committed, isPart: true })
 
-export const isPart = (committed: Committed, level: number): boolean => level >= partLevel && "isPart" in committed
+export const isPart = (committed: Committed, level: number): boolean =>
+  level >= firstLevel.databaseParts && "isPart" in committed

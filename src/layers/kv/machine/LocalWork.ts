@@ -6,6 +6,7 @@ import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../domain/Features.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
@@ -67,7 +68,7 @@ const refuse = (reason: "Refused" | "Unavailable", message: string): Stream.Stre
  * takes a position of the present timeline for one of another cluster.
  */
 const needsTimeline = (replica: Replica, clusterId: string, request: WatchRequest): boolean =>
-  replica.level() === 0 || replica.timeline() !== undefined
+  replica.level() < firstLevel.keyHistory || replica.timeline() !== undefined
   || (request.clusterId !== undefined && request.clusterId !== clusterId)
 
 export const start = (replica: LocalStore, extension: Extension, context: Context.Context<never>): LocalWork => {
@@ -79,7 +80,9 @@ export const start = (replica: LocalStore, extension: Extension, context: Contex
     subscribe: (given, { clusterId, timeline: awaited }) =>
       Stream.suspend(() => {
         const { bytes, scope } = unwrap(given)
-        const own = bytes[0] === extensionKind && replica.level() >= 3 ? extended.subscribe(bytes) : undefined
+        const own = bytes[0] === extensionKind && replica.level() >= firstLevel.queueCommands
+          ? extended.subscribe(bytes)
+          : undefined
         if (own !== undefined) return own
         const grouped = isGrouped(bytes) ? decoded(groupedRequest, bytes) : undefined
         if (grouped !== undefined && grouped.watch === undefined) return hub.tellProgress(grouped.group)
@@ -92,7 +95,7 @@ export const start = (replica: LocalStore, extension: Extension, context: Contex
         if (problem !== undefined) return refuse("Refused", problem)
         const serve = (): Stream.Stream<Uint8Array, SubscriptionFailed> => {
           const timeline = replica.timeline()
-          return replica.level() === 0 || (timeline !== undefined && timeline.clusterId !== clusterId)
+          return replica.level() < firstLevel.keyHistory || (timeline !== undefined && timeline.clusterId !== clusterId)
             ? refuse("Unavailable", "this cluster has no watches until all its servers are upgraded")
             : hub.watch(request, { clusterId, timeline }, grouped?.group, scope?.keys)
         }

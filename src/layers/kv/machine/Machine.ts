@@ -4,6 +4,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import { firstLevel, levelMax } from "../../../domain/Features.ts"
 import * as Eager from "../../../services/Eager.ts"
 import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
@@ -24,7 +25,6 @@ import {
   extensionKind,
   isNew,
   laterKind,
-  levelMax,
   neededLevel,
   replyTo,
   type StoreQuery
@@ -100,14 +100,16 @@ function* applyNew(
   const results: Array<Uint8Array> = []
   for (const committed of commands) {
     const { command: given, index } = committed
-    const { bytes, scope } = store.state.level < 3 ? { bytes: given, scope: undefined } : unwrap(given)
+    const { bytes, scope } = store.state.level < firstLevel.scopedCommands
+      ? { bytes: given, scope: undefined }
+      : unwrap(given)
     if (bytes[0] === extensionKind) {
       results.push(yield* applyExtended(store, extension, bytes, index, scope))
       continue
     }
-    const command = store.state.level === 0 ? undefined : decoded(codecs.command, bytes)
+    const command = store.state.level < firstLevel.transactions ? undefined : decoded(codecs.command, bytes)
     const inner = command?._tag === "InTimeline" ? command.command : command
-    const needed = inner?._tag === "WriteAsEtcd" ? 3 : 0
+    const needed = inner?._tag === "WriteAsEtcd" ? firstLevel.etcdTransactions : 0
     // Servers that support only a lower level can't decode this command, and all must answer alike.
     if (command === undefined || store.state.level < needed) {
       results.push(Reply.unreadable)
@@ -196,7 +198,7 @@ const answerNew = (
   clock: LeaseClock | undefined,
   read: ReadContext | undefined
 ): Effect.Effect<Uint8Array> => {
-  const query = state.level === 0 ? undefined : decoded(codecs.query, bytes)
+  const query = state.level < firstLevel.transactions ? undefined : decoded(codecs.query, bytes)
   if (query === undefined) return Effect.succeed(Reply.unreadable)
   if (scope?.isDenied(state, query) === true) return Effect.succeed(Reply.denied)
   function* reply(asked: StoreQuery): Steps.Steps<Uint8Array> {

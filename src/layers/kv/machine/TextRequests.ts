@@ -3,6 +3,7 @@
  * of keys as that version did.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { firstLevel } from "../../../domain/Features.ts"
 import { copied, finish, type Steps } from "../../../services/SlicedWork.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
@@ -24,7 +25,9 @@ const commandProblem = (command: Protocol.Command): string | undefined =>
  */
 export const apply = (state: State, command: Protocol.Command, index: LogIndex): Protocol.Result => {
   const problem = commandProblem(command)
-  if (problem !== undefined) return { _tag: "Invalid", message: state.level > 1 ? ofFixedSize(problem) : problem }
+  if (problem !== undefined) {
+    return { _tag: "Invalid", message: state.level >= firstLevel.fixedSizeFailures ? ofFixedSize(problem) : problem }
+  }
   const key = ByteKeys.ofText(command.key)
   const current = state.keys.get(key)
   const currentRevision = current === undefined ? 0 : StoredValue.revision(current)

@@ -38,6 +38,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { firstLevel, hasFeature } from "../../../domain/Features.ts"
 import { ChunkReader } from "../../../support/ChunkReader.ts"
 import { reusedMemory, toBuffer } from "../../wire/Buffers.ts"
 import type { Timeline } from "../v2/Messages.ts"
@@ -133,8 +134,12 @@ const readTimeline = (bytes: Buffer, at: number, end: number): Timeline | undefi
     clusterId: bytes.toString("utf8", at + timelineHeadBytes, end)
   }
 
-const snapshotFormat = ({ coordination }: State): number =>
-  coordination?.leases.hasOwners === true ? 5 : Math.min((coordination?.level ?? 0) + 1, 4)
+const snapshotFormat = ({ coordination }: State): number => {
+  if (coordination === undefined) return 1
+  if (coordination.leases.hasOwners) return 5
+  if (hasFeature(coordination, "compactedDeletions")) return 4
+  return hasFeature(coordination, "timelines") ? 3 : 2
+}
 
 /** The bytes after the value in a record of format 1. */
 const revisionsBytes = 12
@@ -154,8 +159,8 @@ function* piecesOf(state: State): Generator<Uint8Array, void> {
     pieces.uint(compactedRevision, 6)
     pieces.uint(leases.count, 6)
     pieces.uint(history.endPosition - history.firstPosition, 6)
-    if (level > 2) pieces.uint(deletions === undefined ? 0 : deletions.length + 1, 6)
-    if (level > 1) writeTimeline(pieces, coordination.timeline)
+    if (level >= firstLevel.compactedDeletions) pieces.uint(deletions === undefined ? 0 : deletions.length + 1, 6)
+    if (level >= firstLevel.timelines) writeTimeline(pieces, coordination.timeline)
     for (const [lease, { owner = "", revision, ttlMs }] of leases.entries) {
       pieces.uint(Math.floor(lease / 2 ** 48), 1)
       pieces.uint(lease % 2 ** 48, 6)

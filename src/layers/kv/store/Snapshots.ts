@@ -1,7 +1,7 @@
 /** Takes snapshots of the state, and restores them. */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import { ownMachinesLevel } from "../../../domain/Levels.ts"
+import { firstLevel } from "../../../domain/Features.ts"
 import type { StateHashing } from "../../../services/machine/StateHashing.ts"
 import * as Steps from "../../../services/SlicedWork.ts"
 import { storeName } from "../../../services/status/StateComparison.ts"
@@ -20,7 +20,7 @@ export const capture = (state: State): Stream.Stream<Uint8Array> => {
   const keys = state.keys.view()
   const { compactedDeletions, compactedRevision, level, revision, timeline } = state
   const common = { lastRevision: revision, count: keys.size }
-  if (level === 0) {
+  if (level < firstLevel.transactions) {
     const entries = state.hasLongCharacters ? inTextOrder(keys, "") : keys.entries()
     return Content.write({ ...common, entries })
   }
@@ -38,7 +38,7 @@ export const hashing = (store: { readonly state: State }): StateHashing => ({
   name: storeName,
   // The feature level decides the format, and is the same on all servers.
   version: "1",
-  isReady: () => store.state.level >= ownMachinesLevel,
+  isReady: () => store.state.level >= firstLevel.storeHashes,
   capture: Effect.sync(() => {
     const { grants, level, revision, timeline } = store.state
     const keys = store.state.keys.view()

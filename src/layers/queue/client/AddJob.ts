@@ -1,6 +1,7 @@
 /** Checks the jobs of a program, and adds them. Those of one moment share a command. */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
+import { firstLevel } from "../../../domain/Features.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type * as Json from "../../kv/client/Json.ts"
 import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
@@ -83,7 +84,7 @@ const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJo
   const problem = byteKey(longestKey(keys, id, options?.group?.name))
   return Effect.andThen(
     problem === undefined && options?.onChildFailure !== undefined
-      ? queue.requireLevel4("jobs with onChildFailure")
+      ? queue.requireLevel(firstLevel.failurePolicy, "jobs with onChildFailure")
       : refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
     delayMs === undefined
       ? Effect.succeed(job)
@@ -103,7 +104,7 @@ export const debounce = Effect.fnUntraced(
     const { debounce: key = "", maxDelay, ...others } = options
     yield* refuseIf(addProblem(options))
     const checked = yield* toCheckedJob(input, payload, others)
-    if (maxDelay !== undefined) yield* queue.requireLevel5("jobs with maxDelay")
+    if (maxDelay !== undefined) yield* queue.requireLevel(firstLevel.debounceOrder, "jobs with maxDelay")
     const stored = maxDelay === undefined ? checked.options : { ...checked.options, maxDelayMs: toMs(maxDelay) }
     const job = yield* toNewJob(queue, { ...checked, options: stored, id: debouncedId(key, 0) })
     const { id = job.id, isNew } = yield* queue.sendAbout({ _tag: "Debounce", job: { ...job, id: key } })

@@ -6,6 +6,7 @@
 import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../domain/Features.ts"
 import { namesBelow } from "../../coordination/NameListing.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
@@ -24,7 +25,7 @@ type Page = Txn.Page & { readonly revision: number }
 /** One run of the rules. A key that was not read yet counts as missing, and the run is repeated. */
 class Trial implements Keys {
   readonly revision: number
-  readonly level = 2
+  readonly level = firstLevel.queueCommands - 1
   readonly #pages: ReadonlyMap<string, Page>
   /** Keys after "=", and prefixes after "<". */
   readonly unread = new Set<string>()

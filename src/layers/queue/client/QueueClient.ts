@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../domain/Features.ts"
 import * as RaftClient from "../../../services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { Malformed } from "../../../services/StateMachine.ts"
@@ -31,6 +32,7 @@ import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeHeader } from "../model/QueueRecords.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
 import * as Fallback from "./OldServerFallback.ts"
+import { type ServerLevel, serverLevelOf } from "./ServerLevel.ts"
 
 /** The errors of a request to the store. */
 export type RequestError = KeyValueClient.WriteError | KeyValueClient.RangeError
@@ -115,18 +117,19 @@ export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { rea
 /** After servers have refused a command as too new, the next one is tried after this time. */
 export const upgradeMs = 5000
 
-/** The clients whose servers are known to have feature level 4. */
-const withLevel4 = new WeakSet<KeyValueClient.Service>()
-
-const withLevel5 = new WeakSet<KeyValueClient.Service>()
-
-const fallbackUntilMs = new WeakMap<KeyValueClient.Service, number>()
+/** For each level, a command that changes nothing, and that servers below it refuse. */
+const probes = {
+  [firstLevel.bulkChanges]: (queue: QueueClient) =>
+    queue.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
+  [firstLevel.cancellation]: (queue: QueueClient) => queue.sendCancel({ place: "", revision: 0 })
+}
 
 export class QueueClient {
   readonly store: KeyValueClient.Service
   readonly clock: LeaderClock
   readonly keys: QueueKeys
   readonly #commands: ReturnType<typeof commandsOf>
+  readonly #serverLevel: ServerLevel
   readonly #inOrder = Semaphore.makeUnsafe(1)
   /** The number of commands that this program has executed itself, or has tried to. */
   fallbacks = 0
@@ -138,11 +141,12 @@ export class QueueClient {
     this.clock = clock
     this.keys = keys
     this.#commands = commandsOf(store)
+    this.#serverLevel = serverLevelOf(store)
   }
 
   /** True while this program executes commands itself, because the servers can't. */
   get isFallingBack(): boolean {
-    return this.#commands === undefined || fallbackUntilMs.has(this.store)
+    return this.#commands === undefined || this.#serverLevel.fallbackUntilMs !== undefined
   }
 
   /** Returns true if the queue has a job or a record with each of these ids. */
@@ -198,15 +202,15 @@ export class QueueClient {
           Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
         )
       // Only servers can execute flows and steps.
-      const isTooSoon = clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)
-        && action._tag !== "Flow" && levelOf(action) < 4
+      const isTooSoon = clock.elapsedMs < (this.#serverLevel.fallbackUntilMs ?? -Infinity)
+        && action._tag !== "Flow" && levelOf(action) <= firstLevel.queueCommands
       if (this.#commands === undefined || isTooSoon) return here()
       const sent = Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => {
-        fallbackUntilMs.delete(store)
+        this.#serverLevel.fallbackUntilMs = undefined
         return flags
       })
       return Effect.catchIf(sent, isTooNew, () => {
-        fallbackUntilMs.set(store, clock.elapsedMs + upgradeMs)
+        this.#serverLevel.fallbackUntilMs = clock.elapsedMs + upgradeMs
         return here()
       })
     })
@@ -231,23 +235,15 @@ export class QueueClient {
     )
   }
 
-  /** Fails below feature level 4, where servers would ignore `what` or leave its keys behind. */
-  requireLevel4(what: string): Effect.Effect<void, RequestError> {
-    if (withLevel4.has(this.store)) return Effect.void
-    // This command changes nothing.
-    return Effect.flatMap(
-      this.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
-      (result) => result ? Effect.sync(() => void withLevel4.add(this.store)) : this.#tooNew(what, 4)
-    )
-  }
-
-  /** Does the same for feature level 5. */
-  requireLevel5(what: string): Effect.Effect<void, RequestError> {
-    if (withLevel5.has(this.store)) return Effect.void
-    return Effect.flatMap(
-      this.sendCancel({ place: "", revision: 0 }),
-      (result) => result ? Effect.sync(() => void withLevel5.add(this.store)) : this.#tooNew(what, 5)
-    )
+  /** Fails below `level`, where servers would ignore `what` or leave its keys behind. */
+  requireLevel(level: keyof typeof probes, what: string): Effect.Effect<void, RequestError> {
+    const known = this.#serverLevel
+    if (known.atLeast >= level) return Effect.void
+    return Effect.flatMap(probes[level](this), (result) => {
+      if (result === undefined) return this.#tooNew(what, level)
+      known.atLeast = Math.max(known.atLeast, level)
+      return Effect.void
+    })
   }
 
   #tooNew(what: string, level: number): Effect.Effect<never, RequestError> {
@@ -260,8 +256,9 @@ export class QueueClient {
   /** Returns the id of the job that the action is about, if that exists, and counts a new thing. */
   readonly sendAbout = Effect.fnUntraced(
     function*(this: QueueClient, action: Action & { _tag: "Send" | "SendWithKey" | "Debounce" }) {
-      if (action._tag === "SendWithKey") yield* this.requireLevel5("messages with a key")
-      else yield* this.requireLevel4(action._tag === "Send" ? "messages" : "debounced jobs")
+      if (action._tag === "SendWithKey") yield* this.requireLevel(firstLevel.messageQueues, "messages with a key")
+      else if (action._tag === "Send") yield* this.requireLevel(firstLevel.messages, "messages")
+      else yield* this.requireLevel(firstLevel.debounce, "debounced jobs")
       const command = this.#toCommand(action, yield* this.clock.nowMs)
       const result: BulkResult | undefined = yield* this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined
       return { id: result?.last, isNew: result?.count === 1 }
@@ -276,7 +273,7 @@ export class QueueClient {
     }
     const request = deliveryRequest.encode({ queue: this.keys.name, worker })
     return Stream.map(RaftClient.subscribe(client, request, { atLeader: true }), (message) => {
-      fallbackUntilMs.delete(this.store)
+      this.#serverLevel.fallbackUntilMs = undefined
       return deliveries.decode(message)
     })
   }

@@ -3,6 +3,7 @@ import type * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { Buffer } from "node:buffer"
+import { firstLevel } from "../../../domain/Features.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as CronSchedule from "../../cron/CronSchedule.ts"
 import * as Arguments from "../../kv/Arguments.ts"
@@ -85,7 +86,7 @@ export const set = Effect.fnUntraced(function*(
   const checked = yield* toCheckedJob(input, payload, ofJob)
   // A trace would join all later jobs to the span of this call.
   const job = yield* Effect.withTracerEnabled(toNewJob(queue, { ...checked, id: scheduledId(name, timeMax) }), false)
-  yield* queue.requireLevel4("schedules")
+  yield* queue.requireLevel(firstLevel.schedules, "schedules")
   const times = JSON.stringify(stored)
   const nowMs = yield* queue.clock.nowMs
   const roomBytes = contentBytesMax - Buffer.byteLength(times) - job.ticket.length

@@ -12,6 +12,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../domain/Features.ts"
 import * as Backoff from "../../../services/Backoff.ts"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
@@ -160,7 +161,7 @@ export class WorkerLease {
     const host = Txn.put(keys.hostOf(id), encodeHost(pid, name), options)
     // Servers of a lower level would ignore these limits.
     if (this.#options.groupRate ?? this.#options.totalConcurrency) {
-      yield* this.#queue.requireLevel4("workers with groupRate or totalConcurrency")
+      yield* this.#queue.requireLevel(firstLevel.groupRates, "workers with groupRate or totalConcurrency")
     }
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
     // The full store of an earlier version refuses every put, and needs its workers to get room.

@@ -1,5 +1,6 @@
 /** Ends attempts: with the outcome that a worker reports, or after the worker has died. */
 import { Buffer } from "node:buffer"
+import { hasFeature } from "../../../domain/Features.ts"
 import { valueBytesMax } from "../../kv/model/Limits.ts"
 import * as Suspects from "./CrashRules.ts"
 import { type JobHeader, keepMsOf } from "./Job.ts"
@@ -9,7 +10,6 @@ import { timeMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
 import * as Records from "./QueueRecords.ts"
 import type { RuleContext } from "./RuleContext.ts"
-import { hasRule } from "./RuleLevels.ts"
 import * as Steps from "./StepRules.ts"
 
 const workerDied = Buffer.from(
@@ -54,13 +54,13 @@ export const endAfterCrash = (context: RuleContext, id: string, running: Stored)
   context.take(running.key, running.value)
   if (isSuspect(context, header)) Suspects.unmark(store, keys, running)
   explain(context, id, header, workerDied)
-  const next = hasRule(store, "suspects") ? Suspects.afterCrash(header) : header
+  const next = hasFeature(store, "suspects") ? Suspects.afterCrash(header) : header
   if (header.attempts < header.maxAttempts) offerAgain(context, id, next, running.createRevision)
   else moves.fail(id, header, "the worker stopped during the last attempt", timeMs)
 }
 
 const isSuspect = ({ store }: RuleContext, { options }: JobHeader): boolean =>
-  options?.crashes !== undefined && hasRule(store, "suspects")
+  options?.crashes !== undefined && hasFeature(store, "suspects")
 
 /** An attempt that a deployment has interrupted proves nothing. */
 const clearsSuspect = (outcome: Outcome): boolean =>
@@ -79,7 +79,7 @@ const explain = (
   { attempts }: JobHeader,
   details: Uint8Array
 ): void => {
-  if (!hasRule(store, "attemptErrors")) return
+  if (!hasFeature(store, "attemptErrors")) return
   Logs.appendError(store, keys, id, { attempt: attempts, atMs: timeMs, details })
 }
 
@@ -87,7 +87,7 @@ const explain = (
 const offerAgain = ({ moves, store }: RuleContext, id: string, header: JobHeader, revision: number): void => {
   moves.offer(id, header, revision)
   const group = header.options?.group?.name
-  if (group !== undefined && hasRule(store, "revocableTurns")) moves.groups.add(group)
+  if (group !== undefined && hasFeature(store, "revocableTurns")) moves.groups.add(group)
 }
 
 /** Completes a job whose key of its state is deleted already. */
@@ -97,7 +97,7 @@ export const complete = (
   header: JobHeader,
   result: Uint8Array | undefined
 ): void => {
-  const shortKeepMs = hasRule(store, "followAtOnce") ? header.options?.shortKeepMs : undefined
+  const shortKeepMs = hasFeature(store, "followAtOnce") ? header.options?.shortKeepMs : undefined
   const keepMs = typeof shortKeepMs === "number" ? shortKeepMs : keepMsOf(header)
   if (keepMs > 0) {
     const record = result === undefined

@@ -8,6 +8,7 @@
  * mark, `_titan/suspects/PROCESS/REVISION/ID`, which has its worker's lease. A key below
  * `expiring` ends it after five minutes.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../kv/ReservedPrefixes.ts"
 import type { JobHeader } from "./Job.ts"
@@ -15,7 +16,6 @@ import type { Keys, Stored } from "./JobMoves.ts"
 import { markMs, marksMax } from "./Limits.ts"
 import { type QueueKeys, rankOf, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeMark, decodeTimed, encodeMark, textOf } from "./QueueRecords.ts"
-import { hasRule } from "./RuleLevels.ts"
 
 type Company = "apart" | "together"
 
@@ -73,7 +73,7 @@ export const unmark = (store: Keys, keys: QueueKeys, running: Stored): void => {
 
 /** Deletes the mark that a key below `expiring` names, if it belongs to this queue. */
 export const expire = (store: Keys, keys: QueueKeys, { value }: Stored): void => {
-  const key = !hasRule(store, "suspects") || value.length > keyBytesMax ? "" : textOf(value)
+  const key = !hasFeature(store, "suspects") || value.length > keyBytesMax ? "" : textOf(value)
   const mark = key.startsWith(allSuspects) ? store.get(key) : undefined
   if (mark !== undefined && readMark(store, mark).running.startsWith(keys.root)) store.delete(key)
 }
@@ -91,7 +91,7 @@ export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: num
 /** Returns the next waiting jobs for a worker, without the suspects that it may not begin now. */
 export const nextJobs = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {
   const first = store.first(keys.waiting, count)
-  if (!hasRule(store, "suspects") || first[0]?.key.startsWith(keys.suspects) !== true) return first
+  if (!hasFeature(store, "suspects") || first[0]?.key.startsWith(keys.suspects) !== true) return first
   return [...allowed(store, keys, worker, count), ...store.first(keys.waiting, count, keys.behindSuspects)]
     .map((job) => ({ job, rank: rankOf(keys, job.key) }))
     .toSorted((a, b) => Number(a.rank > b.rank) - Number(a.rank < b.rank))

@@ -6,6 +6,7 @@
  * After each change of a series, the leader lets `settle` move the jobs that were held back. These
  * are below `blocked`, where clients of all versions find, count and remove them.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import { complete } from "./AttemptRules.ts"
 import { type JobHeader, keepMsOf } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
@@ -13,7 +14,6 @@ import { answerKeepMs, flowChangeBytes, jobsMax, seriesReadMax } from "./Limits.
 import { type QueueKeys, seriesOf, splitKey } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 import type { RuleContext } from "./RuleContext.ts"
-import { hasRule } from "./RuleLevels.ts"
 import { continuesAttempt, originalPlace } from "./WakeRules.ts"
 
 /** A job that waits or is delayed. */
@@ -24,7 +24,7 @@ interface Placed {
 }
 
 const seriesOfJob = (store: Keys, { header, id }: Placed): string | undefined =>
-  header.isCustomId || !hasRule(store, "debounceOrder") ? undefined : seriesOf(id)
+  header.isCustomId || !hasFeature(store, "debounceOrder") ? undefined : seriesOf(id)
 
 const read = (store: Keys, keys: QueueKeys, series: string): Records.SeriesOrder =>
   Records.decodeOrder(store.get(keys.orderOf(series))?.value)
@@ -159,7 +159,7 @@ const releaseNext = (context: RuleContext, series: string): void => {
 export const settle = (context: RuleContext, key: string): void => {
   const { keys, store } = context
   const series = `${key.slice(keys.root.length)}/`
-  if (!hasRule(store, "debounceOrder")) return
+  if (!hasFeature(store, "debounceOrder")) return
   for (const prefix of [keys.jobs, keys.replaced]) {
     for (const job of placedBelow(context, prefix, series, seriesReadMax)) {
       if (context.budget <= 0) return

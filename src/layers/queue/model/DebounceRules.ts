@@ -1,17 +1,17 @@
 /** Adds debounced jobs, from feature level 4 on. Their ids begin with their key. */
+import { hasFeature } from "../../../domain/Features.ts"
 import * as DebounceOrder from "./DebounceOrder.ts"
 import { isAmount, type JobHeader, keepMsOf, priorityOf } from "./Job.ts"
 import type { BulkResult, NewJob } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import { debounced, debouncedId, fits, longestKey, type QueueKeys } from "./QueueKeys.ts"
 import { decodeHeader, decodeTimed, encodeHeader } from "./QueueRecords.ts"
-import { hasRule } from "./RuleLevels.ts"
 import { continuesAttempt } from "./WakeRules.ts"
 
 /** Returns the place of a job that has not begun. A suspended one has used no attempt either. */
 const unbegun = (store: Keys, keys: QueueKeys, series: string, id: string): Stored | undefined => {
   const place = store.placeOf?.(keys, id)
-  const isOrdered = hasRule(store, "debounceOrder")
+  const isOrdered = hasFeature(store, "debounceOrder")
   const isHeld = isOrdered && place?.key.startsWith(keys.held) === true
   if (place === undefined || (place.key.startsWith(keys.blocked) && !isHeld)) return undefined
   // An operator has retried an old job. It will not run, so it must not get the new payload.
@@ -35,7 +35,7 @@ const isInSameLine = (a: JobHeader, b: JobHeader): boolean =>
 export const add = (store: Keys, keys: QueueKeys, moves: Moves, job: NewJob, timeMs: number): BulkResult => {
   const { dueMs, element: payload, id: key } = job
   const series = debounced(key)
-  const isOrdered = hasRule(store, "debounceOrder")
+  const isOrdered = hasFeature(store, "debounceOrder")
   let header = decodeHeader(job.ticket)
   const latest = store.first(keys.job(series), 1)[0]?.key.slice(keys.jobs.length)
   const place = latest === undefined ? undefined : unbegun(store, keys, series, latest)

@@ -1,5 +1,6 @@
 /** Chooses the next jobs of a worker, and begins their attempts. */
 import { Buffer } from "node:buffer"
+import { hasFeature } from "../../../domain/Features.ts"
 import * as Suspects from "./CrashRules.ts"
 import * as DebounceOrder from "./DebounceOrder.ts"
 import * as GroupRates from "./GroupRateRules.ts"
@@ -12,7 +13,6 @@ import { splitKey, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 import * as RateLimits from "./RateLimitRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
-import { hasRule } from "./RuleLevels.ts"
 import * as Steps from "./StepRules.ts"
 import { continuesAttempt } from "./WakeRules.ts"
 
@@ -100,7 +100,7 @@ const toCandidate = ({ keys, store }: RuleContext, stored: Stored, workerAttempt
     stored,
     header,
     maxAttempts: header.options?.attempts ?? workerAttempts,
-    isSuspect: hasRule(store, "suspects") && stored.key.startsWith(keys.suspects)
+    isSuspect: hasFeature(store, "suspects") && stored.key.startsWith(keys.suspects)
   }
 }
 
@@ -117,7 +117,7 @@ const admitInGroup = (
   if (group === undefined) return true
   if (limit !== undefined && !Groups.keepsTurn(context, stored, group, limit)) return false
   // `keepsTurn` may have withdrawn the job, also while it checked an earlier one.
-  if (hasRule(store, "revocableTurns") && store.get(stored.key) === undefined) return false
+  if (hasFeature(store, "revocableTurns") && store.get(stored.key) === undefined) return false
   if (continuesAttempt(store, header)) return true
   if (rate === undefined || GroupRates.start(store, keys, group, rate, moves.next++)) return true
   Groups.withdraw(context, Groups.toHolder(store, keys, stored))

@@ -4,6 +4,7 @@
  * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
  * runs these rules, so what they compute is fixed for each feature level.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import {
   childKey,
   decodeChild,
@@ -27,7 +28,6 @@ import {
 } from "./Limits.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeOutcome, encodeChildError, textOf, withoutPayload } from "./QueueRecords.ts"
-import { hasRule } from "./RuleLevels.ts"
 import * as Steps from "./StepRules.ts"
 import { continuesAttempt, wokenPlace } from "./WakeRules.ts"
 
@@ -122,7 +122,9 @@ export class FlowRules {
     }
     const job = store.get(keys.job(id))
     const isLater = job !== undefined && job.createRevision !== (member.since ?? job.createRevision)
-    if ((hasRule(store, "steps") && isLater) || (hasRule(store, "cancelDescendants") && member.isCancelled === true)) {
+    if (
+      (hasFeature(store, "steps") && isLater) || (hasFeature(store, "cancelDescendants") && member.isCancelled === true)
+    ) {
       return { queue, id, member, keys, blocked: undefined, ended: undefined, state: "removed" }
     }
     const ended = store.get(keys.endOf(id))
@@ -194,8 +196,8 @@ export class FlowRules {
     store.put(keys.job(id), payload)
     if (blocked === undefined) this.#release(job, dueMs, header)
     else store.put(blocked, header)
-    const onChildFailure = hasRule(store, "failurePolicy") ? options?.onChildFailure : undefined
-    const depth = !hasRule(store, "flowDepth") || parent === undefined
+    const onChildFailure = hasFeature(store, "failurePolicy") ? options?.onChildFailure : undefined
+    const depth = !hasFeature(store, "flowDepth") || parent === undefined
       ? undefined
       : (this.#member(parent)?.depth ?? 0) + 1
     const member: Member = { root, parent, children, blocked, dueMs, isBrief, onChildFailure, siblings, depth }
@@ -218,7 +220,7 @@ export class FlowRules {
 
   /** Looks at all ancestors, because one between may complete before the leader removes it. */
   #isBelowCancelled(job: Found, levels: number = flowLevelsMax): boolean {
-    const parent = levels > 0 && hasRule(this.#store, "cancelDescendants") ? this.#waiterOf(job) : undefined
+    const parent = levels > 0 && hasFeature(this.#store, "cancelDescendants") ? this.#waiterOf(job) : undefined
     return parent !== undefined && (parent.member.isCancelled === true || this.#isBelowCancelled(parent, levels - 1))
   }
 
@@ -230,7 +232,7 @@ export class FlowRules {
     const waiter = this.#waiterOf(job)
     if (job.state !== "present") return this.#hasPending(job) ? undefined : this.#end(job, waiter)
     // A job can complete without the children that it has added.
-    const isOrphan = waiter?.state === "removed" || (waiter?.state === "completed" && hasRule(store, "steps"))
+    const isOrphan = waiter?.state === "removed" || (waiter?.state === "completed" && hasFeature(store, "steps"))
     if (isOrphan || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
       return this.#remove(job, place)
     }
@@ -247,12 +249,13 @@ export class FlowRules {
   #reportFailure(job: Found, parent: Found, index: number): void {
     const store = this.#store
     const key = childKey(flowKeysOf(parent).failed, index)
-    const passesOn = !hasRule(store, "failurePolicy") || (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
+    const passesOn = !hasFeature(store, "failurePolicy") ||
+      (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
     const [below] = passesOn ? store.first(flowKeysOf(job).failed, 1) : []
     const failed = job.ended === undefined ? textOf(below?.value) : encodeChild({ queue: job.queue, id: job.id })
     const known = store.get(key)
     // A job can fail again before the leader has followed its retry.
-    const isRepeated = hasRule(store, "repeatedFailures") &&
+    const isRepeated = hasFeature(store, "repeatedFailures") &&
       ((job.ended ?? below)?.revision ?? 0) > (known?.revision ?? 0)
     if (failed === textOf(known?.value) && !isRepeated) return
     if (failed === "") return this.#clearFailure(job, parent, index)
@@ -284,7 +287,7 @@ export class FlowRules {
   }
 
   #does({ member }: Found, onChildFailure: Member["onChildFailure"]): boolean {
-    return hasRule(this.#store, "failurePolicy") && member.onChildFailure === onChildFailure
+    return hasFeature(this.#store, "failurePolicy") && member.onChildFailure === onChildFailure
   }
 
   /** The leader may not have followed a retry yet. It then comes back for the other failed jobs. */
@@ -322,7 +325,7 @@ export class FlowRules {
     }
     if (blocked === undefined) return this.#release(job, undefined, held.value, wokenPlace(store, keys, id, header))
     // Behind the children of later flows, a parent would keep its results for the whole backlog.
-    const place = hasRule(store, "parentKeepsPlace") ? splitKey(keys.blocked, blocked.key).part : undefined
+    const place = hasFeature(store, "parentKeepsPlace") ? splitKey(keys.blocked, blocked.key).part : undefined
     this.#release(job, member.dueMs, blocked.value, place)
   }
 
@@ -331,7 +334,7 @@ export class FlowRules {
     const store = this.#store
     const { blocked, ended, id, keys } = job
     const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
-    const isAbandoned = hasRule(store, "removeAbandoned") && store.count(keys.workers) === 0
+    const isAbandoned = hasFeature(store, "removeAbandoned") && store.count(keys.workers) === 0
     const mayRun = key === undefined || (key.startsWith(keys.running) && !isAbandoned)
     if (mayRun && !this.#isBelowCancelled(job)) return this.#unlink(job)
     if (key === undefined) return
@@ -364,10 +367,10 @@ export class FlowRules {
       const { done, results } = flowKeysOf(parent)
       store.put(childKey(done, parent.index), encodeChild({ ...job, state: ended ? "completed" : "removed" }))
       if (ended !== undefined) {
-        const record = hasRule(store, "resultsWithoutPayload") ? withoutPayload(ended.value) : ended.value
+        const record = hasFeature(store, "resultsWithoutPayload") ? withoutPayload(ended.value) : ended.value
         store.put(childKey(results, parent.index), record)
       }
-      if (hasRule(store, "followAtOnce")) this.#afterChild(waiter, job)
+      if (hasFeature(store, "followAtOnce")) this.#afterChild(waiter, job)
     }
     if (ended !== undefined && isBrief === true) {
       store.delete(ended.key)

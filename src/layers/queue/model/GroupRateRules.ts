@@ -3,6 +3,7 @@
  * key, and a group with too many gets no turn. The leader adds its time to a start with `Keep`,
  * because a worker's command can be applied long after its sender has read the clock.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { unescape } from "../../kv/ReservedPrefixes.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
@@ -11,7 +12,6 @@ import { type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 import { countsMs } from "./RateLimitRules.ts"
 import { hasCoordinator } from "./RuleContext.ts"
-import { hasRule } from "./RuleLevels.ts"
 
 export interface Rate {
   readonly jobs: number
@@ -21,7 +21,7 @@ export interface Rate {
 /** Returns the lowest rate that a worker has. */
 export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined => {
   const rates: Array<Rate> = []
-  let [next] = hasRule(store, "groupRates") ? store.first(keys.groupRates, 1) : []
+  let [next] = hasFeature(store, "groupRates") ? store.first(keys.groupRates, 1) : []
   while (next !== undefined && rates.length < rateLimitsReadMax && !hasCoordinator(store, keys)) {
     const { part } = splitKey(keys.groupRates, next.key)
     const [jobs, perMs] = part.split("-").map(Number)
@@ -47,7 +47,7 @@ export const start = (store: Keys, keys: QueueKeys, group: string, rate: Rate, p
 
 /** Gives a start its time, and a new one after the clock was set back. */
 export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, timeMs: number): void => {
-  if (!hasRule(store, "groupRates") || (value.length > 0 && !(Number(textOf(value)) > timeMs + clockStepMs))) return
+  if (!hasFeature(store, "groupRates") || (value.length > 0 && !(Number(textOf(value)) > timeMs + clockStepMs))) return
   const { id } = splitKey(keys.starts, key)
   store.put(key, String(timeMs))
   store.put(keys.expiringAt(timeMs + countsMs(Number.parseInt(id) || 0), `start/${id}`), key)
@@ -55,7 +55,7 @@ export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, time
 
 /** Deletes the start that a key below `expiring` names. */
 export const expire = (store: Keys, keys: QueueKeys, moves: Moves, { value }: Stored): void => {
-  const key = !hasRule(store, "groupRates") || value.length > keyBytesMax ? "" : textOf(value)
+  const key = !hasFeature(store, "groupRates") || value.length > keyBytesMax ? "" : textOf(value)
   if (!key.startsWith(keys.starts)) return
   store.delete(key)
   moves.groups.add(unescape(splitKey(keys.starts, key).part))

@@ -3,6 +3,7 @@
  * its turn: to a more urgent or an older, woken job of its group, or because a lower limit applies
  * now. Turns of earlier levels are empty.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import * as GroupRates from "./GroupRateRules.ts"
 import { type JobHeader, priorityOf } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
@@ -10,7 +11,6 @@ import { holdersMax, turnsMax } from "./Limits.ts"
 import { placeAfter, type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
 import { decodeHeader, decodeTurn, encodeTurn } from "./QueueRecords.ts"
 import { hasCoordinator, type RuleContext } from "./RuleContext.ts"
-import { hasRule } from "./RuleLevels.ts"
 import { continuesAttempt } from "./WakeRules.ts"
 
 /** A job that has the turn of its group, and waits for a worker. */
@@ -24,7 +24,7 @@ export interface Holder {
 
 /** Returns the lowest limit for groups that a worker has. It replaces those of the jobs. */
 export const limitOfWorkers = (store: Keys, keys: QueueKeys): number | undefined => {
-  const [first] = hasRule(store, "workerGroupLimits") ? store.first(keys.groupLimits, 1) : []
+  const [first] = hasFeature(store, "workerGroupLimits") ? store.first(keys.groupLimits, 1) : []
   return first === undefined || hasCoordinator(store, keys)
     ? undefined
     : Math.max(1, timeIn(keys.groupLimits, first.key))
@@ -35,7 +35,7 @@ const turnOf = (store: Keys, keys: QueueKeys, group: string, id: string) =>
 
 /** Returns the job's own limit if the limit of a worker has given it its turn. */
 export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): number | undefined => {
-  const group = hasRule(store, "workerGroupLimits") ? header.options?.group : undefined
+  const group = hasFeature(store, "workerGroupLimits") ? header.options?.group : undefined
   const isBorrowed = group !== undefined && turnOf(store, keys, group.name, id).isBorrowed
   return isBorrowed && !hasCoordinator(store, keys) ? group.limit : undefined
 }
@@ -76,7 +76,7 @@ const overtakes = (store: Keys, place: string, header: JobHeader, holder: Holder
 
 /** Pairs the first jobs that wait for a turn with the holders whose turn they take. */
 const overtaking = (store: Keys, keys: QueueKeys, group: string): ReadonlyArray<readonly [Stored, Holder]> => {
-  const [next] = hasRule(store, "revocableTurns") ? store.first(keys.waitingIn(group), 1) : []
+  const [next] = hasFeature(store, "revocableTurns") ? store.first(keys.waitingIn(group), 1) : []
   const header = next && decodeHeader(next.value)
   if (header === undefined || !(continuesAttempt(store, header) || hasLessUrgent(store, keys, header))) return []
   const last = holders(store, keys, group, holdersMax)
@@ -109,7 +109,7 @@ export const keepsTurn = (context: RuleContext, job: Stored, group: string, limi
 const giveTurn = (context: RuleContext, group: string, { key, value }: Stored, isBorrowed: boolean): void => {
   const { keys, moves, store } = context
   const { id, part: place } = splitKey(keys.waitingIn(group), key)
-  const turn = hasRule(store, "revocableTurns") ? encodeTurn(place, isBorrowed) : ""
+  const turn = hasFeature(store, "revocableTurns") ? encodeTurn(place, isBorrowed) : ""
   const header = decodeHeader(value)
   context.take(key, value)
   // The end of a job with a damaged header would not end its turn.

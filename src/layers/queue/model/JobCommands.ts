@@ -2,6 +2,7 @@
  * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
  * as far as the sender knows it.
  */
+import { firstLevel } from "../../../domain/Features.ts"
 import type { TypeOf } from "../../wire/Encoding.ts"
 import { bytes, count, decimal, flag, list, literals, shortList, struct, text, union } from "../../wire/Encoding.ts"
 import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
@@ -185,19 +186,31 @@ export const isExplanation = ({ outcome }: AttemptEnd): boolean => outcome._tag 
 /** Returns the feature level from which servers know an action. */
 export const levelOf = (action: Action): number => {
   switch (action._tag) {
-    case "Cancel":
-    case "SendWithKey":
-      return 5
     case "Add":
     case "Keep":
     case "Log":
-      return 3
+      return firstLevel.queueCommands
     case "Work":
-      return action.ends.some((end) => isExplanation(end) || end.outcome._tag === "Suspended") ? 4 : 3
+      // The details of errors have the same level as steps.
+      return action.ends.some((end) => isExplanation(end) || end.outcome._tag === "Suspended")
+        ? firstLevel.steps
+        : firstLevel.queueCommands
     case "Flow":
-      return action.step._tag === "Children" ? 4 : 3
-    default:
-      return 4
+      return action.step._tag === "Children" ? firstLevel.steps : firstLevel.flows
+    case "Bulk":
+      return firstLevel.bulkChanges
+    case "Send":
+      return firstLevel.messages
+    case "Debounce":
+      return firstLevel.debounce
+    case "Fire":
+      return firstLevel.schedules
+    case "Steps":
+      return firstLevel.steps
+    case "Cancel":
+      return firstLevel.cancellation
+    case "SendWithKey":
+      return firstLevel.messageQueues
   }
 }
 

@@ -2,12 +2,12 @@
  * The changes that move a job into a state. They read nothing, so both the rules of the servers and
  * the transactions of clients consist of them.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import type { JobHeader } from "./Job.ts"
 import type { DispatchedJob } from "./JobCommands.ts"
 import { delayedErrorMax, errorMax } from "./Limits.ts"
 import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { encodeFailure, encodeHeader, encodeOutcome } from "./QueueRecords.ts"
-import { hasRule } from "./RuleLevels.ts"
 
 export interface Writer {
   /** The feature level whose rules apply. The transactions of clients have none. */
@@ -72,7 +72,7 @@ export class Moves {
   }
 
   offerAt(id: string, header: JobHeader, place: string): void {
-    const isSuspect = header.options?.crashes !== undefined && hasRule(this.#writer, "suspects")
+    const isSuspect = header.options?.crashes !== undefined && hasFeature(this.#writer, "suspects")
     this.#writer.put(this.#keys.waitingAt(isSuspect ? asSuspect(place) : place, id), encodeHeader(header))
     this.waiting++
   }

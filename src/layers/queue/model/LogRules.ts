@@ -7,12 +7,12 @@
  * with the log, so a job with errors or steps has at least an empty log.
  */
 import { Buffer } from "node:buffer"
+import { hasFeature } from "../../../domain/Features.ts"
 import type { Action } from "./JobCommands.ts"
 import type { Keys } from "./JobMoves.ts"
 import { errorsBytesMax, latestLogBytesMax, logBytesMax, sweptStepsMax } from "./Limits.ts"
 import type { QueueKeys } from "./QueueKeys.ts"
 import { encodeErrorLine, type StoredError } from "./QueueRecords.ts"
-import { hasRule } from "./RuleLevels.ts"
 
 const lineBreak = 10
 
@@ -60,8 +60,8 @@ export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolea
   if (isOwn && !isEnding) return
   store.delete(log.key)
   store.delete(keys.olderLog(id))
-  if (hasRule(store, "attemptErrors")) store.delete(keys.errorsOf(id))
-  if (!hasRule(store, "steps")) return
+  if (hasFeature(store, "attemptErrors")) store.delete(keys.errorsOf(id))
+  if (!hasFeature(store, "steps")) return
   const steps = store.first(keys.stepsOf(id), sweptStepsMax)
   const gone = steps.filter(({ revision }) => isEnding || revision < (job?.createRevision ?? Infinity))
   for (const { key } of gone) store.delete(key)

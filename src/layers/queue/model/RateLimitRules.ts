@@ -5,11 +5,11 @@
  * The command that dispatches jobs only counts them, because it can be applied long after its
  * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
 import { rateLimitsMax, rateLimitsReadMax } from "./Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
 import { decodeWindow, encodeWindow, type RateWindow, type Starts } from "./QueueRecords.ts"
-import { hasRule } from "./RuleLevels.ts"
 
 interface Limit extends RateWindow {
   readonly key: string
@@ -40,7 +40,7 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
 const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
   const first = store.first(keys.limits, rateLimitsReadMax)
   const last = first[rateLimitsReadMax - 1]
-  if (last === undefined || !hasRule(store, "allRateLimits")) return first
+  if (last === undefined || !hasFeature(store, "allRateLimits")) return first
   const all = [...first]
   for (let [used] = store.first(keys.limited, 1), left = rateLimitsMax; used !== undefined && left > 0; left--) {
     const { part } = splitKey(keys.limited, used.key)
@@ -66,7 +66,7 @@ export const inForce = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
 
 /** Returns the number of jobs that may begin now, also by the lowest `totalConcurrency`. */
 export const allowance = (store: Keys, keys: QueueKeys, limits = inForce(store, keys)): number => {
-  const [total] = hasRule(store, "totalConcurrency") ? store.first(keys.runningLimits, 1) : []
+  const [total] = hasFeature(store, "totalConcurrency") ? store.first(keys.runningLimits, 1) : []
   const free = total === undefined ? Infinity : timeIn(keys.runningLimits, total.key) - store.count(keys.running)
   return Math.max(0, Math.min(free, ...limits.map(({ fresh, jobs, timed }) => jobs - sum(fresh) - sum(timed))))
 }

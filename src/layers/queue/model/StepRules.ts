@@ -3,6 +3,7 @@
  * one that a message or its children can wake early. Its work then runs from the start, so a
  * needless wake does no harm.
  */
+import { hasFeature } from "../../../domain/Features.ts"
 import { flowKeysOf } from "./FlowRecords.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
 import type { Action, BulkResult, NewStep, Outcome } from "./JobCommands.ts"
@@ -12,7 +13,6 @@ import * as Logs from "./LogRules.ts"
 import { fits, type QueueKeys, readsHistories } from "./QueueKeys.ts"
 import { decodeHeader } from "./QueueRecords.ts"
 import type { RuleContext } from "./RuleContext.ts"
-import { hasRule } from "./RuleLevels.ts"
 import { encodeStep, type Kind, overrun, stepKey, unreadKey } from "./StepRecords.ts"
 import { originalPlace, wokenPlace } from "./WakeRules.ts"
 
@@ -38,7 +38,7 @@ export const suspend = (
   // The worker may have looked for a message or a result just before it came.
   const unread = store.get(unreadKey(keys, id))
   if (unread !== undefined) store.delete(unread.key)
-  if (unread !== undefined && !hasRule(store, "wokenKeepsPlace")) return moves.offer(id, header)
+  if (unread !== undefined && !hasFeature(store, "wokenKeepsPlace")) return moves.offer(id, header)
   const suspended = isForChildren ? "for children" : "in a step"
   const waiting: JobHeader = { ...header, options: { ...header.options, suspended } }
   if (unread !== undefined) return moves.offerAt(id, waiting, originalPlace(store, keys, id, header))
@@ -51,9 +51,9 @@ export const suspend = (
 
 /** Returns the header with which a job runs. */
 export const resumed = (store: Keys, header: JobHeader): JobHeader => {
-  if (!hasRule(store, "steps") || header.options?.suspended === undefined) return header
+  if (!hasFeature(store, "steps") || header.options?.suspended === undefined) return header
   const options = { ...header.options, suspended: undefined }
-  return { ...header, options: hasRule(store, "histories") ? { ...options, hasWaited: true } : options }
+  return { ...header, options: hasFeature(store, "histories") ? { ...options, hasWaited: true } : options }
 }
 
 /** Workers of format 1 would run a failed step again, or take a repeated name for a mistake. */
@@ -62,7 +62,7 @@ const newerPaths: ReadonlyArray<string> = ["failed/", "attempt/", "+sleep/", "+w
 export const isNewer = (worker: string): boolean => worker.endsWith(readsHistories)
 
 export const wouldMisread = (store: Keys, keys: QueueKeys, worker: string, id: string): boolean => {
-  if (isNewer(worker) || !hasRule(store, "histories") || store.get(keys.log(id)) === undefined) return false
+  if (isNewer(worker) || !hasFeature(store, "histories") || store.get(keys.log(id)) === undefined) return false
   const since = store.get(keys.job(id))?.createRevision ?? Infinity
   return newerPaths.some((path) => store.first(keys.stepsOf(id) + path, 1).some(({ revision }) => revision > since))
 }
@@ -91,7 +91,7 @@ export const suspendedPlace = (
   id: string,
   only?: StoredOptions["suspended"]
 ): Stored | undefined => {
-  const place = hasRule(store, "steps") ? store.placeOf?.(keys, id) : undefined
+  const place = hasFeature(store, "steps") ? store.placeOf?.(keys, id) : undefined
   const reason = place?.key.startsWith(keys.delayed) === true ? decodeHeader(place.value).options?.suspended : undefined
   return reason !== undefined && reason === (only ?? reason) ? place : undefined
 }

@@ -1,16 +1,16 @@
 /** Finds the place of a job whose wait in a step has ended, from feature level 5 on. */
+import { hasFeature } from "../../../domain/Features.ts"
 import { type JobHeader, priorityOf } from "./Job.ts"
 import type { Keys } from "./JobMoves.ts"
 import { jobsMax } from "./Limits.ts"
 import { placeAfter, type QueueKeys } from "./QueueKeys.ts"
-import { hasRule } from "./RuleLevels.ts"
 
 /** The highest position that a place can have within a revision. */
 const positionMax = 999_999
 
 /** Returns true if the job's next run continues an attempt that has waited in a step. */
 export const continuesAttempt = (store: Keys, { options }: JobHeader): boolean =>
-  options?.suspended !== undefined && hasRule(store, "wokenKeepsPlace")
+  options?.suspended !== undefined && hasFeature(store, "wokenKeepsPlace")
 
 /**
  * Returns a place just before the jobs that were added with this one and have not begun. Storing

@@ -1,11 +1,11 @@
 /** Finds the schedules whose time has come. Servers may differ in their time zones' rules. */
 import * as Result from "effect/Result"
+import { hasFeature } from "../../../domain/Features.ts"
 import { Occurrences } from "../../cron/CronSchedule.ts"
 import { type Firing, type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { Keys, Stored } from "../model/JobMoves.ts"
 import { clockJumpMs, jobsMax, timeMax } from "../model/Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "../model/QueueKeys.ts"
-import { hasRule } from "../model/RuleLevels.ts"
 import { decodeSchedule } from "../model/ScheduleRules.ts"
 
 const scheduleOf = (store: Keys, keys: QueueKeys, key: string): Stored | undefined =>
@@ -32,7 +32,7 @@ const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray
 
 export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobCommand | undefined => {
   const isDue = ({ key }: Stored): boolean => timeIn(keys.due, key) <= timeMs
-  if (!hasRule(store, "schedules") || !store.first(keys.due, 1).some(isDue)) return undefined
+  if (!hasFeature(store, "schedules") || !store.first(keys.due, 1).some(isDue)) return undefined
   return moving(store, keys, timeMs, store.first(keys.due, jobsMax).filter(isDue).map(({ key }) => key))
 }
 
@@ -44,5 +44,5 @@ export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: st
   const after = (ms: number): number => nextAfter(stored, ms) ?? timeMax
   // If only one time lies between, the schedule has added its job already.
   const isFar = after(after(timeMs + clockJumpMs)) < timeIn(keys.due, key)
-  return hasRule(store, "schedules") && isFar ? moving(store, keys, timeMs, [key]) : undefined
+  return hasFeature(store, "schedules") && isFar ? moving(store, keys, timeMs, [key]) : undefined
 }

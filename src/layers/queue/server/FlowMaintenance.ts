@@ -6,6 +6,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
+import { firstLevel } from "../../../domain/Features.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import { allFlows, allQueues, unescape } from "../../kv/ReservedPrefixes.ts"
 import * as ByteKeys from "../../kv/store/ByteKeys.ts"
@@ -22,7 +23,8 @@ const sliceSteps = 128
 
 const endPattern = new RegExp(`^${allQueues}([^/]*)/(jobs|ended)/(.*)$`, "s")
 
-const hasFlows = (store: LocalStore): boolean => store.level() >= 3 && firstKeys(store.state, allFlows, 1).length > 0
+const hasFlows = (store: LocalStore): boolean =>
+  store.level() >= firstLevel.flows && firstKeys(store.state, allFlows, 1).length > 0
 
 class Maintainer {
   readonly #store: LocalStore
@@ -137,7 +139,7 @@ export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<
     // The latch opens while the server applies a batch.
     yield* Effect.yieldNow
     isDue.closeUnsafe()
-    if (store.level() < 3) return
+    if (store.level() < firstLevel.flows) return
     const timeMs = Math.max(0, Math.floor(yield* Clock.currentTimeMillis))
     const jobs: Array<Followed> = []
     let steps = 0

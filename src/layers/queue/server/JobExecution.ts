@@ -1,5 +1,6 @@
 /** Runs the rules of job queues on the state of a server. */
 import { Buffer } from "node:buffer"
+import { hasFeature } from "../../../domain/Features.ts"
 import { describe, isLocal } from "../../../services/machine/Reply.ts"
 import { finish } from "../../../services/SlicedWork.ts"
 import { keyBytesMax, valueBytesMax } from "../../kv/model/Limits.ts"
@@ -23,7 +24,6 @@ import { jobsMax } from "../model/Limits.ts"
 import * as Messages from "../model/MessageRules.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
 import { isAsleep } from "../model/QueueRecords.ts"
-import { hasRule } from "../model/RuleLevels.ts"
 import * as Steps from "../model/StepRules.ts"
 
 type Queues = FlowRules["queues"]
@@ -132,7 +132,7 @@ const follow = (flows: FlowRules, job: JobRef): void => {
 const change = (store: Keys, keys: QueueKeys, moves: Moves, { action, timeMs }: JobCommand): BulkResult | undefined => {
   if (action._tag === "Debounce") return Debounce.add(store, keys, moves, action.job, timeMs)
   if (action._tag === "Cancel") return cancel(store, keys, moves, action)
-  if (action._tag === "SendWithKey" || (action._tag === "Send" && hasRule(store, "messageQueues"))) {
+  if (action._tag === "SendWithKey" || (action._tag === "Send" && hasFeature(store, "messageQueues"))) {
     return Messages.send(store, keys, moves, action, timeMs)
   }
   if (action._tag === "Send") return Steps.send(store, keys, moves, action, timeMs)
@@ -152,7 +152,7 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
     if (flows === undefined) (flows = newFlows()).queues.set(queue, { keys, moves: rules.moves })
     follow(flows, { queue, id })
   }
-  const store = hasRule(state, "followAtOnce") ? { ...given, follow: followEnd } : given
+  const store = hasFeature(state, "followAtOnce") ? { ...given, follow: followEnd } : given
   const rules = new Rules(store, command)
   const changed = change(store, keys, rules.moves, command)
   const flags = encodeResult(action, rules.execute(action))

@@ -1,5 +1,6 @@
 /** Estimates how a command of a queue changes the sizes of keys, before it is in the log. */
 import * as Result from "effect/Result"
+import { hasFeature } from "../../../domain/Features.ts"
 import type { Change, Growth } from "../../kv/machine/Growth.ts"
 import { allQueues, unescape } from "../../kv/ReservedPrefixes.ts"
 import * as ByteKeys from "../../kv/store/ByteKeys.ts"
@@ -10,7 +11,6 @@ import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "..
 import { addedBy, type AttemptEnd, type JobCommand, type JobRef, type NewJob, textSize } from "../model/JobCommands.ts"
 import { shortTextMax } from "../model/Limits.ts"
 import { keysOf, longestKey, splitKey } from "../model/QueueKeys.ts"
-import { hasRule } from "../model/RuleLevels.ts"
 import { keysIn } from "./JobExecution.ts"
 
 /** Workers of earlier versions put the records of their jobs themselves. */
@@ -79,7 +79,7 @@ const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptE
   if (outcome._tag !== "Completed") return [removed(state, running.key), added(keys.endOf(id), bytes)]
   const member = memberOf(state, { queue, id })
   const element = removed(state, keys.job(id))
-  const isBrief = member?.isBrief === true && hasRule(state, "followAtOnce")
+  const isBrief = member?.isBrief === true && hasFeature(state, "followAtOnce")
   const record = isBrief ? [] : [added(keys.endOf(id), element.before + running.value.length + bytes)]
   return [removed(state, running.key), element, ...record, ...copyForParent(state, member, bytes)]
 }

@@ -10,6 +10,7 @@ import * as Iterable from "effect/Iterable"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
+import { firstLevel, hasFeature } from "../../../domain/Features.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
 import { allQueues, nameIn } from "../../kv/ReservedPrefixes.ts"
@@ -24,7 +25,6 @@ import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf, type QueueKeys, rootOf, seriesIn, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
-import { hasRule } from "../model/RuleLevels.ts"
 import { correction, dueSchedules } from "./DueSchedules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import type { WorkerConnections } from "./WorkerConnections.ts"
@@ -134,7 +134,7 @@ const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
 const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs: number): JobCommand | undefined => {
   const isNeeded = (job: JobRef): boolean =>
     Result.getOrElse(Result.try(() => wouldChange(store, (all) => new FlowRules(all, timeMs).follow(job))), () => false)
-  const jobs = (hasRule({ level: store.level() }, "followAtOnce") ? [] : firstKeys(store.state, expiring, jobsMax))
+  const jobs = (store.level() >= firstLevel.followAtOnce ? [] : firstKeys(store.state, expiring, jobsMax))
     .filter(({ key }) => timeIn(expiring, key) <= timeMs)
     .map(({ key }) => ({ queue: name, id: splitKey(expiring, key).id }))
     .filter(isNeeded).slice(0, flowPartMax)
@@ -187,7 +187,9 @@ const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores
     if (firing !== undefined) yield* propose(maintainer.leader, firing)
     const store = keysIn(maintainer.store.state)
     const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
-    const timed = hasRule(store, "schedules") ? [keys.delayed, keys.expiring, keys.due] : [keys.delayed, keys.expiring]
+    const timed = hasFeature(store, "schedules")
+      ? [keys.delayed, keys.expiring, keys.due]
+      : [keys.delayed, keys.expiring]
     const dueMs = Math.min(...timed.flatMap(firstMs), ...RateLimits.endsMs(store, keys))
     const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
     if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)
@@ -217,9 +219,9 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
       maintainer.queues.set(root, chores)
       if (known === undefined) fork(Effect.andThen(Effect.yieldNow, serve(maintainer, chores)))
     }
-    const hasLevel = Latch.makeUnsafe(store.level() >= 3)
+    const hasLevel = Latch.makeUnsafe(store.level() >= firstLevel.queueCommands)
     const stop = store.onJobs((news) => {
-      if (store.level() < 3) return
+      if (store.level() < firstLevel.queueCommands) return
       hasLevel.openUnsafe()
       for (const key of news?.changed ?? []) check(ByteKeys.toText(key) ?? "")
     })

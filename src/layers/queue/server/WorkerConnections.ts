@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
+import { hasFeature } from "../../../domain/Features.ts"
 import * as ByteKeys from "../../kv/store/ByteKeys.ts"
 import type { ByteKey } from "../../kv/store/ChangeLog.ts"
 import type { News } from "../../kv/store/JobIndex.ts"
@@ -17,7 +18,6 @@ import { type Delivery, type DispatchedJob, toCommands } from "../model/JobComma
 import type { Keys } from "../model/JobMoves.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey } from "../model/QueueKeys.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
-import { hasRule } from "../model/RuleLevels.ts"
 import { isNewer, wouldMisread } from "../model/StepRules.ts"
 import { keysIn } from "./JobExecution.ts"
 
@@ -109,7 +109,7 @@ export class WorkerConnections {
     const waiting = store.get(keys.paused) === undefined ? store.count(keys.waiting) : 0
     if (waiting === 0) return
     const jobs = Math.min(waiting, RateLimits.allowance(store, keys))
-    const suspects = hasRule(store, "suspects") ? store.count(keys.suspects) : 0
+    const suspects = hasFeature(store, "suspects") ? store.count(keys.suspects) : 0
     if (suspects > 0) this.#withSuspects.add(ByteKeys.ofText(keys.root))
     let asked = 0
     for (const { room } of woken.values()) asked += room

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import { randomFillSync } from "node:crypto"
+import { firstLevel } from "../../../domain/Features.ts"
 import * as LaneCommands from "../../../services/client/LaneCommands.ts"
 import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
@@ -13,7 +14,7 @@ import { databaseReason } from "../../../services/ReleasedTexts.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type { Reading } from "../../kv/Arguments.ts"
 import { readWith } from "../../kv/client/StoreAccess.ts"
-import { machinePrefix, pagesLevel, statementBytes } from "../model/Limits.ts"
+import { machinePrefix, statementBytes } from "../model/Limits.ts"
 import {
   encodeCommand,
   type Outcome,
@@ -74,8 +75,10 @@ const explainUnreadable = (
 ): Effect.Effect<never, Malformed> =>
   Effect.flatMap(status, (all) => {
     const levels = all.flatMap((one) => one._tag === "Up" ? Object.entries(one.status.supportedLevels ?? {}) : [])
-    const servers = [...new Set(levels.flatMap(([id, level]) => level < pagesLevel ? [id] : []))].toSorted()
-    const message = `not applied: writes to databases need feature level ${pagesLevel}: upgrade ${servers.join(" ")}`
+    const servers = [...new Set(levels.flatMap(([id, level]) => level < firstLevel.pages ? [id] : []))].toSorted()
+    const message = `not applied: writes to databases need feature level ${firstLevel.pages}: upgrade ${
+      servers.join(" ")
+    }`
     return Effect.fail(servers.length === 0 ? error : new Reply.Malformed({ message, reason: "TooNew", servers }))
   })
 

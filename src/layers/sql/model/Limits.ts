@@ -1,11 +1,5 @@
 /** The limits of statements. Those of rows, bytes and batches also decide what old logs compute. */
 
-/** The feature level from which the log has pages instead of statements. */
-export const pagesLevel = 4
-
-/** The feature level from which the log has recorded rows in packed form. */
-export const packingLevel = 5
-
 /** The most rows that one statement returns. */
 export const rowsMax = 100_000
 

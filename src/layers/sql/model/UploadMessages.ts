@@ -2,9 +2,6 @@
 import { bytes, count, struct, text, type TypeOf, union } from "../../wire/Encoding.ts"
 import { codecOf } from "./Messages.ts"
 
-/** The feature level from which leaders take uploads. */
-export const uploadLevel = 5
-
 /** The leader deletes an upload after so many milliseconds without a command for it. */
 export const uploadIdleMs = 60_000
 

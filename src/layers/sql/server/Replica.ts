@@ -9,13 +9,13 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs"
+import { firstLevel } from "../../../domain/Features.ts"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { loadSchema } from "../engine/MissingFunctions.ts"
 import type { Head } from "../engine/Reader.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { chunks } from "../model/Changes.ts"
-import { packingLevel, pagesLevel } from "../model/Limits.ts"
 import { orUndefined, type Outcome, type Statement } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
 import { PageLedger, type Position } from "../pages/PageLedger.ts"
@@ -241,8 +241,8 @@ export class Replica {
   }
 
   onLevel(level: number): void {
-    if (level >= packingLevel) this.hasPacking.openUnsafe()
-    if (level >= pagesLevel) this.hasPages.openUnsafe()
+    if (level >= firstLevel.packedChanges) this.hasPacking.openUnsafe()
+    if (level >= firstLevel.pages) this.hasPages.openUnsafe()
   }
 
   /** Servers of level 3 read only snapshots of statements. */

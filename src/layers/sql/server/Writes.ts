@@ -4,11 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberSet from "effect/FiberSet"
 import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../domain/Features.ts"
 import type { EarlyCommand, EarlyWork } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { Overloaded } from "../../../services/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
-import { pagesLevel } from "../model/Limits.ts"
 import {
   decodeCommand,
   encodeWork,
@@ -19,7 +19,7 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
-import { isUpload, uploadLevel } from "../model/UploadMessages.ts"
+import { isUpload } from "../model/UploadMessages.ts"
 import { DatabaseLeader, type Parts } from "./DatabaseLeader.ts"
 import { noTicket } from "./SlowQueryTickets.ts"
 import { forOldClient } from "./UpgradeRefusal.ts"
@@ -78,7 +78,7 @@ export class Writes implements EarlyWork {
 
   readonly closeWriter: Effect.Effect<void> = Effect.suspend(() => this.#lead?.room.closeWriter ?? Effect.void)
 
-  readonly levelFor = (command: Uint8Array): number => isUpload(command) ? uploadLevel : pagesLevel
+  readonly levelFor = (command: Uint8Array): number => isUpload(command) ? firstLevel.uploads : firstLevel.pages
 
   readonly voided = (): Uint8Array => voided
 
@@ -106,7 +106,7 @@ export class Writes implements EarlyWork {
     const { hasPages, node } = this.#parts.replica
     return Effect.flatMap(Deferred.await(node), ({ tooNew }) =>
       Effect.callback((resume) => {
-        const refusal = hasPages.isOpen() ? undefined : tooNew(pagesLevel)
+        const refusal = hasPages.isOpen() ? undefined : tooNew(firstLevel.pages)
         if (refusal !== undefined) return resume(Effect.succeed(forOldClient(refusal)))
         const answer: EarlyCommand["answer"] = (ending) =>
           resume(Exit.isSuccess(ending) ? Effect.succeed(ending.value) : Effect.delay(Effect.succeed(noTicket), 100))

@@ -1,5 +1,5 @@
 /**
- * Writes and reads a state in one turn. This is the format below `ownMachinesLevel`.
+ * Writes and reads a state in one turn. This is the format below `firstLevel.ownMachines`.
  *
  * ```
  * content = SchemaBinary of the state

@@ -6,7 +6,7 @@ import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as Fs from "node:fs"
 import { join } from "node:path"
-import { pagesLevel } from "../../../../src/layers/sql/model/Limits.ts"
+import { firstLevel } from "../../../../src/domain/Features.ts"
 import { pageBytes } from "../../../../src/layers/sql/pages/ChangedPages.ts"
 import { Replica } from "../../../../src/layers/sql/server/Replica.ts"
 import type { DiskAccess } from "../../../../src/services/machine/DiskUse.ts"
@@ -40,7 +40,7 @@ export const start = Effect.fnUntraced(function*(stored: Stored, isInThread = tr
   let applied = stored.snapshot?.index ?? 0
   const commandAt = (index: number) => index > (stored.snapshot?.index ?? 0) ? stored.log[index - 1] : undefined
   const aheadIndex = yield* replica.reopen(({ index, term }) => commandAt(index)?.term === term)
-  replica.onLevel(pagesLevel)
+  replica.onLevel(firstLevel.pages)
   if (stored.snapshot !== undefined) yield* replica.restore(stored.snapshot.content)
   const node: Pick<NodeAccess, "commandAt" | "readSnapshot"> = {
     commandAt,

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import { createHash } from "node:crypto"
+import { firstLevel } from "../../../../domain/Features.ts"
 import { isPassing, retrying } from "../../../../services/retries/Retry.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
 import { valueBytesMax } from "../../../kv/model/Limits.ts"
@@ -102,7 +103,7 @@ export class StepJournal {
   #read(cached: StepLookup.StoredSteps | undefined): Effect.Effect<StepLookup.StoredSteps, StepError> {
     const read = StepLookup.read(this.#queue, this.#job.id, this.#isHeld, cached)
     return Effect.flatMap(
-      this.patiently(Effect.andThen(this.#queue.requireLevel4("steps"), read)),
+      this.patiently(Effect.andThen(this.#queue.requireLevel(firstLevel.steps, "steps"), read)),
       (stored) => stored === undefined ? this.lost : Effect.succeed(stored)
     )
   }

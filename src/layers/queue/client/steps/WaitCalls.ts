@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { types } from "node:util"
+import { firstLevel } from "../../../../domain/Features.ts"
 import * as Durations from "../../../../services/Durations.ts"
 import * as Arguments from "../../../kv/Arguments.ts"
 import type { Format } from "../../../kv/client/TypedValues.ts"
@@ -108,7 +109,9 @@ class MessageWait {
 
   readonly #open = Effect.fnUntraced(function*(this: MessageWait, id: string, timeout: Until | undefined) {
     const { journal, queue } = this.#run
-    if (this.#own > 1) yield* journal.patiently(queue.requireLevel5("several waits for messages of one name"))
+    if (this.#own > 1) {
+      yield* journal.patiently(queue.requireLevel(firstLevel.messageQueues, "several waits for messages of one name"))
+    }
     if (this.#isBehindLoser) {
       yield* this.#run.worker.steps.warnOnce(
         `waits for ${

@@ -1,0 +1,113 @@
+/**
+ * The feature level from which each of Titan's features applies. Servers replay old entries with
+ * the rules of their level, so a released line never changes, and a released level gets no new one.
+ * To add a level, give a new feature the next number.
+ */
+export const firstLevel = {
+  // The node
+
+  /** A session can belong to a limited token. */
+  sessionOwners: 3,
+  /** Snapshots share the pages of databases on the disk, which earlier versions can't read. */
+  sharedPages: 5,
+
+  // Users' state machines
+
+  /** Plain machines get no legacy drafts (`JsonDraft.make`). */
+  strictDrafts: 3,
+  /** Machines have ordered snapshots, time and subscriptions. */
+  ownMachines: 5,
+
+  // The key-value store
+
+  /** The store has transactions and leases, and knows when a key was created. */
+  transactions: 1,
+  /** The store keeps changes, for watches and reads of earlier revisions. */
+  keyHistory: 1,
+  /** Every version with timelines restores a backup to at least this level. */
+  timelines: 2,
+  /** The size of a failure's reply does not depend on its text. */
+  fixedSizeFailures: 2,
+  /** One command covers at most `commandKeysMax` keys. */
+  commandKeysLimit: 2,
+  /** A command can carry the rights of a limited token. */
+  scopedCommands: 3,
+  etcdTransactions: 3,
+  /** Snapshots have the keys that the compacted revision has deleted. */
+  compactedDeletions: 3,
+  /** The store's part of a database's transaction has wider limits (`DatabasePart.ts`). */
+  databaseParts: 4,
+  /** Servers compare hashes of their stores. */
+  storeHashes: 5,
+
+  // Databases
+
+  /** The log has pages instead of statements. */
+  pages: 4,
+  /** The log has recorded rows in packed form. */
+  packedChanges: 5,
+  /** The leader takes the upload of a file for an import. */
+  uploads: 5,
+
+  // Queues
+
+  /** Servers execute the commands of queues, as an extension of the store. */
+  queueCommands: 3,
+  flows: 3,
+  /** One command retries or removes many jobs. */
+  bulkChanges: 4,
+  messages: 4,
+  debounce: 4,
+  cancellation: 5,
+
+  /** A job keeps the details of its attempts' errors. */
+  attemptErrors: 4,
+  /** The jobs of a dead worker become suspects (`CrashRules.ts`). */
+  suspects: 4,
+  /** A job can store steps, be suspended, and add children while it runs. */
+  steps: 4,
+  schedules: 4,
+  /** A job gets several messages of one name, and late ones are refused (`MessageRules.ts`). */
+  messageQueues: 5,
+  /** A woken job says so, and earlier workers get no job whose history they would misread. */
+  histories: 5,
+
+  /** A woken job waits at its original place, and does not count for the rate of its group. */
+  wokenKeepsPlace: 5,
+  /** The descendants of a cancelled job are removed even if they run. */
+  cancelDescendants: 5,
+  /** The jobs of a debounce key run in order (`DebounceOrder.ts`), and can have a `maxDelay`. */
+  debounceOrder: 5,
+
+  /** A turn records its job's place, so that it can be taken back. */
+  revocableTurns: 4,
+  /** A worker's limit for groups replaces those of the jobs. */
+  workerGroupLimits: 4,
+  groupRates: 4,
+  totalConcurrency: 4,
+  /** Unused rate limits hide none that is in force. */
+  allRateLimits: 4,
+
+  /** The command that ends a child also updates its flow, so the child needs no longer record. */
+  followAtOnce: 4,
+  /** A parent can fail with a child, or continue without it. */
+  failurePolicy: 4,
+  /** A parent learns of every failure of a child, not only of the first. */
+  repeatedFailures: 4,
+  flowDepth: 4,
+  /** An unblocked parent waits at the place at which it was added. */
+  parentKeepsPlace: 4,
+  /** The removal of a flow includes the running jobs of queues without workers. */
+  removeAbandoned: 4,
+  /** A parent gets the results of its children without their payloads. */
+  resultsWithoutPayload: 4
+} as const
+
+export type Feature = keyof typeof firstLevel
+
+/** The highest feature level that this version supports. */
+export const levelMax: number = Math.max(...Object.values(firstLevel))
+
+/** Returns true if a feature applies. The transactions of clients have no level, and no feature. */
+export const hasFeature = ({ level = 0 }: { readonly level?: number }, feature: Feature): boolean =>
+  level >= firstLevel[feature]
