@@ -7,13 +7,16 @@ import type { DatabaseSync, DatabaseSyncOptions } from "node:sqlite"
 import type { Source } from "../../layers/sql/client/Imports.ts"
 import { codeOf as errorCodeOf, fullCode } from "../../layers/sql/engine/Failures.ts"
 import { blame, definitionsOf, hasTable, probeOf, problemOf } from "../../layers/sql/engine/FileSchema.ts"
+import { openWith } from "../../layers/sql/engine/UserFunctions.ts"
 import { ignoreSchemaErrors } from "../../layers/sql/model/Sqlite.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import { controlOf, type Piece } from "../../layers/sql/model/StatementSplitter.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as DumpText from "./DumpText.ts"
 import { cannotRead, reading, refusal } from "./ImportErrors.ts"
-import { opened } from "./SourceFile.ts"
+
+export const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
+  openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })
 
 /** `file` is the name for messages. */
 export interface Origin {

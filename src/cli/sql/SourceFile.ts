@@ -1,10 +1,10 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
-import type { DatabaseSync, DatabaseSyncOptions, SQLOutputValue } from "node:sqlite"
+import type { DatabaseSync, SQLOutputValue } from "node:sqlite"
 import { contentOf, type Definition as FullDefinition, moduleOf } from "../../layers/sql/engine/FileSchema.ts"
-import { openWith } from "../../layers/sql/engine/UserFunctions.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
+import { opened } from "./LocalFile.ts"
 
 export type Definition = Omit<FullDefinition, "table">
 
@@ -22,9 +22,6 @@ const sumOf = (terms: ReadonlyArray<string>): string =>
   terms.length < 2
     ? terms[0] ?? "0"
     : `(${sumOf(terms.slice(0, terms.length >> 1))} + ${sumOf(terms.slice(terms.length >> 1))})`
-
-export const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
-  openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })
 
 const namesOf = (database: DatabaseSync, table: string): ReadonlySet<unknown> =>
   new Set(database.prepare(`select lower(name) as name from ${table}`).all().map(({ name }) => name))

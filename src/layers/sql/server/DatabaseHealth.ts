@@ -51,7 +51,7 @@ export class DatabaseHealth {
   }
 
   report(writerProblem: string | undefined): Pick<MachineStatus, "unavailable" | "writeProblem"> {
-    const { bytes, isOpen, present, problem = writerProblem ?? this.#readProblem } = this.#replica
+    const { bytes, current: { isOpen }, present, problem = writerProblem ?? this.#readProblem } = this.#replica
     if (problem !== undefined) {
       return { writeProblem: problem, ...(lacksRoom(problem) ? {} : { unavailable: "Failing" }) }
     }

@@ -325,10 +325,10 @@ export class DatabaseLeader {
   }
 
   #facts(): FileFacts {
-    const { pages: { ledger }, present, statements } = this.#parts.replica
+    const { current, pages: { ledger }, present } = this.#parts.replica
     return {
       hasFile: present.isOpen(),
-      needsConversion: statements !== undefined || !ledger.isShared,
+      needsConversion: !current.ledger.isShared,
       hasStagedPages: ledger.staged !== undefined,
       hasChain: this.#chain?.isBroken === false,
       writer: this.#writer.state
@@ -337,7 +337,7 @@ export class DatabaseLeader {
 
   #awaitFile(): Effect.Effect<void> {
     const { pages, present } = this.#parts.replica
-    const waited = Effect.timeoutOption(present.await, pages.problem === undefined ? handOverMs : 0)
+    const waited = Effect.timeoutOption(present.await, pages.rebuildCause === undefined ? handOverMs : 0)
     return Effect.andThen(waited, () => present.isOpen() ? Effect.void : this.#giveWay(present.await))
   }
 

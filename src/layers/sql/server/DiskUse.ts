@@ -8,14 +8,14 @@ import type { Replica } from "./Replica.ts"
 import { delaySnapshot, type Phase } from "./SnapshotDelay.ts"
 import type { Writes } from "./Writes.ts"
 
-const footprintOf = ({ pages: { copy, history, ledger }, statements }: Replica, historyBytes: number): Footprint => {
+const footprintOf = ({ current, pages: { copy, history, ledger } }: Replica, historyBytes: number): Footprint => {
   const { recent, size, staged, usedBytes } = ledger
-  const fileBytes = statements?.state.bytes ?? size * pageBytes
+  const fileBytes = current._tag === "Pages" ? size * pageBytes : current.ledger.usedBytes
   const stagedBytes = staged?.changes.reduce((sum, { length }) => sum + length, staged.pages.length * pageBytes) ?? 0
   return {
     snapshotBytes: fileBytes + history.bytes + Math.min(recent.end, distanceMax) + stagedBytes,
-    sharedBytes: statements === undefined ? ledger.versions.sharedPages(size) * pageBytes : 0,
-    replaceableBytes: statements === undefined && ledger.isShared ? fileBytes : 0,
+    sharedBytes: current._tag === "Pages" ? ledger.versions.sharedPages(size) * pageBytes : 0,
+    replaceableBytes: current.ledger.isShared ? fileBytes : 0,
     isRebuilding: copy === undefined,
     reserveBytes: reserveOf(usedBytes, fileBytes),
     // The history is in its file, and the node holds room for it in two snapshots.

@@ -65,7 +65,7 @@ export class Exports {
   readonly #copy = Effect.fnUntraced(function*(this: Exports, minRevision: number) {
     const replica = this.#replica
     let revision = -1
-    for (let ms = 0; (revision = replica.show()?.revision ?? -1) < minRevision; ms += pauseMs) {
+    for (let ms = 0; (revision = replica.current.show()?.revision ?? -1) < minRevision; ms += pauseMs) {
       if (ms >= behindMsMax) return yield* unavailable("this server lacks the latest writes; try again later")
       yield* Effect.sleep(pauseMs)
     }

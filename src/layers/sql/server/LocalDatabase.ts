@@ -35,7 +35,7 @@ export const make = (
   snapshot: Effect.fnUntraced(function*(revision, counters, isExtra): Effect.fn.Return<Lent> {
     yield* gate?.settled ?? Effect.void
     yield* replica.open
-    for (let waitedMs = 0; replica.revision < revision || replica.show() === undefined; waitedMs += pollMs) {
+    for (let waitedMs = 0; replica.revision < revision || replica.current.show() === undefined; waitedMs += pollMs) {
       if (waitedMs >= catchUpMs) return "NoFile"
       yield* Effect.sleep(pollMs)
     }

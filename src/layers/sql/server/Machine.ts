@@ -205,7 +205,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     reopen: (isInLog) => replica.reopen(isInLog),
     onSnapshotFailed: Effect.suspend(() => {
       replica.pages.ledger.versions.onSnapshotFailed()
-      return (replica.statements ?? replica.pages).endSnapshot
+      return replica.current.endSnapshot
     }),
     halted: Deferred.await(replica.halted),
     limits: () => [{ name: "bytes", used: replica.bytes, max: usage.bytesMax }],
@@ -213,7 +213,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
       const { bytes, revision } = replica
       return { bytes, revision, counts: { ...usage.counts }, ...health.report(writes.problem) }
     },
-    patienceMs: () => replica.statements?.patienceMs ?? 0,
+    patienceMs: () => replica.current.patienceMs,
     storeCommandOf,
     withStoreCommand,
     roleFor

@@ -7,9 +7,14 @@ import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, rmSync } from "node:fs"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { pageBytes, partPages, PartWriter } from "../pages/ChangedPages.ts"
-import type { CommandChain } from "./CommandChain.ts"
 import type { Files } from "./Files.ts"
 import type { MakeHost } from "./SqliteProcess.ts"
+
+/** The leader's `CommandChain`, which appends the pages. */
+interface Chain {
+  readonly isBroken: boolean
+  send(part: Uint8Array): Effect.Effect<void>
+}
 
 /** Readers notice the new schema only if it has another number than their old one. */
 const schemaStep = 1 << 20
@@ -29,7 +34,7 @@ export const removeCopy = (path: string): void => {
 }
 
 /** Sends a copy without Titan's own tables, as one large transaction. */
-export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: CommandChain) {
+export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: Chain) {
   const name = copyOf(files.path)
   yield* Effect.acquireRelease(files.unlink(name, [""]), () => files.unlink(name, [""]))
   const host = makeHost(() => ({ role: "Exporter", options: { path: files.path } }))

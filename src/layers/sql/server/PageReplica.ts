@@ -6,7 +6,6 @@ import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type * as Latch from "effect/Latch"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
@@ -14,32 +13,21 @@ import * as Reply from "../../../services/machine/Reply.ts"
 import { SnapshotPostponed } from "../../../services/machine/SnapshotPostponed.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
+import type { Head } from "../engine/Reader.ts"
 import { keyOf } from "../model/Changes.ts"
 import { isTransferNotice, replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
 import { pageBytes, partPages } from "../pages/ChangedPages.ts"
 import { ChangeHistory } from "../pages/ChangeHistory.ts"
 import { Damaged, type PageFile } from "../pages/PageFile.ts"
-import { PageLedger } from "../pages/PageLedger.ts"
+import { PageLedger, type Position } from "../pages/PageLedger.ts"
 import { Files } from "./Files.ts"
 import { PageChecks } from "./PageChecks.ts"
 import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
 import { deletion, ReplicaFile } from "./ReplicaFile.ts"
+import { attemptsPerLine, cannotWrite, type Parts, pauseMs, type ReplicaKind } from "./ReplicaKind.ts"
 import * as SnapshotContent from "./SnapshotContent.ts"
 import type { HostError } from "./SqliteProcess.ts"
 import { applyPart } from "./StoreParts.ts"
-
-export interface Parts {
-  readonly path: string
-  readonly isInThread: boolean
-  readonly node: Deferred.Deferred<NodeAccess>
-  /** Open while the file can be read. */
-  readonly present: Latch.Latch
-  /** See `StateMachine.halted`. */
-  readonly halted: Deferred.Deferred<never>
-  readonly stopReaders: Effect.Effect<void>
-  /** Runs work until the machine closes. */
-  readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
-}
 
 /** The leader's view of what happens to the database. */
 export interface Observer {
@@ -56,14 +44,6 @@ const foreign = new Damaged("the file does not match this server's log; it may b
 
 const received = Reply.success(new Uint8Array())
 
-export const cannotWrite =
-  "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
-
-/** The pause after an error of the disk. */
-export const pauseMs = 1000
-/** The attempts between two lines of the log. */
-export const attemptsPerLine = 60
-
 /** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
 const flushMs = 200
 
@@ -72,7 +52,10 @@ const flushMs = 200
  */
 const unpackedBytesMax = 512 << 20
 
-export class PageReplica {
+export class PageReplica implements ReplicaKind {
+  readonly _tag = "Pages"
+  readonly isIdle = true
+  readonly patienceMs = 0
   readonly #parts: Parts
   readonly #files: Files
   readonly history: ChangeHistory
@@ -81,7 +64,10 @@ export class PageReplica {
   /** Absent while the file is rebuilt. After a restart, it can be ahead of the ledger. */
   copy: ReplicaFile | undefined
   /** The reason why the file is rebuilt, if that is an error. */
-  problem: string | undefined
+  rebuildCause: string | undefined
+  isOpen = false
+  /** True if the log had the last command of the file at the start. */
+  #isInLog = false
   observer: Observer | undefined
   #applied: Array<number> = []
   #rebuilding: Fiber.Fiber<unknown> | undefined
@@ -101,6 +87,21 @@ export class PageReplica {
       ledger: () => this.ledger,
       onDamage: (copy, error) => this.#lose(copy, error)
     })
+  }
+
+  get problem(): string | undefined {
+    return this.rebuildCause ?? this.copy?.file.problem
+  }
+
+  get canCheckpoint(): boolean {
+    return this.copy?.isHeld === false
+  }
+
+  show(): Head | undefined {
+    const { copy, ledger: { revision } } = this
+    if (!this.#parts.present.isOpen() || copy?.file.flush() !== true) return undefined
+    // The numbers of the two kinds of files must not meet.
+    return { revision, schema: -1 - copy.file.schema }
   }
 
   openCopy(): ReplicaFile {
@@ -128,7 +129,7 @@ export class PageReplica {
         throw new Error("the log lacks commands")
       }
       this.copy = made
-      this.problem = this.#rebuilding = undefined
+      this.rebuildCause = this.#rebuilding = undefined
       this.#tend()
       this.#parts.present.openUnsafe()
     })
@@ -145,7 +146,7 @@ export class PageReplica {
   rebuild(problem?: string, first: Effect.Effect<void> = Effect.void): void {
     const { fork, halted, node, path } = this.#parts
     const log = (text: string, cause: string): Effect.Effect<void> => {
-      this.problem = cause
+      this.rebuildCause = cause
       return Effect.annotateLogs(Effect.logError(text), { path, problem: cause })
     }
     const attempt = (count: number): Effect.Effect<void> =>
@@ -313,7 +314,6 @@ export class PageReplica {
     }
   )
 
-  /** Ends a snapshot whose stream never runs, so that checkpoints go on. */
   readonly endSnapshot: Effect.Effect<void> = Effect.sync(() => this.#release?.())
 
   /** See `StateMachine.snapshot`. It verifies each page that it reads, so no damage gets in. */
@@ -352,17 +352,40 @@ export class PageReplica {
     return Stream.ensuring(SnapshotContent.write(ledger, this.history, pages), Effect.sync(release))
   })
 
+  /** Takes the file that a start has found. See `StateMachine.reopen`. */
+  reopen(copy: ReplicaFile, isInLog: (entry: Position) => boolean): number {
+    this.copy = copy
+    this.#isInLog = isInLog(copy.file.stamp)
+    return this.#isInLog ? copy.file.stamp.index : 0
+  }
+
+  readonly open: Effect.Effect<void> = Effect.sync(() => {
+    if (!this.isOpen) this.#use(new PageLedger())
+    this.isOpen = true
+  })
+
+  restore<E>(content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
+    return Effect.gen({ self: this }, function*() {
+      if (this.copy === undefined) yield* this.drop
+      const ledger = yield* SnapshotContent.readState(content, this.history)
+      // A start that needs the pages verifies them, while it can still do without this snapshot.
+      if (!this.isOpen && !this.#fits(ledger)) yield* Stream.runDrain(content)
+      this.#use(ledger)
+      this.isOpen = true
+    })
+  }
+
   /** Returns true if the file has the state of `ledger`, or a later one that the log leads to. */
-  fits(ledger: PageLedger, isInLog: boolean): boolean {
+  #fits(ledger: PageLedger): boolean {
     const own = this.copy?.file.stamp
-    const isAhead = own !== undefined && isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
+    const isAhead = own !== undefined && this.#isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
     const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index &&
       own.sum === ledger.stamp.sum
     return isAhead || isSame
   }
 
   /** Goes on from `ledger`. The file is rebuilt unless it fits. */
-  use(ledger: PageLedger, isInLog: boolean): void {
+  #use(ledger: PageLedger): void {
     const { copy } = this
     const { fork, node, present } = this.#parts
     this.ledger = ledger
@@ -370,7 +393,7 @@ export class PageReplica {
     this.#applied = []
     // The file may have left its room to a transfer, whose gaps a crash has left open.
     if (copy === undefined && ledger.size > 1) return this.rebuild(undefined, this.#shrinkPages())
-    if (copy === undefined || !this.fits(ledger, isInLog)) return this.rebuild()
+    if (copy === undefined || !this.#fits(ledger)) return this.rebuild()
     const { index } = copy.file.stamp
     copy.file.discard()
     present.openUnsafe()

@@ -113,7 +113,7 @@ export class ReadTransactions {
   readonly answer = Effect.fnUntraced(function*(this: ReadTransactions, query: Reads): Effect.fn.Return<Uint8Array> {
     const { local, replica } = this.#parts
     // A file that statements make can be ahead of its revision.
-    if (replica.statements !== undefined) return again
+    if (replica.current._tag === "Statements") return again
     const { revision } = replica
     const { keeps, snapshot: known, statements } = query
     if (known === undefined && keeps !== "Always" && statements.length <= fewStatements) {

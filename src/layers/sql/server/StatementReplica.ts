@@ -13,14 +13,18 @@ import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { Authorizer } from "../engine/Authorizer.ts"
 import { Connection } from "../engine/Connection.ts"
+import type { Head } from "../engine/Reader.ts"
 import { chunksAfter } from "../legacy/History.ts"
 import { type State, type StoreReply, Writer } from "../legacy/Writer.ts"
+import { chunks } from "../model/Changes.ts"
 import { migrationMsMax } from "../model/Limits.ts"
-import { storeCommandOf } from "../model/Messages.ts"
-import { beginning, type Position } from "../pages/PageLedger.ts"
+import { orUndefined, storeCommandOf } from "../model/Messages.ts"
+import { beginning, PageLedger, type Position } from "../pages/PageLedger.ts"
+import { Uint32List } from "../pages/Uint32List.ts"
 import { addStatements } from "../process/ConnectionKinds.ts"
 import { type FileError, Files } from "./Files.ts"
-import { attemptsPerLine, cannotWrite, type Parts, pauseMs } from "./PageReplica.ts"
+import type { PageReplica } from "./PageReplica.ts"
+import { attemptsPerLine, cannotWrite, type Parts, pauseMs, type ReplicaKind } from "./ReplicaKind.ts"
 import { type Host, type HostError, inProcess, inThread, untilFailedSync } from "./SqliteProcess.ts"
 import { applyPart } from "./StoreParts.ts"
 
@@ -30,7 +34,8 @@ const toStore = (store: ApplyToStore | undefined, { command, ...at }: Committed)
     (refusal) => ({ isDone: refusal === undefined, reply: refusal ?? new Uint8Array() })
   )
 
-export class StatementReplica {
+export class StatementReplica implements ReplicaKind {
+  readonly _tag = "Statements"
   readonly #parts: Parts
   readonly writer: Host<"Statements">
   /** The state of the file. After a restart, it is ahead of `position`. */
@@ -55,17 +60,35 @@ export class StatementReplica {
     this.#isOfPages = isOfPages
     this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
     this.writer = untilFailedSync(
-      (isInThread ? inThread : inProcess)(() => ({ role: "Statements", options: { path, isFrozen: this.isHeld } })),
+      (isInThread ? inThread : inProcess)(() => ({
+        role: "Statements",
+        options: { path, isFrozen: !this.canCheckpoint }
+      })),
       (error) => this.#halt(error)
     )
   }
 
-  get isHeld(): boolean {
-    return this.#copying !== undefined
+  /** The files of the servers have the same rows, but share no pages. */
+  get ledger(): ReplicaKind["ledger"] {
+    return { revision: this.state.revision, usedBytes: this.state.bytes, isShared: false }
   }
 
-  chunksAfter(key: bigint, bytesMin: number): ReturnType<typeof chunksAfter> {
-    return chunksAfter(this.#connection ??= new Connection(this.#files.path, new Authorizer(false)), key, bytesMin)
+  get problem(): string | undefined {
+    const [first] = this.#problems.values()
+    return first
+  }
+
+  get canCheckpoint(): boolean {
+    return this.#copying === undefined
+  }
+
+  show(): Head | undefined {
+    return this.#parts.present.isOpen() ? this.state : undefined
+  }
+
+  readonly history: ReplicaKind["history"] = {
+    chunksAfter: (key, bytesMin) =>
+      chunksAfter(this.#connection ??= new Connection(this.#files.path, new Authorizer(false)), key, bytesMin)
   }
 
   #halt(cause: HostError | FileError): void {
@@ -78,7 +101,7 @@ export class StatementReplica {
   }
 
   /** The errors of the operations that are waiting for their next attempt. */
-  readonly problems = new Map<object, string>()
+  readonly #problems = new Map<object, string>()
 
   /** Tries again until it succeeds, because no server may skip a command. */
   #persist<A>(operation: Effect.Effect<A, HostError | FileError>, attempt = 0): Effect.Effect<A> {
@@ -91,20 +114,55 @@ export class StatementReplica {
         return Deferred.await(this.#parts.halted)
       }
       const line = Effect.annotateLogs(Effect.logError(cannotWrite), { path, problem: error.message })
-      this.problems.set(operation, error.message)
+      this.#problems.set(operation, error.message)
       return (attempt % attemptsPerLine === 0 ? line : Effect.void).pipe(
         Effect.andThen(Effect.sleep(pauseMs)),
         Effect.andThen(() => this.#persist(operation, attempt + 1)),
-        attempt === 0 ? Effect.ensuring(Effect.sync(() => this.problems.delete(operation))) : (again) => again
+        attempt === 0 ? Effect.ensuring(Effect.sync(() => this.#problems.delete(operation))) : (again) => again
       )
     })
   }
 
-  /** Leaves the readers, and a snapshot that is copying the file. */
-  readonly retire: Effect.Effect<void> = Effect.suspend(() => {
-    this.#isClosed = true
-    return this.#stopOwn
-  })
+  #copyHistoryTo({ history }: PageReplica): Effect.Effect<void> {
+    const after = (key: bigint) => this.history.chunksAfter(key, 1 << 20)[0]
+    return Effect.gen(function*() {
+      for (let some = after(0n); some.length > 0; some = after(history.last)) {
+        for (const { key, previous, sections } of some) {
+          if (previous !== history.last) history.clear(previous)
+          history.add(key, chunks.encode(sections))
+        }
+        yield* Effect.yieldNow
+      }
+    })
+  }
+
+  /**
+   * Gives the file to `pages`, which keeps it until the leader's pages have replaced all of its
+   * own. Readers and a running snapshot go on. `onSwitch` runs at the moment of the change.
+   */
+  convertTo(pages: PageReplica, onSwitch: () => void): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function*() {
+      yield* this.open
+      const { revision } = this.state
+      yield* this.#copyHistoryTo(pages)
+      this.#isClosed = true
+      yield* this.#stopOwn
+      const copy = revision === 0 ? undefined : orUndefined(() => pages.openCopy())
+      const release = yield* copy?.hold ?? Effect.succeed(() => {})
+      this.#parts.fork(Effect.ensuring(this.#notCopying.await, Effect.sync(release)))
+      pages.isOpen = true
+      onSwitch()
+      const own = {
+        isShared: false,
+        checksums: new Uint32List(),
+        stamp: { index: 0, term: 0, sum: 0 },
+        size: copy?.file.size ?? 1
+      }
+      pages.ledger = Object.assign(new PageLedger(), { revision }, revision === 0 ? {} : own)
+      pages.copy = copy
+      if (copy === undefined) pages.rebuild()
+    })
+  }
 
   readonly #stopOwn: Effect.Effect<void> = Effect.suspend(() => {
     this.#connection?.database.close()
@@ -113,8 +171,6 @@ export class StatementReplica {
   })
 
   readonly stop: Effect.Effect<void> = Effect.suspend(() => Effect.andThen(this.#parts.stopReaders, this.#stopOwn))
-
-  readonly snapshotEnded: Effect.Effect<void> = this.#notCopying.await
 
   #isClosed = false
   #isOfPages: boolean
@@ -165,16 +221,15 @@ export class StatementReplica {
     })
   }
 
-  #isOpen = false
+  isOpen = false
   /** A subscription may open the file at the same time as the apply loop. */
   readonly #replacing = Semaphore.makeUnsafe(1)
 
-  /** Opens the file, if no snapshot has done so. The node then begins with the first command. */
   readonly open: Effect.Effect<void> = Effect.suspend(() =>
-    this.#isOpen ?
+    this.isOpen ?
       Effect.void :
       this.#replacing.withPermit(Effect.suspend(() =>
-        this.#isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
+        this.isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
       ))
   )
 
@@ -182,7 +237,7 @@ export class StatementReplica {
     this.#parts.present.closeUnsafe()
     this.#idle.closeUnsafe()
     return Effect.map(replace, () => {
-      this.#isOpen = true
+      this.isOpen = true
       this.#parts.present.openUnsafe()
       this.#idle.openUnsafe()
     })
@@ -190,7 +245,7 @@ export class StatementReplica {
 
   readonly apply = Effect.fnUntraced(
     function*(this: StatementReplica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
-      if (!this.#isOpen) yield* this.open
+      if (!this.isOpen) yield* this.open
       // The store must get each part once, however often the writer asks.
       const stored = new Map<number, StoreReply>()
       let byIndex: ReadonlyMap<number, Committed> | undefined
@@ -222,7 +277,7 @@ export class StatementReplica {
 
   /** See `StateMachine.patienceMs`. Another leader would need the same time. */
   get patienceMs(): number {
-    return this.#idle.isOpen() || this.problems.size > 0 ? 0 : 2 * migrationMsMax
+    return this.#idle.isOpen() || this.#problems.size > 0 ? 0 : 2 * migrationMsMax
   }
 
   #endCopy(scope: Scope.Closeable | undefined): Effect.Effect<void> {
@@ -236,17 +291,16 @@ export class StatementReplica {
 
   readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => {
     if (!this.#idle.isOpen()) return Effect.andThen(this.#idle.await, this.checkpoint)
-    return !this.isHeld && !this.#isClosed ? Effect.ignore(this.writer.call("checkpoint", [])) : Effect.void
+    return this.canCheckpoint && !this.#isClosed ? Effect.ignore(this.writer.call("checkpoint", [])) : Effect.void
   })
 
   /** A call during a restore would create the file that the restore has removed. */
   readonly #thaw: Effect.Effect<void> = Effect.suspend(() =>
-    this.#parts.present.isOpen() && !this.isHeld && !this.#isClosed
+    this.#parts.present.isOpen() && this.canCheckpoint && !this.#isClosed
       ? Effect.ignore(this.writer.call("thaw", []))
       : Effect.void
   )
 
-  /** Ends a snapshot whose stream never runs, so that the write-ahead log stops growing. */
   readonly endSnapshot: Effect.Effect<void> = Effect.suspend(() => this.#endCopy(this.#copying))
 
   /** See `StateMachine.snapshot`. It copies no pages before its stream runs. */

@@ -38,7 +38,7 @@ const start = Effect.fnUntraced(function*(path: string, log: ReadonlyArray<Commi
   return Object.assign(replica, { aheadIndex })
 })
 
-const oldOf = ({ statements }: Replica) => statements ?? assert.fail("the replica has pages")
+const oldOf = ({ current }: Replica) => current._tag === "Statements" ? current : assert.fail("the replica has pages")
 
 const command = (index: number, sql: string, store?: Txn.Operation<unknown>): Committed => {
   const work = { timeMs: 0, seed: Uint8Array.of(index), statements: [{ sql, values: [] }] }
