@@ -25,7 +25,7 @@ const readersOfOthers = [
   "layers/sql/engine/ForeignKeys.ts",
   "layers/sql/engine/Importer.ts",
   "layers/sql/engine/MissingFunctions.ts",
-  "layers/sql/server/MigrationGate.ts",
+  "layers/sql/server/migrations/MigrationGate.ts",
   "promise/sql/Prisma.ts",
   "services/Obstacle.ts",
   "services/machine/Reply.ts"

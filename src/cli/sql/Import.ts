@@ -14,9 +14,9 @@ import { CommandFailed, unavailable, usageError } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as DumpText from "./DumpText.ts"
 import { reading, refusal } from "./ImportErrors.ts"
+import * as RowImport from "./legacy/RowImport.ts"
 import * as LocalFile from "./LocalFile.ts"
 import * as ResultFormats from "./ResultFormats.ts"
-import * as RowImport from "./RowImport.ts"
 import { turnsOffKeys } from "./Run.ts"
 
 /** `path` is a SQLite file with the content of `file`. */

@@ -171,7 +171,7 @@ const isDirectory = (given: unknown): given is string | URL => typeof given === 
 
 const readMigrations = Effect.fnUntraced(function*(given: DatabaseOptions["migrations"], setting: string) {
   if (given === undefined) return []
-  const { read } = yield* Effect.promise(() => import("../sql/server/MigrationFiles.ts"))
+  const { read } = yield* Effect.promise(() => import("../sql/server/migrations/MigrationFiles.ts"))
   return yield* Effect.try({
     try: () => read(given),
     catch: (error) => invalid(`${setting}: ${error instanceof Error ? error.message : String(error)}`)

@@ -2,7 +2,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { LocalDatabase } from "../sql/server/LocalDatabase.ts"
+import type { LocalDatabase } from "../sql/server/reads/LocalDatabase.ts"
 
 export class LocalSql extends Context.Service<LocalSql, {
   readonly databases: ReadonlyMap<string, LocalDatabase>

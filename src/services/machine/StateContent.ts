@@ -3,7 +3,7 @@
  *
  * ```
  * content = "\0tree 1" · tree       from `firstLevel.ownMachines` on; see `state/Tokens.ts`
- *         | whole state             see `state/WholeState.ts`
+ *         | whole state             see `legacy/WholeState.ts`
  * ```
  */
 import * as Effect from "effect/Effect"
@@ -13,12 +13,12 @@ import * as Stream from "effect/Stream"
 import * as SlicedWork from "../SlicedWork.ts"
 import { Incoming, unreadable } from "./ContentFrames.ts"
 import * as DeepJson from "./DeepJson.ts"
+import * as WholeState from "./legacy/WholeState.ts"
 import { complete, type Run } from "./state/Conversion.ts"
 import * as SchemaCompiler from "./state/SchemaCompiler.ts"
 import { Box, jsonType, KeyLists } from "./state/Tree.ts"
 import { TreeReader } from "./state/TreeReader.ts"
 import * as TreeWriter from "./state/TreeWriter.ts"
-import * as WholeState from "./state/WholeState.ts"
 import { LostPart } from "./StateRestoring.ts"
 
 /**

@@ -22,11 +22,11 @@ import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import { countBytes } from "../../wire/Buffers.ts"
 import * as MessageFrame from "../../wire/MessageFrame.ts"
 import type * as PeerConnection from "../connections/PeerConnection.ts"
+import * as OversizedEntries from "../legacy/OversizedEntries.ts"
 import * as Outbox from "../messages/Outbox.ts"
 import { SendWindow } from "../messages/SendWindow.ts"
 import { roundTripMsMax } from "../PeerLimits.ts"
 import { annotations, logNews, type TransportState } from "../TransportState.ts"
-import * as OversizedEntries from "./OversizedEntries.ts"
 
 const slowLink =
   "the round trip to a peer is too long for the election timeout: elections fail, or leaders change for no reason; "

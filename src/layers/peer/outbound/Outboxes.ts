@@ -12,10 +12,10 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import * as Eager from "../../../services/Eager.ts"
 import type { PeerMessage, Transport } from "../../../services/Transport.ts"
 import * as MessageCodec from "../../wire/MessageCodec.ts"
+import * as OversizedEntries from "../legacy/OversizedEntries.ts"
 import * as Outbox from "../messages/Outbox.ts"
 import { logNews, reportLoss, type TransportState } from "../TransportState.ts"
 import { compareAddresses } from "./AddressChecks.ts"
-import * as OversizedEntries from "./OversizedEntries.ts"
 import { keepConnected } from "./Reconnector.ts"
 
 /**

@@ -31,7 +31,7 @@ import { decodeResult, type ResultOf } from "../model/JobResults.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeHeader } from "../model/QueueRecords.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
-import * as Fallback from "./OldServerFallback.ts"
+import * as Fallback from "./legacy/OldServerFallback.ts"
 import { type ServerLevel, serverLevelOf } from "./ServerLevel.ts"
 
 /** The errors of a request to the store. */

@@ -24,7 +24,7 @@ import type { Limit, WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
 import { readsHistories } from "../model/QueueKeys.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
-import { inOrder, keysToCheck } from "./OldServerFallback.ts"
+import { inOrder, keysToCheck } from "./legacy/OldServerFallback.ts"
 import { toMs } from "./OptionChecks.ts"
 import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./QueueClient.ts"
 

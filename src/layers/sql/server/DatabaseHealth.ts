@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { MachineStatus } from "../../../services/status/MachineStatus.ts"
 import type { Statement } from "../model/Messages.ts"
-import { lacksRoom } from "./DatabaseLeader.ts"
+import { lacksRoom } from "./leader/DatabaseLeader.ts"
 import type { Replica } from "./Replica.ts"
 
 /** Succeeds on every connection that can open the file and parse its schema. */

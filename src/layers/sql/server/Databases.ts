@@ -7,12 +7,12 @@ import * as Database from "../Database.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { machinePrefix, ownMigrationWaitMs } from "../model/Limits.ts"
 import type { DatabaseOptions } from "../model/Options.ts"
-import type { LocalDatabase } from "./LocalDatabase.ts"
-import type * as LocalReads from "./LocalReads.ts"
 import * as Machine from "./Machine.ts"
-import type { Migration } from "./MigrationFiles.ts"
-import { MigrationGate } from "./MigrationGate.ts"
-import * as Migrations from "./Migrations.ts"
+import type { Migration } from "./migrations/MigrationFiles.ts"
+import { MigrationGate } from "./migrations/MigrationGate.ts"
+import * as Migrations from "./migrations/Migrations.ts"
+import type { LocalDatabase } from "./reads/LocalDatabase.ts"
+import type * as LocalReads from "./reads/LocalReads.ts"
 
 /** A database whose options are checked, and whose migrations are read. */
 export interface Described

@@ -4,9 +4,9 @@ import type { DiskUse, Footprint } from "../../../services/machine/DiskUse.ts"
 import { reserveOf } from "../engine/SpaceLimit.ts"
 import { pageBytes } from "../pages/ChangedPages.ts"
 import { distanceMax } from "../pages/RecentBytes.ts"
+import type { Writes } from "./leader/Writes.ts"
 import type { Replica } from "./Replica.ts"
 import { delaySnapshot, type Phase } from "./SnapshotDelay.ts"
-import type { Writes } from "./Writes.ts"
 
 const footprintOf = ({ current, pages: { copy, history, ledger } }: Replica, historyBytes: number): Footprint => {
   const { recent, size, staged, usedBytes } = ledger

@@ -18,16 +18,16 @@ import type { Additions } from "../engine/UserFunctions.ts"
 import { orUndefined, type Outcome, type Statement } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
 import type { Position } from "../pages/PageLedger.ts"
-import { Checkpoints } from "./Checkpoints.ts"
-import { PageReplica } from "./PageReplica.ts"
-import { Readers } from "./Readers.ts"
-import { ReadSnapshots } from "./ReadSnapshots.ts"
-import type { ReplicaFile } from "./ReplicaFile.ts"
-import type { Parts, ReplicaKind } from "./ReplicaKind.ts"
-import * as SnapshotContent from "./SnapshotContent.ts"
+import type { StatementReplica } from "./legacy/StatementReplica.ts"
+import { Checkpoints } from "./replica/Checkpoints.ts"
+import { PageReplica } from "./replica/PageReplica.ts"
+import { Readers } from "./replica/Readers.ts"
+import { ReadSnapshots } from "./replica/ReadSnapshots.ts"
+import type { ReplicaFile } from "./replica/ReplicaFile.ts"
+import type { Parts, ReplicaKind } from "./replica/ReplicaKind.ts"
+import * as SnapshotContent from "./replica/SnapshotContent.ts"
+import { Watches } from "./replica/Watches.ts"
 import { inProcess, inThread } from "./SqliteProcess.ts"
-import type { StatementReplica } from "./StatementReplica.ts"
-import { Watches } from "./Watches.ts"
 
 /** Returns true for a SQLite file in WAL mode. Opening another one could change it. */
 const hasWal = (path: string): boolean => {
@@ -53,7 +53,7 @@ const openFound = (path: string, pages: PageReplica): ReplicaFile => {
 
 /** Loads the code for old logs. A simulation runs it first, because it can't wait for a promise. */
 export const loadStatements = Effect.runSync(
-  Effect.cached(Effect.uninterruptible(Effect.promise(() => import("./StatementReplica.ts"))))
+  Effect.cached(Effect.uninterruptible(Effect.promise(() => import("./legacy/StatementReplica.ts"))))
 )
 
 /** A checkpoint can't empty the WAL during a read, so a long WAL gets another one this often. */

@@ -10,7 +10,7 @@ import { firstPage } from "../../../../src/layers/sql/pages/ChangedPages.ts"
 import { ChangeHistory } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
 import { PageFile, stamped } from "../../../../src/layers/sql/pages/PageFile.ts"
 import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
-import { applyStep, toStep } from "../../../../src/layers/sql/server/Rebuilding.ts"
+import { applyStep, toStep } from "../../../../src/layers/sql/server/replica/Rebuilding.ts"
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import { brief, type Given, workOf } from "./work.ts"
 

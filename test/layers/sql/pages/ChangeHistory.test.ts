@@ -6,8 +6,8 @@ import { chunks, keyOf, reachedBy } from "../../../../src/layers/sql/model/Chang
 import { historyBytesMax } from "../../../../src/layers/sql/model/Limits.ts"
 import { ChangeHistory } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
 import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
-import * as SnapshotContent from "../../../../src/layers/sql/server/SnapshotContent.ts"
-import { Watches } from "../../../../src/layers/sql/server/Watches.ts"
+import * as SnapshotContent from "../../../../src/layers/sql/server/replica/SnapshotContent.ts"
+import { Watches } from "../../../../src/layers/sql/server/replica/Watches.ts"
 import { memoryGrowth } from "../../../heldMemory.ts"
 import { newPath, spoil } from "../server/rig.ts"
 

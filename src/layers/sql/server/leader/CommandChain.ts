@@ -1,0 +1,109 @@
+/**
+ * The commands that a leader has appended for one WAL of its writer. Each builds on the one before.
+ * If one takes no effect, the writer has pages that the log will never have: the chain is broken.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type { EarlyCommand, NodeAccess } from "../../../../services/machine/EarlyWork.ts"
+import { encodeCommand, type Version } from "../../model/Messages.ts"
+import type { Event } from "./LeaderState.ts"
+
+/** A part is offered again to a full log after this pause. */
+const pauseMs = 20
+const offersMax = 500
+
+/** So many parts of a large transaction share a round trip and a sync. */
+export const partsTogether = 4
+
+export class CommandChain {
+  readonly #node: NodeAccess
+  readonly #newVersion: () => Version
+  readonly #report: (event: Event) => void
+  readonly #first: Version
+  #last: Version
+  /** The serials of the latest command that was appended, and of the latest that was applied. */
+  #appended = 0
+  #applied = 0
+  #underWay = 0
+  /** Open while no command waits for its result. */
+  readonly settled = Latch.makeUnsafe(true)
+  isBroken = false
+
+  constructor(node: NodeAccess, base: Version, newVersion: () => Version, report: (event: Event) => void) {
+    this.#report = report
+    this.#node = node
+    this.#last = base
+    this.#newVersion = newVersion
+    this.#first = newVersion()
+  }
+
+  break(): void {
+    if (this.isBroken) return
+    this.isBroken = true
+    this.#report({ _tag: "Broken" })
+  }
+
+  /** Called for each command that takes effect. It may be a late one of an earlier chain. */
+  onApplied({ serial, term }: Version): void {
+    if (term !== this.#first.term || serial < this.#first.serial) return this.break()
+    this.#applied = serial
+    this.#report({ _tag: "Applied", serial })
+  }
+
+  /** The serial of the latest command whose rows the writer has. */
+  get appended(): number {
+    return this.#appended
+  }
+
+  /** Returns the next command, and the function to call when it has its result. */
+  #next(part: Uint8Array, store?: Uint8Array, isForLevel3?: boolean): readonly [Uint8Array, () => void] {
+    const base = this.#last
+    const { serial } = this.#last = this.#newVersion()
+    this.#appended = serial
+    if (this.#underWay++ === 0) this.settled.closeUnsafe()
+    const onEnd = (): void => {
+      if (this.#applied < serial) this.break()
+      if (--this.#underWay === 0) this.settled.openUnsafe()
+    }
+    return [encodeCommand({ _tag: "Pages", base, serial, part, ...(isForLevel3 && { isForLevel3 }) }, store), onEnd]
+  }
+
+  /** Returns the function that appends the last part of a client's transaction. */
+  end(
+    append: EarlyCommand["append"],
+    part: Uint8Array,
+    store: Uint8Array | undefined,
+    isForLevel3: boolean
+  ): () => void {
+    const [command, onEnd] = this.#next(part, store, isForLevel3)
+    return () => append(command, onEnd)
+  }
+
+  /** Appends a command, and waits for its result. */
+  #offer(command: Uint8Array, count = 1): Effect.Effect<unknown, unknown> {
+    return Effect.catchIf(
+      this.#node.append(command),
+      ({ _tag }) => _tag === "Overloaded" && count < offersMax && !this.isBroken,
+      () => Effect.andThen(Effect.sleep(pauseMs), () => this.#offer(command, count + 1))
+    )
+  }
+
+  /** Appends parts together, and waits for them. So other commands pass between two calls. */
+  send(...parts: ReadonlyArray<Uint8Array>): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const all = parts.map((part) => {
+        const [command, onEnd] = this.#next(part)
+        return { command, onEnd, serial: this.#appended }
+      })
+      const sent = Effect.gen({ self: this }, function*() {
+        const offers = all.map(({ command }) => Effect.isSuccess(this.#offer(command)))
+        if ((yield* Effect.all(offers, { concurrency: "unbounded" })).includes(false)) return
+        // A crowded log can change their order. A part that came too early has changed nothing.
+        for (const [i, { command }] of all.slice(1).entries()) {
+          if (this.#applied === all[i]?.serial && !this.isBroken) yield* this.#offer(command)
+        }
+      })
+      return Effect.ensuring(Effect.ignore(sent), Effect.sync(() => all.forEach(({ onEnd }) => onEnd())))
+    })
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Lets transactions that queue for the write lock share a round of the log. They end one by one, so
+ * each would otherwise cost every server its own messages and sync. Their answers still wait for
+ * the log.
+ */
+import * as Timer from "../../../../services/Timer.ts"
+import type { State } from "./LeaderState.ts"
+import { asksForLock, type Request } from "./WriteQueue.ts"
+
+/** Commits wait only after so many in a row had a successor, because few callers would run dry. */
+const streakMin = 8
+
+const heldMax = 8
+
+/** The longest wait for the next commit, in milliseconds. */
+const pauseMsMax = 4
+
+const isSuccessor = (request: Request | undefined): boolean => request?.run.isTentative === true && asksForLock(request)
+
+/** Returns true if a transaction waits for the lock, and can run before the log has a commit. */
+export const hasSuccessor = ({ running, waiting }: State): boolean =>
+  isSuccessor(running.at(-1)) || isSuccessor(waiting.front[0]) || isSuccessor(waiting.latest?.request)
+
+export class CommitBatching {
+  readonly #now: () => number
+  readonly #held: Array<() => void> = []
+  #streak = 0
+  readonly timer: Timer.Timer
+
+  constructor(now: () => number) {
+    this.#now = now
+    this.timer = Timer.make(now, () => this.flush())
+  }
+
+  /** Calls `append` now or soon, after all earlier ones. */
+  add(append: () => void, isFollowed: boolean): void {
+    this.#streak = isFollowed ? this.#streak + 1 : 0
+    this.#held.push(append)
+    if (this.#streak <= streakMin || this.#held.length >= heldMax) this.flush()
+    else this.timer.arm(this.#now() + pauseMsMax)
+  }
+
+  flush(): void {
+    this.timer.arm(Infinity)
+    while (this.#held.length > 0) this.#held.shift()?.()
+  }
+}

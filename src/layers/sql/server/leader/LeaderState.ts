@@ -1,0 +1,111 @@
+/** The state, the events and the actions of a database's leader. `LeaderStep.ts` has its rules. */
+import type { Version } from "../../model/Messages.ts"
+import type { Facts, Phase } from "./LeaderPhase.ts"
+import * as WriteLock from "./WriteLock.ts"
+import * as WriteQueue from "./WriteQueue.ts"
+import type { Request } from "./WriteQueue.ts"
+
+/** Work of the writer that belongs to no request. `Troubled` gives way after repeated errors. */
+export type Upkeep = Exclude<Phase, "Serving"> | "Troubled"
+
+/** A reply that needs no entry in the log. */
+export interface Reply {
+  readonly request: Request
+  readonly bytes: Uint8Array
+  /** The serial of the latest command whose rows it may show. */
+  readonly serial: number
+  /** False until it is certain that no other leader has newer rows. */
+  readonly isCurrent: boolean
+  /** Present if the transaction stays open. */
+  readonly open?: { readonly turn: Version; readonly isHeld: boolean } | undefined
+}
+
+export type Admission =
+  | { readonly _tag: "Open" }
+  /** Requests for the lock wait in `postponed` until all `transfers` have ended. */
+  | { readonly _tag: "Draining"; readonly transfers: number; readonly postponed: ReadonlyArray<Request> }
+
+/** Each request is in one place: `waiting`, `running`, `replies`, the lock or the admission. */
+export interface State {
+  readonly idleMs: number
+  readonly writer: Upkeep | "Ready" | "Running" | "Ended"
+  readonly lock: WriteLock.WriteLock
+  readonly admission: Admission
+  readonly waiting: WriteQueue.WriteQueue
+  readonly running: ReadonlyArray<Request>
+  /** The replies that wait for the log or for a quorum. */
+  readonly replies: ReadonlyArray<Reply>
+  /** The serial of this leader's latest command that has taken effect. */
+  readonly applied: number
+  /** The number of failures since the writer last opened. */
+  readonly failures: number
+  /** True while requests would wait in vain. */
+  readonly isRefusing: boolean
+}
+
+export type FileFacts = Omit<Facts, "hasOpenTransaction" | "hasFailed">
+
+export type Event =
+  | { readonly _tag: "Arrived"; readonly request: Request }
+  /** The writer has ended its work. Requests without a result go back to the queue. */
+  | { readonly _tag: "Idle"; readonly facts: FileFacts }
+  /** The first running request has this reply. */
+  | { readonly _tag: "Replied"; readonly reply: Reply }
+  /** The first running request goes to the log, or arrives again after a wait. */
+  | { readonly _tag: "PassedOn" }
+  /** So many of the running requests can't succeed. */
+  | { readonly _tag: "GivenUp"; readonly count: number }
+  | { readonly _tag: "Applied"; readonly serial: number }
+  /** The writer has pages that the log will never have. */
+  | { readonly _tag: "Broken" }
+  | { readonly _tag: "Confirmed"; readonly reply: Reply; readonly isLeader: boolean }
+  | { readonly _tag: "Connected" | "Disconnected"; readonly turn: Version }
+  /** The writer has opened, has failed through no request's fault, or takes too long to open. */
+  | { readonly _tag: "Opened" | "Failed" | "Stalled" }
+  | { readonly _tag: "TransferPlanned" | "TransferEnded" | "TermEnded" }
+
+export interface Batch {
+  readonly _tag: "Run"
+  readonly requests: ReadonlyArray<Request>
+  /** The first request continues the open transaction. */
+  readonly isContinued: boolean
+}
+
+/** The writer's next work. It follows `Idle` or `Failed`, and ends with `Idle`. */
+export type Work =
+  | Batch
+  | { readonly _tag: "Upkeep"; readonly upkeep: Upkeep }
+  | { readonly _tag: "Wait"; readonly untilMs: number }
+
+export type Action =
+  | Work
+  | { readonly _tag: "Answer"; readonly request: Request; readonly bytes: Uint8Array }
+  /** Answers a rollback. */
+  | { readonly _tag: "Acknowledge"; readonly request: Request }
+  | { readonly _tag: "Refuse"; readonly requests: ReadonlyArray<Request>; readonly error: "NotLeader" | "Overloaded" }
+  /** Asks a quorum whether this server still leads. */
+  | { readonly _tag: "Confirm"; readonly reply: Reply }
+  /** Ends a `Wait`. */
+  | { readonly _tag: "Wake" }
+
+export interface Step {
+  readonly state: State
+  readonly actions: ReadonlyArray<Action>
+}
+
+export const initial = (idleMs: number): State => ({
+  idleMs,
+  writer: "Ready",
+  lock: WriteLock.free,
+  admission: { _tag: "Open" },
+  waiting: WriteQueue.empty,
+  running: [],
+  replies: [],
+  applied: 0,
+  failures: 0,
+  isRefusing: false
+})
+
+/** Returns true if a transaction has the lock, or is about to get it. */
+export const isLocked = ({ lock, running }: State): boolean =>
+  lock._tag === "Held" || running.some(WriteQueue.asksForLock)

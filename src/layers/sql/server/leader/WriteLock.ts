@@ -1,0 +1,52 @@
+/** The write lock of a database. Each reply to its owner names the turn of the next request. */
+import { lockHoldMs, migrationMsMax, reconnectMs } from "../../model/Limits.ts"
+import { isSame, type Version } from "../../model/Messages.ts"
+import type { Request } from "./WriteQueue.ts"
+
+export interface Free {
+  readonly _tag: "Free"
+  /** The turn of a transaction that stays open until another request runs. */
+  readonly turn?: Version | undefined
+}
+
+export interface Held {
+  readonly _tag: "Held"
+  /** The owner's first turn. All later ones are the owner's too. */
+  readonly owner: Version
+  /** Absent while the writer runs a request of the owner. */
+  readonly turn: Version | undefined
+  readonly holdMs: number
+  readonly sinceMs: number
+  /** Infinite while the owner waits for the leader. */
+  readonly idleSinceMs: number
+  /** The owner's request that waits for the writer. */
+  readonly next?: Request | undefined
+  /** The latest reply and the turn of its request, in case the network loses it. */
+  readonly answered?: { readonly turn: Version; readonly reply: Uint8Array } | undefined
+  /** The number of the owner's connections, once it has announced one. */
+  readonly connections?: number
+  /** True if the owner has given up while its request runs. */
+  readonly isReleased?: boolean
+}
+
+export type WriteLock = Free | Held
+
+export const free: Free = { _tag: "Free" }
+
+/** The limits of a short hold, which functions and clients of level 4 ask for, in milliseconds. */
+const holdMsMin = 500
+const holdMsMax = 5000
+
+/** Returns true for the next request of the open transaction. */
+export const continues = (lock: WriteLock, { run: { turn } }: Request): boolean =>
+  turn !== undefined && isSame(turn, lock.turn)
+
+export const isOwner = (lock: WriteLock, turn: Version | undefined): boolean =>
+  lock._tag === "Held" && turn?.term === lock.owner.term && turn.serial >= lock.owner.serial
+
+/** Returns the time at which a silent owner loses the lock. */
+export const deadlineOf = ({ connections, holdMs, idleSinceMs, sinceMs }: Held, idleMs: number): number => {
+  if (connections === 0) return idleSinceMs + Math.min(reconnectMs, idleMs)
+  if (connections !== undefined || holdMs === lockHoldMs || idleSinceMs === Infinity) return idleSinceMs + idleMs
+  return Math.min(idleSinceMs + Math.min(Math.max(holdMs, holdMsMin), holdMsMax), sinceMs + migrationMsMax)
+}

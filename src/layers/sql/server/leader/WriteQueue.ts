@@ -1,0 +1,69 @@
+/** The requests that wait for the writer, in the order of their arrival. A queue is immutable. */
+import type { EarlyCommand } from "../../../../services/machine/EarlyWork.ts"
+import type { Run } from "../../model/Messages.ts"
+
+export interface Request extends Pick<EarlyCommand, "append" | "answer" | "isAwaited"> {
+  readonly run: Run
+  readonly store?: Uint8Array | undefined
+  /** Set if a client of level 3 has sent it. */
+  readonly old?: "Write" | "Rehearsal"
+  /** Its reply, if that is decided without the writer. */
+  reply?: Uint8Array
+  /** The attempts that a failure of the writer or of the log has ended. */
+  failures: number
+  hasAwaitedMigrations?: boolean
+}
+
+/** Such a request can run only in the turn of its transaction. */
+export const hasOnlyNewStatements = ({ run }: Request): boolean => run.skip === undefined
+
+export const asksForLock = ({ run }: Request): boolean => (run.holdMs ?? 0) > 0
+
+/** The log commits one group while the writer runs the next. */
+const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true || run.isGroup === true
+
+interface Link {
+  readonly request: Request
+  readonly earlier: Link | undefined
+}
+
+/** Arrivals form a linked list, so that each takes constant time. */
+export interface WriteQueue {
+  readonly front: ReadonlyArray<Request>
+  readonly latest?: Link | undefined
+}
+
+const batchMax = 256
+const batchBytesMax = 1 << 20
+
+export const empty: WriteQueue = { front: [] }
+
+export const isEmpty = ({ front, latest }: WriteQueue): boolean => front.length === 0 && latest === undefined
+
+export const add = ({ front, latest }: WriteQueue, request: Request): WriteQueue => ({
+  front,
+  latest: { request, earlier: latest }
+})
+
+/** Puts requests back at the front. */
+export const putBack = (queue: WriteQueue, requests: ReadonlyArray<Request>): WriteQueue =>
+  requests.length === 0 ? queue : { front: requests.concat(queue.front), latest: queue.latest }
+
+export const toArray = ({ front, latest }: WriteQueue): ReadonlyArray<Request> => {
+  if (latest === undefined) return front
+  const later: Array<Request> = []
+  for (let link: Link | undefined = latest; link !== undefined; link = link.earlier) later.push(link.request)
+  return front.concat(later.toReversed())
+}
+
+/** Returns the first request and those that can share its call of the writer. */
+export const firstBatch = (requests: ReadonlyArray<Request>): ReadonlyArray<Request> => {
+  let count = 0
+  let bytes = 0
+  for (const request of requests) {
+    if (count > 0 && (isAlone(request) || hasOnlyNewStatements(request))) break
+    bytes += request.run.work.length
+    if (++count >= batchMax || bytes >= batchBytesMax || isAlone(request) || asksForLock(request)) break
+  }
+  return requests.slice(0, count)
+}

@@ -1,0 +1,153 @@
+/** The leader's side of its writer: the process, and the files that it works on. */
+import * as Effect from "effect/Effect"
+import { readFileSync } from "node:fs"
+import { type FileHandle, open } from "node:fs/promises"
+import type { Additions } from "../../engine/UserFunctions.ts"
+import { answers, type Options, type Task, tasks } from "../../engine/Writer.ts"
+import { briefCallMsMax, migrationMsMax } from "../../model/Limits.ts"
+import { orUndefined } from "../../model/Messages.ts"
+import type { Stamp } from "../../pages/PageLedger.ts"
+import type { Files } from "../Files.ts"
+import { checkMs } from "../replica/PageChecks.ts"
+import type { ReplicaFile } from "../replica/ReplicaFile.ts"
+import type { Host, HostError, MakeHost } from "../SqliteProcess.ts"
+import type { WriterState } from "./LeaderPhase.ts"
+
+const ends = ["", "-wal"]
+
+/** The WAL is synced once a call has taken so long. */
+const longMs = 100
+/** The pause between further syncs. */
+const syncPauseMs = 10
+
+type Opening = Omit<Options, "path"> & { readonly stamp: Stamp }
+
+export class WriterFiles {
+  readonly #files: Files
+  readonly #host: Host<"Writers">
+  /** The name under which the writer opens the file. */
+  readonly #name: string
+  readonly #now: () => number
+  /** The time of the latest check of the writer's WAL. */
+  #checkedAtMs = 0
+  /** Grows after a timeout, because a schema can take as long to load as its migration took. */
+  #openingMs = briefCallMsMax
+  /** Absent in simulations. */
+  #wal: FileHandle | undefined
+  #state: WriterState = "Closed"
+
+  constructor(files: Files, makeHost: MakeHost, additions: Additions | undefined, now: () => number) {
+    this.#now = now
+    this.#files = files
+    this.#name = `${files.path}-writer`
+    this.#host = makeHost(() => ({ role: "Writers", options: { path: files.path, additions } }))
+  }
+
+  /**
+   * Gives the writer the applied state: the main file, and a copy of the server's WAL. If they
+   * don't have `stamp`, the writer stays closed, and the result says why.
+   */
+  readonly open = Effect.fnUntraced(
+    function*(this: WriterFiles, copy: ReplicaFile, { stamp, ...options }: Opening, shortenWal: Effect.Effect<void>) {
+      const files = this.#files
+      const path = this.#name
+      const { file } = copy
+      yield* this.close
+      yield* files.unlink(path, ends)
+      yield* shortenWal
+      const copied = () => file.flush() ? files.fork(path, file.walBytes) : Effect.die(new Error(file.problem))
+      yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
+      this.#checkedAtMs = this.#now()
+      // Each MB of WAL gets a further second.
+      const limitMs = Math.min(this.#openingMs, migrationMsMax) + file.walBytes / 1000
+      const difference = yield* Effect.tapError(
+        this.#host.call("open", [{ ...options, path }, stamp], { limitMs }),
+        ({ isTimeout }) => Effect.sync(() => this.#openingMs *= isTimeout === true ? 8 : 1)
+      )
+      if (difference !== undefined) return yield* Effect.as(this.stop, difference)
+      if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
+      // Another program that opened these names would copy uncommitted pages into the main file.
+      yield* Effect.ignoreCause(files.unlink(path, ends))
+      this.#state = "Fresh"
+      return undefined
+    }
+  )
+
+  /** Frees the room of the writer's WAL, and keeps the process. */
+  readonly close: Effect.Effect<void, HostError> = Effect.suspend(() => {
+    this.#forget()
+    return this.#host.call("close", [], { limitMs: briefCallMsMax })
+  })
+
+  #forget(): void {
+    this.#state = "Closed"
+    this.#wal?.close().catch(() => {})
+    this.#wal = undefined
+  }
+
+  /**
+   * Syncs the WAL in small steps. The system would otherwise write gigabytes of it at once,
+   * and the log would wait for that. Returns the function that ends the syncs.
+   */
+  #syncSteadily(): () => void {
+    const wal = this.#wal
+    if (wal === undefined) return () => {}
+    let isRunning = true
+    // After a failed sync, the writer could read wrong pages. Its request then runs again.
+    const onFailure = () => wal === this.#wal && Effect.runFork(this.stop)
+    const sync = (): void => {
+      if (isRunning && wal === this.#wal) wal.datasync().then(() => setTimeout(sync, syncPauseMs), onFailure)
+    }
+    const timer = setTimeout(sync, longMs)
+    return () => {
+      isRunning = false
+      clearTimeout(timer)
+    }
+  }
+
+  get state(): WriterState {
+    return this.#state
+  }
+
+  /** Marks the writer's pages as void, because the log will never have them. */
+  abandon(): void {
+    this.#state = "Closed"
+  }
+
+  wear(): void {
+    if (this.#state === "Fresh") this.#state = "Worn"
+  }
+
+  /** Returns the answers to the first tasks. */
+  run(
+    all: ReadonlyArray<Task>,
+    limitMs: number
+  ): Effect.Effect<ReturnType<typeof answers.decode>["answers"], HostError> {
+    if (this.#now() - this.#checkedAtMs > checkMs) {
+      this.#checkedAtMs = this.#now()
+      return Effect.andThen(this.#host.call("check", [], { limitMs: briefCallMsMax }), () => this.run(all, limitMs))
+    }
+    const call = this.#host.call("run", [tasks.encode(all)], { limitMs })
+    const synced = Effect.acquireUseRelease(Effect.sync(() => this.#syncSteadily()), () => call, Effect.sync)
+    return Effect.map(synced, (encoded) => {
+      const ran = answers.decode(encoded)
+      if (ran.isWorn) this.wear()
+      return ran.answers
+    })
+  }
+
+  readonly next: Effect.Effect<{ readonly part: Uint8Array; readonly hasMore: boolean }, HostError> = Effect.suspend(
+    () => this.#host.call("next", [], { limitMs: briefCallMsMax })
+  )
+
+  /** The position of the task during which `run` has failed. */
+  get position(): number {
+    return orUndefined(() => new Uint32Array(new Uint8Array(readFileSync(`${this.#name}-task`)).buffer)[0]) ?? 0
+  }
+
+  /** Ends the process, and with it all that the log lacks. */
+  readonly stop: Effect.Effect<void> = Effect.suspend(() => {
+    this.#forget()
+    return Effect.andThen(this.#host.stop, Effect.ignoreCause(this.#files.unlink(this.#name, [...ends, "-task"])))
+  })
+}

@@ -1,0 +1,83 @@
+/** Connects the leader's writer with the node, which keeps and makes room on the disk. */
+import * as Effect from "effect/Effect"
+import type { NodeAccess } from "../../../../services/machine/EarlyWork.ts"
+import type { Task } from "../../engine/Writer.ts"
+import { pageBytes } from "../../pages/ChangedPages.ts"
+import type { Replica } from "../Replica.ts"
+import type { LeaderEvents } from "./LeaderEvents.ts"
+import { hasOnlyNewStatements, type Request } from "./WriteQueue.ts"
+import type { WriterFiles } from "./WriterFiles.ts"
+
+interface Parts {
+  readonly node: NodeAccess
+  readonly replica: Replica
+  readonly now: () => number
+  readonly fork: (work: Effect.Effect<unknown>) => unknown
+}
+
+/** The wait for the writer to close. An open transaction can keep it for longer. */
+const pauseMs = 10
+const pausesMax = 50
+
+/**
+ * Other writes can take the room that was made for a request, so it gets further attempts. A quick
+ * one gets more of them, unless the disk is full.
+ */
+const retriesMax = 2
+const quickRetries = { max: 10, withinMs: 3000 } as const
+
+/** The longest wait for room, because the deadlines of clients stand still meanwhile. */
+const reclaimMsMax = 30_000
+
+export class WriterRoom {
+  readonly #parts: Parts
+  readonly #writer: WriterFiles
+  readonly #events: LeaderEvents
+  readonly #retries = new WeakMap<Request, { readonly count: number; readonly sinceMs: number }>()
+
+  constructor(parts: Parts, writer: WriterFiles, events: LeaderEvents) {
+    this.#parts = parts
+    this.#writer = writer
+    this.#events = events
+  }
+
+  /** Adds the present budget to the first task. */
+  withBudget(tasks: ReadonlyArray<Task>): ReadonlyArray<Task> {
+    const given = this.#parts.node.disk?.budget()
+    if (given === undefined || tasks[0] === undefined) return tasks
+    const { size, usedBytes } = this.#parts.replica.pages.ledger
+    return tasks.with(0, { ...tasks[0], budget: { ...given, fileBytes: size * pageBytes, usedBytes } })
+  }
+
+  /** Returns the wait for room, if a request that did not fit should run again. */
+  beforeRetry(request: Request): Effect.Effect<unknown> | undefined {
+    const { fork, node: { disk }, now } = this.#parts
+    if (disk?.budget() === undefined) return undefined
+    const { count, sinceMs } = this.#retries.get(request) ?? { count: 0, sinceMs: now() }
+    const isQuick = disk.budget()?.isFull === false && now() < sinceMs + quickRetries.withinMs
+    const reclaimed = Effect.timeoutOption(disk.reclaim, reclaimMsMax)
+    if (count >= (isQuick ? quickRetries.max : retriesMax)) {
+      disk.onRefused()
+      return undefined
+    }
+    // The client would begin such a transaction anew, and never learn of the refusal.
+    if (hasOnlyNewStatements(request)) {
+      fork(reclaimed)
+      return undefined
+    }
+    this.#retries.set(request, { count: count + 1, sinceMs })
+    return reclaimed
+  }
+
+  /** A writer that is closing still has its WAL. */
+  #hasWornWal(): boolean {
+    return this.#writer.state === "Worn" || this.#events.state.writer === "ClosingWriter"
+  }
+
+  /** Frees the room of the writer's WAL. The next write opens a new one. */
+  readonly closeWriter: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    this.#writer.wear()
+    this.#events.wake()
+    for (let i = 0; i < pausesMax && this.#hasWornWal(); i++) yield* Effect.sleep(pauseMs)
+  })
+}

@@ -1,0 +1,145 @@
+/** Takes the writes of clients, also in the form of level 3, for the `DatabaseLeader`. */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as FiberSet from "effect/FiberSet"
+import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../../domain/Features.ts"
+import type { EarlyCommand, EarlyWork } from "../../../../services/machine/EarlyWork.ts"
+import * as Reply from "../../../../services/machine/Reply.ts"
+import { Overloaded } from "../../../../services/RaftErrors.ts"
+import type { Leader } from "../../../../services/StateMachine.ts"
+import {
+  decodeCommand,
+  encodeWork,
+  replies,
+  type Run,
+  storeCommandOf,
+  transferNotice,
+  type Version,
+  type Work
+} from "../../model/Messages.ts"
+import { isUpload } from "../../model/UploadMessages.ts"
+import { forOldClient } from "../legacy/UpgradeRefusal.ts"
+import { noTicket } from "../reads/SlowQueryTickets.ts"
+import { DatabaseLeader, type Parts } from "./DatabaseLeader.ts"
+import { removeUploads, Uploads } from "./Uploads.ts"
+
+/** No version reads a command with this first byte. */
+const voided = Uint8Array.of(255)
+
+/** With this proof, clients of level 3 send commands that must change nothing. */
+const noSchema = Number.MAX_SAFE_INTEGER
+
+const toRun = (work: Work): Run => ({ work: encodeWork(work), skip: 0, isLong: work.isMigration === true })
+
+/** A server that has handed over keeps the leadership if it gets it back within this time. */
+const returnMs = 30_000
+
+type Lasting = Omit<Parts, "node" | "now" | "newVersion" | "fork" | "handOver">
+
+export class Writes implements EarlyWork {
+  readonly #parts: Lasting
+  #lead: DatabaseLeader | undefined
+  #uploads: Uploads | undefined
+  #serial = 0
+  #handedOver = { term: 0, atMs: -Infinity }
+
+  constructor(parts: Lasting) {
+    this.#parts = parts
+    removeUploads(parts.path)
+  }
+
+  get problem(): string | undefined {
+    return this.#lead?.problem
+  }
+
+  /** Lets another server lead, because this one can't show its latest commits. */
+  readonly resign: Effect.Effect<unknown> = Effect.suspend(() => this.#lead?.resign ?? Effect.void)
+
+  /**
+   * The followers check their pages at the same time as this server, so they end at about the same
+   * time.
+   */
+  readonly beforeTransfer = (): Effect.Effect<unknown> | undefined => {
+    const { node, pages: { checks } } = this.#parts.replica
+    if (checks.isSmall) return undefined
+    const announced = Effect.flatMap(Deferred.await(node), ({ append }) => append(transferNotice))
+    return Effect.ignore(Effect.andThen(announced, checks.announcedCheck))
+  }
+
+  readonly drain = (): Effect.Effect<unknown> | undefined => this.#lead?.drain()
+
+  readonly resume = (afterMs: number): void => this.#lead?.resume(afterMs)
+
+  followOwner(turn: Version): Stream.Stream<Uint8Array> {
+    return this.#lead?.events.followOwner(turn) ?? Stream.empty
+  }
+
+  readonly closeWriter: Effect.Effect<void> = Effect.suspend(() => this.#lead?.room.closeWriter ?? Effect.void)
+
+  readonly levelFor = (command: Uint8Array): number => isUpload(command) ? firstLevel.uploads : firstLevel.pages
+
+  readonly voided = (): Uint8Array => voided
+
+  readonly tooNew = (command: Uint8Array, reply: Uint8Array): Uint8Array =>
+    decodeCommand(command)?._tag === "Write" ? forOldClient(reply) : reply
+
+  readonly run = ({ allowPolling, answer, append, command: bytes, isAwaited }: EarlyCommand): void => {
+    if (isUpload(bytes)) return this.#lead ? this.#uploads?.run(bytes, answer) : answer(Exit.fail(new Overloaded()))
+    const command = decodeCommand(bytes)
+    const store = storeCommandOf(bytes)
+    const lead = this.#lead
+    if (command === undefined || command._tag === "Pages") return answer(Exit.succeed(Reply.unreadable))
+    if (lead === undefined) return answer(Exit.fail(new Overloaded()))
+    if (command._tag === "Run") {
+      if (command.isPolled === true) allowPolling()
+      return lead.add({ run: command, store, answer, append, isAwaited, failures: 0 })
+    }
+    if (command.proof.schema === noSchema) return answer(Exit.succeed(replies.encode({ _tag: "Conflict" })))
+    if (command.work.statements.some(({ seen }) => seen !== undefined)) lead.useSeeds()
+    lead.add({ run: toRun(command.work), store, old: "Write", answer, append, isAwaited, failures: 0 })
+  }
+
+  /** Answers the query with which a client of level 3 begins a write, or runs a transaction. */
+  rehearse(work: Work): Effect.Effect<Uint8Array> {
+    const { hasPages, node } = this.#parts.replica
+    return Effect.flatMap(Deferred.await(node), ({ tooNew }) =>
+      Effect.callback((resume) => {
+        const refusal = hasPages.isOpen() ? undefined : tooNew(firstLevel.pages)
+        if (refusal !== undefined) return resume(Effect.succeed(forOldClient(refusal)))
+        const answer: EarlyCommand["answer"] = (ending) =>
+          resume(Exit.isSuccess(ending) ? Effect.succeed(ending.value) : Effect.delay(Effect.succeed(noTicket), 100))
+        if (this.#lead === undefined) return answer(Exit.fail(new Overloaded()))
+        this.#lead.useSeeds()
+        this.#lead.add({
+          run: toRun(work),
+          old: "Rehearsal",
+          answer,
+          append: () => {},
+          isAwaited: () => true,
+          failures: 0
+        })
+      }))
+  }
+
+  whileLeading({ now }: Leader): Effect.Effect<never> {
+    return Effect.scoped(Effect.gen({ self: this }, function*() {
+      const node = yield* Deferred.await(this.#parts.replica.node)
+      const term = node.term()
+      const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
+      // Servers with the same trouble would otherwise pass the leadership around without end.
+      const handOver = Effect.suspend(() => {
+        if (term !== this.#handedOver.term && now() < this.#handedOver.atMs + returnMs) return Effect.void
+        this.#handedOver = { term, atMs: now() }
+        return node.handOver
+      })
+      const newVersion = (): Version => ({ term, serial: ++this.#serial })
+      const lead = new DatabaseLeader({ ...this.#parts, node, now, fork, handOver, newVersion })
+      this.#uploads = new Uploads({ ...this.#parts, node, now, fork })
+      yield* Effect.addFinalizer(() => Effect.sync(() => removeUploads(this.#parts.path)))
+      this.#lead = lead
+      return yield* lead.run(() => this.#lead = undefined)
+    }))
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Gives all servers the leader's file, when the log changes from statements to pages. Their files
+ * have the same rows then, but not the same pages.
+ */
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import { closeSync, fstatSync, openSync, rmSync } from "node:fs"
+import * as Reply from "../../../../services/machine/Reply.ts"
+import { pageBytes, partPages, PartWriter } from "../../pages/ChangedPages.ts"
+import type { Files } from "../Files.ts"
+import type { MakeHost } from "../SqliteProcess.ts"
+
+/** The leader's `CommandChain`, which appends the pages. */
+interface Chain {
+  readonly isBroken: boolean
+  send(part: Uint8Array): Effect.Effect<void>
+}
+
+/** Readers notice the new schema only if it has another number than their old one. */
+const schemaStep = 1 << 20
+
+/** Puts a first page into WAL mode. Returns the number of free pages. */
+const adapt = (first: Buffer): number => {
+  first.fill(2, 18, 20)
+  first.writeUInt32BE((first.readUInt32BE(40) + schemaStep) % 2 ** 31, 40)
+  return first.readUInt32BE(36)
+}
+
+const copyOf = (path: string): string => `${path}-converted`
+
+/** Removes the copy that a leader has left by a crash. */
+export const removeCopy = (path: string): void => {
+  for (const end of ["", "-journal"]) rmSync(copyOf(path) + end, { force: true })
+}
+
+/** Sends a copy without Titan's own tables, as one large transaction. */
+export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: Chain) {
+  const name = copyOf(files.path)
+  yield* Effect.acquireRelease(files.unlink(name, [""]), () => files.unlink(name, [""]))
+  const host = makeHost(() => ({ role: "Exporter", options: { path: files.path } }))
+  yield* Effect.ensuring(host.call("copyTo", [name]), host.stop)
+  const file = yield* Effect.acquireRelease(
+    Effect.sync(() => openSync(name, "r")),
+    (it) => Effect.sync(() => closeSync(it))
+  )
+  const size = fstatSync(file).size / pageBytes
+  const out = new PartWriter()
+  const slice = Buffer.allocUnsafeSlow(partPages * pageBytes)
+  let freePages = 0
+  for (let number = 1; number <= size && !chain.isBroken; number++) {
+    const at = (number - 1) % partPages * pageBytes
+    if (at === 0) yield* files.read(file, slice, (number - 1) * pageBytes)
+    if (number === 1) freePages = adapt(slice)
+    out.add(number, slice.subarray(at, at + pageBytes))
+    if (number === size) yield* chain.send(out.take([], { reply: Reply.success(new Uint8Array()), size, freePages }))
+    else if (out.isFull) yield* chain.send(out.take())
+  }
+}, Effect.scoped)

@@ -1,0 +1,10 @@
+/** Tells clients of feature level 3 that writes wait for the upgrade of other servers. */
+import * as Reply from "../../../../services/machine/Reply.ts"
+import { failed } from "../../model/Messages.ts"
+
+/**
+ * Rewords a reply of `Reply.tooNew`, which these clients would report as `NoDatabase`. Among the
+ * reasons that they know, `Migration` is the one that passes by itself.
+ */
+export const forOldClient = (tooNew: Uint8Array): Uint8Array =>
+  failed("Migration", `the database takes no writes during this upgrade: ${Reply.problemIn(tooNew).message}`)

@@ -1,0 +1,153 @@
+/**
+ * Applies the missing migrations of a database, as a client. Each is one command together with its
+ * row in `titan_migrations`, so the primary key lets only one of all servers' attempts succeed.
+ */
+import * as Clock from "effect/Clock"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Backoff from "../../../../services/Backoff.ts"
+import { detailOf, type SqlFailure } from "../../client/DatabaseError.ts"
+import type { Database } from "../../client/Service.ts"
+import { fromStatement } from "../../model/SqlText.ts"
+import { isBefore, type Migration } from "./MigrationFiles.ts"
+
+/** Trying again would not help. The message names the file, and says what to do. */
+export class MigrationFailed extends Data.TaggedError("MigrationFailed")<{ readonly message: string }> {}
+
+export interface Parts {
+  /** Reaches the leader. */
+  readonly cluster: Database
+  /** Reads this server's copy, so that success means that the tables exist here. */
+  readonly local: Database
+  /** Gets the reason whenever an attempt has to be repeated. */
+  readonly onDelay?: (reason: string) => void
+}
+
+/** The checksums by name. */
+type Applied = ReadonlyMap<string, string>
+
+const createTable = `create table if not exists titan_migrations (
+  name text primary key, checksum text not null, applied_at text not null default current_timestamp
+)`
+
+/** The position of the statement that inserts the row. */
+const rowPosition = 1
+
+const readApplied = Effect.fnUntraced(function*(local: Database, consistency: "stale" | "follower") {
+  // A query for a missing table would wait for the migrations (`MigrationGate.ts`).
+  const table = yield* local.get("select 1 from sqlite_schema where name = 'titan_migrations'", [], { consistency })
+  const rows = table === undefined ? [] : yield* local.all<Pick<Migration, "name" | "checksum">>(
+    "select name, checksum from titan_migrations",
+    [],
+    { consistency }
+  )
+  return new Map(rows.map(({ checksum, name }) => [name, checksum])) as Applied
+})
+
+const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`
+
+/** Describes a migration that differs from its row. Rows of unknown migrations are no problem. */
+const mismatch = (all: ReadonlyArray<Migration>, applied: Applied): string | undefined => {
+  const names = new Set(all.map(({ name }) => name))
+  const unknown = new Map([...applied].flatMap(([name, checksum]) => names.has(name) ? [] : [[checksum, name]]))
+  for (const { checksum, name, source } of all) {
+    const earlier = applied.has(name) ? undefined : unknown.get(checksum)
+    if (earlier !== undefined) {
+      return `the migration ${source} was applied under the name ${earlier}. Give it that name again, or run this with titan sql: `
+        + `update titan_migrations set name = ${literal(name)} where name = ${literal(earlier)}`
+    }
+    if ((applied.get(name) ?? checksum) === checksum) continue
+    return `the migration ${source} was changed after it was applied. Restore it, and put the change into a new `
+      + `migration. If the database needs no change, run this with titan sql: `
+      + `update titan_migrations set checksum = ${literal(checksum)} where name = ${literal(name)}`
+  }
+  return undefined
+}
+
+const isFinal = (error: SqlFailure): boolean => {
+  if (error._tag === "Malformed") return error.reason === "Unencodable"
+  if (error._tag !== "DatabaseError") return error._tag === "TooLarge"
+  // Without a position, no statement was at fault: its server has changed, or was busy.
+  if (error.reason === "TimeLimit") return error.position !== undefined
+  return !["NoDatabase", "Conflict", "Migration"].includes(error.reason)
+}
+
+/** The longest pause between two attempts. */
+const pauseMsMax = 1000
+const firstWarningMs = 20_000
+const nextWarningMs = 60_000
+
+/** Repeats a request until it succeeds, or fails for good. `failure` describes the latter. */
+const persist = Effect.fnUntraced(function*<A>(
+  { onDelay }: Parts,
+  request: Effect.Effect<A, SqlFailure>,
+  failure: (reason: string) => string
+) {
+  let warnAtMs = (yield* Clock.currentTimeMillis) + firstWarningMs
+  for (let pauses = 0;; pauses++) {
+    const result = yield* Effect.result(request)
+    if (result._tag === "Success") return result.success
+    const problem = detailOf(result.failure)
+    if (isFinal(result.failure)) return yield* new MigrationFailed({ message: failure(problem) })
+    onDelay?.(problem)
+    const nowMs = yield* Clock.currentTimeMillis
+    if (nowMs >= warnAtMs) {
+      warnAtMs = nowMs + nextWarningMs
+      yield* Effect.annotateLogs(Effect.logWarning("cannot apply migrations yet, and keeps trying"), { problem })
+    }
+    yield* Effect.sleep(Backoff.pauseMs({ firstMs: 25, longestMs: pauseMsMax }, pauses))
+  }
+})
+
+const applyOne = (parts: Parts, { checksum, name, script, source }: Migration, applied: Applied) => {
+  const row = { sql: "insert into titan_migrations (name, checksum) values (?, ?)", values: [name, checksum] }
+  const later = [...applied.keys()].find((other) => isBefore(name, other))
+  const line = later === undefined
+    ? Effect.logInfo("applied a migration")
+    : Effect.logWarning(`applied a migration after ${later}, although a new database would run it before that one`)
+  const attempt = parts.cluster.migrate(script, [{ sql: createTable }, row]).pipe(
+    Effect.andThen(Effect.annotateLogs(line, { migration: source })),
+    // Another server was faster, or an attempt with an unknown outcome has succeeded.
+    Effect.catchIf(
+      (error) => error._tag === "DatabaseError" && error.reason === "Constraint" && error.position === rowPosition,
+      () => Effect.void
+    )
+  )
+  return persist(
+    parts,
+    attempt,
+    (reason) => `the migration ${source} has failed, and changed nothing: ${reason}. Correct it`
+  )
+}
+
+const isEmpty = ({ script }: Migration): boolean => fromStatement(script) === ""
+
+/** Succeeds when this server's copy has all migrations. Waits for as long as the cluster needs. */
+export const apply = Effect.fnUntraced(function*(parts: Parts, given: ReadonlyArray<Migration>) {
+  const read = (consistency: "stale" | "follower") =>
+    persist(
+      parts,
+      readApplied(parts.local, consistency),
+      (reason) => `cannot read titan_migrations: ${reason}. Repair it`
+    )
+  // Tools create empty files for people to fill, and a row would forbid that.
+  for (const { source } of given.filter(isEmpty)) {
+    yield* Effect.annotateLogs(Effect.logWarning("skips a migration that has no statements"), { migration: source })
+  }
+  // After a restart, the own copy usually has all of them, and stale reads then need no leader.
+  const known = yield* read("stale")
+  if (given.every((one) => known.has(one.name) ? known.get(one.name) === one.checksum : isEmpty(one))) return
+  const sent = new Set<Migration>()
+  for (;;) {
+    const applied = yield* read("follower")
+    const all = given.filter((one) => applied.has(one.name) || !isEmpty(one))
+    const next = all.find(({ name }) => !applied.has(name))
+    const message = next !== undefined && sent.has(next)
+      ? `a migration has removed the row of ${next.source} from titan_migrations. Insert it again`
+      : mismatch(all, applied)
+    if (message !== undefined) return yield* new MigrationFailed({ message })
+    if (next === undefined) return
+    sent.add(next)
+    yield* applyOne(parts, next, applied)
+  }
+})

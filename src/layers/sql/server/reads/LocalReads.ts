@@ -1,0 +1,32 @@
+/** Answers the stale reads of a server's own program from its file, without the node. */
+import * as Effect from "effect/Effect"
+import type { Outcome, Statement } from "../../model/Messages.ts"
+import type { Replica } from "../Replica.ts"
+import type { SizeLimit } from "../SizeLimit.ts"
+
+/** Returns `undefined` if this server has not applied `minIndex`, or has no file at the moment. */
+export type Read = (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined
+
+/** A program that reads in a loop lets the event loop run after so many milliseconds. */
+const sliceMs = 2
+
+/** `answer` runs a statement that may take long, and returns its reply. */
+export const make = (
+  replica: Replica,
+  usage: SizeLimit,
+  answer: (statement: Statement) => Effect.Effect<Uint8Array>
+): Read => {
+  let endMs: number | undefined
+  const nextSlice = Effect.callback<void>((resume) => void setImmediate(resume, Effect.void))
+  const read = (statement: Statement): Effect.Effect<Outcome | Uint8Array> => {
+    if (endMs === undefined) {
+      endMs = performance.now() + sliceMs
+      setImmediate(() => endMs = undefined)
+    } else if (performance.now() > endMs) return Effect.andThen(nextSlice, () => read(statement))
+    const outcome = replica.readAtOnce(statement)
+    if (outcome?._tag !== "Done") return answer(statement)
+    usage.counts.reads++
+    return Effect.succeed(outcome)
+  }
+  return (statement, minIndex) => replica.present.isOpen() && minIndex <= replica.revision ? read(statement) : undefined
+}

@@ -1,0 +1,130 @@
+/**
+ * Answers the reads that Titan's clients need from one state of the database. They take no lock.
+ * A snapshot needs a process, so a few reads first try without one.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Semaphore from "effect/Semaphore"
+import { randomUUID } from "node:crypto"
+import { understood } from "../../../../services/machine/Reply.ts"
+import { slowReadsMax } from "../../model/Limits.ts"
+import { doneKind, type Query, replies, type Statement, timeLimit } from "../../model/Messages.ts"
+import type { Replica } from "../Replica.ts"
+import { again } from "../replica/PageReplica.ts"
+import type { Lent, Snapshot } from "../replica/ReadSnapshots.ts"
+import type { LocalDatabase } from "./LocalDatabase.ts"
+
+type Reads = Extract<Query, { readonly _tag: "Reads" }>
+type Replies = ReadonlyArray<Uint8Array> | undefined
+
+export interface Parts {
+  readonly replica: Replica
+  readonly local: LocalDatabase
+  /** Answers a read from the latest state. */
+  readonly read: (statement: Statement) => Effect.Effect<Uint8Array>
+  readonly statementMsMax: number
+  readonly bytesMax: number
+  readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
+}
+
+/** More statements get a snapshot at once. */
+const fewStatements = 4
+
+const toReply = (revision: number, all: Replies, state?: { snapshot: string } | { isUnused: true }): Uint8Array =>
+  all === undefined ? again : replies.encode({ _tag: "Read", revision, replies: all, ...state })
+
+export class ReadTransactions {
+  readonly #parts: Parts
+  readonly #kept = new Map<string, { readonly snapshot: Snapshot; readonly expiry: Fiber.Fiber<unknown> }>()
+  /** Limits the snapshots beyond `snapshotLimits.count`. Each lasts for one request. */
+  readonly #extras = Semaphore.makeUnsafe(slowReadsMax)
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Stops after a failure. Returns `undefined` if `read` does, or if the replies are too large. */
+  readonly #readAll = Effect.fnUntraced(function*(
+    this: ReadTransactions,
+    { repeated, statements }: Reads,
+    read: (statement: Statement, isRepeated: boolean) => ReturnType<Snapshot["read"]>
+  ): Effect.fn.Return<Replies> {
+    const { bytesMax, statementMsMax } = this.#parts
+    const all: Array<Uint8Array> = []
+    let endMs = Infinity
+    let bytes = 0
+    for (const [i, statement] of statements.entries()) {
+      const nowMs = yield* Clock.currentTimeMillis
+      // The first new statement has its own limit, and may have waited for a process.
+      if (i === repeated + 1) endMs = nowMs + statementMsMax
+      const reply = nowMs > endMs ? timeLimit(statementMsMax) : yield* read(statement, i < repeated)
+      bytes += reply?.length ?? 0
+      if (reply === undefined || reply[0] !== understood || (i > 0 && bytes > bytesMax)) return undefined
+      all.push(reply)
+      if (i >= repeated && reply[1] !== doneKind) break
+    }
+    return all
+  })
+
+  /** Gives up if a write comes between, or if a read is too slow to repeat in each request. */
+  #withoutSnapshot(query: Reads, revision: number): Effect.Effect<Replies> {
+    const { read, replica } = this.#parts
+    const ifCurrent = (reply: Uint8Array): Uint8Array | undefined => replica.revision === revision ? reply : undefined
+    return this.#readAll(query, (statement, isRepeated) => {
+      const outcome = replica.readAtOnce(statement)
+      if (outcome?._tag === "Done") return Effect.succeed(ifCurrent(replies.encode(outcome)))
+      return isRepeated ? Effect.undefined : Effect.map(read(statement), ifCurrent)
+    })
+  }
+
+  #take(id: string): Snapshot | undefined {
+    const kept = this.#kept.get(id)
+    this.#kept.delete(id)
+    kept?.expiry.interruptUnsafe()
+    return kept?.snapshot
+  }
+
+  #keep(id: string, snapshot: Snapshot): void {
+    const { fork, local } = this.#parts
+    const end = Effect.suspend(() => {
+      this.#kept.delete(id)
+      return snapshot.close
+    })
+    this.#kept.set(id, { snapshot, expiry: fork(Effect.delay(end, local.transactionIdleMs)) })
+  }
+
+  readonly #answerFrom = Effect.fnUntraced(
+    function*(this: ReadTransactions, snapshot: Lent | undefined, query: Reads, mayKeep: boolean) {
+      if (typeof snapshot !== "object") return again
+      const { close, read, revision } = snapshot
+      const all = yield* Effect.onError(this.#readAll(query, read), () => close)
+      const mayBeUnused = query.keeps === "Always" && query.snapshot === undefined
+      if (mayBeUnused && (yield* Effect.onError(snapshot.isUnused, () => close))) {
+        return yield* Effect.as(close, toReply(revision, all, { isUnused: true }))
+      }
+      if (all === undefined || !mayKeep) return yield* Effect.as(close, toReply(revision, all))
+      const id = query.snapshot ?? randomUUID()
+      this.#keep(id, snapshot)
+      return toReply(revision, all, { snapshot: id })
+    }
+  )
+
+  readonly answer = Effect.fnUntraced(function*(this: ReadTransactions, query: Reads): Effect.fn.Return<Uint8Array> {
+    const { local, replica } = this.#parts
+    // A file that statements make can be ahead of its revision.
+    if (replica.current._tag === "Statements") return again
+    const { revision } = replica
+    const { keeps, snapshot: known, statements } = query
+    if (known === undefined && keeps !== "Always" && statements.length <= fewStatements) {
+      const all = yield* this.#withoutSnapshot(query, revision)
+      if (all !== undefined) return toReply(revision, all)
+    }
+    const lent = known === undefined ? yield* local.snapshot(revision) : this.#take(known)
+    if (lent !== "TooMany") return yield* this.#answerFrom(lent, query, keeps !== "Never")
+    // The client repeats its reads in each request, which delays no write.
+    return yield* this.#extras.withPermit(
+      Effect.flatMap(local.snapshot(revision, undefined, true), (extra) => this.#answerFrom(extra, query, false))
+    )
+  })
+}

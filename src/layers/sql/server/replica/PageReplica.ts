@@ -1,0 +1,413 @@
+/**
+ * A database whose log has pages. Applying a command changes the ledger and the history, which
+ * can't fail. The file follows, and is rebuilt in the background if it is missing or damaged.
+ */
+import * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import type { NodeAccess } from "../../../../services/machine/EarlyWork.ts"
+import * as Reply from "../../../../services/machine/Reply.ts"
+import { SnapshotPostponed } from "../../../../services/machine/SnapshotPostponed.ts"
+import type { ApplyToStore, Committed } from "../../../../services/StateMachine.ts"
+import { StorageError } from "../../../../services/Storage.ts"
+import type { Head } from "../../engine/Reader.ts"
+import { keyOf } from "../../model/Changes.ts"
+import { isTransferNotice, replies, storeCommandOf, type Version, withRevision } from "../../model/Messages.ts"
+import { pageBytes, partPages } from "../../pages/ChangedPages.ts"
+import { ChangeHistory } from "../../pages/ChangeHistory.ts"
+import { Damaged, type PageFile } from "../../pages/PageFile.ts"
+import { PageLedger, type Position } from "../../pages/PageLedger.ts"
+import { Files } from "../Files.ts"
+import type { HostError } from "../SqliteProcess.ts"
+import { PageChecks } from "./PageChecks.ts"
+import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
+import { deletion, ReplicaFile } from "./ReplicaFile.ts"
+import { attemptsPerLine, cannotWrite, type Parts, pauseMs, type ReplicaKind } from "./ReplicaKind.ts"
+import * as SnapshotContent from "./SnapshotContent.ts"
+import { applyPart } from "./StoreParts.ts"
+
+/** The leader's view of what happens to the database. */
+export interface Observer {
+  readonly onApplied: (version: Version) => void
+  readonly onLoss: () => void
+}
+
+export const again = replies.encode({ _tag: "Again" })
+
+/** Clients of level 3 send a write again after it. */
+const conflict = replies.encode({ _tag: "Conflict" })
+
+const foreign = new Damaged("the file does not match this server's log; it may belong to another database or cluster")
+
+const received = Reply.success(new Uint8Array())
+
+/** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
+const flushMs = 200
+
+/**
+ * A server takes a snapshot after so many bytes of recorded rows, plus the size of the database.
+ */
+const unpackedBytesMax = 512 << 20
+
+export class PageReplica implements ReplicaKind {
+  readonly _tag = "Pages"
+  readonly isIdle = true
+  readonly patienceMs = 0
+  readonly #parts: Parts
+  readonly #files: Files
+  readonly history: ChangeHistory
+  readonly checks: PageChecks
+  ledger = new PageLedger()
+  /** Absent while the file is rebuilt. After a restart, it can be ahead of the ledger. */
+  copy: ReplicaFile | undefined
+  /** The reason why the file is rebuilt, if that is an error. */
+  rebuildCause: string | undefined
+  isOpen = false
+  /** True if the log had the last command of the file at the start. */
+  #isInLog = false
+  observer: Observer | undefined
+  #applied: Array<number> = []
+  #rebuilding: Fiber.Fiber<unknown> | undefined
+  readonly #dropping = Semaphore.makeUnsafe(1)
+  #unpackedBytes = 0
+  #unpackedAtSnapshot = 0
+  #isTending = false
+  #release: (() => void) | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#files = new Files(parts.path, parts.isInThread, Effect.orDie)
+    this.history = new ChangeHistory(`${parts.path}-changes`)
+    this.checks = new PageChecks({
+      ...parts,
+      copy: () => this.copy,
+      ledger: () => this.ledger,
+      onDamage: (copy, error) => this.#lose(copy, error)
+    })
+  }
+
+  get problem(): string | undefined {
+    return this.rebuildCause ?? this.copy?.file.problem
+  }
+
+  get canCheckpoint(): boolean {
+    return this.copy?.isHeld === false
+  }
+
+  show(): Head | undefined {
+    const { copy, ledger: { revision } } = this
+    if (!this.#parts.present.isOpen() || copy?.file.flush() !== true) return undefined
+    // The numbers of the two kinds of files must not meet.
+    return { revision, schema: -1 - copy.file.schema }
+  }
+
+  openCopy(): ReplicaFile {
+    return new ReplicaFile(this.#files, this.#parts.isInThread)
+  }
+
+  /** Stops using the file. */
+  readonly drop: Effect.Effect<void> = Effect.suspend(() => {
+    const copy = this.copy
+    const rebuilding = this.#rebuilding
+    this.copy = this.#rebuilding = undefined
+    this.#parts.present.closeUnsafe()
+    this.observer?.onLoss()
+    const closing = [rebuilding && Fiber.interrupt(rebuilding), this.#parts.stopReaders, copy?.close]
+    const closed = Effect.all(closing.filter((one) => one !== undefined), { discard: true })
+    return Effect.uninterruptible(this.#dropping.withPermit(closed))
+  })
+
+  #attempt(node: NodeAccess): Effect.Effect<void, unknown> {
+    let made: ReplicaFile | undefined
+    const given = { node, files: this.#files, applied: () => this.#applied, open: () => made = this.openCopy() }
+    const rebuilt = rebuild(given, ({ revision, staged, stamp }) => {
+      const { ledger } = this
+      if (revision !== ledger.revision || stamp.sum !== ledger.stamp.sum || staged?.index !== ledger.staged?.index) {
+        throw new Error("the log lacks commands")
+      }
+      this.copy = made
+      this.rebuildCause = this.#rebuilding = undefined
+      this.#tend()
+      this.#parts.present.openUnsafe()
+    })
+    // An unfinished file would keep the room that the log or a transfer needs.
+    const removed = Effect.ignoreCause(this.#files.unlink(this.#parts.path, [".new", ".new-wal"]))
+    return Effect.onError(rebuilt, () => Effect.andThen(made?.close ?? Effect.void, removed))
+  }
+
+  #shrinkPages(): Effect.Effect<void> {
+    return Effect.flatMap(Deferred.await(this.#parts.node), ({ disk }) => disk?.shrinkPages() ?? Effect.void)
+  }
+
+  /** Replaces the file in the background, after `first`. `problem` is logged as its cause. */
+  rebuild(problem?: string, first: Effect.Effect<void> = Effect.void): void {
+    const { fork, halted, node, path } = this.#parts
+    const log = (text: string, cause: string): Effect.Effect<void> => {
+      this.rebuildCause = cause
+      return Effect.annotateLogs(Effect.logError(text), { path, problem: cause })
+    }
+    const attempt = (count: number): Effect.Effect<void> =>
+      Effect.catchCause(Effect.flatMap(Deferred.await(node), (access) => this.#attempt(access)), (cause) => {
+        const error = Cause.squash(cause)
+        // The next start has no file, so it verifies the snapshot, and then does without it.
+        if (error instanceof StorageError && error.reason === "Corrupt") {
+          return Effect.asVoid(Deferred.die(halted, error))
+        }
+        const line = count % attemptsPerLine === 0 ? log(cannotWrite, Object(error).message) : Effect.void
+        const paused = Effect.all([line, this.#shrinkPages(), Effect.sleep(pauseMs)])
+        return Effect.andThen(paused, () => attempt(count + 1))
+      })
+    const dropped = fork(this.drop)
+    const text =
+      "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
+    // The command that has met the damage must end before the new file is compared with the ledger.
+    const reported = problem === undefined ? Effect.void : Effect.andThen(log(text, problem), Effect.yieldNow)
+    const rebuilding = fork(
+      reported.pipe(Effect.andThen(Fiber.await(dropped)), Effect.andThen(first), Effect.andThen(attempt(0)))
+    )
+    if (this.copy === undefined) this.#rebuilding = rebuilding
+  }
+
+  /** See `DiskUser.vacate`. A restore ends the wait for `until`, and rebuilds the file itself. */
+  vacate(until: Effect.Effect<void>): Effect.Effect<void> {
+    const removed = Deferred.makeUnsafe<void>()
+    const removing = Effect.ensuring(
+      Effect.ignoreCause(Effect.suspend(() => this.#files.remove())),
+      Deferred.succeed(removed, undefined)
+    )
+    this.rebuild(undefined, Effect.andThen(removing, until))
+    return Effect.asVoid(Effect.timeoutOption(Deferred.await(removed), pauseMs))
+  }
+
+  /** Rebuilds the file if an operation on the present one has failed. */
+  #lose(copy: ReplicaFile, error: unknown): void {
+    if (copy === this.copy) this.rebuild(Object(error).message)
+  }
+
+  /** Call it after a new connection was used: without one of the files, it may see old rows. */
+  rebuildIfDeleted(): void {
+    if (this.copy?.file.isDeleted === true) this.rebuild(deletion)
+  }
+
+  /** A full disk only delays such work. After a failed sync, nothing in the file is certain. */
+  #syncing(work: (copy: ReplicaFile) => Effect.Effect<unknown, HostError>): Effect.Effect<void> {
+    const { copy } = this
+    if (copy === undefined) return Effect.void
+    return Effect.catchCause(Effect.asVoid(work(copy)), (cause) =>
+      Effect.sync(() => {
+        const error = Cause.squash(cause)
+        if (Cause.hasDies(cause) || Object(error).isFatal === true) this.#lose(copy, error)
+      }))
+  }
+
+  readonly checkpoint: Effect.Effect<void> = Effect.suspend(() =>
+    Effect.map(this.#syncing((copy) => copy.checkpoint), () => void this.#parts.fork(this.checks.afterCheckpoint))
+  )
+
+  readonly checkpointIfDue: Effect.Effect<void> = Effect.suspend(() =>
+    this.copy?.isCheckpointDue === true ? this.checkpoint : Effect.void
+  )
+
+  /** Returns false if readers don't see all commits yet. */
+  #flush(): boolean {
+    const file = this.copy?.file
+    if (file?.flush() !== false) return true
+    if (file.isUnreadable) this.rebuild(file.problem)
+    return false
+  }
+
+  /** Shows the latest commits soon, and starts checkpoints. */
+  #tend(): void {
+    const { fork, isInThread } = this.#parts
+    if (isInThread) this.#flush()
+    if (this.#isTending || (isInThread && this.copy?.isCheckpointDue !== true)) return
+    this.#isTending = true
+    fork(Effect.gen({ self: this }, function*() {
+      do {
+        if (!isInThread) yield* Effect.sleep(flushMs)
+        // Otherwise one long sync would write all frames of a large transaction.
+        if (this.ledger.staged !== undefined) yield* this.#syncing((copy) => copy.sync("wal"))
+        yield* this.checkpointIfDue
+      } while (!this.#parts.isInThread && !this.#flush())
+      this.#isTending = false
+    }))
+  }
+
+  #withFile(index: number, change: (file: PageFile) => void): void {
+    const { copy } = this
+    if (copy === undefined || copy.file.stamp.index >= index) return
+    try {
+      change(copy.file)
+    } catch (error) {
+      this.#lose(copy, error)
+    }
+  }
+
+  /** A file that was ahead at the start must meet the ledger at the command of its stamp. */
+  #compareStamps(index: number): void {
+    const { copy, ledger: { stamp } } = this
+    if (copy === undefined || !this.ledger.isShared || copy.file.stamp.index > index) return
+    const own = copy.file.stamp
+    if (own.index !== stamp.index || own.sum !== stamp.sum) this.#lose(copy, foreign)
+  }
+
+  #requestSnapshot(isWanted: (node: NodeAccess) => boolean = () => true): void {
+    const { fork, node } = this.#parts
+    fork(Effect.flatMap(Deferred.await(node), (access) => isWanted(access) ? access.requestSnapshot : Effect.void))
+  }
+
+  /** The size of the log doesn't limit the rows that a start has to unpack, so this does. */
+  #countUnpacked(changes: ReadonlyArray<Uint8Array>): void {
+    for (const { length } of changes) this.#unpackedBytes += length
+    if (this.#unpackedBytes - this.#unpackedAtSnapshot < unpackedBytesMax + this.ledger.usedBytes) return
+    this.#unpackedAtSnapshot = this.#unpackedBytes
+    this.#requestSnapshot()
+  }
+
+  #take(step: Step): Uint8Array {
+    const { at: { index, term }, command: { serial }, part: { end } } = step
+    const wasShared = this.ledger.isShared
+    const changes = applyStep(step, this.ledger, (change) => this.#withFile(index, change))
+    // Otherwise each start would run the old statements, and convert their file again.
+    if (this.ledger.isShared && !wasShared) this.#requestSnapshot()
+    this.#applied.push(index)
+    this.observer?.onApplied({ term, serial })
+    if (end === undefined) return received
+    if (this.ledger.versions.becomesDue()) this.#requestSnapshot(({ disk }) => disk?.sharesPages() === true)
+    if (step.part.isPacked === true) this.#countUnpacked(changes)
+    const isUnrecorded = end.isUnrecorded === true && end.size !== undefined
+    if (isUnrecorded || changes.some(({ length }) => length === 0)) this.history.clear(keyOf(index))
+    else this.history.addAll(index, changes)
+    return withRevision(end.reply, index)
+  }
+
+  /** Runs no SQL, and waits for no disk. */
+  readonly apply = Effect.fnUntraced(
+    function*(this: PageReplica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
+      const results: Array<Uint8Array> = []
+      let pages = 0
+      for (const committed of commands) {
+        const unpackedBefore = this.#unpackedBytes
+        const step = toStep(committed, committed.command)
+        if (step === undefined && isTransferNotice(committed.command)) this.checks.onTransferAnnounced(committed.term)
+        const misfit = step && this.ledger.misfit(step.command.base, step.part, step.patches)
+        if (misfit === "Damaged" && this.observer !== undefined) this.#parts.fork(this.checks.suspect)
+        if (step === undefined || misfit !== undefined) {
+          results.push(step === undefined ? Reply.unreadable : step.command.isForLevel3 === true ? conflict : again)
+        } else {
+          const command = storeCommandOf(committed.command)
+          const reply = command && (yield* applyPart(store, { ...committed, command }))
+          results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
+        }
+        this.#compareStamps(committed.index)
+        // A few bytes of the log can change many pages, or stand for large rows.
+        pages += (step?.patches.length ?? 0) + (this.#unpackedBytes - unpackedBefore) / pageBytes
+        if (pages < partPages) continue
+        pages = 0
+        yield* Effect.yieldNow
+      }
+      this.#tend()
+      return results
+    }
+  )
+
+  readonly endSnapshot: Effect.Effect<void> = Effect.sync(() => this.#release?.())
+
+  /** See `StateMachine.snapshot`. It verifies each page that it reads, so no damage gets in. */
+  readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
+    yield* this.endSnapshot
+    this.ledger.versions.onSnapshotBegun()
+    const node = yield* Deferred.await(this.#parts.node)
+    const { copy } = this
+    const { path } = this.#parts
+    const unhold = yield* copy?.hold ?? Effect.succeed(() => {})
+    const postponed = (problem: string) => Stream.die(new SnapshotPostponed({ message: `${path}: ${problem}` }))
+    if (copy === undefined || copy !== this.copy) {
+      unhold()
+      return postponed("the file is being rebuilt")
+    }
+    const view = copy.file.view()
+    const release = this.#release = (): void => {
+      view.close()
+      unhold()
+      this.#tend()
+    }
+    this.#applied.splice(0, this.#applied.findLastIndex((index) => node.commandAt(index) === undefined) + 1)
+    this.#unpackedAtSnapshot = this.#unpackedBytes
+    const ledger = this.ledger.copy()
+    const names = ledger.isShared ? this.ledger.versions.capture(ledger.size, this.ledger.staged) : undefined
+    const all = Stream.onEnd(
+      SnapshotContent.pagesOf(copy.slices(view, ledger), names),
+      Effect.sync(() => names?.onSaved())
+    )
+    const pages = Stream.catchCause(all, (cause) => {
+      if (!Cause.hasDies(cause)) return Stream.failCause(cause)
+      const error = Object(Cause.squash(cause))
+      if (error.name !== "Error") this.#lose(copy, error)
+      return postponed(error.message)
+    })
+    return Stream.ensuring(SnapshotContent.write(ledger, this.history, pages), Effect.sync(release))
+  })
+
+  /** Takes the file that a start has found. See `StateMachine.reopen`. */
+  reopen(copy: ReplicaFile, isInLog: (entry: Position) => boolean): number {
+    this.copy = copy
+    this.#isInLog = isInLog(copy.file.stamp)
+    return this.#isInLog ? copy.file.stamp.index : 0
+  }
+
+  readonly open: Effect.Effect<void> = Effect.sync(() => {
+    if (!this.isOpen) this.#use(new PageLedger())
+    this.isOpen = true
+  })
+
+  restore<E>(content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
+    return Effect.gen({ self: this }, function*() {
+      if (this.copy === undefined) yield* this.drop
+      const ledger = yield* SnapshotContent.readState(content, this.history)
+      // A start that needs the pages verifies them, while it can still do without this snapshot.
+      if (!this.isOpen && !this.#fits(ledger)) yield* Stream.runDrain(content)
+      this.#use(ledger)
+      this.isOpen = true
+    })
+  }
+
+  /** Returns true if the file has the state of `ledger`, or a later one that the log leads to. */
+  #fits(ledger: PageLedger): boolean {
+    const own = this.copy?.file.stamp
+    const isAhead = own !== undefined && this.#isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
+    const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index &&
+      own.sum === ledger.stamp.sum
+    return isAhead || isSame
+  }
+
+  /** Goes on from `ledger`. The file is rebuilt unless it fits. */
+  #use(ledger: PageLedger): void {
+    const { copy } = this
+    const { fork, node, present } = this.#parts
+    this.ledger = ledger
+    ledger.versions.beginWith(ledger.size)
+    this.#applied = []
+    // The file may have left its room to a transfer, whose gaps a crash has left open.
+    if (copy === undefined && ledger.size > 1) return this.rebuild(undefined, this.#shrinkPages())
+    if (copy === undefined || !this.#fits(ledger)) return this.rebuild()
+    const { index } = copy.file.stamp
+    copy.file.discard()
+    present.openUnsafe()
+    this.#tend()
+    // The stamp of another database's file names a command that this one never gets.
+    fork(Effect.map(Deferred.await(node), ({ commandAt }) => {
+      if (index > ledger.revision && commandAt(index) === undefined) this.#lose(copy, foreign)
+    }))
+  }
+
+  readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    this.#release?.()
+    this.history.close()
+    if (this.copy?.file.isPaused === false) this.copy.file.flush()
+    return this.drop
+  })
+}

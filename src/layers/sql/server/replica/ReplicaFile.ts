@@ -1,0 +1,250 @@
+/**
+ * An open file of pages, with the work that it needs in the background: checkpoints, checks of its
+ * pages, and copies for snapshots.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import { checksumOf, pageBytes, unstamp } from "../../pages/ChangedPages.ts"
+import { Damaged, PageFile, type View } from "../../pages/PageFile.ts"
+import type { PageLedger } from "../../pages/PageLedger.ts"
+import { slicePages } from "../../pages/PageVersions.ts"
+import type { Files } from "../Files.ts"
+import { type Host, type HostError, inProcess, inThread } from "../SqliteProcess.ts"
+
+/** The WAL is copied into the main file each time it has grown by so much. */
+const checkpointBytes = 8 << 20
+
+const syncPauseMs = 10
+
+/** A process that stands still is ended after so long, and a further second for each MB of WAL. */
+const checkpointMsMin = 10_000
+
+/** Yields the first number and the count of each slice of so many pages. */
+function* slices(pages: number, from: number): Generator<readonly [number, number]> {
+  for (let done = 0; done < pages; done += slicePages) yield [from + done, Math.min(slicePages, pages - done)]
+}
+
+export const deletion = "one of its files was deleted"
+
+const deleted = Effect.die(new Damaged(deletion))
+
+const abandoned = "a large transaction was abandoned during this snapshot; the next one will succeed"
+
+const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageBytes, (i + 1) * pageBytes)
+
+/** Some consecutive pages. The result of `read` is valid until the next slice is read. */
+export interface Slice {
+  readonly isStaged: boolean
+  /** The position among the committed slices, or the staged ones. */
+  readonly position: number
+  readonly read: Effect.Effect<Uint8Array>
+  /** Returns a copy of the committed pages at these positions. */
+  readonly readSome?: (positions: ReadonlyArray<number>) => Effect.Effect<Uint8Array>
+}
+
+export class ReplicaFile {
+  readonly file: PageFile
+  readonly #files: Files
+  readonly #isInThread: boolean
+  readonly #checkpointer: Host<"Checkpointer">
+  readonly #checkpointing = Semaphore.makeUnsafe(1)
+  /** Closed while `file.isPaused`. */
+  readonly unpaused = Latch.makeUnsafe(true)
+  /** The number of those that read the files directly. No checkpoint begins meanwhile. */
+  #holds = 0
+  #isClosed = false
+  /** True from the end of the connections until the descriptors are closed. */
+  #mayCloseDescriptors = false
+  /** The size of the WAL after the last checkpoint, or 0 if a hold has prevented that one. */
+  #checkedBytes = 0
+
+  constructor(files: Files, isInThread: boolean) {
+    const { path } = files
+    this.file = new PageFile(path)
+    this.#files = files
+    this.#isInThread = isInThread
+    this.#checkpointer = (isInThread ? inThread : inProcess)(() => ({
+      role: "Checkpointer",
+      options: { path, isInThread }
+    }))
+  }
+
+  get isHeld(): boolean {
+    return this.#holds > 0
+  }
+
+  /** A second close would hit another file that has got the same number. */
+  #closeDescriptors(): void {
+    if (this.isHeld || !this.#mayCloseDescriptors) return
+    this.#mayCloseDescriptors = false
+    this.file.closeDescriptors()
+  }
+
+  /** Keeps all frames and descriptors until the result is called, unless the copy is closed. */
+  readonly hold: Effect.Effect<() => void> = Effect.suspend(() => {
+    if (this.file.isPaused) return Effect.andThen(this.unpaused.await, this.hold)
+    let isHeld = ++this.#holds > 0
+    return Effect.succeed(() => {
+      if (isHeld) this.#holds--
+      isHeld = false
+      this.#closeDescriptors()
+    })
+  })
+
+  get isWalLong(): boolean {
+    return this.file.walBytes >= 4 * checkpointBytes
+  }
+
+  get isCheckpointDue(): boolean {
+    return !this.isHeld && this.file.walBytes >= this.#checkedBytes + checkpointBytes
+  }
+
+  /** After a failure, it waits for the end of the process, which may still change the WAL. */
+  #run(mode: "passive" | "truncate"): Effect.Effect<void, HostError> {
+    const limitMs = checkpointMsMin + this.file.walBytes / 1000
+    return Effect.tapError(this.#checkpointer.call("run", [mode], { limitMs }), () => this.#checkpointer.stop)
+  }
+
+  /** One long sync at the end would delay those of the log, so a long WAL gets many short ones. */
+  #copyWal(): Effect.Effect<void, HostError> {
+    this.file.renewIndex()
+    const copied = this.#run("passive")
+    if (this.#isInThread || !this.isWalLong) return copied
+    const syncing = Effect.forever(Effect.delay(this.sync("main"), syncPauseMs))
+    return Effect.raceFirst(copied, Effect.interruptible(syncing))
+  }
+
+  sync(file: "main" | "wal"): Effect.Effect<unknown> {
+    const synced = () => this.#isClosed ? Effect.void : this.#files.sync(this.file.descriptors[file])
+    return Effect.acquireUseRelease(this.hold, synced, Effect.sync)
+  }
+
+  /** Commits stay in memory meanwhile, so only few frames may be left to copy. */
+  #emptyWal(): Effect.Effect<void, HostError> {
+    if (this.#isClosed || this.isHeld || !this.file.isWalShown) return Effect.void
+    this.file.isPaused = true
+    this.unpaused.closeUnsafe()
+    return this.#run("truncate").pipe(
+      Effect.ensuring(Effect.sync(() => this.#isClosed || this.file.reload())),
+      Effect.ensuring(Effect.sync(() => {
+        this.file.isPaused = false
+        this.unpaused.openUnsafe()
+      }))
+    )
+  }
+
+  readonly checkpoint: Effect.Effect<void, HostError> = this.#checkpointing.withPermit(Effect.uninterruptible(
+    Effect.suspend(() => {
+      if (this.#isClosed || this.isHeld) return Effect.void
+      // The checkpointer would create an empty file.
+      return this.file.isDeleted ? deleted : this.#copyWal()
+    }).pipe(
+      Effect.andThen(() => this.#emptyWal()),
+      Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.isHeld ? 0 : this.file.walBytes)))
+    )
+  ))
+
+  #readMain(first: number, count: number, room: Buffer): Effect.Effect<Buffer> {
+    const slice = room.subarray(0, count * pageBytes).fill(0)
+    return Effect.map(this.#files.read(this.file.descriptors.main, slice, (first - 1) * pageBytes), () => {
+      unstamp(first, slice)
+      return slice
+    })
+  }
+
+  /** Compares all pages with their checksums. Dies with `Damaged` if one differs. */
+  check(ledger: () => PageLedger, pause: Effect.Effect<void>): Effect.Effect<void> {
+    if (this.file.isDeleted) return deleted
+    this.file.renewIndex()
+    const room = Buffer.alloc(slicePages * pageBytes)
+    const checkSlice = ([first, count]: readonly [number, number]): Effect.Effect<void> =>
+      Effect.map(this.#readMain(first, count, room), (slice) => {
+        const now = ledger()
+        for (let number = first; number < first + count && number <= now.size && !this.#isClosed; number++) {
+          // A checkpoint may have changed the page since, so `read` decides.
+          const isRight = this.file.isInMain(number) &&
+            checksumOf(pageIn(slice, number - first)) === now.checksums.get(number)
+          if (!isRight) this.file.read(number, now)
+        }
+      })
+    return Effect.forEach(
+      slices(ledger().size, 1),
+      (slice) =>
+        Effect.andThen(
+          Effect.acquireUseRelease(this.hold, () => this.#isClosed ? Effect.void : checkSlice(slice), Effect.sync),
+          pause
+        ),
+      { discard: true }
+    )
+  }
+
+  /** Does the same for `file.moved`. */
+  checkMoved(ledger: () => PageLedger): Effect.Effect<void> {
+    const { moved } = this.file
+    return Effect.suspend(() => {
+      if (this.#isClosed) return Effect.void
+      for (let i = 0; i < slicePages && moved.length > 0; i++) {
+        const number = moved.get(--moved.length)
+        if (number <= ledger().size) this.file.read(number, ledger())
+      }
+      return moved.length === 0 ? Effect.void : Effect.andThen(Effect.yieldNow, this.checkMoved(ledger))
+    })
+  }
+
+  /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
+  slices(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Slice> {
+    const room = Buffer.alloc(slicePages * pageBytes)
+    /** Brings a page of the main file up to date, and verifies it. */
+    const complete = (number: number, page: Buffer): Buffer => {
+      view.readRecent(number, page)
+      if (!isShared || checksumOf(page) === checksums.get(number)) return page
+      throw new Damaged(`page ${number} has a wrong checksum`)
+    }
+    const readCommitted = ([first, count]: readonly [number, number]): Effect.Effect<Uint8Array> =>
+      Effect.map(this.#readMain(first, count, room), (slice) => {
+        for (let i = 0; i < count; i++) complete(first + i, pageIn(slice, i))
+        return slice
+      })
+    // One call reads the pages in between too, because each call waits for a turn of the server.
+    const readSome = (numbers: ReadonlyArray<number>): Effect.Effect<Uint8Array> => {
+      const first = Math.min(...numbers)
+      return Effect.map(
+        this.#readMain(first, Math.max(...numbers) + 1 - first, room),
+        (span) => Buffer.concat(numbers.map((number) => complete(number, pageIn(span, number - first))))
+      )
+    }
+    const readStaged = ([first, count]: readonly [number, number]): Effect.Effect<Uint8Array> => {
+      const slice = room.subarray(0, count * pageBytes)
+      view.readStaged(first, slice)
+      for (let i = 0; i < count; i++) {
+        if (checksumOf(pageIn(slice, i)) !== staged?.checksums.get(first + i)) return Effect.die(new Error(abandoned))
+      }
+      return Effect.as(Effect.yieldNow, slice)
+    }
+    const all = (isStaged: boolean, ranges: Iterable<readonly [number, number]>): Stream.Stream<Slice> =>
+      Stream.map(Stream.fromIterable(ranges, { chunkSize: 1 }), (range, position): Slice => ({
+        isStaged,
+        position,
+        read: Effect.suspend(() => isStaged ? readStaged(range) : readCommitted(range)),
+        ...(isStaged ? {} : { readSome: (positions) => readSome(positions.map((i) => range[0] + i)) })
+      }))
+    // After a power loss, a file that is behind the snapshot would have to be rebuilt.
+    const synced = Effect.suspend(() => this.file.flush() ? this.#files.sync(this.file.descriptors.wal) : Effect.void)
+    const both = Stream.concat(all(false, slices(size, 1)), all(true, slices(staged?.pages.length ?? 0, 0)))
+    return Stream.concat(Stream.fromEffectDrain(synced), both)
+  }
+
+  /** All readers of this process must be closed. */
+  readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.#isClosed) return Effect.void
+    this.#isClosed = true
+    return Effect.map(this.#checkpointer.stop, () => {
+      this.file.disconnect()
+      this.#mayCloseDescriptors = true
+      this.#closeDescriptors()
+    })
+  })
+}

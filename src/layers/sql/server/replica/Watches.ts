@@ -1,0 +1,197 @@
+/**
+ * Serves the watches of tables from the history. A watch holds only its position, and
+ * reads a page when its client asks for more. Watches at the same position share the page.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Stream from "effect/Stream"
+import { SubscriptionFailed } from "../../../../services/RaftErrors.ts"
+import { phrases } from "../../../../services/ReleasedTexts.ts"
+import { type Chunk, events, keyOf, reachedBy, type Section } from "../../model/Changes.ts"
+import { orUndefined, type Subscription } from "../../model/Messages.ts"
+
+export interface Source {
+  /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
+  readonly chunksAfter: (key: bigint, bytesMin: number) => readonly [ReadonlyArray<Chunk>, number]
+}
+
+const pageBytes = 128 << 10
+
+/** The most bytes of pages that are kept for other watches. */
+const cacheBytesMax = 2 << 20
+
+/** The memory of a page besides its chunks, in bytes. */
+const pageOverheadBytes = 2048
+
+/** Watches of quiet tables learn their position after so many bytes, so that they can reconnect. */
+const progressBytes = 1 << 20
+
+/** Chunks that follow each other. */
+class Page {
+  /** The keys of the chunk before the page, and of its last one. */
+  readonly previous: bigint
+  readonly last: bigint
+  readonly bytes: number
+  readonly tables = new Map<string, Array<Section>>()
+  readonly #messages = new Map<string | undefined, Uint8Array>()
+
+  constructor([chunks, bytes]: ReturnType<Source["chunksAfter"]>) {
+    this.previous = chunks[0]?.previous ?? 0n
+    this.last = chunks.at(-1)?.key ?? 0n
+    this.bytes = bytes
+    for (const section of chunks.flatMap(({ sections }) => sections)) {
+      const sections = this.tables.get(section.table) ?? []
+      sections.push(section)
+      this.tables.set(section.table, sections)
+    }
+  }
+
+  messageFor(table: string): Uint8Array {
+    const sections = this.tables.get(table)
+    const key = sections === undefined ? undefined : table
+    const message = this.#messages.get(key) ??
+      events.encode({ _tag: "Changed", reached: reachedBy(this.last), sections: sections ?? [] })
+    this.#messages.set(key, message)
+    return message
+  }
+}
+
+/** Continues a watch that has had all changes. It has missed nothing up to the chunk `key`. */
+type Wake = (key: bigint) => void
+
+type Watch = Extract<Subscription, { readonly _tag: "Watch" }>
+
+type Step = readonly [Uint8Array, bigint | null]
+
+const stepOf = (page: Page, table: string, key: bigint): Effect.Effect<Step> => {
+  if (page.previous > key) {
+    return Effect.succeed([events.encode({ _tag: "Compacted", revision: reachedBy(page.previous - 1n) + 1 }), null])
+  }
+  const step: Step = [page.messageFor(table), page.last]
+  // A watch that catches up lets commands and other watches run between its pages.
+  return page.bytes < pageBytes ? Effect.succeed(step) : Effect.as(Effect.yieldNow, step)
+}
+
+const interrupted = (problem: string): Effect.Effect<never, SubscriptionFailed> =>
+  Effect.fail(new SubscriptionFailed({ reason: "Interrupted", message: `${problem}${phrases.subscribe}again` }))
+
+export class Watches {
+  readonly #source: () => Source
+  /** Closed while a snapshot replaces the history. */
+  readonly #present = Latch.makeUnsafe(true)
+  /** The pages by the key that they follow, the oldest first. */
+  readonly #pages = new Map<bigint, Page>()
+  #cacheBytes = 0
+  readonly #waiting = new Map<string, Set<Wake>>()
+  /** The waiting watches have had all chunks up to this key. */
+  #tail = 0n
+  #quietBytes = 0
+  /** Counts the replacements of the history, whose keys mean nothing in the next one. */
+  #generation = 0
+
+  constructor(source: () => Source) {
+    this.#source = source
+  }
+
+  #pageAfter(key: bigint): Page | undefined {
+    const known = this.#pages.get(key)
+    if (known !== undefined) return known
+    const page = new Page(this.#source().chunksAfter(key, pageBytes))
+    if (page.bytes === 0) return undefined
+    for (const [oldest, { bytes }] of this.#pages) {
+      if (this.#cacheBytes + page.bytes <= cacheBytesMax) break
+      this.#pages.delete(oldest)
+      this.#cacheBytes -= pageOverheadBytes + bytes
+    }
+    this.#pages.set(key, page)
+    this.#cacheBytes += pageOverheadBytes + page.bytes
+    return page
+  }
+
+  #wake(tables: Iterable<string>, key: bigint): void {
+    for (const table of tables) {
+      const waiting = this.#waiting.get(table) ?? []
+      this.#waiting.delete(table)
+      for (const wake of waiting) wake(key)
+    }
+  }
+
+  /** Called after commands. Wakes the watches whose tables they have changed. */
+  notify(): void {
+    while (this.#waiting.size > 0) {
+      const before = this.#tail
+      // Each watch gets an error when it reads for itself.
+      const page = orUndefined(() => this.#pageAfter(before) ?? null)
+      if (page === null) return
+      this.#quietBytes += page?.bytes ?? 0
+      if (page === undefined || page.previous > before || this.#quietBytes >= progressBytes) {
+        this.#quietBytes = 0
+        return this.#wake(this.#waiting.keys(), before)
+      }
+      this.#tail = page.last
+      this.#wake(page.tables.keys(), before)
+    }
+  }
+
+  /** Lets a watch wait that has found no chunk after `key`. Returns the effect that cancels it. */
+  #wait(table: string, key: bigint, wake: Wake): Effect.Effect<void> {
+    // Other watches may wait for a future revision.
+    if (this.#waiting.size === 0 || key < this.#tail) this.#tail = key
+    const waiting = this.#waiting.get(table) ?? new Set()
+    this.#waiting.set(table, waiting.add(wake))
+    return Effect.sync(() => {
+      waiting.delete(wake)
+      if (this.#waiting.get(table)?.size === 0) this.#waiting.delete(table)
+    })
+  }
+
+  /** Returns the next message, and the key after it unless it is the last one. */
+  #next(table: string, key: bigint, generation: number): Effect.Effect<Step, SubscriptionFailed> {
+    // Reading and beginning to wait are one step, so that no notification falls between them.
+    return Effect.callback((resume) => {
+      if (generation !== this.#generation) return resume(interrupted("this server has closed its database"))
+      try {
+        const page = this.#waiting.size > 0 && key >= this.#tail ? undefined : this.#pageAfter(key)
+        if (page !== undefined) return resume(stepOf(page, table, key))
+      } catch (error) {
+        return resume(interrupted(`this server cannot read its database: ${String(error)}`))
+      }
+      return this.#wait(table, key, (passed) => {
+        // The watch goes on later, so that the commands are answered first.
+        resume(Effect.andThen(Effect.yieldNow, this.#next(table, passed > key ? passed : key, generation)))
+      })
+    })
+  }
+
+  /** `revision` returns the file's revision. */
+  watch(request: Watch, clusterId: string, revision: () => number): Stream.Stream<Uint8Array, SubscriptionFailed> {
+    return Stream.unwrap(this.#present.whenOpen(Effect.sync(() => {
+      if ((request.clusterId ?? clusterId) !== clusterId) {
+        return Stream.succeed(events.encode({ _tag: "Compacted", revision: revision() }))
+      }
+      const generation = this.#generation
+      const changes = Stream.unfold(
+        keyOf(Math.max(0, request.from - 1)),
+        (key: bigint | null) => key === null ? Effect.undefined : this.#next(request.table, key, generation)
+      )
+      return Stream.concat(Stream.succeed(events.encode({ _tag: "Started", clusterId })), changes)
+    })))
+  }
+
+  /** Runs an effect that replaces the history. */
+  without<A, E>(replace: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.suspend(() => {
+      this.#present.closeUnsafe()
+      this.stop()
+      return Effect.tap(replace, this.#present.open)
+    })
+  }
+
+  /** Ends all watches. Their clients connect again. */
+  stop(): void {
+    this.#generation++
+    this.#pages.clear()
+    this.#cacheBytes = 0
+    this.#wake(this.#waiting.keys(), 0n)
+  }
+}
