@@ -1,5 +1,5 @@
 /**
- * The latest release sorts keys in its snapshots, so its servers may differ in order.
+ * The release of level 4 sorts keys in its snapshots, so its servers may differ in order.
  *
  * @module-tag long/upgrades
  */
@@ -16,7 +16,7 @@ import { join } from "node:path"
 import * as Current from "../../src/index.ts"
 import { describeWith } from "../tools/describeWith.ts"
 import { freePorts } from "./LocalCluster.ts"
-import { build, latest } from "./releases.ts"
+import { build, withPages } from "./releases.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 const ids = ["n1", "n2", "n3"]
@@ -58,8 +58,8 @@ describeWith(["the git history"], "comparisons in a rolling upgrade", () => {
   it.live.each([{ name: undefined }, { name: "keys" }])("raise no alarm, and end in one order ($name)", ({ name }) => {
     const lines: Array<string> = []
     return Effect.gen(function*() {
-      yield* build(latest)
-      const released: typeof Current = yield* Effect.promise(() => import(join(latest.directory, "dist/index.js")))
+      yield* build(withPages)
+      const released: typeof Current = yield* Effect.promise(() => import(join(withPages.directory, "dist/index.js")))
       const root = yield* temporaryDirectory
       const port = yield* freePorts(3)
       const old = yield* Effect.forEach(ids, (id) => start(released, id, root, port, name), { concurrency: 3 })

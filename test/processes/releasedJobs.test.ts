@@ -15,7 +15,7 @@ import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { inBackground, queueOver, startQueuesWith } from "../layers/queue/QueueProcesses.ts"
 import { loadOne, withOtherQueues } from "../simulation/programs/features/queues/releasedVersions.ts"
 import { describeWith } from "../tools/describeWith.ts"
-import { latest } from "./releases.ts"
+import { withPages } from "./releases.ts"
 
 const run = TestCluster.whileTimePasses
 
@@ -101,7 +101,7 @@ describeWith(["the git history"], "a job of this version", () => {
 describeWith(["the git history"], "the rules of feature level 5", () => {
   it.effect("order the debounced jobs of a released program, and answer its callers", () =>
     Effect.gen(function*() {
-      const { JobQueue: Old = JobQueue, KeyValueClient } = yield* Effect.promise(() => loadOne(latest))
+      const { JobQueue: Old = JobQueue, KeyValueClient } = yield* Effect.promise(() => loadOne(withPages))
       const { cluster } = yield* startQueuesWith({ size: 1 })
       const old = yield* Old.make<string, string>({ name: "jobs" }).pipe(
         Effect.provideService(KeyValueClient.KeyValueClient, KeyValueClient.make(cluster.client))
@@ -118,7 +118,7 @@ describeWith(["the git history"], "the rules of feature level 5", () => {
 
   it.effect("are missing on a released server, which refuses maxDelay and still cancels", () =>
     Effect.gen(function*() {
-      const { KeyValueStore } = yield* Effect.promise(() => loadOne(latest))
+      const { KeyValueStore } = yield* Effect.promise(() => loadOne(withPages))
       const cluster = yield* TestCluster.make({ size: 1, stateMachine: KeyValueStore.layer, seed: 1 })
       yield* TestClock.adjust("2 seconds")
       const queue = yield* queueOver(cluster.client)

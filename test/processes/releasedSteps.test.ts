@@ -1,5 +1,5 @@
 /**
- * Workers of the latest release and of this version take over each other's jobs with steps.
+ * Workers of feature level 4 and of this version take over each other's jobs with steps.
  *
  * @module-tag long/upgrades
  */
@@ -17,7 +17,7 @@ import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { inBackground } from "../layers/queue/QueueProcesses.ts"
 import { loadOne } from "../simulation/programs/features/queues/releasedVersions.ts"
 import { describeWith } from "../tools/describeWith.ts"
-import { latest } from "./releases.ts"
+import { withPages } from "./releases.ts"
 
 const run = TestCluster.whileTimePasses
 
@@ -30,7 +30,7 @@ type Work = (job: JobQueue.JobWithSteps, step: Step) => Effect.Effect<unknown, u
 
 /** Starts a server of one version with the job "a", and a program of each version. */
 const start = Effect.fnUntraced(function*(server: Side, options: Partial<TestCluster.Options> = {}) {
-  const old = yield* Effect.promise(() => loadOne(latest))
+  const old = yield* Effect.promise(() => loadOne(withPages))
   const machine = server === "released" ? { stateMachine: old.KeyValueStore.layer } : {}
   const { client } = yield* TestCluster.make({ size: 1, seed: 1, ...machine, ...options })
   yield* TestClock.adjust("2 seconds")

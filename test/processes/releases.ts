@@ -42,7 +42,9 @@ export const withoutLevels: Release = releaseAt("0.1.0", 0, "711bddcb0ffb88b77c7
 
 export const withStatements: Release = releaseAt("0.2.0 with databases", 3, "c7ea155259bc60918a4e65235259535e00b756b2")
 
-export const latest: Release = releaseAt("0.2.0 with pages", 4, "bccb7410af820c666f9e3256df46dcdd6080b527")
+export const withPages: Release = releaseAt("0.2.0 with pages", 4, "bccb7410af820c666f9e3256df46dcdd6080b527")
+
+export const latest: Release = releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c3802865c99fd1dfd62f")
 
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
@@ -50,6 +52,7 @@ export const releases: ReadonlyArray<Release> = [
   releaseAt("0.1.0 with transactions", 1, "0a12b3614588ede66401a5269e3fc80537e2dcbf"),
   releaseAt("0.2.0", 2, "9108b42b9cb721176c05506a212445747cde328f"),
   withStatements,
+  withPages,
   latest
 ]
 

@@ -5,7 +5,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { describeWith } from "../tools/describeWith.ts"
 import { MixedClients } from "./mixedClients.ts"
-import { build, current, releases } from "./releases.ts"
+import { build, current, latest, releases } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
 describeWith(["the git history"], "a rolling upgrade", () => {
@@ -67,7 +67,7 @@ describeWith(["the git history"], "a rolling upgrade", () => {
           assert.strictEqual(code, 1)
           assert.match(stdout + stderr, /has format version \d|supports only level \d/)
         }).pipe(Effect.scoped),
-      { tags: "long/upgrades", timeout: 300_000 }
+      { tags: release === latest ? "slow" : "long/upgrades", timeout: 300_000 }
     )
   }
 })
