@@ -1,6 +1,6 @@
 /**
  * Raft consensus as Effect layers, and a linearizable key-value store on top. This module exports
- * the public modules as namespaces.
+ * the public modules as namespaces. Most programs need only the first group.
  *
  * Each module also has a path of its own, such as `titan-raft/RaftNode`, which loads only what it
  * needs. `titan-raft/testing` has the tools for tests, and `titan-raft/promise` is for programs
@@ -8,12 +8,9 @@
  *
  * @since 0.1.0
  */
-export * as Configuration from "./domain/Configuration.ts"
-export * as Invariants from "./domain/Invariants.ts"
-export * as Settings from "./domain/Settings.ts"
-export * as Step from "./domain/Step.ts"
-export * as KeyValueHttp from "./layers/api/KeyValueHttp.ts"
-export * as ClientHttp from "./layers/client-protocol/ClientHttp.ts"
+
+// ---- For applications
+
 export * as RaftClientHttp from "./layers/client-protocol/RaftClientHttp.ts"
 export * as Barrier from "./layers/coordination/Barrier.ts"
 export * as Counter from "./layers/coordination/Counter.ts"
@@ -22,28 +19,40 @@ export * as Lock from "./layers/coordination/Lock.ts"
 export * as Semaphore from "./layers/coordination/Semaphore.ts"
 export * as CronJob from "./layers/cron/CronJob.ts"
 export * as EffectCluster from "./layers/effect-cluster/EffectCluster.ts"
-export * as Tokens from "./layers/http/Tokens.ts"
-export * as KeyValueProtocol from "./layers/KeyValueProtocol.ts"
-export * as KeyValueStore from "./layers/KeyValueStore.ts"
 export * as Txn from "./layers/kv/client/Txn.ts"
 export * as KeyValueClient from "./layers/kv/KeyValueClient.ts"
 export * as KeyValueConfig from "./layers/kv/KeyValueConfig.ts"
-export * as Metrics from "./layers/metrics/Metrics.ts"
-export * as RaftHttp from "./layers/peer/RaftHttp.ts"
-export * as TransportHttp from "./layers/peer/TransportHttp.ts"
-export * as TransportMemory from "./layers/peer/TransportMemory.ts"
-export * as TransportSocket from "./layers/peer/TransportSocket.ts"
 export * as Persistence from "./layers/persistence/Persistence.ts"
 export * as JobQueue from "./layers/queue/JobQueue.ts"
 export * as Server from "./layers/server/Server.ts"
 export * as Database from "./layers/sql/Database.ts"
 export * as SqlDriver from "./layers/sql/drivers/SqlDriver.ts"
+export * as RaftClient from "./services/RaftClient.ts"
+export * as StateMachine from "./services/StateMachine.ts"
+
+// ---- For servers that you assemble from Layers
+
+export * as Configuration from "./domain/Configuration.ts"
+export * as Settings from "./domain/Settings.ts"
+export * as KeyValueHttp from "./layers/api/KeyValueHttp.ts"
+export * as ClientHttp from "./layers/client-protocol/ClientHttp.ts"
+export * as Tokens from "./layers/http/Tokens.ts"
+export * as KeyValueProtocol from "./layers/KeyValueProtocol.ts"
+export * as KeyValueStore from "./layers/KeyValueStore.ts"
+export * as Metrics from "./layers/metrics/Metrics.ts"
+export * as RaftHttp from "./layers/peer/RaftHttp.ts"
+export * as TransportHttp from "./layers/peer/TransportHttp.ts"
+export * as TransportMemory from "./layers/peer/TransportMemory.ts"
+export * as TransportSocket from "./layers/peer/TransportSocket.ts"
 export * as StorageFile from "./layers/storage/StorageFile.ts"
 export * as StorageMemory from "./layers/storage/StorageMemory.ts"
+export * as RaftNode from "./services/RaftNode.ts"
+
+// ---- For your own Layers and drivers
+
+export * as Invariants from "./domain/Invariants.ts"
+export * as Step from "./domain/Step.ts"
 export * as Codecs from "./layers/wire/Codecs.ts"
 export * as Archive from "./services/Archive.ts"
-export * as RaftClient from "./services/RaftClient.ts"
-export * as RaftNode from "./services/RaftNode.ts"
-export * as StateMachine from "./services/StateMachine.ts"
 export * as Storage from "./services/Storage.ts"
 export * as Transport from "./services/Transport.ts"

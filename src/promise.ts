@@ -28,6 +28,8 @@ import * as Store from "./promise/Store.ts"
 import type { PlainMachine } from "./services/named-machines/PlainMachine.ts"
 import type { RaftClient } from "./services/RaftClient.ts"
 
+// ---- For applications
+
 export * as Txn from "./layers/kv/client/Txn.ts"
 export {
   type Added,
@@ -59,19 +61,27 @@ export type { Cache, CacheOptions } from "./promise/Cache.ts"
 export { type CircuitBreaker, type CircuitBreakerOptions, CircuitOpen } from "./promise/CircuitBreaker.ts"
 export type { CronPromises, ScheduledRun } from "./promise/Cron.ts"
 export { Closed } from "./promise/Errors.ts"
-export type { InMemoryClock, InMemoryOptions, InMemoryServers } from "./promise/InMemoryCluster.ts"
 export type { Steps } from "./promise/JobSteps.ts"
 export type { AcquiredLock, HeldLock, PromiseLocks, WorkOptions } from "./promise/Locks.ts"
 export type { DurableJob, JobWithSteps, Queue, QueueOptions, RunningJob } from "./promise/Queue.ts"
 export type { RateLimit, RateLimitOptions, RateLimitResult } from "./promise/RateLimit.ts"
 export type { Abortable, CloseOptions, HeldLease } from "./promise/Runner.ts"
-export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"
 export type { Database, OpenTransaction, Transaction } from "./promise/sql/Database.ts"
 export type { MachineClient } from "./promise/StateMachines.ts"
 export type { PromiseStore } from "./promise/Store.ts"
 export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts"
+
+// ---- For servers in a program, and their state machines
+
+export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"
 export type { CommandContext } from "./services/named-machines/PlainContext.ts"
 export type { PlainMachine } from "./services/named-machines/PlainMachine.ts"
+
+// ---- For tests
+
+export type { InMemoryClock, InMemoryOptions, InMemoryServers } from "./promise/InMemoryCluster.ts"
+
+// ---- Ways to get a client
 
 /**
  * A client of the key-value store, its locks, elections and scheduled jobs. It keeps connections

@@ -3,7 +3,7 @@
  * builds it into `site/dist/`, and fails if a link is broken. Readers load nothing from other
  * servers.
  */
-import { cpSync, readdirSync, rmSync } from "node:fs"
+import { cpSync, readFileSync, rmSync } from "node:fs"
 import { type DefaultTheme, defineConfig } from "vitepress"
 
 type Entry = readonly [text: string, link: string]
@@ -22,17 +22,11 @@ for (const path of ["docs", "bench/README.md", "CHANGELOG.md", "SECURITY.md"]) {
   cpSync(at(`../../${path}`), at(`../pages/${path}`), { recursive: true })
 }
 
-/** The pages that `npm run docs:api` has written. */
-const apiPages = [
-  ["All modules", "/api/"] as const,
-  ...["", "testing/"].flatMap((folder) =>
-    readdirSync(at(`../../docs/api/${folder}`))
-      .filter((name) => name.endsWith(".md") && name !== "index.md")
-      .map((name) => `${folder}${name.slice(0, -".md".length)}`)
-      .toSorted()
-      .map((name) => [name, `/api/${name}`] as const)
-  )
-]
+/** The pages that `npm run docs:api` has written, in the groups of their index. */
+const apiGroups = readFileSync(at("../../docs/api/index.md"), "utf8").split("\n## ").slice(1).map((section) => {
+  const links = [...section.matchAll(/^\| \[(\w+)\]\(([\w/]+)\.md\)/gm)]
+  return group(section.slice(0, section.indexOf("\n")), links.map(([, name = "", path]) => [name, `/api/${path}`]))
+})
 
 /** Creates the same anchors as GitHub, so that links to headings work in both places. */
 const slugify = (title: string): string => title.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-")
@@ -159,7 +153,7 @@ export default defineConfig({
         ["Files", "/reference/files"],
         ["Changelog", "/CHANGELOG"]
       ]),
-      { ...group("TypeScript API", apiPages), collapsed: true },
+      { text: "TypeScript API", link: "/api/", items: apiGroups, collapsed: true },
       group("How it works", [
         ["Architecture", "/ARCHITECTURE"],
         ["The store", "/explanation/store"],

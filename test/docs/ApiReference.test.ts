@@ -16,6 +16,18 @@ describe("the API reference", () => {
     assert.deepStrictEqual(linked.toSorted(), [...pages.keys()].filter((path) => path !== "index.md").toSorted())
   })
 
+  it("groups the modules by who needs them", () => {
+    const sections = (pages.get("index.md") ?? "").split("\n## ").slice(1)
+    const headingOf = (name: string) => sections.find((text) => text.includes(`| [${name}](`))?.split("\n")[0]
+    assert.deepStrictEqual(["promise", "Lock", "RaftHttp", "Swarm"].map(headingOf), [
+      "For applications without Effect",
+      "For applications",
+      "For servers that you assemble from Layers",
+      "For your own workloads and simulators"
+    ])
+    for (const text of sections) assert.match(text, /^For /)
+  })
+
   it("shows the methods of services, the fields of errors and the signatures of functions", () => {
     const text = [pages.get("KeyValueClient.md"), pages.get("RaftNode.md"), pages.get("testing/TestCluster.md")].join(
       "\n"

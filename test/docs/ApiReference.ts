@@ -25,15 +25,20 @@ interface Module {
   /** The name for imports: `RaftNode`, `testing/TestCluster`. */
   readonly name: string
   readonly statement: string
+  /** The heading above it in its entry point, which says who needs it. */
+  readonly group: string
 }
+
+const groupMark = "// ---- "
 
 /** Returns the namespaces that a file re-exports. */
 const namespacesOf = (file: string, path: string, folder: string): ReadonlyArray<Module> =>
-  linesOf(join(root, file)).flatMap((line) => {
+  linesOf(join(root, file)).flatMap((line, i, lines) => {
+    const group = lines.slice(0, i).findLast((one) => one.startsWith(groupMark))?.slice(groupMark.length) ?? ""
     const [, name, from] = /^export \* as (\w+) from "(.+)"$/.exec(line) ?? []
     return name === undefined || from === undefined
       ? []
-      : [{ file: join(dirname(file), from), name: folder + name, statement: `import { ${name} } from "${path}"` }]
+      : [{ file: join(dirname(file), from), name: folder + name, group, statement: `import { ${name} } from "${path}"` }]
   })
 
 /** Returns the exports of a file without those of its namespaces, which have pages of their own. */
@@ -56,9 +61,9 @@ export const modules = (): ReadonlyArray<Module> => {
         /^export (?:const |class \w+Dialect )/.test(linesOf(join(root, one.file))[one.line - 1] ?? "")
       )
       const names = values.map((one) => one.name).join(", ")
-      return { file, name, statement: `import { ${names} } from "titan-raft/${name}"` }
+      return { file, name, group: "For applications without Effect", statement: `import { ${names} } from "titan-raft/${name}"` }
     })
-  return [...named, ...others].toSorted((a, b) => a.name < b.name ? -1 : 1)
+  return [...others, ...named]
 }
 
 /** Returns the lines of a declaration, up to the next line that starts something else. */
@@ -160,26 +165,17 @@ const linked = (page: string): string => {
   return page.replaceAll(/\{@link (\w+)\}/g, (_, name: string) => `[\`${name}\`](#${anchors.get(name) ?? "nowhere"})`)
 }
 
+const rowOf = ({ file, name }: Module): string => {
+  const [summary = ""] = proseOf(headerOf(file)).split("\n\n")
+  return `| [${basename(name)}](${name}.md) | ${summary.replaceAll("\n", " ").replace(/:$/, ".")} |`
+}
+
 const indexOf = (all: ReadonlyArray<Module>): string => {
-  const rows = (isWanted: (name: string) => boolean) =>
-    all.filter(({ name }) => isWanted(name)).map(({ file, name }) => {
-      const [summary = ""] = proseOf(headerOf(file)).split("\n\n")
-      return `| [${basename(name)}](${name}.md) | ${summary.replaceAll("\n", " ").replace(/:$/, ".")} |`
-    })
-  const isForTests = (name: string) => name.startsWith("testing/")
-  const table = ["| module | |", "| --- | --- |"]
-  return [
-    "# API reference",
-    "",
-    ...table,
-    ...rows((name) => !isForTests(name)),
-    "",
-    "## For tests",
-    "",
-    ...table,
-    ...rows(isForTests),
-    ""
-  ].join("\n")
+  const sections = [...new Set(all.map(({ group }) => group))].map((group) => {
+    const rows = all.filter((one) => one.group === group).map(rowOf).toSorted()
+    return `## ${group}\n\n| module | |\n| --- | --- |\n${rows.join("\n")}\n`
+  })
+  return ["# API reference\n", ...sections].join("\n")
 }
 
 /**
