@@ -23,6 +23,7 @@ import { OnServing } from "./server/OnServing.ts"
 import * as Sources from "./settings/Sources.ts"
 import { Stopping } from "./Signals.ts"
 import * as StackTraces from "./StackTraces.ts"
+import * as FlagSections from "./text/FlagSections.ts"
 import * as OutputErrors from "./text/OutputErrors.ts"
 import * as StandardError from "./text/StandardError.ts"
 
@@ -90,8 +91,8 @@ const presenter = CliOutput.layerPresenter({
             `See ${event.commandPath.join(" ")} --help.`
           ].join("\n")
         ))
-      : event._tag === "Help" && event.reason === "Implicit"
-      ? presentedAsError(event)
+      : event._tag === "Help"
+      ? event.reason === "Implicit" ? presentedAsError(event) : FlagSections.printHelp(event.helpDoc)
       : CliOutput.defaultPresenter.present(event)
 })
 

@@ -38,7 +38,12 @@ const namespacesOf = (file: string, path: string, folder: string): ReadonlyArray
     const [, name, from] = /^export \* as (\w+) from "(.+)"$/.exec(line) ?? []
     return name === undefined || from === undefined
       ? []
-      : [{ file: join(dirname(file), from), name: folder + name, group, statement: `import { ${name} } from "${path}"` }]
+      : [{
+        file: join(dirname(file), from),
+        name: folder + name,
+        group,
+        statement: `import { ${name} } from "${path}"`
+      }]
   })
 
 /** Returns the exports of a file without those of its namespaces, which have pages of their own. */
@@ -61,7 +66,12 @@ export const modules = (): ReadonlyArray<Module> => {
         /^export (?:const |class \w+Dialect )/.test(linesOf(join(root, one.file))[one.line - 1] ?? "")
       )
       const names = values.map((one) => one.name).join(", ")
-      return { file, name, group: "For applications without Effect", statement: `import { ${names} } from "titan-raft/${name}"` }
+      return {
+        file,
+        name,
+        group: "For applications without Effect",
+        statement: `import { ${names} } from "titan-raft/${name}"`
+      }
     })
   return [...others, ...named]
 }

@@ -9,7 +9,9 @@ import * as Option from "effect/Option"
 import { readFileSync } from "node:fs"
 import { loadAll } from "../../src/cli/Commands.ts"
 import { exitCodes, runnerExitCodes } from "../../src/cli/ExitCodes.ts"
+import { sectionOf } from "../../src/cli/server/SettingFlags.ts"
 import * as Setting from "../../src/cli/settings/Setting.ts"
+import { divide } from "../../src/cli/text/FlagSections.ts"
 import { titan } from "../../src/cli/Titan.ts"
 import * as HttpOptions from "../../src/layers/api/store/HttpOptions.ts"
 import { counterparts } from "../../src/layers/etcd/Errors.ts"
@@ -98,9 +100,11 @@ A size is a number of bytes, or has a unit, as in \`64MB\` or \`1.5GiB\`. kB, MB
 
 ## Servers
 
-Settings of \`titan serve\`, and of \`titan\` without a command.
+Settings of \`titan serve\`, and of \`titan\` without a command. Every cluster needs the first section, and one on several machines also the second. The others are optional.
 
-${settingsTable(ofServer)}
+${divide(ofServer, sectionOf).map(([title, settings]) => `### ${title}\n\n${settingsTable(settings)}`).join("\n\n")}
+
+### Other ways to run a server
 
 \`titan dev\` also accepts these and passes them to each of its servers: ${alsoOfDev.join(", ")}.
 
@@ -229,6 +233,9 @@ const told = ({ help: { flags }, path }: Described, serve: HelpDoc | undefined):
   }
 }
 
+const sectionsOfServe = (flags: ReadonlyArray<FlagDoc>): ReadonlyArray<string> =>
+  divide(flags, sectionOf).map(([title, some]) => `**${title}**\n\n${flagsTable(some)}`)
+
 const section = (described: Described, serve: HelpDoc | undefined): string => {
   const { help, path } = described
   const args = (help.args ?? []).filter(({ description }) => Option.isSome(description))
@@ -245,7 +252,7 @@ const section = (described: Described, serve: HelpDoc | undefined): string => {
       ["argument", "meaning"],
       args.map(({ description, name }) => [code(name), cell(Option.getOrElse(description, () => ""))])
     )]),
-    ...(own.length === 0 ? [] : [flagsTable(own)]),
+    ...(own.length === 0 ? [] : path[0] === "serve" ? sectionsOfServe(own) : [flagsTable(own)]),
     ...others,
     ...(examples.length === 0 ? [] : [`\`\`\`sh no-run\n${examples.join("\n\n")}\n\`\`\``])
   ].join("\n\n")

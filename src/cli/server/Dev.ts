@@ -22,6 +22,7 @@ import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, invalidSettings, usageError } from "../ExitCodes.ts"
 import * as Sources from "../settings/Sources.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
+import { SectionOf } from "../text/FlagSections.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as DevProcesses from "./DevProcesses.ts"
 import * as ServerFlags from "./SettingFlags.ts"
@@ -298,5 +299,6 @@ export const command = Command.make("dev", {
     )
     return yield* Effect.raceFirst(watch(children), Effect.andThen(announce, Effect.never))
   }).pipe(Effect.scoped)).pipe(
+    Command.annotate(SectionOf, ServerFlags.sectionOf),
     Command.withDescription("Run a whole cluster on this machine, with one process per server, until Ctrl-C")
   )

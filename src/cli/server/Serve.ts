@@ -26,6 +26,7 @@ import { CommandFailed, failed, invalidSettings } from "../ExitCodes.ts"
 import * as Credentials from "../settings/Credentials.ts"
 import * as Sources from "../settings/Sources.ts"
 import { ignoreHangUps, stopGracefully } from "../Signals.ts"
+import { SectionOf } from "../text/FlagSections.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as EffectiveSettings from "./EffectiveSettings.ts"
 import { OnServing } from "./OnServing.ts"
@@ -157,6 +158,7 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
 })
 
 export const command = Command.make("serve", flags, serve).pipe(
+  Command.annotate(SectionOf, ServerFlags.sectionOf),
   Command.withDescription("Run one server of a cluster"),
   Command.withExamples([{
     command:

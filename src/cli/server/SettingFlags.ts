@@ -2,7 +2,7 @@
 import * as Flag from "effect/cli/Flag"
 import * as Option from "effect/Option"
 import { deploymentKeys } from "../../layers/server/OptionNames.ts"
-import { describe, type Key, keys, type Values } from "../../layers/server/ServerSettings.ts"
+import { describe, groups, type Key, keys, type Values } from "../../layers/server/ServerSettings.ts"
 import * as Sources from "../settings/Sources.ts"
 
 const required = (key: Key): Flag.Flag<unknown> => {
@@ -48,6 +48,10 @@ const ofOne: ReadonlySet<Key> = new Set<Key>([...deploymentKeys, "valueBytesMax"
 
 /** The flags that `titan dev` passes on to each of its servers. */
 export const shared = optional(keys.filter((key) => !ofOne.has(key)))
+
+/** Returns the title of a flag's section in the help and the reference. */
+export const sectionOf = (name: string): string =>
+  Object.entries(groups).find(([, group]) => Object.values(group).some(({ flag }) => flag === name))?.[0] ?? "General"
 
 /** Returns the command-line flags for these values. */
 export const toArguments = (values: Values): ReadonlyArray<string> =>

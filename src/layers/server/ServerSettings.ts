@@ -7,8 +7,8 @@ import * as RaftNode from "../../services/RaftNode.ts"
 import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
 import { databaseDefaults, statementBytes, statementMsLongest } from "../sql/model/Limits.ts"
-import { segmentBytesDefault, segmentBytesMax } from "../storage/Limits.ts"
 import * as BackupSettings from "./BackupSettings.ts"
+import * as TuningSettings from "./TuningSettings.ts"
 
 /** The type of a value. A list of words allows only these, and the first is the default. */
 export type Type =
@@ -38,22 +38,15 @@ export interface Setting {
   readonly meaning: string
 }
 
-/** Every new file of the log costs at least two syncs, so smaller files would slow down writes. */
-const logSegmentBytesMin = 64 << 10
+type Group = Readonly<Record<string, Setting>>
 
-const server = {
+const cluster = {
   id: { flag: "id", type: "text", meaning: "Id of this server, such as n1" },
   listen: {
     flag: "listen",
     type: "text",
     otherwise: "the host and port of this server's own URL",
     meaning: "HOST:PORT to listen on"
-  },
-  etcdListen: {
-    flag: "etcd-listen",
-    type: "text",
-    otherwise: "none",
-    meaning: "HOST:PORT on which clients of etcd can use this server, such as 127.0.0.1:2379"
   },
   peers: {
     flag: "peer",
@@ -67,7 +60,6 @@ const server = {
     default: "./titan-data",
     meaning: "Data directory of the server"
   },
-  ...BackupSettings.settings,
   join: {
     flag: "join",
     type: "list",
@@ -78,6 +70,21 @@ const server = {
     type: "switch",
     default: false,
     meaning: "With --join: stay a learner, which gets the log but never votes"
+  },
+  cluster: {
+    flag: "cluster",
+    type: "text",
+    default: "titan",
+    meaning: "Name of the cluster; a new cluster's id is derived from this name and the peers"
+  }
+} as const satisfies Group
+
+const access = {
+  etcdListen: {
+    flag: "etcd-listen",
+    type: "text",
+    otherwise: "none",
+    meaning: "HOST:PORT on which clients of etcd can use this server, such as 127.0.0.1:2379"
   },
   allowedHosts: {
     flag: "allowed-host",
@@ -93,72 +100,42 @@ const server = {
     meaning:
       "Forward HTTP requests without a token to the leader too, instead of redirecting them, for clients that reach only one address"
   },
-  cluster: {
-    flag: "cluster",
-    type: "text",
-    default: "titan",
-    meaning: "Name of the cluster; a new cluster's id is derived from this name and the peers"
-  },
-  valueBytesMax: {
-    flag: "value-bytes-max",
-    type: "size",
-    default: valueBytesMaxDefault,
-    min: 1,
-    max: valueBytesMax,
-    meaning: "Maximum size of a value in bytes"
-  },
-  logSegmentBytes: {
-    flag: "log-segment-bytes",
-    type: "size",
-    default: segmentBytesDefault,
-    min: logSegmentBytesMin,
-    max: segmentBytesMax,
-    meaning: "Size of a log file in bytes"
-  },
-  connectionsMax: {
-    flag: "connections-max",
-    type: "number",
-    default: ConnectionLimits.defaults.clientsMax,
-    min: 1,
-    meaning: "Maximum number of client connections, not counting other servers"
-  },
-  waitingRequestsMax: {
-    flag: "waiting-requests-max",
-    type: "number",
-    default: RaftNode.defaults.waitingRequestsMax,
-    min: 1,
-    meaning: "Maximum number of unanswered requests, for all clients together"
-  },
-  waitingBytesMax: {
-    flag: "waiting-bytes-max",
-    type: "size",
-    default: RaftNode.defaults.waitingBytesMax,
-    min: 1,
-    meaning: "Maximum bytes of unanswered commands and queries, for all clients together"
-  },
-  storeBytesMax: {
-    flag: "store-bytes-max",
-    type: "size",
-    otherwise: "a quarter of the limit on Node's heap",
-    min: 1,
+  certificate: {
+    flag: "tls-cert",
+    option: "tls.certificate",
+    type: "file",
     meaning:
-      "Maximum memory for keys, values and history together; the leader refuses writes that need more room than is left"
+      "PEM file with this server's certificate, which must contain its id as a DNS name; reloaded when it changes"
   },
-  historyBytesMax: {
-    flag: "history-bytes-max",
-    type: "size",
-    otherwise: "67108864, but at most a quarter of --store-bytes-max",
-    min: 1,
+  key: {
+    flag: "tls-key",
+    option: "tls.key",
+    type: "file",
+    meaning: "PEM file with the key of the certificate, mode 0600"
+  },
+  ca: {
+    flag: "tls-ca",
+    option: "tls.ca",
+    type: "file",
+    meaning: "PEM file with the CAs of the cluster's servers; servers with certificates of other CAs are refused"
+  },
+  tokens: {
+    flag: "tokens",
+    type: "file",
     meaning:
-      "Maximum memory for the history, with which clients read earlier revisions and resume watches; at the limit, the oldest changes are deleted"
+      "File with the hashes of the tokens that clients may use, one line NAME ROLE sha256:HEX for each, as printed by titan token new; reloaded when it changes"
   },
-  quotas: {
-    flag: "quota",
-    plural: "quotas",
-    type: "list",
+  allowPlaintext: {
+    flag: "allow-plaintext-from-anywhere",
+    type: "switch",
+    default: false,
     meaning:
-      "PART=SIZE, such as shop/=100MiB or queue:emails=1GiB: the leader refuses writes that would make the keys and values of this part larger; may be repeated"
-  },
+      "Listen on an address that other machines can reach, even without TLS: anyone on the network path can then read and change everything, and anyone who reaches the port can pass " +
+      "for a server of the cluster"
+  }
+} as const satisfies Group
+
+const sql = {
   databases: {
     flag: "database",
     plural: "databases",
@@ -209,51 +186,83 @@ const server = {
     type: "switch",
     default: true,
     meaning: "Record the changed rows of SQL databases; with --no-record-changes, writes are faster, and watches fail"
-  },
-  peerProtocol: {
-    flag: "peer-protocol",
-    type: ["frames", "rpc"],
-    default: "frames",
-    meaning:
-      "Protocol for calling other servers: frames (upgraded HTTP connections, less work for each message) or rpc (Effect RPC over WebSockets); every server accepts both"
-  },
-  certificate: {
-    flag: "tls-cert",
-    option: "tls.certificate",
-    type: "file",
-    meaning:
-      "PEM file with this server's certificate, which must contain its id as a DNS name; reloaded when it changes"
-  },
-  key: {
-    flag: "tls-key",
-    option: "tls.key",
-    type: "file",
-    meaning: "PEM file with the key of the certificate, mode 0600"
-  },
-  ca: {
-    flag: "tls-ca",
-    option: "tls.ca",
-    type: "file",
-    meaning: "PEM file with the CAs of the cluster's servers; servers with certificates of other CAs are refused"
-  },
-  tokens: {
-    flag: "tokens",
-    type: "file",
-    meaning:
-      "File with the hashes of the tokens that clients may use, one line NAME ROLE sha256:HEX for each, as printed by titan token new; reloaded when it changes"
-  },
-  allowPlaintext: {
-    flag: "allow-plaintext-from-anywhere",
-    type: "switch",
-    default: false,
-    meaning:
-      "Listen on an address that other machines can reach, even without TLS: anyone on the network path can then read and change everything, and anyone who reaches the port can pass " +
-      "for a server of the cluster"
   }
-} as const satisfies Readonly<Record<string, Setting>>
+} as const satisfies Group
 
-/** The settings of Raft that operators can change, by their names in `Settings`. */
-const raft = {
+const limits = {
+  valueBytesMax: {
+    flag: "value-bytes-max",
+    type: "size",
+    default: valueBytesMaxDefault,
+    min: 1,
+    max: valueBytesMax,
+    meaning: "Maximum size of a value in bytes"
+  },
+  connectionsMax: {
+    flag: "connections-max",
+    type: "number",
+    default: ConnectionLimits.defaults.clientsMax,
+    min: 1,
+    meaning: "Maximum number of client connections, not counting other servers"
+  },
+  waitingRequestsMax: {
+    flag: "waiting-requests-max",
+    type: "number",
+    default: RaftNode.defaults.waitingRequestsMax,
+    min: 1,
+    meaning: "Maximum number of unanswered requests, for all clients together"
+  },
+  waitingBytesMax: {
+    flag: "waiting-bytes-max",
+    type: "size",
+    default: RaftNode.defaults.waitingBytesMax,
+    min: 1,
+    meaning: "Maximum bytes of unanswered commands and queries, for all clients together"
+  },
+  storeBytesMax: {
+    flag: "store-bytes-max",
+    type: "size",
+    otherwise: "a quarter of the limit on Node's heap",
+    min: 1,
+    meaning:
+      "Maximum memory for keys, values and history together; the leader refuses writes that need more room than is left"
+  },
+  historyBytesMax: {
+    flag: "history-bytes-max",
+    type: "size",
+    otherwise: "67108864, but at most a quarter of --store-bytes-max",
+    min: 1,
+    meaning:
+      "Maximum memory for the history, with which clients read earlier revisions and resume watches; at the limit, the oldest changes are deleted"
+  },
+  quotas: {
+    flag: "quota",
+    plural: "quotas",
+    type: "list",
+    meaning:
+      "PART=SIZE, such as shop/=100MiB or queue:emails=1GiB: the leader refuses writes that would make the keys and values of this part larger; may be repeated"
+  },
+  membersMax: {
+    flag: "members-max",
+    type: "number",
+    default: Raft.defaults.membersMax,
+    meaning: "Maximum number of members, including learners"
+  },
+  sessionsMax: {
+    flag: "sessions",
+    type: "number",
+    default: Raft.defaults.sessionsMax,
+    meaning: "Maximum number of sessions; opening another one expires the least recently used"
+  },
+  sessionTimeoutMs: {
+    flag: "session-timeout-ms",
+    type: "number",
+    default: Raft.defaults.sessionTimeoutMs,
+    meaning: "Expire a session after this time without use"
+  }
+} as const satisfies Group
+
+const timing = {
   electionTimeoutMs: {
     flag: "election-timeout-ms",
     type: "text",
@@ -272,109 +281,42 @@ const raft = {
     default: Raft.defaults.heartbeatIntervalMs,
     meaning: "How often an idle leader sends heartbeats"
   },
-  snapshotEntries: {
-    flag: "snapshot-entries",
-    type: "number",
-    default: Raft.defaults.snapshotEntries,
-    meaning: "Take a snapshot after this many entries were applied since the last one"
-  },
-  snapshotBytes: {
-    flag: "snapshot-bytes",
-    type: "size",
-    default: Raft.defaults.snapshotBytes,
-    meaning: "Take a snapshot after entries of this size in memory were applied since the last one"
-  },
-  snapshotGrowthPercent: {
-    flag: "snapshot-growth-percent",
-    type: "number",
-    default: Raft.defaults.snapshotGrowthPercent,
-    meaning:
-      "Delay a snapshot until the applied entries have at least this percentage of the size of the last one; 0: no delay"
-  },
-  logTailEntriesMax: {
-    flag: "log-tail-entries",
-    type: "number",
-    default: Raft.defaults.logTailEntriesMax,
-    meaning: "Maximum number of entries that stay in the log after a snapshot, for followers that are slightly behind"
-  },
-  snapshotChunkBytes: {
-    flag: "snapshot-chunk-bytes",
-    type: "size",
-    default: Raft.defaults.snapshotChunkBytes,
-    meaning: "Maximum bytes of a snapshot in one message"
-  },
-  snapshotBytesPerSecondMax: {
-    flag: "snapshot-bytes-per-second",
-    type: "size",
-    default: Raft.defaults.snapshotBytesPerSecondMax,
-    meaning: "Approximate maximum rate at which a snapshot is sent to a follower"
-  },
-  clockDriftPercentMax: {
-    flag: "clock-drift-percent",
-    type: "number",
-    default: Raft.defaults.clockDriftPercentMax,
-    meaning: "Maximum drift between the clocks of two servers; leases are shorter by this percentage"
-  },
-  promotionLagEntriesMax: {
-    flag: "promotion-lag-entries",
-    type: "number",
-    default: Raft.defaults.promotionLagEntriesMax,
-    meaning: "Has no effect; accepted so that older command lines keep working"
-  },
-  membersMax: {
-    flag: "members-max",
-    type: "number",
-    default: Raft.defaults.membersMax,
-    meaning: "Maximum number of members, including learners"
-  },
-  uncommittedBytesMax: {
-    flag: "uncommitted-bytes-max",
-    type: "size",
-    default: Raft.defaults.uncommittedBytesMax,
-    meaning: "Maximum memory for entries that a leader has accepted but not committed"
-  },
-  sessionsMax: {
-    flag: "sessions",
-    type: "number",
-    default: Raft.defaults.sessionsMax,
-    meaning: "Maximum number of sessions; opening another one expires the least recently used"
-  },
-  sessionTimeoutMs: {
-    flag: "session-timeout-ms",
-    type: "number",
-    default: Raft.defaults.sessionTimeoutMs,
-    meaning: "Expire a session after this time without use"
-  },
-  logEntriesMax: {
-    flag: "log-entries-max",
-    type: "number",
-    default: Raft.defaults.logEntriesMax,
-    meaning:
-      "Maximum number of entries in the log: a snapshot is taken at half of it at the latest, and writes are refused at the limit"
-  },
-  logBytesMax: {
-    flag: "log-bytes-max",
-    type: "size",
-    default: Raft.defaults.logBytesMax,
-    meaning: "Maximum memory for the log, with the same rules; the default is at most a fifth of the heap"
-  },
-  compareIntervalMs: {
-    flag: "compare-interval-ms",
-    type: "number",
-    default: Raft.defaults.compareIntervalMs,
-    meaning: "Shortest time between two comparisons of the servers' states; 0 turns them off"
-  },
   leaseReads: {
     flag: "lease-reads",
     type: "switch",
     default: Raft.defaults.leaseReads,
     meaning:
       "Let the leader answer reads with lease consistency by itself while its lease lasts; relies on clocks, see docs/explanation/leases.md"
+  },
+  clockDriftPercentMax: {
+    flag: "clock-drift-percent",
+    type: "number",
+    default: Raft.defaults.clockDriftPercentMax,
+    meaning: "Maximum drift between the clocks of two servers; leases are shorter by this percentage"
   }
-} as const satisfies Readonly<Record<string, Setting>>
+} as const satisfies Group
 
-/** All settings, by their names in this program. */
-export const settings = { ...server, ...raft }
+/** All settings, by their names in this program. Those of Raft have their names in `Settings`. */
+export const settings = {
+  ...cluster,
+  ...access,
+  ...BackupSettings.settings,
+  ...sql,
+  ...limits,
+  ...timing,
+  ...TuningSettings.settings
+}
+
+/** The sections of `--help` and of the reference, by their titles. */
+export const groups: Readonly<Record<string, Group>> = {
+  "Cluster": cluster,
+  "Access and security": access,
+  "Backups": BackupSettings.settings,
+  "SQL databases": sql,
+  "Limits": limits,
+  "Elections and clocks": timing,
+  "Tuning of replication": TuningSettings.settings
+}
 
 export type Key = keyof typeof settings
 

@@ -33,6 +33,23 @@ describe("the flags of a server", () => {
       assert.deepStrictEqual(toArguments({}), [])
     }))
 
+  it.live("have sections in the help, unlike those of other commands", () =>
+    Effect.gen(function*() {
+      const helpOf = (command: string) => Effect.map(runHere([command, "--help"]), ({ stdout }) => stdout.split("\n\n"))
+      const titlesOf = (help: ReadonlyArray<string>, flag: string) =>
+        help.filter((text) => text.includes(`\n  --${flag} `)).map((text) => text.split("\n")[0])
+      const help = yield* helpOf("serve")
+      assert.deepStrictEqual(
+        ["id", "tls-key", "archive", "log-format"].flatMap((flag) => titlesOf(help, flag)),
+        ["CLUSTER", "ACCESS AND SECURITY", "BACKUPS", "GENERAL"]
+      )
+      for (const { flag } of Object.values(settings)) {
+        assert.lengthOf(titlesOf(help, flag).filter((title) => title !== "GENERAL"), 1, flag)
+      }
+      assert.deepStrictEqual(titlesOf(yield* helpOf("dev"), "quota"), ["LIMITS"])
+      assert.deepStrictEqual(titlesOf(yield* helpOf("get"), "endpoint"), ["FLAGS"])
+    }))
+
   it("are shared by the servers of titan dev if they don't belong to one of them", () => {
     assert.containsAllKeys(shared, ["heartbeatIntervalMs", "connectionsMax", "storeBytesMax", "peerProtocol"])
     assert.doesNotHaveAnyKeys(shared, ["id", "listen", "peers", "directory", "certificate"])
