@@ -70,6 +70,11 @@ export interface InMemoryCluster<C> {
   readonly clock: InMemoryClock
   readonly servers: InMemoryServers
   /**
+   * Runs work outside of the cluster, such as a request to another service. The clock doesn't jump
+   * until it ends, so it must not wait for the clock.
+   */
+  readonly realWork: <A>(work: () => PromiseLike<A> | A) => Promise<A>
+  /**
    * Returns the client of another program. `kill` ends it like a crash: its locks and jobs stay
    * taken until their `ttl` is over. The signals of its work abort.
    */

@@ -46,10 +46,12 @@ const handoffsMax = 6
 
 const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
 
+/** The name of a bound task in `async_hooks`. */
+export const resourceType = "titan/Task"
+
 /** Binds `task` to the present async context, so that it never sees its caller's context. */
 export const inPresentContext = (task: Task): Task => {
-  // The test kit takes resources with other names for waits in real time.
-  const resource = hooks && new hooks.AsyncResource("effect/Fiber")
+  const resource = hooks && new hooks.AsyncResource(resourceType)
   return resource === undefined ? task : () => resource.runInAsyncScope(task)
 }
 

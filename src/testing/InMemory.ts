@@ -177,6 +177,10 @@ export const start = async <C extends Client>(
   return {
     ...first as unknown as C,
     clock: clockOf(simulated, time, run),
+    realWork: (work) =>
+      typeof work === "function"
+        ? time.realWork(work)
+        : Promise.reject(invalid("realWork: expected a function, such as () => fetch(url)")),
     servers: serversOf(Context.get(built, TestCluster.TestCluster), time, run),
     connect: () => {
       if (stopped !== undefined) throw closed()

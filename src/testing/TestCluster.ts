@@ -36,6 +36,7 @@ import { IdleTime } from "./cluster/IdleTime.ts"
 import { skipIdleTime, skipsIdleTime, WatchedNetwork } from "./cluster/IdleWatch.ts"
 import { InvariantChecks } from "./cluster/InvariantChecks.ts"
 import * as ManualClock from "./cluster/ManualClock.ts"
+import * as NamedWork from "./cluster/NamedWork.ts"
 import { Nodes } from "./cluster/Nodes.ts"
 import { Process } from "./cluster/Process.ts"
 import * as Program from "./cluster/Program.ts"
@@ -407,6 +408,34 @@ export const layer = (
       Context.add(KeyValueClient.KeyValueClient, KeyValueClient.make(cluster.client))
     )
   }))
+
+/**
+ * Runs work outside of the cluster, such as a request to another service. The simulated clock
+ * doesn't jump until it ends.
+ *
+ * **Details**
+ *
+ * `effect` runs on the real clock, and must not call the cluster or wait for simulated time. This
+ * works in {@link layer}, {@link whileTimePasses} and `Simulation.checkService`. Without a test
+ * cluster, it only runs `effect`.
+ *
+ * **Example** (A time limit doesn't overtake real work)
+ *
+ * ```ts
+ * import { it } from "@effect/vitest"
+ * import { Effect } from "effect"
+ * import { TestCluster } from "titan-raft/testing"
+ *
+ * const render = Effect.promise(() => new Promise((resolve) => setTimeout(resolve, 20)))
+ *
+ * it.effect("renders in time", () =>
+ *   TestCluster.realWork(render).pipe(Effect.timeout("1 second"), Effect.provide(TestCluster.layer())))
+ * ```
+ *
+ * @category running
+ * @since 0.4.0
+ */
+export const realWork = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => NamedWork.run(effect)
 
 /** Runs `effect`, and advances the time until it ends. */
 const passing = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>

@@ -18,6 +18,7 @@ const madeByTitan = new Set([
   // Clients, and the objects that they return.
   "promise.TitanClient",
   "promise.TitanServer",
+  "promise.TitanInMemory",
   "Store.PromiseStore",
   "TypedValues.PromiseTypedStore",
   "Locks.PromiseLocks",

@@ -14,6 +14,7 @@ import { Draws } from "../Draws.ts"
 import { aroundCalls } from "./Calls.ts"
 import type { LayerOptions } from "./ClusterOptions.ts"
 import { isAnnouncing } from "./IdleWatch.ts"
+import { CurrentWork } from "./NamedWork.ts"
 import { randomOf } from "./SeededHooks.ts"
 import { asTestClock, SimulatedTime, WatchingClock } from "./SimulatedTime.ts"
 
@@ -79,12 +80,14 @@ export const inSimulatedTime = Effect.fnUntraced(function*<C extends Cluster>(
   const services = Context.make(Clock.Clock, time.clock).pipe(
     Context.add(Scheduler.Scheduler, time),
     Context.add(WatchingClock, time),
+    Context.add(CurrentWork, time.work),
     Context.add(Random.Random, randomOf(new Draws(~seed)))
   )
   const cluster = yield* Effect.provideContext(make, services)
   time.isFinishing = Effect.map(cluster.statuses, isAnnouncing)
   // The rules compare the servers, so the followers first apply the last commands.
   yield* Effect.addFinalizer(() => time.clock.adjust(0))
+  yield* Effect.addFinalizer(() => Effect.sync(() => time.work.abandonNamed()))
   // A test with a misspelt name would pass without its fault.
   const crash: C["crash"] = (id, keepUnits) =>
     cluster.ids.includes(id) ? cluster.crash(id, keepUnits) : Effect.die(new Error(`the cluster has no node ${id}`))

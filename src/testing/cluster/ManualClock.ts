@@ -75,6 +75,8 @@ class ClockWatch {
 
 const watches = new WeakMap<Clock.Clock, ClockWatch>()
 
+export const workOf = (clock: Clock.Clock): RealWork | undefined => watches.get(clock)?.work
+
 /** Pauses for `ms` of real time if real work is under way, for which `fiber` may wait. */
 export const keepPace = (ms: number, fiber: AnyFiber): Effect.Effect<void> =>
   Clock.clockWith((clock) => {

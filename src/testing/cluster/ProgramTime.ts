@@ -258,6 +258,20 @@ export class ProgramTime implements Pace {
     }
   }
 
+  /**
+   * Runs work that the test has named. It doesn't count towards the two seconds of its callback.
+   */
+  async realWork<A>(work: () => PromiseLike<A> | A): Promise<A> {
+    const callback = this.#owner()
+    const end = this.#time.work.beginNamed()
+    try {
+      return await work()
+    } finally {
+      end()
+      if (callback !== undefined) Object.assign(callback, { input: "unknown", sinceMs: undefined })
+    }
+  }
+
   holdsClock(): boolean {
     let isHeld = false
     let isLate = false
@@ -293,7 +307,7 @@ export class ProgramTime implements Pace {
 
   /** Returns whether work is under way that has become due. */
   get isBusy(): boolean {
-    return this.#requestsEndMs > this.#time.nowMs || [...this.#callbacks].some(isWorking)
+    return this.#requestsEndMs > this.#time.nowMs || this.#time.work.hasNamed || [...this.#callbacks].some(isWorking)
   }
 
   get #requestsEndMs(): number {

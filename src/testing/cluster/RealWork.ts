@@ -1,9 +1,13 @@
-/** Detects the real work of a program, for which every simulated clock waits. */
+/**
+ * Knows the real work of a program, for which every simulated clock waits. Released tests rely on
+ * its detection, but that gains no more cases: a test names other work with `realWork`.
+ */
 import * as Clock from "effect/Clock"
 import * as Fiber from "effect/Fiber"
 import { createHook } from "node:async_hooks"
 import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import type { Socket } from "node:net"
+import * as Handoffs from "../../services/Handoffs.ts"
 import * as RealTime from "../../services/RealTime.ts"
 import * as RealOperations from "./RealOperations.ts"
 import { RealReaders } from "./RealReaders.ts"
@@ -18,7 +22,8 @@ export const realWaitMsMax = 2000
 export const warnOfLongWait = (name: string): void =>
   process.emitWarning(
     `The simulated clock has waited 2 seconds for ${name}, and goes on without it. `
-      + "If the test depends on that part of the program, replace it with a fake."
+      + "If the test depends on that part of the program, put it into TestCluster.realWork or titan.realWork, "
+      + "or replace it with a fake."
   )
 
 interface Shared {
@@ -51,6 +56,9 @@ const isClusterTask = (type: string): boolean => {
   return clock !== undefined && manualClocks.has(clock)
 }
 
+/** Such a resource only carries an async context. */
+const isContext = (type: string): boolean => type === "effect/Fiber" || type === Handoffs.resourceType
+
 /** No stream claims such a timer, so its place in the code doesn't matter. */
 const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
   ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
@@ -72,6 +80,8 @@ export type Background = Map<unknown, number>
 interface Options {
   /** Hears of each new resource and promise. Returns false if the clock must not wait for it. */
   readonly onBegun?: (type: string) => boolean
+  /** Hears of work that the test names. */
+  readonly onNamed?: () => void
   readonly onResolved?: () => void
   /** Claims a timer that the running code begins, unless that code is the test itself. */
   readonly claim?: () => RealOperations.Claim | undefined
@@ -91,6 +101,7 @@ type Work = Pick<RealOperations.Operation, "name" | "source">
 export class RealWork {
   readonly #options: Options
   readonly #operations = new Map<unknown, RealOperations.Operation>()
+  readonly #named = new Set<object>()
   readonly #readers = new RealReaders()
   readonly #sockets = new RealSockets(
     () => this.#options.isAwaited?.() === true,
@@ -163,8 +174,26 @@ export class RealWork {
     this.#watchCallbacks(false)
   }
 
+  /** Holds the clock, without a time limit, until the returned function is called. */
+  beginNamed(): () => void {
+    const end = (): void => void this.#named.delete(end)
+    this.#named.add(end)
+    this.renew()
+    this.#options.onNamed?.()
+    return end
+  }
+
+  get hasNamed(): boolean {
+    return this.#isEnabled && this.#named.size > 0
+  }
+
+  /** Lets a cluster close although its test has left named work behind. */
+  abandonNamed(): void {
+    this.#named.clear()
+  }
+
   readonly #onInit = (id: number, type: string, _: number, resource: RealOperations.Resource): void => {
-    if (type === "effect/Fiber" || shared.isUnseen || this.#options.onBegun?.(type) === false) return
+    if (isContext(type) || shared.isUnseen || this.#options.onBegun?.(type) === false) return
     if (type === "PROMISE" || isClusterTask(type)) return
     if (type === "TickObject") return this.#readers.onTick(resource)
     if (type === "Timeout") return this.#add(id, this.#ofTimer(resource))
@@ -235,7 +264,7 @@ export class RealWork {
   showsLife(): boolean {
     const hasBegun = this.#hasBegun && this.#background.size === 0
     this.#hasBegun = false
-    return this.#foreground().length > 0 || hasBegun
+    return this.hasNamed || this.#foreground().length > 0 || hasBegun
       || [...this.#operations.values()].some(({ state }) => state() === "pause")
   }
 
@@ -246,6 +275,7 @@ export class RealWork {
 
   /** Returns whether the clock must wait. Work that makes it wait too long becomes background. */
   holdsClock(): boolean {
+    if (this.hasNamed) return true
     const found = this.#foreground()
     if (found.length === 0) {
       this.renew()

@@ -294,12 +294,16 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     })
   }
 
-  /** Returns whether real work keeps the clock from moving to `toMs`, and then tries again soon. */
-  #isHeld(toMs: number): boolean {
-    // All three are asked, so that their two seconds run at the same time.
+  /** Asks all three detectors, so that their two seconds run at the same time. */
+  #detectsWork(): boolean {
     const isPromised = this.#promised.holdsClock()
     const isCalledBack = this.pace?.holdsClock() === true
-    if (!this.work.holdsClock() && !isPromised && !isCalledBack) {
+    return this.work.holdsClock() || isPromised || isCalledBack
+  }
+
+  /** Returns whether real work keeps the clock from moving to `toMs`, and then tries again soon. */
+  #isHeld(toMs: number): boolean {
+    if (!this.work.hasNamed && !this.#detectsWork()) {
       this.#held = undefined
       return false
     }

@@ -2,10 +2,12 @@
  * A simulator for code that may wait for a promise, or for real input or output. Nothing else runs
  * meanwhile, so the wait takes no simulated time, and its real length does not change the run.
  */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as RealTime from "../../services/RealTime.ts"
+import { CurrentWork } from "../cluster/NamedWork.ts"
 import { type AnyFiber, type Background, RealWork, unseen } from "../cluster/RealWork.ts"
 import { Simulator } from "../simulation/Simulator.ts"
 
@@ -33,11 +35,11 @@ export class WaitingSimulator extends Simulator {
   readonly #held: Array<() => void> = []
   readonly #work = new RealWork({
     background,
+    onNamed: () => this.#beginWait("realWork"),
     onBegun: (type) => {
-      const fiber = Fiber.getCurrent()
       // A stream begins with a tick, and may need other fibers to go on.
       if (type === "TickObject") this.#hasTicks = true
-      else if (fiber !== undefined && this.#fibers.has(fiber)) this.#waiting.set(fiber, type)
+      else this.#beginWait(type)
       return true
     }
   })
@@ -54,21 +56,28 @@ export class WaitingSimulator extends Simulator {
     super.scheduleTask(() => this.#isWaiting() ? void this.#held.push(task) : task())
   }
 
+  #beginWait(type: string): void {
+    const fiber = Fiber.getCurrent()
+    if (fiber !== undefined && this.#fibers.has(fiber)) this.#waiting.set(fiber, type)
+  }
+
   #isWaiting(): boolean {
     for (const fiber of this.#waiting.keys()) if (fiber.pollUnsafe() !== undefined) this.#waiting.delete(fiber)
     return this.#waiting.size > 0
   }
 
   async #wait(): Promise<void> {
-    const endMs = RealTime.nowMs() + waitMsMax
+    let endMs = RealTime.nowMs() + waitMsMax
     for (await turn(); this.#isWaiting(); await pause()) {
+      if (this.#work.hasNamed) endMs = RealTime.nowMs() + waitMsMax
       if (RealTime.nowMs() < endMs) continue
       const [type] = this.#waiting.values()
       this.#waiting.clear()
       throw new EndlessWait(
         `the service has waited ${waitMsMax} ms for ${type === "PROMISE" ? "a promise" : `input or output (${type})`}. `
           + "Simulated time stands still meanwhile, so a promise can't wait for the cluster or for another fiber. "
-          + "Use an Effect there, or replace that part of the service with a fake"
+          + "Use an Effect there, or replace that part of the service with a fake. "
+          + "Put work that is only slow into TestCluster.realWork"
       )
     }
   }
@@ -76,7 +85,9 @@ export class WaitingSimulator extends Simulator {
   /** Does the same as `run`, but returns its errors and `EndlessWait` as defects. */
   async runWaiting(program: Effect.Effect<void>, until = () => false): Promise<Exit.Exit<void> | undefined> {
     this.#work.enable()
-    const fiber = Effect.runForkWith(this.services())(program, { scheduler: this })
+    const fiber = Effect.runForkWith(Context.add(this.services(), CurrentWork, this.#work))(program, {
+      scheduler: this
+    })
     try {
       while (fiber.pollUnsafe() === undefined && !until()) {
         if (this.#isWaiting()) await this.#wait()

@@ -1,0 +1,33 @@
+/** Runs an effect that a test has named as real work. */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Scheduler from "effect/Scheduler"
+import * as ManualClock from "./ManualClock.ts"
+import type { RealWork } from "./RealWork.ts"
+
+/** The real work for which the fiber's clock waits, unless that is Effect's own `TestClock`. */
+export const CurrentWork = Context.Reference<RealWork | undefined>("titan/testing/CurrentWork", {
+  defaultValue: () => undefined
+})
+
+/** The effect gets the real clock and scheduler, because the simulated ones wait for it. */
+export const run = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.contextWith((context: Context.Context<R>) => {
+    const work = Context.get(context, CurrentWork) ?? ManualClock.workOf(Context.get(context, Clock.Clock))
+    if (work === undefined) return effect
+    const real = context.pipe(
+      Context.add(Clock.Clock, Clock.Clock.defaultValue()),
+      Context.add(Scheduler.Scheduler, new Scheduler.MixedScheduler())
+    )
+    return Effect.callback<A, E>((resume) => {
+      const end = work.beginNamed()
+      const fiber = Effect.runForkWith(real)(effect)
+      fiber.addObserver((exit) => {
+        end()
+        resume(exit)
+      })
+      return Fiber.interrupt(fiber)
+    })
+  })
