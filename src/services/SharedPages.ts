@@ -27,20 +27,15 @@ export interface Reuse {
   readonly named: (piece: Uint8Array, name: object, replacement?: Replacement) => Uint8Array
 }
 
-/** The storage provides this while it runs a content that `allowReuse` has marked. */
+/** The adapter of the storage provides this to a content that no decorator reads. */
 export const Reuse = Context.Reference<Reuse>("titan/PageReuse", {
   defaultValue: () => ({ standIn: () => undefined, named: (piece) => piece })
 })
 
-const reusable = new WeakSet<object>()
-
-/** Marks this very stream, so that a decorator of the storage that reads it gets all its bytes. */
-export const allowReuse = (content: Stream.Stream<Uint8Array>): Stream.Stream<Uint8Array> => {
-  reusable.add(content)
-  return content
-}
-
-export const allowsReuse = (content: Stream.Stream<Uint8Array>): boolean => reusable.has(content)
+/** The storage provides this while it runs `content`, which may be the stream of a decorator. */
+export const ReuseOffer = Context.Reference<
+  { readonly content: Stream.Stream<Uint8Array>; readonly reuse: Reuse } | undefined
+>("titan/PageReuseOffer", { defaultValue: () => undefined })
 
 export interface Encoded<E> {
   readonly sizeBytes: number
@@ -65,13 +60,20 @@ const lists = new WeakMap<object, () => PageList<unknown>>()
 /** Ties the list to `read`, so that a decorator that replaces `read` sends whole snapshots. */
 export const attachList = <E>(read: Encoded<E>["read"], list: () => PageList<E>): void => void lists.set(read, list)
 
-export const listOf = <E>(read: Encoded<E>["read"]): PageList<E> | undefined =>
-  lists.get(read)?.() as PageList<E> | undefined
+export const listOf = <E>(read: Encoded<E>["read"]): (() => PageList<E>) | undefined =>
+  lists.get(read) as (() => PageList<E>) | undefined
+
+const finishedSizes = new WeakMap<object, () => number>()
+
+/** Marks a `write` that takes differences. `size` returns the size of its finished snapshot. */
+export const attachFinishedSize = (write: object, size: () => number): void => void finishedSizes.set(write, size)
+
+export const finishedSizeOf = (write: object): (() => number) | undefined => finishedSizes.get(write)
 
 /** See `Storage.pages`. */
 export interface PageStorage {
-  /** The `receiveSnapshot` that takes snapshots without some pages. A decorator's may not. */
-  readonly receiveSnapshot: object
+  /** Returns true if a transfer with this first piece is a `Difference`. */
+  readonly isDifference: (firstBytes: Uint8Array) => boolean
   /**
    * Returns a byte for each key, which is 1 if its page is here and intact. These pages stay for
    * the transfer that `transfer` names. Returns `undefined` if the caller must ask again.

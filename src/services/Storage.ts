@@ -195,12 +195,6 @@ export interface SnapshotWriter {
    * is not valid, this discards it and returns the reason; otherwise it returns `undefined`.
    */
   readonly finish: Effect.Effect<string | undefined, StorageError>
-  /**
-   * Returns the size of the finished snapshot. A leader that leaves out pages announces another.
-   *
-   * @internal
-   */
-  readonly sizeBytes?: () => number
 }
 
 /**

@@ -54,9 +54,9 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG6",
     bug: "a decorator of the storage gets stand-ins instead of pages",
-    file: "src/layers/storage/SnapshotSaving.ts",
-    find: " && SharedPages.allowsReuse(content)",
-    replace: "",
+    file: "src/services/adapters/NodeStorage.ts",
+    find: "offer.content !== given",
+    replace: "false",
     property: /to a decorator/
   },
   {

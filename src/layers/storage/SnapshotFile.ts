@@ -35,7 +35,7 @@ import * as Stream from "effect/Stream"
 import * as Path from "node:path"
 import { type EntryId, origin } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import type { PageStorage } from "../../services/SharedPages.ts"
+import { attachFinishedSize, type PageStorage } from "../../services/SharedPages.ts"
 import { type Identity, type SnapshotWriter, Storage, type StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import { Claims } from "./pages/Claims.ts"
@@ -85,7 +85,7 @@ export interface Snapshots {
   readonly discard: Storage["Service"]["discardSnapshot"]
   /** Makes the received snapshot that ends at `last` the latest one, unless a later one exists. */
   readonly install: (last: EntryId) => Effect.Effect<void, StorageError>
-  readonly pages: Omit<PageStorage, "receiveSnapshot">
+  readonly pages: Omit<PageStorage, "isDifference">
 }
 
 interface State {
@@ -301,12 +301,13 @@ const receive = (state: State): Snapshots["receive"] =>
       return undefined
     })
 
-    return {
+    const writer: SnapshotWriter = {
       write: (bytes) =>
         Effect.suspend(() => isFinished ? Effect.fail(finished) : freeingIfFull(state, receiving.write(bytes))),
-      finish: state.naming.withPermit(Effect.uninterruptible(freeingIfFull(state, finish))),
-      sizeBytes: () => sizeBytes
-    } satisfies SnapshotWriter
+      finish: state.naming.withPermit(Effect.uninterruptible(freeingIfFull(state, finish)))
+    }
+    attachFinishedSize(writer.write, () => sizeBytes)
+    return writer
   })
 
 const install = (state: State): Snapshots["install"] => (last) =>

@@ -90,7 +90,7 @@ export const make = (file: PartialSnapshot, sizeBytes: number, claims: Claims): 
     if (chosen !== undefined) return chosen.write(bytes)
     first = Buffer.concat([first, bytes])
     if (first.length < Math.min(magic.length, sizeBytes)) return Effect.void
-    const isDifference = magic.equals(first.subarray(0, magic.length))
+    const isDifference = Difference.isDifference(first)
     chosen = isDifference ? new ReceivedDifference(file, claims) : whole(file, sizeBytes)
     return Effect.andThen(isDifference ? claims.dropEarlier : Effect.void, chosen.write(first))
   }

@@ -97,8 +97,7 @@ export const save = Effect.fnUntraced(function*(
     encoder.add(bytes)
     return file.add(bytes, reusing.addPages)
   })
-  const mayReuse = known !== undefined && SharedPages.allowsReuse(content)
-  yield* mayReuse ? Effect.provideService(writing, SharedPages.Reuse, reusing) : writing
+  yield* Effect.provideService(writing, SharedPages.ReuseOffer, known && { content, reuse: reusing })
   if (reusing.awaited.size > 0) return yield* Effect.die(new Error("a piece of a snapshot was lost or copied"))
   yield* file.add(encoder.trailer())
   return yield* file.complete(encoder.head.length)

@@ -384,9 +384,6 @@ const make = Effect.fnUntraced(function*(options: Options) {
   ): Effect.Effect<A, StorageError, R> =>
     Effect.suspend(() => opened === undefined ? Effect.fail(notRecovered(directory)) : use(opened))
 
-  const receiveSnapshot: Storage["Service"]["receiveSnapshot"] = (snapshot) =>
-    whenRecovered(({ snapshots }) => snapshots.receive(snapshot))
-
   return Storage.of({
     identity,
     knownDisks,
@@ -410,8 +407,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
     openSnapshot: whenRecovered(({ snapshots }) => snapshots.open),
     ...(verifying === "Blocks" && { checkSnapshot: Effect.suspend(() => opened?.snapshots.check ?? Effect.undefined) }),
     decodeEntries,
-    pages: pagesOnceOpen(() => opened?.snapshots.pages, receiveSnapshot),
-    receiveSnapshot,
+    pages: pagesOnceOpen(() => opened?.snapshots.pages),
+    receiveSnapshot: (snapshot) => whenRecovered(({ snapshots }) => snapshots.receive(snapshot)),
     discardSnapshot: (last) => whenRecovered(({ snapshots }) => snapshots.discard(last)),
     compact: (start) =>
       whenRecovered((opened) =>

@@ -24,10 +24,6 @@ import * as SchemaChanges from "./SchemaChanges.ts"
 import * as SchemaNotes from "./SchemaNotes.ts"
 import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
 
-/** Returns the format of a machine. A wrapped machine has one once it is `adopted`. */
-export const findFormat = (machine: StateMachine["Service"]): Format | undefined =>
-  machine.format?.apply === machine.apply ? machine.format : undefined
-
 const keepCommands =
   `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or ${CommandGuard.replaceCommands}`
 
@@ -216,11 +212,11 @@ export const stateChangesSince = (
  */
 export const open = Effect.fnUntraced(function*<A>(
   machine: StateMachine["Service"],
+  format: Format | undefined,
   storage: Storage["Service"],
   recovered: Recovered,
   restore: Restore<A>
 ): Effect.fn.Return<Opened<A>, StorageError> {
-  const format = findFormat(machine)
   if (format === undefined) {
     return {
       // `Combined.ts` does the same for the machines beside the store.

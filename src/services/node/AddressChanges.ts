@@ -7,12 +7,12 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import type { Transport } from "../Transport.ts"
+import type { NodeTransport } from "../adapters/NodeTransport.ts"
 import type { Leadership } from "./Leadership.ts"
 
 interface Parts {
   readonly id: NodeId
-  readonly transport: Transport["Service"]
+  readonly transport: NodeTransport
   readonly leadership: Leadership
   readonly offer: (event: Event) => void
   /** The interval between checks, in milliseconds. A change may have to wait for another one. */

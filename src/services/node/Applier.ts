@@ -19,6 +19,7 @@ import * as CommandLevels from "../machine/CommandLevels.ts"
 import { isFailure } from "../machine/Reply.ts"
 import { refusing } from "../machine/StartupCheck.ts"
 import { inSlices } from "../Slices.ts"
+import type { StateMachine } from "../StateMachine.ts"
 import type { Storage, StorageError } from "../Storage.ts"
 import { ApplyStop } from "./ApplyStop.ts"
 import { Batch, entriesMaxAfter, untilLevel } from "./EntryBatch.ts"
@@ -121,7 +122,7 @@ const applyBatch = Effect.fnUntracedEager(function*(
   const { commands } = batch
   const results = commands.length === 0
     ? []
-    : yield* parts.watch.begin({ work: "Apply", from, to: end.index }, () => Eager.of(stateMachine, "apply")(commands))
+    : yield* parts.watch.begin({ work: "Apply", from, to: end.index }, () => stateMachine.applyNow(commands))
   batch.executed(results)
   // Read once for the whole batch, because reading the clock takes longer than answering a request.
   const nowMs = parts.now()
@@ -129,8 +130,7 @@ const applyBatch = Effect.fnUntracedEager(function*(
   return {
     last: { term: end.term, index: end.index },
     level: FeatureLevels.raisedBy(stateMachine, level, end),
-    // Only machines with a format encode their replies this way.
-    hasFailed: (stateMachine.format ?? stateMachine.machines) !== undefined && results.some(isFailure)
+    hasFailed: stateMachine.hasReplies && results.some(isFailure)
   }
 })
 
@@ -164,7 +164,7 @@ const decodeSessions = Effect.fnUntraced(function*(saved: Saved) {
  * the state machine supports.
  */
 export const restoreContent = Effect.fnUntraced(function*(
-  stateMachine: Parts["stateMachine"],
+  stateMachine: StateMachine["Service"],
   content: Stream.Stream<Uint8Array, StorageError>
 ): Effect.fn.Return<Omit<Restored, "last">, StorageError> {
   const { isInitial = false, level, needsReplay, ...saved } = yield* SessionContent.read(
@@ -181,7 +181,7 @@ export const restoreContent = Effect.fnUntraced(function*(
 
 /** Replaces the state with the latest snapshot. */
 export const restoreLatest = (
-  parts: Pick<Parts, "stateMachine" | "openSnapshot">
+  parts: Pick<Parts, "openSnapshot"> & { readonly stateMachine: StateMachine["Service"] }
 ): Effect.Effect<Restored, StorageError> =>
   Effect.scoped(Effect.gen(function*() {
     const reader = yield* parts.openSnapshot
@@ -231,7 +231,7 @@ const performAll = (
 /** Returns the members of an applier that need none of its state. */
 const offering = (
   tasks: { readonly offer: (task: Task) => void },
-  { canSnapshot = Effect.void, onSnapshotFailed = Effect.void }: Parts["stateMachine"]
+  { canSnapshot, onSnapshotFailed }: Parts["stateMachine"]
 ): Omit<Applier, "visit" | "lastApplied" | "sessions" | "run"> => ({
   apply: (to) => tasks.offer({ _tag: "Apply", to }),
   restore: (to) => tasks.offer({ _tag: "Restore", last: to }),

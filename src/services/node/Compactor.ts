@@ -21,7 +21,6 @@ import { together } from "../machine/EarlyWork.ts"
 import { SnapshotPostponed } from "../machine/SnapshotPostponed.ts"
 import type { Counts } from "../Measures.ts"
 import { SnapshotFailed } from "../RaftErrors.ts"
-import { allowReuse } from "../SharedPages.ts"
 import type { Storage, StorageError } from "../Storage.ts"
 import type { Applier } from "./Applier.ts"
 
@@ -47,7 +46,7 @@ const saving = (save: Storage["Service"]["saveSnapshot"]) =>
       failure = defect instanceof SnapshotPostponed ? defect : new SnapshotFailed({ message: String(defect) })
     }))
   return Effect.catchCause(
-    save(of, allowReuse(watched)),
+    save(of, watched),
     (cause): Effect.Effect<never, StorageError | SnapshotFailed> =>
       failure === undefined ? Effect.failCause(cause) : Effect.fail(failure)
   )

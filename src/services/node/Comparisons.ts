@@ -14,10 +14,10 @@ import { isReplacing } from "../../domain/Divergence.ts"
 import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { hasDiverged, listPeers, mustMove, type NodeState } from "../../domain/NodeState.ts"
+import type { NodeTransport, Note as EncodedNote } from "../adapters/NodeTransport.ts"
 import { comparable, type StateHashing } from "../machine/StateHashing.ts"
 import { divergedText, type StateComparison } from "../status/StateComparison.ts"
 import { type Storage, StorageError } from "../Storage.ts"
-import type { PeerMessage, Transport } from "../Transport.ts"
 import type { Applier } from "./Applier.ts"
 import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts"
 import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
@@ -28,7 +28,7 @@ import * as PeerNotes from "./PeerNotes.ts"
 import { type Hashed, StateHashes } from "./StateHashes.ts"
 
 /** Another hash function, or another meaning of the notes, needs another name. */
-const topic = PeerNotes.topic("hashes", Note)
+export const topic = PeerNotes.topic("hashes", Note)
 
 /** The most rounds whose copies are hashed at a time. A thorough round follows another at once. */
 const hashingMax = 2
@@ -67,7 +67,7 @@ interface Parts {
   readonly offer: (event: Event) => void
   readonly hashing: StateHashing | undefined
   readonly verdict: OwnVerdict
-  readonly transport: Pick<Transport["Service"], "send">
+  readonly transport: Pick<NodeTransport, "sendNote">
 }
 
 export class Comparisons {
@@ -124,9 +124,8 @@ export class Comparisons {
     this.#schedule.observe(state)
   }
 
-  /** Ignores all messages but the notes of comparisons. */
-  receive(from: NodeId, message: PeerMessage): void {
-    const note = this.#running === undefined ? undefined : topic.decode(message)
+  receive(from: NodeId, encoded: EncodedNote): void {
+    const note = this.#running === undefined ? undefined : topic.decode(encoded)
     if (note !== undefined && listPeers(this.#parts.state()).includes(from)) this.#onNote(from, note)
   }
 
@@ -154,7 +153,7 @@ export class Comparisons {
 
   #send(to: NodeId, note: Note): void {
     if (to === this.#parts.state().id) this.#onNote(to, note)
-    else this.#running?.fork(this.#parts.transport.send(to, topic.encode(note)))
+    else this.#running?.fork(this.#parts.transport.sendNote(to, topic.encode(note)))
   }
 
   #onNote(from: NodeId, note: Note): void {

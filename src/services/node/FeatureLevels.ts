@@ -129,7 +129,7 @@ export class FeatureLevels {
 
   /** The levels that this server and the members that it is connected to support. */
   get announced(): ReadonlyMap<NodeId, number> {
-    return new Map(this.#transport.supportedLevels?.()).set(this.#id, supportedBy(this.#machine))
+    return new Map(this.#transport.supportedLevels()).set(this.#id, supportedBy(this.#machine))
   }
 
   /**
@@ -167,7 +167,7 @@ export class FeatureLevels {
   }
 
   get #announcedOfTitan(): ReadonlyMap<NodeId, number> {
-    const peers = Array.from(this.#transport.supportedMachines?.() ?? [])
+    const peers = Array.from(this.#transport.supportedMachines())
     return new Map(peers.map(([id, machines]) => [id, machines[titanName] ?? 0])).set(this.#id, this.#titanSupported)
   }
 
@@ -228,7 +228,7 @@ export class FeatureLevels {
     const raised = levels.at(-1)
     const problem = raised === undefined ? undefined : levelProblem(this.#machine, raised)
     if (problem !== undefined) throw new Error(withAdvice(problem))
-    this.#transport.useLevels?.({
+    this.#transport.useLevels({
       supported: supportedBy(this.#machine),
       inForce: Levels.latest(levels),
       machines: this.#titanSupported === 0

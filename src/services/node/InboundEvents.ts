@@ -1,11 +1,12 @@
 /** Passes each event of the transport to the part of the node that handles it. */
 import type * as Effect from "effect/Effect"
 import type * as NodeState from "../../domain/NodeState.ts"
+import type { NodeInbound } from "../adapters/NodeTransport.ts"
 import type { LogProgress } from "../status/LogProgress.ts"
-import type { Inbound } from "../Transport.ts"
-import type { Comparisons } from "./Comparisons.ts"
+import { type Comparisons, topic as hashes } from "./Comparisons.ts"
 import type { Parts } from "./Interpreter.ts"
 import type * as NewServer from "./NewServer.ts"
+import * as PageQuestions from "./PageQuestions.ts"
 import type * as SnapshotReceiver from "./SnapshotReceiver.ts"
 
 export const delivery = (
@@ -17,13 +18,18 @@ export const delivery = (
     readonly receiver: Effect.Success<ReturnType<typeof SnapshotReceiver.make>>
   }
 ) =>
-(event: Inbound): void => {
+(event: NodeInbound): void => {
   if (event._tag === "PeerLost") return offer(event)
   if (event._tag === "Begins") return beginnings.begins(event.configuration)
+  if (event._tag === "Note") {
+    const { from, note } = event
+    if (note.topic === hashes.name) comparisons.receive(from, note)
+    else if (note.topic === PageQuestions.questions.name) receiver.onPageQuestion(from, note)
+    else if (note.topic === PageQuestions.answers.name) sender.onPageAnswer(from, note)
+    return
+  }
   const { from, message } = event
   if (message._tag === "AppendEntries") progress.heard(message, state().term)
-  if (message._tag === "InstallSnapshotResponse") comparisons.receive(from, message)
-  if (message._tag === "InstallSnapshotResponse") receiver.onNote(from, message)
   if (message._tag === "InstallSnapshot") receiver.onRequest(from, message)
   else if (message._tag === "InstallSnapshotResponse") sender.onResponse(from, message)
   else offer({ _tag: "Received", from, message })

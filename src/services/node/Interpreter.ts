@@ -5,9 +5,8 @@ import * as Configuration from "../../domain/Configuration.ts"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import * as Eager from "../Eager.ts"
+import type { NodeTransport } from "../adapters/NodeTransport.ts"
 import type { LeaderlessClock } from "../status/LeaderlessClock.ts"
-import type { Transport } from "../Transport.ts"
 import type { Applier } from "./Applier.ts"
 import type { Compactor } from "./Compactor.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
@@ -16,7 +15,7 @@ import type { SnapshotSender } from "./SnapshotSender.ts"
 
 export interface Parts {
   readonly id: NodeId
-  readonly transport: Transport["Service"]
+  readonly transport: NodeTransport
   readonly requests: PendingRequests
   readonly applier: Applier
   readonly compactor: Compactor
@@ -26,7 +25,7 @@ export interface Parts {
 }
 
 const send = ({ transport }: Pick<Parts, "transport">, { message, to }: Send): Effect.Effect<void> =>
-  Eager.of(transport, "send")(to, message)
+  transport.sendNow(to, message)
 
 /**
  * Executes a command that waited for a durable write. Messages that the node sends to itself return

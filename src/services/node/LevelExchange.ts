@@ -14,7 +14,7 @@ import * as Schema from "effect/Schema"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { defaults, type Settings } from "../../domain/Settings.ts"
-import type { Inbound, PeerMessage, Transport } from "../Transport.ts"
+import type { NodeInbound, NodeTransport, Note } from "../adapters/NodeTransport.ts"
 import * as PeerNotes from "./PeerNotes.ts"
 
 const Support = Schema.Struct({ level: Schema.Int, machines: Schema.Record(Schema.String, Schema.Int) })
@@ -75,7 +75,7 @@ class LevelExchange {
   }
 
   /** Returns the question for a peer, if one is due. */
-  ask(id: NodeId): PeerMessage | undefined {
+  ask(id: NodeId): Note | undefined {
     const { question } = this.#peer(id)
     if (question === undefined || this.#now() < question.dueMs) return undefined
     const heartbeats = ++question.attempts < quickAttempts ? 0.5 : quickAttempts
@@ -84,17 +84,18 @@ class LevelExchange {
   }
 
   /** Returns the replies to a note of the exchange, and `undefined` for any other message. */
-  receive(from: NodeId, message: PeerMessage): ReadonlyArray<PeerMessage> | undefined {
+  receive(from: NodeId, note: Note | undefined): ReadonlyArray<Note> | undefined {
     const peer = this.#peer(from)
     if (peer.support === undefined) peer.heardMs = this.#now()
-    const question = questions.decode(message)
+    if (note === undefined) return undefined
+    const question = questions.decode(note)
     if (question !== undefined) {
       if (question.life !== peer.life) this.#reset(from).life = question.life
       const reply = answers.encode({ life: this.#life, token: question.token, support: this.own })
       const own = this.ask(from)
       return own === undefined ? [reply] : [reply, own]
     }
-    const answer = answers.decode(message)
+    const answer = answers.decode(note)
     if (answer === undefined) return undefined
     if (answer.token !== peer.question?.token) return []
     if (peer.support === undefined || peer.life !== answer.life) this.#roundMs = undefined
@@ -133,38 +134,50 @@ class LevelExchange {
 }
 
 /** A node's transport. It has `exchange` if the node exchanges the levels itself. */
-export type Announcing = Transport["Service"] & { readonly exchange?: Pick<LevelExchange, "confirm" | "isSilent"> }
+export interface Announcing extends NodeTransport {
+  readonly supportedLevels: NonNullable<NodeTransport["supportedLevels"]>
+  readonly supportedMachines: NonNullable<NodeTransport["supportedMachines"]>
+  readonly exchange?: Pick<LevelExchange, "confirm" | "isSilent">
+}
 
 /** Adds `supportedLevels` and `supportedMachines` to a transport that lacks them. */
 export const around = Effect.fnUntraced(
-  function*(inner: Transport["Service"], now: () => number): Effect.fn.Return<Announcing> {
-    if (inner.supportedLevels !== undefined && inner.supportedMachines !== undefined) return inner
+  function*(inner: NodeTransport, now: () => number): Effect.fn.Return<Announcing> {
+    const { supportedLevels, supportedMachines } = inner
+    if (supportedLevels && supportedMachines) return { ...inner, supportedLevels, supportedMachines }
     const exchange = new LevelExchange(`${yield* Clock.currentTimeMillis}/${yield* Random.nextInt}`, now)
     const run = Effect.runForkWith(yield* Effect.context<never>())
-    const receive = (deliver: (event: Inbound) => void) => (event: Inbound): void => {
+    const receive = (deliver: (event: NodeInbound) => void) => (event: NodeInbound): void => {
       if (event._tag === "PeerLost") exchange.peers.delete(event.peer)
-      if (event._tag !== "Received") return deliver(event)
-      const replies = exchange.receive(event.from, event.message)
+      if (event._tag !== "Received" && event._tag !== "Note") return deliver(event)
+      const replies = exchange.receive(event.from, event._tag === "Note" ? event.note : undefined)
       if (replies === undefined) return deliver(event)
-      for (const reply of replies) run(inner.send(event.from, reply))
+      for (const reply of replies) run(inner.sendNote(event.from, reply))
     }
+    const asking = <M>(send: (to: NodeId, message: M) => Effect.Effect<void>): typeof send => (to, message) =>
+      Effect.suspend(() => {
+        const question = exchange.ask(to)
+        return question === undefined
+          ? send(to, message)
+          : Effect.flatMap(inner.sendNote(to, question), () => send(to, message))
+      })
     return {
       ...inner,
       exchange,
       configure: (settings) => {
         exchange.settings = settings
-        inner.configure?.(settings)
+        inner.configure(settings)
       },
       useGrace: (graceMs) => {
         exchange.graceMs = graceMs
-        inner.useGrace?.(graceMs)
+        inner.useGrace(graceMs)
       },
       useLevels: (levels) => {
         exchange.own = { level: levels.supported, machines: levels.machines ?? {} }
-        inner.useLevels?.(levels)
+        inner.useLevels(levels)
       },
-      supportedLevels: () => inner.supportedLevels?.() ?? exchange.announced("level"),
-      supportedMachines: () => inner.supportedMachines?.() ?? exchange.announced("machines"),
+      supportedLevels: () => supportedLevels?.() ?? exchange.announced("level"),
+      supportedMachines: () => supportedMachines?.() ?? exchange.announced("machines"),
       reconfigure: (configuration, ...others) =>
         Effect.suspend(() => {
           for (const id of exchange.peers.keys()) {
@@ -172,13 +185,9 @@ export const around = Effect.fnUntraced(
           }
           return inner.reconfigure(configuration, ...others)
         }),
-      send: (to, message) =>
-        Effect.suspend(() => {
-          const question = exchange.ask(to)
-          return question === undefined
-            ? inner.send(to, message)
-            : Effect.flatMap(inner.send(to, question), () => inner.send(to, message))
-        }),
+      send: asking(inner.send),
+      sendNow: asking(inner.send),
+      sendNote: asking(inner.sendNote),
       inbound: (deliver) => inner.inbound(receive(deliver))
     }
   }

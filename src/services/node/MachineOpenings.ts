@@ -32,7 +32,7 @@ export class MachineOpenings implements Source {
   /** The machines of each member that is connected. */
   #announced({ id }: NodeState): ReadonlyMap<NodeId, Readonly<Record<string, number>>> {
     const { machine, transport } = this.#parts
-    return new Map(transport.supportedMachines?.()).set(id, machine.machines?.supported ?? {})
+    return new Map(transport.supportedMachines()).set(id, machine.machines?.supported ?? {})
   }
 
   needsBatch(state: LeaderState): boolean {

@@ -10,8 +10,8 @@ import * as Configuration from "../../domain/Configuration.ts"
 import type { Event } from "../../domain/Event.ts"
 import * as NodeState from "../../domain/NodeState.ts"
 import * as Snapshot from "../../domain/Snapshot.ts"
+import type { NodeTransport } from "../adapters/NodeTransport.ts"
 import type { Recovered, Storage, StorageError } from "../Storage.ts"
-import type { Transport } from "../Transport.ts"
 
 /** Returns whether this server has neither voted nor stored anything. */
 export const isPristine = ({ entries, hardState, prev, snapshot }: Recovered): boolean =>
@@ -70,7 +70,7 @@ export const make = Effect.fnUntraced(function*(
  */
 export const introduce = Effect.fnUntraced(function*(
   storage: Pick<Storage["Service"], "begin">,
-  transport: Pick<Transport["Service"], "isNew" | "reconfigure">,
+  transport: Pick<NodeTransport, "isNew" | "reconfigure">,
   state: NodeState.NodeState,
   first: Configuration.Configuration,
   offer: (event: Event) => void
@@ -80,7 +80,7 @@ export const introduce = Effect.fnUntraced(function*(
     ? { hasWaited: Configuration.isUnknown(first) }
     : undefined
   yield* transport.reconfigure(latest, NodeState.committedConfiguration(state).configuration, [], empty)
-  if (transport.isNew?.() === true) offer({ _tag: "AwaitBeginning" })
+  if (transport.isNew()) offer({ _tag: "AwaitBeginning" })
   else if (state.log.lastIndex === 0 && !Configuration.isSame(latest, first)) {
     yield* storage.begin?.(latest) ?? Effect.void
   }

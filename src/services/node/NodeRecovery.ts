@@ -5,6 +5,7 @@ import type { Configuration } from "../../domain/Configuration.ts"
 import { origin } from "../../domain/Entry.ts"
 import * as NodeState from "../../domain/NodeState.ts"
 import { Sessions } from "../../domain/Session.ts"
+import * as NodeMachine from "../adapters/NodeMachine.ts"
 import * as StartupCheck from "../machine/StartupCheck.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import { type Storage, StorageError } from "../Storage.ts"
@@ -30,7 +31,7 @@ interface Parts {
 export interface Recovered {
   readonly state: NodeState.NodeState
   /** The machine with its restored state, behind the checks of its schemas. */
-  readonly machine: StateMachine["Service"]
+  readonly machine: NodeMachine.NodeMachine
   readonly schemas: StartupCheck.Schemas
   readonly restored: Applier.Restored
   /** The first configuration in the storage. */
@@ -56,6 +57,7 @@ export const recover = Effect.fnUntraced(function*(
   const aheadIndex = yield* StartupCheck.reopen(given, stored)
   const { machine, recovered, restored, schemas } = yield* StartupCheck.open(
     given,
+    NodeMachine.findFormat(given),
     machineNotes === undefined ? storage : {
       ...storage,
       machineNotes: { ...machineNotes, write: (notes) => watch.excluding(machineNotes.write(notes)) }
@@ -88,7 +90,7 @@ export const recover = Effect.fnUntraced(function*(
     nowMs: now()
   })
   const state = yield* verdict.recall(made, machine.stateHashing)
-  const started: Recovered = { state, machine, schemas, restored, first }
+  const started: Recovered = { state, machine: NodeMachine.adapt(machine), schemas, restored, first }
   if (recovered.damage === undefined || !NodeState.needsSnapshot(state)) return started
   if (NodeState.listPeers(state).length === 0) {
     const message =

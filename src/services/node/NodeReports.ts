@@ -3,14 +3,14 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { NodeState } from "../../domain/NodeState.ts"
 import * as Settings from "../../domain/Settings.ts"
+import type { NodeMachine } from "../adapters/NodeMachine.ts"
+import type { NodeTransport } from "../adapters/NodeTransport.ts"
 import type { Measures } from "../Measures.ts"
-import type { StateMachine } from "../StateMachine.ts"
 import type { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import type { LogProgress } from "../status/LogProgress.ts"
 import * as NodeLimits from "../status/NodeLimits.ts"
 import { describeNode, type Status } from "../status/NodeStatus.ts"
 import type { Storage } from "../Storage.ts"
-import type { Transport } from "../Transport.ts"
 import type { Applier } from "./Applier.ts"
 import type { ApplyMonitor } from "./ApplyMonitor.ts"
 import type { Comparisons } from "./Comparisons.ts"
@@ -24,8 +24,8 @@ import type { Subscriptions } from "./Subscriptions.ts"
 interface Parts {
   readonly options: NodeOptions.Checked
   readonly storage: Storage["Service"]
-  readonly transport: Transport["Service"]
-  readonly machine: StateMachine["Service"]
+  readonly transport: NodeTransport
+  readonly machine: NodeMachine
   readonly applier: Applier
   readonly watch: ApplyMonitor
   readonly comparisons: Comparisons
@@ -71,7 +71,7 @@ export const make = ({
     subscriptions: subscriptions.counts,
     leaderContactAgeMs: ReadRequests.contactAgeMs(state(), now()),
     writes,
-    traffic: transport.traffic?.() ?? []
+    traffic: transport.traffic()
   })),
   status: Effect.zipWith(transport.contacts, Clock.currentTimeMillis, (peers, timeMs): Status => {
     const status = {

@@ -2,10 +2,10 @@
 import { isUnknown } from "../../domain/Configuration.ts"
 import { isEmpty } from "../../domain/NewServer.ts"
 import * as NodeState from "../../domain/NodeState.ts"
+import type { NodeTransport } from "../adapters/NodeTransport.ts"
 import { hasLasted, type LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { electionsMax } from "../status/Readiness.ts"
 import { divergedText } from "../status/StateComparison.ts"
-import type { Transport } from "../Transport.ts"
 
 export const isCutOff = ({ settings }: NodeState.NodeState, leaderless: LeaderlessClock): boolean =>
   hasLasted(leaderless.gap(), electionsMax, settings.electionTimeoutMsMax)
@@ -17,7 +17,7 @@ export const isCutOff = ({ settings }: NodeState.NodeState, leaderless: Leaderle
 export const findOutage = (
   state: NodeState.NodeState,
   leaderless: LeaderlessClock,
-  { isWaiting }: Pick<Transport["Service"], "isWaiting">
+  { isWaiting }: Pick<NodeTransport, "isWaiting">
 ): string | undefined => {
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
   if (NodeState.hasDiverged(state)) return divergedText

@@ -10,9 +10,9 @@ import * as Schema from "effect/Schema"
 import { isSnapshotWanted } from "../../domain/Compaction.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
+import type { NodeStorage } from "../adapters/NodeStorage.ts"
+import type { NodeTransport, Note } from "../adapters/NodeTransport.ts"
 import * as SharedPages from "../SharedPages.ts"
-import type { Storage } from "../Storage.ts"
-import type { InstallSnapshotResponse, PeerMessage, Transport } from "../Transport.ts"
 import * as PeerNotes from "./PeerNotes.ts"
 
 /** `transfer` names the term and the snapshot, and `first` is the position of the first key. */
@@ -27,24 +27,25 @@ export const questions = PeerNotes.topic("pages?", Question)
  * `has` is the result of `PageStorage.claim`. `?Never` comes from a storage of whole snapshots. The
  * question marks tell both words from Base64.
  */
-const answers = PeerNotes.topic(
-  "pages",
-  Schema.Struct({ ...header, has: Schema.Union([Schema.Literals(["?Later", "?Never"]), Schema.Uint8ArrayFromBase64]) })
-)
+const Answer = Schema.Struct({
+  ...header,
+  has: Schema.Union([Schema.Literals(["?Later", "?Never"]), Schema.Uint8ArrayFromBase64])
+})
+export type Answer = typeof Answer.Type
 
-export const answer = (
-  { pages, receiveSnapshot }: Storage["Service"],
-  { first, keys, transfer }: Question
-): Effect.Effect<PeerMessage> =>
-  pages?.receiveSnapshot === receiveSnapshot
-    ? Effect.map(pages.claim(transfer, keys), (has) => answers.encode({ transfer, first, has: has ?? "?Later" }))
-    : Effect.succeed(answers.encode({ transfer, first, has: "?Never" }))
+export const answers = PeerNotes.topic("pages", Answer)
+
+export const answer = (storage: NodeStorage, { first, keys, transfer }: Question): Effect.Effect<Note> =>
+  Effect.map(
+    storage.claimPages(transfer, keys),
+    (has) => answers.encode({ transfer, first, has: typeof has === "string" ? `?${has}` : has })
+  )
 
 interface Asking {
-  readonly transport: Transport["Service"]
+  readonly transport: NodeTransport
   readonly state: () => NodeState
   readonly to: NodeId
-  readonly responses: Queue.Queue<InstallSnapshotResponse>
+  readonly responses: Queue.Queue<Answer>
   /** A question is about as large as a piece of the snapshot. */
   readonly pieceBytes: number
 }
@@ -57,12 +58,12 @@ const waits = [1, 1, 2, 4]
 /** Sends a question until it has an answer. Returns `undefined` if it gets none. */
 const ask = Effect.fnUntraced(function*({ responses, state, to, transport }: Asking, question: Question) {
   const { settings, term } = state()
-  const message = questions.encode(question)
-  const answered = Effect.repeat(Effect.map(Queue.take(responses), answers.decode), {
-    until: (one) => one?.transfer === question.transfer && one.first === question.first
+  const note = questions.encode(question)
+  const answered = Effect.repeat(Queue.take(responses), {
+    until: (one) => one.transfer === question.transfer && one.first === question.first
   })
   for (let unanswered = 0; unanswered < waits.length && isSnapshotWanted(state(), to) && state().term === term;) {
-    yield* transport.send(to, message)
+    yield* transport.sendNote(to, note)
     const waitMs = (waits[unanswered] ?? 1) * settings.electionTimeoutMsMax
     const has = Option.getOrUndefined(yield* Effect.timeoutOption(answered, Duration.millis(waitMs)))?.has
     if (has !== undefined && has !== "?Later") return has

@@ -5,9 +5,9 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { RequestId } from "../../domain/Event.ts"
+import type { NodeMachine } from "../adapters/NodeMachine.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import { CurrentRead, type ReadContext } from "../machine/Requests.ts"
-import type { StateMachine } from "../StateMachine.ts"
 import { CurrentTeam } from "../Teams.ts"
 import type { ApplyMonitor } from "./ApplyMonitor.ts"
 import type { FairReads, ReadyRead } from "./FairReads.ts"
@@ -17,7 +17,7 @@ import type { PendingRequests } from "./PendingRequests.ts"
 import type { Read } from "./WaitingReads.ts"
 
 export interface Parts {
-  readonly stateMachine: StateMachine["Service"]
+  readonly stateMachine: NodeMachine
   readonly requests: PendingRequests
   readonly watch: ApplyMonitor
   readonly long: LongQueries
@@ -81,7 +81,7 @@ const answerSlice = Effect.fnUntracedEager(function*(
 ) {
   let bytes = 0
   let yieldedAt = 0
-  const ask = PromptQueries.of(parts.stateMachine)
+  const { ask } = parts.stateMachine
   for (const { id, present, team } of reads) {
     const query = parts.requests.queryOf(id)
     if (query === undefined) continue

@@ -3,11 +3,11 @@ import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"
 import type { Sessions } from "../../domain/Session.ts"
-import type { StateMachine } from "../StateMachine.ts"
+import type { NodeMachine } from "../adapters/NodeMachine.ts"
 import type { ApplyMonitor } from "./ApplyMonitor.ts"
 
 interface Parts {
-  readonly stateMachine: StateMachine["Service"]
+  readonly stateMachine: NodeMachine
   readonly sessions: () => Sessions
   readonly watch: ApplyMonitor
 }
@@ -20,7 +20,7 @@ export const make = ({ sessions, stateMachine, watch }: Parts) => {
       if (isDone) return Effect.void
       isDone = true
       sessions().dropAfter(renumbering.after)
-      const renumbered = stateMachine.renumber?.(renumbering) ?? Effect.void
+      const renumbered = stateMachine.renumber(renumbering)
       return watch.during({ work: "Apply", from: lastApplied, to: lastApplied }, renumbered)
     })
 }

@@ -15,24 +15,25 @@ import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { needsSnapshot, type NodeState } from "../../domain/NodeState.ts"
 import { isBelievable } from "../../domain/Step.ts"
+import type { Incoming, NodeStorage } from "../adapters/NodeStorage.ts"
+import type { NodeTransport, Note } from "../adapters/NodeTransport.ts"
 import type { Counts } from "../Measures.ts"
 import { monotonicMs } from "../MonotonicClock.ts"
 import type { Receiving } from "../status/NodeStatus.ts"
-import type { SnapshotWriter, Storage, StorageError } from "../Storage.ts"
-import type { InstallSnapshot, InstallSnapshotResult, PeerMessage, Transport } from "../Transport.ts"
+import type { StorageError } from "../Storage.ts"
+import type { InstallSnapshot, InstallSnapshotResult } from "../Transport.ts"
 import * as PageQuestions from "./PageQuestions.ts"
 
 export interface SnapshotReceiver {
   readonly onRequest: (from: NodeId, request: InstallSnapshot) => void
-  /** Ignores all messages but a leader's questions about pages. */
-  readonly onNote: (from: NodeId, message: PeerMessage) => void
+  readonly onPageQuestion: (from: NodeId, note: Note) => void
   readonly receiving: () => Receiving | undefined
   readonly run: Effect.Effect<never, StorageError>
 }
 
 interface Parts {
-  readonly storage: Storage["Service"]
-  readonly transport: Transport["Service"]
+  readonly storage: NodeStorage
+  readonly transport: NodeTransport
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
   readonly counts: Counts
@@ -49,7 +50,7 @@ const waitingMax = 16
 interface Partial {
   readonly key: string
   readonly term: Term
-  readonly writer: SnapshotWriter
+  readonly writer: Incoming
   readonly scope: Scope.Closeable
   readonly receiving: Receiving
   readonly beganMs: number
@@ -107,6 +108,9 @@ class IncomingSnapshot {
       const { bytes, offset } = request
       const isNext = offset === receiving.offset && offset + bytes.length <= receiving.sizeBytes
       if (!isNext || bytes.length === 0) return expects(receiving.offset)
+      // No answer refuses a difference. But the leader asks for the pages again if a follower
+      // acknowledges a piece and then has nothing, as after a restart.
+      if (offset === 0 && !current.writer.canBeginWith(bytes)) return expects(bytes.length)
       yield* current.writer.write(bytes)
       const next = { ...current, receiving: { ...receiving, offset: offset + bytes.length } }
       this.partial = next
@@ -174,7 +178,7 @@ class IncomingSnapshot {
       this.#completed = whole.key
       this.#parts.counts.snapshotsReceived++
       yield* Effect.annotateLogs(Effect.logInfo("received a snapshot"), fields)
-      const sizeBytes = whole.writer.sizeBytes?.() ?? snapshot.sizeBytes
+      const sizeBytes = whole.writer.sizeBytes()
       this.#parts.offer({ _tag: "SnapshotReceived", from, term, snapshot: { ...snapshot, sizeBytes } })
       return "Received" as const
     })
@@ -200,7 +204,9 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     if (next === undefined) return yield* into.drop
     const { from, request } = next
     into.requestCount++
-    if ("keys" in request) return yield* parts.transport.send(from, yield* PageQuestions.answer(parts.storage, request))
+    if ("keys" in request) {
+      return yield* parts.transport.sendNote(from, yield* PageQuestions.answer(parts.storage, request))
+    }
     const result = yield* into.take(from, request).pipe(
       Effect.catchIf((error) => error.reason === "DiskFull", (error) => into.giveUp(error))
     )
@@ -215,8 +221,8 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
       parts.offer({ _tag: "SnapshotPieceReceived", from, term: request.term })
       Queue.offerUnsafe(requests, { from, request })
     },
-    onNote: (from, message) => {
-      const request = PageQuestions.questions.decode(message)
+    onPageQuestion: (from, note) => {
+      const request = PageQuestions.questions.decode(note)
       if (request !== undefined) Queue.offerUnsafe(requests, { from, request })
     },
     receiving: () => incoming?.partial?.receiving,

@@ -20,13 +20,13 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { hasDiverged, type NodeState } from "../../domain/NodeState.ts"
 import type { Settings } from "../../domain/Settings.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import { bound } from "../BoundService.ts"
+import type { NodeStorage, Outgoing } from "../adapters/NodeStorage.ts"
+import type { NodeTransport, Note } from "../adapters/NodeTransport.ts"
 import type { Counts } from "../Measures.ts"
 import { monotonicMs } from "../MonotonicClock.ts"
-import * as SharedPages from "../SharedPages.ts"
 import type { Sending } from "../status/NodeStatus.ts"
-import type { SnapshotReader, Storage, StorageError } from "../Storage.ts"
-import type { InstallSnapshotResponse, InstallSnapshotResult, Transport } from "../Transport.ts"
+import type { SnapshotReader, StorageError } from "../Storage.ts"
+import type { InstallSnapshotResponse, InstallSnapshotResult } from "../Transport.ts"
 import * as PageQuestions from "./PageQuestions.ts"
 import { silentTimeouts } from "./SnapshotReceiver.ts"
 import { SnapshotWindow } from "./SnapshotWindow.ts"
@@ -38,13 +38,14 @@ export interface SnapshotSender {
    */
   readonly start: (to: NodeId) => Effect.Effect<void>
   readonly onResponse: (from: NodeId, response: InstallSnapshotResponse) => void
+  readonly onPageAnswer: (from: NodeId, note: Note) => void
   readonly sending: () => ReadonlyArray<Sending>
   readonly run: Effect.Effect<never, StorageError>
 }
 
 interface Parts {
-  readonly storage: Storage["Service"]
-  readonly transport: Transport["Service"]
+  readonly storage: NodeStorage
+  readonly transport: NodeTransport
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
   /** Writes the snapshot again, because its file is damaged. */
@@ -55,6 +56,7 @@ interface Parts {
 interface Transfer {
   readonly to: NodeId
   readonly answers: Queue.Queue<InstallSnapshotResponse>
+  readonly pageAnswers: Queue.Queue<PageQuestions.Answer>
   sending: Sending | undefined
   /** The size of the last difference that was left for a later snapshot. */
   supersededBytes?: number
@@ -207,15 +209,18 @@ const onDamaged = Effect.fnUntraced(function*(parts: Parts, { to }: Transfer, re
 
 /** Leaves out the pages that the follower has. Returns `undefined` if it doesn't answer. */
 const chooseFile = Effect.fnUntraced(
-  function*({ state, transport }: Parts, transfer: Transfer, reader: SnapshotReader) {
-    const { answers: responses, to } = transfer
-    const { snapshot } = reader
+  function*({ state, transport }: Parts, transfer: Transfer, reader: Outgoing) {
+    const { pageAnswers: responses, to } = transfer
+    const { pages: list, snapshot } = reader
     transfer.sending = { to, index: snapshot.last.index, offset: 0, sizeBytes: snapshot.sizeBytes }
     const asking = { transport, state, to, responses, pieceBytes: pieceBytesOf(state().settings) }
-    const list = SharedPages.listOf(reader.read)
+    // Late answers to the questions of an earlier attempt may no longer be true.
+    yield* Queue.clear(responses)
     const has = list === undefined ? "Never" : yield* PageQuestions.askAll(asking, list, snapshot.last.index)
     if (has === undefined) return undefined
-    if (list === undefined || has === "Never") return { ...bound(reader), isDifference: false } satisfies File
+    // Answers to pieces that have arrived by now concern another difference.
+    if (list !== undefined) yield* Queue.clear(transfer.answers)
+    if (list === undefined || has === "Never") return { ...reader, isDifference: false } satisfies File
     const { pagesBytes, read, sizeBytes } = list.without(has)
     const replaceable = { from: sentShareMin * snapshot.sizeBytes, to: pagesBytes }
     return { snapshot: { ...snapshot, sizeBytes }, read, isDifference: true, replaceable } satisfies File
@@ -226,7 +231,7 @@ const chooseFile = Effect.fnUntraced(
 const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer) {
   // The follower would get the wrong state, which could then outvote the right one.
   if (hasDiverged(parts.state())) return "Missing"
-  const reader = yield* parts.storage.openSnapshot
+  const reader = yield* parts.storage.openToSend
   if (reader === undefined) return "Missing"
   const file = yield* chooseFile(parts, transfer, reader)
   if (file === undefined) return "Unanswered"
@@ -272,7 +277,9 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
   const begin = Effect.fnUntraced(
     function*(to: NodeId, scope: Scope.Scope, failed: Deferred.Deferred<never, StorageError>) {
       if (transfers.has(to)) return
-      const transfer: Transfer = { to, answers: yield* Queue.unbounded<InstallSnapshotResponse>(), sending: undefined }
+      const answers = yield* Queue.unbounded<InstallSnapshotResponse>()
+      const pageAnswers = yield* Queue.unbounded<PageQuestions.Answer>()
+      const transfer: Transfer = { to, answers, pageAnswers, sending: undefined }
       transfers.set(to, transfer)
       // Remove the transfer in the moment in which it turns out to be unwanted, so that a later
       // request starts a new one.
@@ -297,6 +304,11 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     onResponse: (from, response) => {
       const transfer = transfers.get(from)
       if (transfer !== undefined) Queue.offerUnsafe(transfer.answers, response)
+    },
+    onPageAnswer: (from, note) => {
+      const transfer = transfers.get(from)
+      const answer = PageQuestions.answers.decode(note)
+      if (transfer !== undefined && answer !== undefined) Queue.offerUnsafe(transfer.pageAnswers, answer)
     },
     sending: () => [...transfers.values()].flatMap(({ sending }) => sending === undefined ? [] : [sending]),
     run

@@ -4,9 +4,10 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Event } from "../../domain/Event.ts"
 import type * as NodeState from "../../domain/NodeState.ts"
+import type { NodeStorage } from "../adapters/NodeStorage.ts"
+import type { NodeTransport } from "../adapters/NodeTransport.ts"
 import type { DiskUse } from "../machine/DiskUse.ts"
-import type { Storage, StorageError } from "../Storage.ts"
-import type { Transport } from "../Transport.ts"
+import type { StorageError } from "../Storage.ts"
 import type { Applier } from "./Applier.ts"
 import * as Compactor from "./Compactor.ts"
 import { DiskKeeper } from "./DiskKeeper.ts"
@@ -27,11 +28,11 @@ export interface SnapshotWork {
 }
 
 interface Given {
-  readonly transport: Transport["Service"]
+  readonly transport: NodeTransport
   readonly applier: Applier
   readonly requests: PendingRequests
   readonly offer: (event: Event) => void
-  readonly storage: Storage["Service"]
+  readonly storage: NodeStorage
   readonly state: () => NodeState.NodeState
   readonly now: () => number
   readonly use: DiskUse | undefined

@@ -8,7 +8,7 @@ interface Parts {
   readonly requests: { readonly size: number; readonly bytes: number }
   readonly applier: { readonly sessions: () => { readonly active: number } }
   readonly subscriptions: { readonly counts: { readonly open: number } }
-  readonly machine: { readonly limits?: () => ReadonlyArray<Limit> }
+  readonly machine: { readonly limits: () => ReadonlyArray<Limit> }
 }
 
 interface Options {
@@ -24,7 +24,7 @@ export const of = (
   options: Options,
   { applier, machine, requests, subscriptions }: Parts
 ): ReadonlyArray<Limit> => [
-  ...machine.limits?.() ?? [],
+  ...machine.limits(),
   limit("log-entries", Log.length(log), settings.logEntriesMax),
   limit("log-bytes", log.bytes, settings.logBytesMax),
   limit("uncommitted-bytes", role._tag === "Leader" ? role.uncommittedBytes : 0, settings.uncommittedBytesMax),

@@ -8,6 +8,7 @@ import { Buffer } from "node:buffer"
 import { command, origin } from "../../domain/Entry.ts"
 import type { Message } from "../../domain/Message.ts"
 import { messageBytesMax } from "../../domain/Settings.ts"
+import { carrierOf } from "../../services/adapters/NodeTransport.ts"
 import { topic } from "../../services/node/PeerNotes.ts"
 import { type Claim, claim } from "./Check.ts"
 import * as Expect from "./Expect.ts"
@@ -146,7 +147,7 @@ export const delivery: ReadonlyArray<Claim<Harness>> = [
     const n1 = yield* start("n1")
     const events = yield* listen(yield* start("n2"))
     yield* n1.reconfigure(configuration("n1", "n2"))
-    const message = topic("contract", Schema.String).encode("ñ \u0000 🗳".repeat(500))
+    const message = carrierOf(topic("contract", Schema.String).encode("ñ \u0000 🗳".repeat(500)))
     yield* n1.send("n2", message)
     Expect.equal("the received event", yield* Queue.take(events), { _tag: "Received", from: "n1", message })
   }),

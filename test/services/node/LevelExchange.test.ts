@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import * as Store from "../../../src/layers/KeyValueStore.ts"
+import { adapt, type NodeInbound, noteIn } from "../../../src/services/adapters/NodeTransport.ts"
 import * as LevelExchange from "../../../src/services/node/LevelExchange.ts"
-import * as PeerNotes from "../../../src/services/node/PeerNotes.ts"
 import { type Inbound, type PeerMessage, Transport } from "../../../src/services/Transport.ts"
 import { StartingNode } from "../../../src/testing/cluster/Nodes.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
@@ -16,7 +16,7 @@ type Program = "released" | "store" | "visits"
 const withoutNotes = Layer.effect(Transport)(Effect.map(Transport, (inner) =>
   Transport.of({
     ...inner,
-    send: (to, message) => PeerNotes.isNote(message) ? Effect.void : inner.send(to, message)
+    send: (to, message) => noteIn(message) ? Effect.void : inner.send(to, message)
   })))
 
 const start = Effect.fnUntraced(function*(programs: Record<string, Program>, options?: Partial<TestCluster.Options>) {
@@ -48,7 +48,7 @@ describe("nodes over a transport that announces no levels", () => {
       let notes = 0
       const { cluster, visit } = yield* start({}, {
         network: { lossProbability: 0.3, duplicateProbability: 0.3, delayMsMax: 20 },
-        tap: ({ message }) => void (notes += Number(PeerNotes.isNote(message) && message.note.startsWith("levels")))
+        tap: ({ message }) => void (notes += Number(noteIn(message)?.topic.startsWith("levels") === true))
       })
       assert.strictEqual(yield* visit, 1)
       cluster.network.setFaults({ lossProbability: 0 })
@@ -93,15 +93,18 @@ describe("nodes over a transport that announces no levels", () => {
         message: { _tag: "InstallSnapshotResponse", note: text } as PeerMessage
       })
       const late = note(`levels {"life":"a","token":"b","support":{"level":5,"machines":{}}}`)
-      const transport = yield* LevelExchange.around({
-        send: () => Effect.void,
-        reconfigure: () => Effect.void,
-        contacts: Effect.succeed([]),
-        inbound: (deliver) => Effect.sync(() => [late, note("other 1")].forEach(deliver))
-      }, () => 0)
-      const events: Array<Inbound> = []
+      const transport = yield* LevelExchange.around(
+        adapt({
+          send: () => Effect.void,
+          reconfigure: () => Effect.void,
+          contacts: Effect.succeed([]),
+          inbound: (deliver) => Effect.sync(() => [late, note("other 1")].forEach(deliver))
+        }),
+        () => 0
+      )
+      const events: Array<NodeInbound> = []
       yield* transport.inbound((event) => void events.push(event))
-      assert.deepStrictEqual(events, [note("other 1")])
-      assert.strictEqual(transport.supportedLevels?.().get("n2"), 0)
+      assert.deepStrictEqual(events, [{ _tag: "Note", from: "n2", note: { topic: "other", body: "1" } }])
+      assert.strictEqual(transport.supportedLevels().get("n2"), 0)
     }))
 })

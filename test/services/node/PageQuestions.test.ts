@@ -20,16 +20,14 @@ import { Transport } from "../../../src/services/Transport.ts"
 import { temporaryDirectory } from "../../layers/storageDirectory.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
 import * as Transfers from "../../processes/transfers.ts"
+import { encrypted, observed, writing } from "../adapters/decorators.ts"
 
 const patiently = <A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.retry(effect, { schedule: Schedule.spaced(20), times: 1500 })
 
-/** Replaces the member that would get the snapshot without its pages. */
-const decorated: OwnStorage<StorageError> = (_, standard) =>
-  Layer.effect(
-    Storage,
-    Effect.map(Storage, (storage) => ({ ...storage, receiveSnapshot: (snapshot) => storage.receiveSnapshot(snapshot) }))
-  ).pipe(Layer.provide(standard))
+const decorated =
+  (change: (storage: Storage["Service"]) => Storage["Service"]): OwnStorage<StorageError> => (_, standard) =>
+    Layer.provide(Layer.effect(Storage, Effect.map(Storage, change)), standard)
 
 /** Returns the share of its snapshot that the leader sends to a learner that is behind its log. */
 const sentShare = Effect.fnUntraced(function*(storage: OwnStorage<StorageError>) {
@@ -39,6 +37,7 @@ const sentShare = Effect.fnUntraced(function*(storage: OwnStorage<StorageError>)
   const second = `http://127.0.0.1:${port + 1}`
   const optionsOf = (id: string) => ({
     id,
+    storage,
     directory: join(root, id),
     databases: { shop: { statementMsMax: 60_000, recordsChanges: false } },
     settings: { logTailEntriesMax: 0 },
@@ -48,7 +47,7 @@ const sentShare = Effect.fnUntraced(function*(storage: OwnStorage<StorageError>)
   const counting = Layer.effect(
     Transport,
     Effect.map(Transport, (transport) => ({
-      ...transport,
+      ...observed(transport),
       send: (to, message) => {
         if (message._tag === "InstallSnapshot") sentBytes = message.snapshot.sizeBytes
         return transport.send(to, message)
@@ -63,8 +62,7 @@ const sentShare = Effect.fnUntraced(function*(storage: OwnStorage<StorageError>)
     ...optionsOf("n2"),
     listen: `127.0.0.1:${port + 1}`,
     join: [first],
-    learner: true,
-    storage
+    learner: true
   })
   const sql = "select name, hex(substr(bytes, -8)) from files"
   const catchUp = Effect.gen(function*() {
@@ -82,9 +80,16 @@ const sentShare = Effect.fnUntraced(function*(storage: OwnStorage<StorageError>)
 }, Effect.provideService(References.MinimumLogLevel, "None"))
 
 describe("a follower behind the leader's log", () => {
-  it.live("gets only the pages that it lacks", () =>
-    Effect.map(sentShare((_, standard) => standard), (share) => assert.isTrue(share > 0 && share < 0.1, `${share}`)))
+  it.live("gets only the pages that it lacks, with spans around all members of the Layers", () =>
+    Effect.map(sentShare(decorated(observed)), (share) => assert.isTrue(share > 0 && share < 0.1, `${share}`)))
 
-  it.live("gets the whole snapshot if it has a storage of its own", () =>
-    Effect.map(sentShare(decorated), (share) => assert.strictEqual(share, 1)))
+  it.live.each(
+    [
+      ["encrypts it", encrypted],
+      ["reads its pieces", writing((bytes) => bytes)]
+    ] as const
+  )(
+    "gets the whole snapshot if a decorator %s",
+    ([, decorator]) => Effect.map(sentShare(decorated(decorator)), (share) => assert.strictEqual(share, 1))
+  )
 })

@@ -14,13 +14,15 @@ import * as Progress from "../../../src/domain/Progress.ts"
 import { becomeLeader } from "../../../src/domain/RoleChange.ts"
 import * as Turn from "../../../src/domain/Turn.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
+import * as NodeStorage from "../../../src/services/adapters/NodeStorage.ts"
+import * as NodeTransport from "../../../src/services/adapters/NodeTransport.ts"
 import { Counts } from "../../../src/services/Measures.ts"
 import { questions } from "../../../src/services/node/PageQuestions.ts"
 import * as SnapshotReceiver from "../../../src/services/node/SnapshotReceiver.ts"
 import * as SnapshotSender from "../../../src/services/node/SnapshotSender.ts"
 import { attachList } from "../../../src/services/SharedPages.ts"
 import { Storage, StorageError } from "../../../src/services/Storage.ts"
-import { type InstallSnapshot, type InstallSnapshotResult, Transport } from "../../../src/services/Transport.ts"
+import type { InstallSnapshot, InstallSnapshotResult } from "../../../src/services/Transport.ts"
 import { idOf, save, sent } from "../../contracts/sentSnapshots.ts"
 import { initial } from "../../contracts/storage.ts"
 import { node, repeat } from "../../domain/Given.ts"
@@ -36,11 +38,11 @@ const expects = (offset: number): InstallSnapshotResult => ({ _tag: "Expects", o
 
 /** A receiver in term 5 without any state. Records its answers and what it tells its core. */
 const receiving = Effect.gen(function*() {
-  const storage = yield* Storage
+  const storage = NodeStorage.adapt(yield* Storage)
   yield* storage.recover(initial)
   const answers: Array<InstallSnapshotResult> = []
   const events: Array<Event> = []
-  const transport = Transport.of({
+  const transport = NodeTransport.adapt({
     reconfigure: () => Effect.void,
     send: (_to, message) =>
       Effect.sync(() => {
@@ -87,7 +89,12 @@ describe("a receiver", () => {
       yield* take(whole, { offset: 0, to: 1 })
       const waiting = yield* Effect.forkChild(Effect.all(waits), { startImmediately: true })
       const question = questions.encode({ transfer: "5 9 0", first: 0, keys: new Uint8Array() })
-      for (const request of [take(whole, { offset: 1, to: 2 }), Effect.sync(() => receiver.onNote("n2", question))]) {
+      for (
+        const request of [
+          take(whole, { offset: 1, to: 2 }),
+          Effect.sync(() => receiver.onPageQuestion("n2", question))
+        ]
+      ) {
         yield* Effect.all([request, settled, TestClock.adjust(silenceMs)])
         assert.isUndefined(waiting.pollUnsafe())
       }
@@ -182,13 +189,13 @@ describe("a receiver", () => {
  * its sender sends.
  */
 const sending = Effect.gen(function*() {
-  const storage = yield* Storage
+  const storage = NodeStorage.adapt(yield* Storage)
   yield* storage.recover(initial)
   const last = idOf(1, 10)
   const { sizeBytes } = yield* save(storage, last, "x".repeat(300))
   const pieces: Array<InstallSnapshot> = []
   const levels: Array<InstallSnapshot["snapshot"]["level"]> = []
-  const transport = Transport.of({
+  const transport = NodeTransport.adapt({
     reconfigure: () => Effect.void,
     send: (_to, message) =>
       Effect.sync(() => {

@@ -22,6 +22,8 @@ import { pageBytes } from "./Slots.ts"
 
 export const magic = Buffer.from("TITANDIF")
 
+export const isDifference = (firstBytes: Uint8Array): boolean => magic.equals(firstBytes.subarray(0, magic.length))
+
 const numbersBytes = 10
 
 const computed = (sizeBytes: number, make: () => Uint8Array): Bytes => ({

@@ -1,11 +1,12 @@
 /** Finds damage and gaps in the file `pages`, which no new snapshot would remove by itself. */
 import * as Effect from "effect/Effect"
 import type { PageStorage } from "../../../services/SharedPages.ts"
+import { isDifference } from "./Difference.ts"
 import type { PageStore } from "./PageStore.ts"
 import { describeDamage, type Shared } from "./SharedSnapshot.ts"
 import { pageBytes } from "./Slots.ts"
 
-type Members = Omit<PageStorage, "receiveSnapshot">
+type Members = Omit<PageStorage, "isDifference">
 
 /** Gaps are closed without a lack of room if they exceed this and half of the snapshot's pages. */
 const largeGapsBytes = 128 << 20
@@ -43,8 +44,8 @@ export const membersOf = (store: PageStore, latest: () => Shared | undefined): O
 }
 
 /** Returns `Storage.pages` for a storage that gets its members with its recovery. */
-export const pagesOnceOpen = (members: () => Members | undefined, receiveSnapshot: object): PageStorage => ({
-  receiveSnapshot,
+export const pagesOnceOpen = (members: () => Members | undefined): PageStorage => ({
+  isDifference,
   claim: (transfer, keys) => Effect.suspend(() => members()?.claim(transfer, keys) ?? Effect.undefined),
   isInUse: () => members()?.isInUse() ?? false,
   check: Effect.suspend(() => members()?.check ?? Effect.void),

@@ -1,6 +1,7 @@
 /** @module-tag slow */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { finishedSizeOf } from "../../../../src/services/SharedPages.ts"
 import { session } from "../../../contracts/storage.ts"
 import { failing, imageOf, restore } from "../../storageDirectory.ts"
 import {
@@ -110,7 +111,7 @@ describe("a follower", () => {
           yield* new Model(3).save(follower)
           yield* writer.write(bytes.subarray(150 * 4096))
           assert.isUndefined(yield* writer.finish)
-          assert.strictEqual(writer.sizeBytes?.(), whole.length)
+          assert.strictEqual(finishedSizeOf(writer.write)?.(), whole.length)
         }))
     ))
 

@@ -12,6 +12,7 @@ import { pagesOf } from "../../../../src/layers/sql/server/replica/SnapshotConte
 import { Verifying } from "../../../../src/layers/storage/SnapshotBlocks.ts"
 import * as StorageFile from "../../../../src/layers/storage/StorageFile.ts"
 import { encodeSnapshot } from "../../../../src/layers/wire/Codecs.ts"
+import { allowReuse } from "../../../../src/services/adapters/NodeStorage.ts"
 import * as NamedContent from "../../../../src/services/named-machines/NamedContent.ts"
 import * as SessionContent from "../../../../src/services/node/SessionContent.ts"
 import * as SharedPages from "../../../../src/services/SharedPages.ts"
@@ -106,7 +107,7 @@ export class Model {
     const { reads } = this
     const bytes = yield* bytesIn(encodeSnapshot({ clusterId: "c1", nodeId: "n1" }, of, content()))
     this.reads = reads
-    return { of, content: SharedPages.allowReuse(content()), bytes }
+    return { of, content: allowReuse(content()), bytes }
   })
 
   /** Saves a snapshot, and returns the bytes that readers must get. */
@@ -118,7 +119,7 @@ export class Model {
 /** Asks `follower` for the leader's pages, and returns what the leader would send. */
 export const differenceFor = Effect.fnUntraced(function*(leader: Storage["Service"], follower: Storage["Service"]) {
   const { read, snapshot } = yield* opened(leader)
-  const list = defined(SharedPages.listOf(read))
+  const list = defined(SharedPages.listOf(read))()
   const claiming = defined(follower.pages).claim(String(snapshot.last.index), list.keys(0, list.count))
   const has = defined(yield* Effect.repeat(claiming, { until: (answer) => answer !== undefined }))
   const { sizeBytes, ...difference } = list.without(has)

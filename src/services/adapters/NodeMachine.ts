@@ -1,0 +1,48 @@
+/**
+ * Adapts a program's `StateMachine` for its node. The checks at the start stand between `adopt` and
+ * `adapt`, because they need the schemas and put a guard around `apply`.
+ */
+import * as Effect from "effect/Effect"
+import * as Eager from "../Eager.ts"
+import type { Format } from "../machine/Extensions.ts"
+import type { Service } from "../machine/Machine.ts"
+import * as PromptQueries from "../machine/PromptQueries.ts"
+import { adopted } from "../machine/WrappedMachine.ts"
+
+type Filled = "attach" | "canSnapshot" | "limits" | "onSnapshotFailed" | "renumber"
+
+export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Service, Filled>> {
+  /** The eager form of `apply` (`Eager.ts`). */
+  readonly applyNow: Service["apply"]
+  readonly ask: PromptQueries.PromptQuery
+  /** True if the results are encoded as in `Reply.ts`, which shows whether a command has failed. */
+  readonly hasReplies: boolean
+}
+
+/**
+ * Returns the format that a machine's `apply` reads. A wrapped machine has one once it is adopted.
+ */
+export const findFormat = (machine: Service): Format | undefined =>
+  machine.format?.apply === machine.apply ? machine.format : undefined
+
+const unchecked = "a decorator of the state machine replaces apply, so this server doesn't check the schemas of its "
+  + "format: use StateMachine.around"
+
+/** Gives a wrapper the abilities of the machine inside it. */
+export const adopt = Effect.fnUntraced(function*(given: Service): Effect.fn.Return<Service> {
+  const machine = adopted(given)
+  if (findFormat(machine) !== machine.format) yield* Effect.logWarning(unchecked)
+  return machine
+})
+
+export const adapt = (machine: Service): NodeMachine => ({
+  ...machine,
+  applyNow: Eager.of(machine, "apply"),
+  ask: PromptQueries.of(machine),
+  hasReplies: (machine.format ?? machine.machines) !== undefined,
+  attach: machine.attach ?? (() => {}),
+  canSnapshot: machine.canSnapshot ?? Effect.void,
+  limits: machine.limits ?? (() => []),
+  onSnapshotFailed: machine.onSnapshotFailed ?? Effect.void,
+  renumber: machine.renumber ?? (() => Effect.void)
+})

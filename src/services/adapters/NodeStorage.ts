@@ -1,0 +1,141 @@
+/**
+ * Adapts a program's `Storage` for its node.
+ *
+ * Shared pages need shortcuts past the bytes of a snapshot. A decorator that replaces a stream,
+ * `read` or `write` may change or copy these bytes, so it gets all of them. Every other decorator
+ * passes the standard ones on, and keeps the shortcuts.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { Snapshot } from "../../domain/Snapshot.ts"
+import { bound } from "../BoundService.ts"
+import * as SharedPages from "../SharedPages.ts"
+import * as SnapshotSeek from "../SnapshotSeek.ts"
+import type { SnapshotReader, SnapshotWriter, Storage, StorageError } from "../Storage.ts"
+
+type Service = Storage["Service"]
+
+export interface Outgoing extends SnapshotReader {
+  /** `undefined` if the snapshot must be sent whole. */
+  readonly pages: SharedPages.PageList<StorageError> | undefined
+}
+
+export interface Incoming extends SnapshotWriter {
+  /** Returns false if these bytes begin a difference, and this writer needs a whole snapshot. */
+  readonly canBeginWith: (bytes: Uint8Array) => boolean
+  /**
+   * Returns the size of the finished snapshot. A leader that leaves out pages announces another.
+   */
+  readonly sizeBytes: () => number
+}
+
+/** The optional members have no defaults, because a node works differently without each. */
+export interface NodeStorage extends Service {
+  readonly openToSend: Effect.Effect<Outgoing | undefined, StorageError, Scope.Scope>
+  readonly receiveSnapshot: (snapshot: Snapshot) => Effect.Effect<Incoming, StorageError, Scope.Scope>
+  /** See `PageStorage.claim`. Returns "Never" if this storage needs whole snapshots. */
+  readonly claimPages: (transfer: string, keys: Uint8Array) => Effect.Effect<Uint8Array | "Later" | "Never">
+}
+
+const losses = {
+  reuse: "replaces the content of saveSnapshot, so each snapshot reads all pages of the databases",
+  seek: "replaces the content of openSnapshot, so each start reads all pages of the databases",
+  read: "replaces the function read of openSnapshot, so this server sends all pages of the databases",
+  write: "replaces the function write of receiveSnapshot, so this server receives all pages of the databases",
+  pages: "doesn't begin with ...storage, so this server receives all pages of the databases"
+}
+
+type Warn = (loss: keyof typeof losses) => Effect.Effect<void>
+
+const warningOnce = (node: string): Warn => {
+  const logged = new Set<string>()
+  return (loss) =>
+    Effect.suspend(() => {
+      if (logged.has(loss)) return Effect.void
+      logged.add(loss)
+      return Effect.annotateLogs(Effect.logWarning(`a decorator of the storage ${losses[loss]}`), { node })
+    })
+}
+
+/**
+ * Lets `content` emit stand-ins for stored pages, if the storage runs the returned stream itself.
+ */
+export const allowReuse = (
+  content: Stream.Stream<Uint8Array>,
+  onReplaced: Effect.Effect<void> = Effect.void
+): Stream.Stream<Uint8Array> => {
+  const given: Stream.Stream<Uint8Array> = Stream.unwrap(Effect.flatMap(SharedPages.ReuseOffer, (offer) => {
+    if (offer === undefined) return Effect.succeed(content)
+    if (offer.content !== given) return Effect.as(onReplaced, content)
+    return Effect.succeed(Stream.provideService(content, SharedPages.Reuse, offer.reuse))
+  }))
+  return given
+}
+
+const reading = (storage: Service, warn: Warn): Pick<NodeStorage, "openSnapshot" | "openToSend"> => {
+  const { pages } = storage
+  const open = Effect.gen(function*() {
+    // Asks twice, because another snapshot may become the latest one meanwhile.
+    const wasShared = pages?.isInUse() === true
+    const reader = yield* storage.openSnapshot
+    if (reader === undefined || !wasShared || !pages.isInUse()) return reader
+    if (SnapshotSeek.of(reader.content) === undefined) yield* warn("seek")
+    if (SharedPages.listOf(reader.read) === undefined) yield* warn("read")
+    return reader
+  })
+  return {
+    openSnapshot: open,
+    openToSend: Effect.map(open, (reader) => reader && { ...bound(reader), pages: SharedPages.listOf(reader.read)?.() })
+  }
+}
+
+const receiving = (storage: Service, warn: Warn): Pick<NodeStorage, "claimPages" | "receiveSnapshot"> => {
+  const { pages } = storage
+  // Only a writer shows what a decorator does, so the first transfer may have to begin again.
+  let isWriteReplaced = false
+  let wasAsked = false
+  return {
+    claimPages: Effect.fnUntraced(function*(transfer, keys) {
+      wasAsked = true
+      if (pages === undefined) return "Never"
+      if (!isWriteReplaced) return (yield* pages.claim(transfer, keys)) ?? "Later"
+      yield* warn("write")
+      return "Never"
+    }),
+    receiveSnapshot: Effect.fnUntraced(function*(snapshot) {
+      const writer = yield* storage.receiveSnapshot(snapshot)
+      const finishedSize = SharedPages.finishedSizeOf(writer.write)
+      const isStandard = finishedSize !== undefined
+      isWriteReplaced ||= !isStandard
+      if (isStandard && wasAsked && pages === undefined) yield* warn("pages")
+      return {
+        write: (bytes) => writer.write(bytes),
+        finish: Effect.suspend(() => writer.finish),
+        canBeginWith: (bytes) => isStandard || pages?.isDifference(bytes) !== true,
+        sizeBytes: finishedSize ?? (() => snapshot.sizeBytes)
+      } satisfies Incoming
+    })
+  }
+}
+
+export const adapt = (given: Service): NodeStorage => {
+  const storage = bound(given)
+  const { begin, pages, prepareSnapshot } = storage
+  const warn = warningOnce(storage.identity.nodeId)
+  const reusing = (save: Service["saveSnapshot"]): Service["saveSnapshot"] => (of, content) =>
+    save.call(storage, of, pages === undefined ? content : allowReuse(content, warn("reuse")))
+  return {
+    ...storage,
+    // The methods of a plain object may use `this` too.
+    recover: storage.recover.bind(storage),
+    persist: storage.persist.bind(storage),
+    compact: storage.compact.bind(storage),
+    discardSnapshot: storage.discardSnapshot.bind(storage),
+    ...(begin && { begin: begin.bind(storage) }),
+    saveSnapshot: reusing(storage.saveSnapshot),
+    ...(prepareSnapshot && { prepareSnapshot: reusing(prepareSnapshot) }),
+    ...reading(storage, warn),
+    ...receiving(storage, warn)
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Adapts a program's `Transport` for its node: fills in defaults, and separates notes from Raft.
+ */
+import type * as Effect from "effect/Effect"
+import { constFalse, constVoid } from "effect/Function"
+import type * as Scope from "effect/Scope"
+import type { NodeId } from "../../domain/NodeId.ts"
+import { bound } from "../BoundService.ts"
+import * as Eager from "../Eager.ts"
+import type { Inbound, InstallSnapshotResponse, PeerMessage, Transport } from "../Transport.ts"
+
+type Service = Transport["Service"]
+
+/** A message between nodes that is no part of Raft. It may be lost, repeated or late. */
+export interface Note {
+  /** One word. */
+  readonly topic: string
+  readonly body: string
+}
+
+export type NodeInbound = Inbound | { readonly _tag: "Note"; readonly from: NodeId; readonly note: Note }
+
+/** These have no default, because a node works differently without each. */
+type Abilities = { readonly [K in "isWaiting" | "moved" | "supportedLevels" | "supportedMachines"]: Service[K] }
+
+export interface NodeTransport extends Required<Omit<Service, keyof Abilities | "inbound">>, Abilities {
+  /** The eager form of `send` (`Eager.ts`). */
+  readonly sendNow: Service["send"]
+  readonly sendNote: (to: NodeId, note: Note) => Effect.Effect<void>
+  readonly inbound: (deliver: (event: NodeInbound) => void) => Effect.Effect<void, never, Scope.Scope>
+}
+
+/**
+ * A new kind of message would stop earlier versions, and the codecs of users' transports. So a note
+ * travels in an answer to a snapshot that no server sends.
+ */
+export const carrierOf = ({ body, topic }: Note): InstallSnapshotResponse => ({
+  _tag: "InstallSnapshotResponse",
+  term: 1,
+  last: { term: 1, index: 2 ** 48 - 1 },
+  result: { _tag: "Expects", offset: 0 },
+  note: `${topic} ${body}`
+})
+
+export const noteIn = (message: PeerMessage): Note | undefined => {
+  if (message._tag !== "InstallSnapshotResponse" || typeof message.note !== "string") return undefined
+  const [topic = ""] = message.note.split(" ", 1)
+  // A program's codec may turn the absent field of a real answer into an empty text.
+  return topic === "" ? undefined : { topic, body: message.note.slice(topic.length + 1) }
+}
+
+export const adapt = (given: Service): NodeTransport => {
+  const transport = bound(given)
+  // The methods of a plain object may use `this` too.
+  return {
+    send: transport.send.bind(transport),
+    sendNow: Eager.of(transport, "send"),
+    sendNote: (to, note) => transport.send(to, carrierOf(note)),
+    inbound: (deliver) =>
+      transport.inbound((event) => {
+        if (event._tag !== "Received" || event.message._tag !== "InstallSnapshotResponse") return deliver(event)
+        const note = noteIn(event.message)
+        deliver(note === undefined ? event : { _tag: "Note", from: event.from, note })
+      }),
+    reconfigure: transport.reconfigure.bind(transport),
+    contacts: transport.contacts,
+    configure: transport.configure?.bind(transport) ?? constVoid,
+    useGrace: transport.useGrace?.bind(transport) ?? constVoid,
+    useLevels: transport.useLevels?.bind(transport) ?? constVoid,
+    isNew: transport.isNew?.bind(transport) ?? constFalse,
+    isWaiting: transport.isWaiting?.bind(transport),
+    traffic: transport.traffic?.bind(transport) ?? (() => []),
+    moved: transport.moved?.bind(transport),
+    supportedLevels: transport.supportedLevels?.bind(transport),
+    supportedMachines: transport.supportedMachines?.bind(transport)
+  }
+}
