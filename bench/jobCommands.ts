@@ -8,7 +8,7 @@ import { GCProfiler, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { levelMax } from "../src/domain/Features.ts"
 import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
-import { jobsOf } from "../src/layers/queue/client/WorkReporter.ts"
+import { jobsOf } from "../src/layers/queue/client/working/WorkReporter.ts"
 import type { StoredOptions } from "../src/layers/queue/model/Job.ts"
 import { codecs } from "../src/layers/queue/model/JobCodecs.ts"
 import {

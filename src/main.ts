@@ -92,7 +92,7 @@ if (major < 22 || (major === 22 && minor < 19)) {
   }
 } else if (process.argv[2] === "--guard-command") {
   // The watchdog of a command under a lock starts fast, because it loads nothing else.
-  const { run } = await import("./cli/coordination/Watchdog.ts")
+  const { run } = await import("./cli/coordination/child/Watchdog.ts")
   run()
 } else {
   // A server must survive SIGHUP, which `systemctl reload` may send before the modules below are

@@ -81,7 +81,7 @@ const everything = (): string => {
     ...modules.map((path, i) => `import * as ${names[i]} from "titan-raft${path.slice(1)}"`),
     ...clusters.map((name) => `import { program as ${name} } from "./${name}.ts"`),
     "// @ts-expect-error: only exported modules can be imported",
-    `export type Inner = typeof import("titan-raft/dist/services/node/PendingRequests.js")`,
+    `export type Inner = typeof import("titan-raft/dist/services/node/waiting/PendingRequests.js")`,
     `console.log([${names.join(", ")}].filter((module) => Object.keys(module).length > 0).length, "modules")`,
     ...programs.map((path) => `await import("./${path}")`),
     ...clusters.map((name) => `await Effect.runPromise(Effect.flatMap(${name}, Console.log))`)

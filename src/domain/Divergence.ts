@@ -1,5 +1,5 @@
 /**
- * The reaction to a comparison of the servers' states (`services/node/Comparisons.ts`).
+ * The reaction to a comparison of the servers' states (`services/node/comparisons/Comparisons.ts`).
  *
  * A server whose state differs from the majority's has diverged. Its log is intact, so it still
  * votes and stores entries. It takes no requests, and gives its snapshot to no other server.

@@ -18,7 +18,7 @@
  * `firstUnanswered`, or of a session that is not in the table, is refused.
  *
  * A session may have an owner, which never changes. The leader checks it before it appends a
- * command (`services/node/SessionOwners.ts`).
+ * command (`services/node/requests/SessionOwners.ts`).
  *
  * The log determines when sessions expire. They expire by time, as the leaders have stamped it and
  * this table has made it monotonic. They also expire by their number and by the size of their

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import { nameProblem } from "../layers/coordination/LockOptions.ts"
 import { KeyValueClient, type Service } from "../layers/kv/KeyValueClient.ts"
-import { SettingsError } from "../services/RaftErrors.ts"
+import { SettingsError } from "../services/errors/RaftErrors.ts"
 import { forCaller } from "./Errors.ts"
 
 /** Throws the first problem with the name or the options of a service. */

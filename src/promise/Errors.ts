@@ -5,8 +5,8 @@
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { types } from "node:util"
-import * as ErrorIdentity from "../services/ErrorIdentity.ts"
-import * as ErrorResponse from "../services/ErrorResponse.ts"
+import * as ErrorIdentity from "../services/errors/ErrorIdentity.ts"
+import * as ErrorResponse from "../services/errors/ErrorResponse.ts"
 
 /**
  * The client was closed before an answer arrived.

@@ -3,7 +3,7 @@
  * programs don't need the declarations of the test kit.
  */
 import type { SharedOptions } from "../layers/server/Options.ts"
-import type * as Durations from "../services/Durations.ts"
+import type * as Durations from "../services/options/Durations.ts"
 import type { Abortable } from "./Runner.ts"
 import type { ServeOptions } from "./Serve.ts"
 

@@ -13,29 +13,32 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import type * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../domain/Entry.ts"
-import { bound } from "./BoundService.ts"
-import * as KnownOptions from "./KnownOptions.ts"
-import { makeFormat } from "./machine/CommandFormat.ts"
-import * as CommandLevels from "./machine/CommandLevels.ts"
-import { wrappable } from "./machine/InnerMachine.ts"
-import { StateMachine } from "./machine/Machine.ts"
-import * as MachineSpans from "./machine/MachineSpans.ts"
-import * as NamedRequests from "./machine/NamedRequests.ts"
-import * as ReducerMachine from "./machine/ReducerMachine.ts"
-import { Malformed } from "./machine/Reply.ts"
-import * as Reply from "./machine/Reply.ts"
-import * as StateContent from "./machine/StateContent.ts"
-import type { AddedCommands, Applied, Codecs, Reducer, Typed } from "./machine/TypedForms.ts"
-import * as TypedMachine from "./machine/TypedMachine.ts"
-import * as TypedRoles from "./machine/TypedRoles.ts"
-import * as TypedSubscriptions from "./machine/TypedSubscriptions.ts"
-import { type Codec, codec, textProblem } from "./machine/ValueCodec.ts"
-import type { SubscriptionFailed } from "./RaftErrors.ts"
-import type { Consistency, StaleAnswer } from "./Reads.ts"
+import { bound } from "./composition/BoundService.ts"
+import type { SubscriptionFailed } from "./errors/RaftErrors.ts"
+import { wrappable } from "./machine/decorators/InnerMachine.ts"
+import * as NamedRequests from "./machine/encoding/NamedRequests.ts"
+import { Malformed } from "./machine/encoding/Reply.ts"
+import * as Reply from "./machine/encoding/Reply.ts"
+import type { AddedCommands, Applied, Codecs, Reducer, Typed } from "./machine/encoding/TypedForms.ts"
+import { type Codec, codec, textProblem } from "./machine/encoding/ValueCodec.ts"
+import { StateMachine } from "./machine/interface/Machine.ts"
+import * as StateContent from "./machine/state/StateContent.ts"
+import * as TypedSubscriptions from "./machine/subscriptions/TypedSubscriptions.ts"
+import { makeFormat } from "./machine/typed/CommandFormat.ts"
+import * as MachineSpans from "./machine/typed/MachineSpans.ts"
+import * as ReducerMachine from "./machine/typed/ReducerMachine.ts"
+import * as TypedMachine from "./machine/typed/TypedMachine.ts"
+import * as TypedRoles from "./machine/typed/TypedRoles.ts"
+import * as CommandLevels from "./machine/versions/CommandLevels.ts"
+import * as KnownOptions from "./options/KnownOptions.ts"
+import type { Consistency, StaleAnswer } from "./options/Reads.ts"
 
 export type { Renumbering } from "../domain/Numbering.ts"
-export { Compacted } from "./Compacted.ts"
-export { type Around, around } from "./machine/Around.ts"
+export { Compacted } from "./errors/Compacted.ts"
+export { type Around, around } from "./machine/decorators/Around.ts"
+export { Malformed } from "./machine/encoding/Reply.ts"
+export type { AddedCommands, Applied, Codecs, Reducer, TimerChanges, Typed } from "./machine/encoding/TypedForms.ts"
+export { type Codec, codec } from "./machine/encoding/ValueCodec.ts"
 export type {
   Admission,
   BackgroundWork,
@@ -51,21 +54,18 @@ export type {
   SharedLog,
   SubscriptionContext,
   Upgrades
-} from "./machine/Extensions.ts"
-export { type Service, StateMachine } from "./machine/Machine.ts"
-export { Malformed } from "./machine/Reply.ts"
+} from "./machine/interface/Extensions.ts"
+export { type Service, StateMachine } from "./machine/interface/Machine.ts"
 export {
   type ApplyToStore,
   type Committed,
   CurrentRead,
   type ReadContext,
   type RequestKind
-} from "./machine/Requests.ts"
-export type { StateHashing } from "./machine/StateHashing.ts"
-export type { AddedCommands, Applied, Codecs, Reducer, TimerChanges, Typed } from "./machine/TypedForms.ts"
-export type { NeededRoles } from "./machine/TypedRoles.ts"
-export type { Emitted, EventOptions, Positioned, Subscriptions } from "./machine/TypedSubscriptions.ts"
-export { type Codec, codec } from "./machine/ValueCodec.ts"
+} from "./machine/interface/Requests.ts"
+export type { StateHashing } from "./machine/interface/StateHashing.ts"
+export type { Emitted, EventOptions, Positioned, Subscriptions } from "./machine/subscriptions/TypedSubscriptions.ts"
+export type { NeededRoles } from "./machine/typed/TypedRoles.ts"
 
 /**
  * Takes commands and queries as bytes: `RaftNode` in this process, `RaftClient` from another one.

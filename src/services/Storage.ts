@@ -17,9 +17,9 @@ import type { Configuration } from "../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../domain/Entry.ts"
 import type { NodeId } from "../domain/NodeId.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
-import * as ErrorIdentity from "./ErrorIdentity.ts"
-import type { Writes } from "./Measures.ts"
-import type { PageStorage } from "./SharedPages.ts"
+import * as ErrorIdentity from "./errors/ErrorIdentity.ts"
+import type { Writes } from "./observation/Measures.ts"
+import type { PageStorage } from "./snapshot-content/SharedPages.ts"
 
 export type { HardState, Install, Start, Write } from "../domain/Command.ts"
 export type { Entry, EntryId, LogIndex, Payload, Term } from "../domain/Entry.ts"
@@ -345,7 +345,7 @@ export class Storage extends Context.Service<Storage, {
    */
   readonly pages?: PageStorage
   /**
-   * Decodes a block of entries in the snapshot of a restore (`node/ReplayContent.ts`).
+   * Decodes a block of entries in the snapshot of a restore (`ReplayContent.ts`).
    *
    * @internal
    */

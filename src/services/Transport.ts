@@ -17,7 +17,7 @@ import type { Message } from "../domain/Message.ts"
 import type { NodeId } from "../domain/NodeId.ts"
 import type { Settings } from "../domain/Settings.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
-import type { Traffic } from "./Measures.ts"
+import type { Traffic } from "./observation/Measures.ts"
 
 export type { Message } from "../domain/Message.ts"
 

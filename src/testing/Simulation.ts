@@ -7,9 +7,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import * as KnownOptions from "../services/KnownOptions.ts"
-import { purity } from "../services/machine/StateAudit.ts"
-import * as OwnLayers from "../services/OwnLayers.ts"
+import * as OwnLayers from "../services/adapters/OwnLayers.ts"
+import { purity } from "../services/machine/audit/StateAudit.ts"
+import * as KnownOptions from "../services/options/KnownOptions.ts"
 import * as Trace from "./picture/Trace.ts"
 import type { Service } from "./programs/Service.ts"
 import * as ServiceCheck from "./programs/ServiceCheck.ts"

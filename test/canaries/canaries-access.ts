@@ -6,7 +6,7 @@ import type { Canary } from "./canaries.ts"
 
 const transport = ["test/layers/peer/PeerTransportTls.test.ts"]
 const tokens = ["test/layers/http/Tokens.test.ts"]
-const security = ["test/layers/server/Security.test.ts"]
+const security = ["test/layers/server/security/Security.test.ts"]
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -167,7 +167,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3a",
     rule: "access",
     bug: "a server without TLS listens on any address",
-    file: "src/layers/server/Security.ts",
+    file: "src/layers/server/security/Security.ts",
     find: "yield* checkPlace(cluster.id, \"listen\", cluster.listen, given)",
     replace: "",
     caughtBy: "tests",
@@ -178,7 +178,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3b",
     rule: "access",
     bug: "files with keys and tokens are accepted even if other users may read them",
-    file: "src/layers/server/SecretFile.ts",
+    file: "src/layers/server/security/SecretFile.ts",
     find: "const forbiddenBits = 0o027",
     replace: "const forbiddenBits = 0",
     caughtBy: "tests",
@@ -189,7 +189,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3c",
     rule: "access",
     bug: "a new certificate is used before its key is there",
-    file: "src/layers/server/Certificates.ts",
+    file: "src/layers/server/security/Certificates.ts",
     find: "if (!hasKey(own, key)) {",
     replace: "if (hasKey(own, key) === undefined) {",
     caughtBy: "tests",
@@ -200,7 +200,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3d",
     rule: "access",
     bug: "an expired certificate replaces a valid one",
-    file: "src/layers/server/Certificates.ts",
+    file: "src/layers/server/security/Certificates.ts",
     find: "loaded.validUntil.getTime() > (yield* Clock.currentTimeMillis)",
     replace: "loaded.validUntil.getTime() > 0",
     caughtBy: "tests",

@@ -5,7 +5,7 @@
 import type { Canary } from "./canaries.ts"
 
 const beginning = "src/domain/Bootstrap.ts"
-const recovery = "src/layers/storage/LostQuorum.ts"
+const recovery = "src/layers/storage/backups/LostQuorum.ts"
 const directed = ["test/domain/Bootstrap.test.ts"]
 const crashes = ["test/domain/BootstrapCrashes.test.ts"]
 const walks = /keeps every property of Figure 3 while its log moves/
@@ -52,14 +52,14 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "log.lastIndex === 0 ? numbering.firstTerm : 0",
     replace: "log.lastIndex < 0 ? numbering.firstTerm : 0",
     caughtBy: "tests",
-    tests: ["test/layers/storage/LostQuorumClients.test.ts"],
+    tests: ["test/layers/storage/backups/LostQuorumClients.test.ts"],
     property: /can write to a new cluster at the same address/
   },
   {
     id: "U1e",
     rule: "identity",
     bug: "a new cluster refuses its first requests",
-    file: "src/services/node/TurnLoop.ts",
+    file: "src/services/node/loops/TurnLoop.ts",
     find: "if (isAwaitingBeginning(state)) return false",
     replace: "",
     caughtBy: "tests",
@@ -129,7 +129,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "log.prev.index < movesTo",
     replace: "log.prev.index > movesTo",
     caughtBy: "tests",
-    tests: ["test/layers/storage/LostQuorumClients.test.ts"],
+    tests: ["test/layers/storage/backups/LostQuorumClients.test.ts"],
     property: /finds the data of a recovered cluster/
   },
   {
@@ -140,7 +140,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "batch.push(entry.payload._tag === \"Configuration\" ? { ...entry, payload: noop } : entry)",
     replace: "if (entry.payload._tag !== \"Configuration\") batch.push({ ...entry, index: after + 1 + batch.length })",
     caughtBy: "tests",
-    tests: ["test/layers/storage/LostQuorum.test.ts"],
+    tests: ["test/layers/storage/backups/LostQuorum.test.ts"],
     property: /starts a cluster of one, and a backup of it is kept/
   },
   {
@@ -173,18 +173,18 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "movesTo: state.prev.index < movesTo ? movesTo : 0",
     replace: "movesTo: state.prev.index < movesTo ? 0 : movesTo",
     caughtBy: "tests",
-    tests: ["test/layers/storage/LostQuorum.test.ts"],
+    tests: ["test/layers/storage/backups/LostQuorum.test.ts"],
     property: /keeps the note that its log must move/
   },
   {
     id: "U2f",
     rule: "identity",
     bug: "a recovered server keeps indices at which the lost servers may have had other entries",
-    file: "src/services/node/Compactor.ts",
+    file: "src/services/node/snapshots/Compactor.ts",
     find: "if (renumbering !== undefined) yield* applier.renumber(renumbering)",
     replace: "if (renumbering === null) yield* applier.renumber(renumbering)",
     caughtBy: "tests",
-    tests: ["test/layers/storage/LostQuorumHistories.test.ts"],
+    tests: ["test/layers/storage/backups/LostQuorumHistories.test.ts"],
     property: /finds no other client's data, lease or session/
   },
   {

@@ -13,7 +13,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M2a",
     rule: "M2",
     bug: "a snapshot contains no voters",
-    file: "src/services/node/Compactor.ts",
+    file: "src/services/node/snapshots/Compactor.ts",
     find: "const configuration = configurationAt(state(), last.index)",
     replace: "const configuration = { ...configurationAt(state(), last.index), voters: [] }",
     caughtBy: "simulation",
@@ -23,7 +23,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M2b",
     rule: "M2",
     bug: "a snapshot contains all voters except the server that took it",
-    file: "src/services/node/Compactor.ts",
+    file: "src/services/node/snapshots/Compactor.ts",
     find: "const configuration = configurationAt(state(), last.index)",
     replace: `const configuration = {
         ...configurationAt(state(), last.index),

@@ -59,7 +59,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB11",
     bug: "the entry of a write has no session, so a retry runs twice",
-    file: "src/services/node/EarlyCommands.ts",
+    file: "src/services/node/requests/EarlyCommands.ts",
     find: "{ command: entry, sequenced, span }",
     replace: "{ command: entry, sequenced: undefined, span }",
     property: /Exactly once|a retry gets the first answer/
@@ -105,7 +105,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...tested("layers/sql/server/leader/DatabaseLeader"),
     id: "DB16",
     bug: "the log gets a client's pages if their session seems to have expired",
-    file: "src/services/node/CommandRequests.ts",
+    file: "src/services/node/requests/CommandRequests.ts",
     find: "work.voided(command)",
     replace: "command",
     property: /never reach the log/
@@ -150,7 +150,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...tested("layers/sql/server/ReplicaInCluster"),
     id: "DB7",
     bug: "a node takes a snapshot while its file is ahead",
-    file: "src/services/node/Compactor.ts",
+    file: "src/services/node/snapshots/Compactor.ts",
     find: "Math.max(1, state().aheadIndex)",
     replace: "1",
     property: /takes no snapshot until it has applied/

@@ -6,7 +6,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ED1",
     rule: "timelines",
     bug: "a new cluster counts from 1 if its disk is full at the first snapshot",
-    file: "src/services/node/Compactor.ts",
+    file: "src/services/node/snapshots/Compactor.ts",
     find: "isUnwritable: error._tag === \"SnapshotFailed\"",
     replace: "isUnwritable: true",
     caughtBy: "tests",
@@ -17,7 +17,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ED2",
     rule: "timelines",
     bug: "commands get the answers of others in a batch with sessions of an earlier timeline",
-    file: "src/services/node/EarlierSessions.ts",
+    file: "src/services/node/requests/EarlierSessions.ts",
     find: "isOver ? Exit.fail(new SessionExpired()) : answers[next++] ?? []",
     replace: "(next++, isOver) ? Exit.fail(new SessionExpired()) : answers[next - 1] ?? []",
     caughtBy: "tests",
@@ -61,11 +61,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ED6",
     rule: "R4",
     bug: "a refused retry counts as not applied while the first attempt waits for the disk",
-    file: "src/services/node/EarlierAttempts.ts",
+    file: "src/services/node/requests/EarlierAttempts.ts",
     find: "turns.hasProposals() || ",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/services/node/EarlierAttempts.test.ts"],
+    tests: ["test/services/node/requests/EarlierAttempts.test.ts"],
     property: /while the first attempt waits/
   },
   {
@@ -105,22 +105,22 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ED9a",
     rule: "store",
     bug: "pages of values stay in memory until three quarters of them are unused",
-    file: "src/layers/kv/store/ValueMemory.ts",
+    file: "src/layers/kv/store/memory/ValueMemory.ts",
     find: "2 * stored.page.usedBytes <",
     replace: "4 * stored.page.usedBytes <",
     caughtBy: "tests",
-    tests: ["test/layers/kv/store/ValueMemory.test.ts"],
+    tests: ["test/layers/kv/store/memory/ValueMemory.test.ts"],
     property: /at least half used/
   },
   {
     id: "ED9b",
     rule: "store",
     bug: "values are copied from pages that are half used",
-    file: "src/layers/kv/store/ValueMemory.ts",
+    file: "src/layers/kv/store/memory/ValueMemory.ts",
     find: "2 * stored.page.usedBytes <",
     replace: "stored.page.usedBytes <",
     caughtBy: "tests",
-    tests: ["test/layers/kv/store/ValueMemory.test.ts"],
+    tests: ["test/layers/kv/store/memory/ValueMemory.test.ts"],
     property: /at least half used/
   }
 ]

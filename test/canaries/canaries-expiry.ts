@@ -5,7 +5,7 @@
 import type { Canary } from "./canaries.ts"
 
 const sessions = "src/domain/Session.ts"
-const content = "src/services/node/SessionContent.ts"
+const content = "src/services/snapshot-content/SessionContent.ts"
 const directed = "test/domain/Session.test.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -157,7 +157,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R5o",
     rule: "R5",
     bug: "a restarted server resets the log's time",
-    file: "src/services/node/NodeRecovery.ts",
+    file: "src/services/node/recovery/NodeRecovery.ts",
     find: "const logTimeMs = restored.sessions.timeMs",
     replace: "const logTimeMs = 0 * restored.sessions.timeMs",
     caughtBy: "simulation",
@@ -167,7 +167,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R5p",
     rule: "R5",
     bug: "a session gets the index of the entry before the one that opened it",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: "Exit.succeed(entry.index)",
     replace: "Exit.succeed(entry.index - 1)",
     caughtBy: "simulation",

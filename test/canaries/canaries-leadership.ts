@@ -275,11 +275,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M7z",
     rule: "M7",
     bug: "a transfer is reported as done no matter which server leads next",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: "successor === undefined || successor === leader",
     replace: "leader.length > 0",
     caughtBy: "tests",
-    tests: ["test/services/node/PendingRequests.test.ts"],
+    tests: ["test/services/node/waiting/PendingRequests.test.ts"],
     property: /is answered when the next leader is known/
   },
   {

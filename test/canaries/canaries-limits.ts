@@ -86,11 +86,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "W4f",
     rule: "limits",
     bug: "waiting requests are limited by number but not by size",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: " || this.#bytes >= this.#limits.waitingBytesMax",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/services/node/PendingRequests.test.ts"],
+    tests: ["test/services/node/waiting/PendingRequests.test.ts"],
     property: /are bounded by number and by bytes/
   },
   {

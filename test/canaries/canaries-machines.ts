@@ -6,7 +6,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "OM1",
     rule: "machines",
     bug: "a snapshot leaves out the timers",
-    file: "src/services/machine/Timers.ts",
+    file: "src/services/machine/typed/Timers.ts",
     find: "[...this.#byName.values()]",
     replace: "[]",
     caughtBy: "simulation",
@@ -17,7 +17,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "OM2",
     rule: "machines",
     bug: "a subscriber resumes where it has begun",
-    file: "src/services/machine/TypedSubscriptions.ts",
+    file: "src/services/machine/subscriptions/TypedSubscriptions.ts",
     find: "after = message.all.at(-1)?.index ?? after",
     replace: "after = options.after",
     caughtBy: "simulation",
@@ -28,7 +28,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "OM3",
     rule: "machines",
     bug: "a snapshot leaves out the events",
-    file: "src/services/machine/EventHistory.ts",
+    file: "src/services/machine/subscriptions/EventHistory.ts",
     find: "[...this.#all])",
     replace: "[])",
     caughtBy: "simulation",
@@ -72,22 +72,22 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "NM3",
     rule: "machines",
     bug: "a new leader takes commands before it knows the schema that its predecessor has declared",
-    file: "src/services/node/MachineOpenings.ts",
+    file: "src/services/node/own-entries/MachineOpenings.ts",
     find: "if (!isSettled(state)) return \"Soon\"",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/services/node/MachineOpenings.test.ts"],
+    tests: ["test/services/node/own-entries/MachineOpenings.test.ts"],
     property: /declared its own schema again/
   },
   {
     id: "NM4a",
     rule: "machines",
     bug: "a machine opens without the members that are down",
-    file: "src/services/node/MachineOpenings.ts",
+    file: "src/services/node/own-entries/MachineOpenings.ts",
     find: "Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})",
     replace: "[...announced.values()]",
     caughtBy: "tests",
-    tests: ["test/services/node/MachineOpenings.test.ts"],
+    tests: ["test/services/node/own-entries/MachineOpenings.test.ts"],
     property: /stays closed/
   },
   {
@@ -185,7 +185,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "2 * state.settings.electionTimeoutMsMax + state.graceMs",
     replace: "Infinity",
     caughtBy: "tests",
-    tests: ["test/services/node/Comparisons.test.ts"],
+    tests: ["test/services/node/comparisons/Comparisons.test.ts"],
     property: /passes on the entries/
   }
 ]

@@ -9,7 +9,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG1",
     bug: "a snapshot gets its name before its pages are synced",
-    file: "src/layers/storage/PartialSnapshot.ts",
+    file: "src/layers/storage/snapshots/PartialSnapshot.ts",
     find: "yield* this.store.sync(yield* this.openPages)",
     replace: "yield* this.openPages",
     property: /survive a power loss/
@@ -36,7 +36,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG4",
     bug: "the next snapshot shares a page that is known to be damaged",
-    file: "src/layers/storage/SnapshotSaving.ts",
+    file: "src/layers/storage/snapshots/SnapshotSaving.ts",
     find: "damaged.has(slot)",
     replace: "false",
     property: /is written again after/

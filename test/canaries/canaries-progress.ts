@@ -32,7 +32,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "L6c",
     rule: "L6",
     bug: "committed entries are applied before they are on this node's disk",
-    file: "src/services/node/Interpreter.ts",
+    file: "src/services/node/loops/Interpreter.ts",
     find: "return persister.submit(emptyWrite, [command])",
     replace: `return command._tag === "Apply"
         ? Effect.sync(() => parts.applier.apply(command.to))

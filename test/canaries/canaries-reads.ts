@@ -4,7 +4,7 @@
  */
 import type { Canary } from "./canaries.ts"
 
-const requests = "test/services/node/PendingRequests.test.ts"
+const requests = "test/services/node/waiting/PendingRequests.test.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -129,7 +129,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4a",
     rule: "R4",
     bug: "a command with an unknown outcome is reported as not applied",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: "waiting.resume(Exit.fail(new OutcomeUnknown()), waiting.at)",
     replace: "waiting.resume(Exit.fail(notLeader(undefined)), waiting.at)",
     caughtBy: "simulation",
@@ -139,7 +139,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4b",
     rule: "R4",
     bug: "a command that was not applied is reported as unknown",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: "return notLeader(refusal.leaderId)",
     replace: "return new OutcomeUnknown()",
     caughtBy: "tests",
@@ -150,7 +150,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4c",
     rule: "R4",
     bug: "a truncated command is reported as not applied although another server may have it",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: "if (replaced !== undefined) this.#expireOne(replaced)",
     replace: `if (replaced !== undefined) this.refuse([replaced], { _tag: "NotLeader", leaderId: undefined })`,
     caughtBy: "tests",
@@ -161,7 +161,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4d",
     rule: "R4",
     bug: "a stopping node reports accepted commands as not applied",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: `waiting._tag === "Change" || waiting._tag === "Read" || waiting.term > 0`,
     replace: `waiting._tag === "Change" || waiting._tag === "Read"`,
     caughtBy: "simulation",
@@ -171,7 +171,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4e",
     rule: "R4",
     bug: "a command is reported as applied although another entry has replaced it",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: "if (waiting.term !== entry.term || result === undefined) waiting",
     replace: "if (result === undefined) waiting",
     caughtBy: "simulation",
@@ -194,7 +194,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4g",
     rule: "R4",
     bug: "a command that was refused because of a full disk is executed anyway",
-    file: "src/services/node/CommandRequests.ts",
+    file: "src/services/node/requests/CommandRequests.ts",
     find: ` : Exit.fail(reception.error), at)
     return undefined`,
     replace: ` : Exit.fail(reception.error), at)

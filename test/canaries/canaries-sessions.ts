@@ -5,7 +5,7 @@
 import type { Canary } from "./canaries.ts"
 
 const sessions = "src/domain/Session.ts"
-const content = "src/services/node/SessionContent.ts"
+const content = "src/services/snapshot-content/SessionContent.ts"
 const client = "src/services/client/ClientSession.ts"
 const directed = "test/domain/Session.test.ts"
 
@@ -24,7 +24,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s2",
     rule: "R4",
     bug: "an executed command is recorded only for the next batch",
-    file: "src/services/node/EntryBatch.ts",
+    file: "src/services/node/apply/EntryBatch.ts",
     find: "const admitted = this.#sessions.admit(payload.sequenced, payload.timeMs)",
     replace: `const admitted = this.#results.length > 0 && typeof this.#results[this.#results.length - 1] === "object"
           ? new (this.#sessions.constructor as any)(this.#sessions.save()).admit(payload.sequenced, payload.timeMs)
@@ -89,7 +89,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s8",
     rule: "R4",
     bug: "a retry gets the result of another command of its batch",
-    file: "src/services/node/EntryBatch.ts",
+    file: "src/services/node/apply/EntryBatch.ts",
     find: "const result = this.#resultAt(position)",
     replace: "const result = this.#resultAt(results.length - 1 - position)",
     caughtBy: "simulation",
@@ -99,7 +99,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s9",
     rule: "R4",
     bug: "a retry gets no result, as if it were not a command",
-    file: "src/services/node/EntryBatch.ts",
+    file: "src/services/node/apply/EntryBatch.ts",
     find: `return result._tag === "Expired" ? "SessionExpired" : result.answer.result`,
     replace:
       `return result._tag === "Expired" ? "SessionExpired" : result._tag === "Answered" ? undefined : result.answer.result`,
@@ -110,7 +110,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s10",
     rule: "R4",
     bug: "a retry is answered with SessionExpired",
-    file: "src/services/node/EntryBatch.ts",
+    file: "src/services/node/apply/EntryBatch.ts",
     find: `return result._tag === "Expired" ? "SessionExpired"`,
     replace: `return result._tag !== "Execute" ? "SessionExpired"`,
     caughtBy: "simulation",
@@ -130,7 +130,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s12",
     rule: "R4",
     bug: "a server that restores a snapshot loses all sessions",
-    file: "src/services/node/Applier.ts",
+    file: "src/services/node/apply/Applier.ts",
     find: "sessions: yield* decodeSessions(saved),",
     replace: "sessions: saved.timeMs < 0 ? yield* decodeSessions(saved) : new Sessions(),",
     caughtBy: "simulation",
@@ -140,7 +140,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s13",
     rule: "R4",
     bug: "a server that installs a leader's snapshot keeps its old sessions",
-    file: "src/services/node/Applier.ts",
+    file: "src/services/node/apply/Applier.ts",
     find: "    ;({ last, level, sessions } = restored)\n",
     replace: "    ;({ last, level } = restored)\n",
     caughtBy: "simulation",
@@ -170,7 +170,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s16",
     rule: "R4",
     bug: "commands of a session are proposed without their session",
-    file: "src/services/node/CommandRequests.ts",
+    file: "src/services/node/requests/CommandRequests.ts",
     find: "ownEntries.voided(command), sequenced }",
     replace: "ownEntries.voided(command), sequenced: undefined }",
     caughtBy: "simulation",
@@ -180,7 +180,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s17",
     rule: "R4",
     bug: "a command of an expired session gets an empty answer",
-    file: "src/services/node/EntryBatch.ts",
+    file: "src/services/node/apply/EntryBatch.ts",
     find: `return result._tag === "Expired" ? "SessionExpired"`,
     replace: `return result._tag === "Expired" ? new Uint8Array(0)`,
     caughtBy: "simulation",
@@ -190,11 +190,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4s18",
     rule: "R4",
     bug: "a stored answer shares memory that the state machine reuses",
-    file: "src/services/machine/OwnedResults.ts",
+    file: "src/services/machine/decorators/OwnedResults.ts",
     find: "results.map(copy)",
     replace: "results",
     caughtBy: "tests",
-    tests: ["test/services/machine/OwnedResults.test.ts"],
+    tests: ["test/services/machine/decorators/OwnedResults.test.ts"],
     property: /keeps the answer to a command of a session/
   },
   {
@@ -243,22 +243,22 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4u1",
     rule: "R4",
     bug: "stored answers are trimmed after every batch, although batches differ between servers",
-    file: "src/services/node/EntryBatch.ts",
+    file: "src/services/node/apply/EntryBatch.ts",
     find: ".index % trimEvery === 0) this.#sessions.trim()",
     replace: ".index > 0) this.#sessions.trim()",
     caughtBy: "tests",
-    tests: ["test/services/node/SessionContentBytes.test.ts"],
+    tests: ["test/services/snapshot-content/SessionContentBytes.test.ts"],
     property: /are the same on a server that applies the log one by one/
   },
   {
     id: "R4u2",
     rule: "R4",
     bug: "a batch crosses an index at which stored answers are trimmed",
-    file: "src/services/node/Applier.ts",
+    file: "src/services/node/apply/Applier.ts",
     find: ", entriesMaxAfter(last.index))",
     replace: ")",
     caughtBy: "tests",
-    tests: ["test/services/node/SessionContentBytes.test.ts"],
+    tests: ["test/services/snapshot-content/SessionContentBytes.test.ts"],
     property: /are the same on a server that applies the log one by one/
   },
   {
@@ -299,7 +299,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4t8",
     rule: "R4",
     bug: "a leader whose state is full refuses a retried command, although it was applied",
-    file: "src/services/node/CommandRequests.ts",
+    file: "src/services/node/requests/CommandRequests.ts",
     find: "if (isRetry(parts, state, asked)) {",
     replace: "if (isRetry(parts, state, asked) && parts.machine.isFullFor?.(command) !== true) {",
     caughtBy: "tests",

@@ -5,7 +5,7 @@
 import type { Canary } from "./canaries.ts"
 
 const visits = ["test/layers/kv/store/Visits.test.ts"]
-const long = ["test/services/node/LongQueries.test.ts"]
+const long = ["test/services/node/reads/LongQueries.test.ts"]
 const term = "src/layers/kv/leases/LeaseTerm.ts"
 const keeper = "test/layers/kv/leases/LeaseKeeper.test.ts"
 
@@ -114,7 +114,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ST3d",
     rule: "limits",
     bug: "any number of long queries go on at the same time",
-    file: "src/services/node/LongQueries.ts",
+    file: "src/services/node/reads/LongQueries.ts",
     find: "hasRoom(team, max - this.running.size)",
     replace: "hasRoom(team, max + 1e6 - this.running.size)",
     caughtBy: "tests",
@@ -125,7 +125,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ST3e",
     rule: "limits",
     bug: "a long query goes on after its caller has given up",
-    file: "src/services/node/ReadAnswers.ts",
+    file: "src/services/node/reads/ReadAnswers.ts",
     find: "requests.onEnd(id, () => query.interruptUnsafe())",
     replace: "requests.onEnd(id, () => {})",
     caughtBy: "tests",
@@ -136,7 +136,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ST4a",
     rule: "limits",
     bug: "any number of short queries are answered in one piece of work",
-    file: "src/services/node/ReadAnswers.ts",
+    file: "src/services/node/reads/ReadAnswers.ts",
     find: "const queryBytes = 8 << 10",
     replace: "const queryBytes = 0",
     caughtBy: "tests",
@@ -147,11 +147,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ST4b",
     rule: "limits",
     bug: "all requests that expire together are answered in one piece of work",
-    file: "src/services/node/PendingRequests.ts",
+    file: "src/services/node/waiting/PendingRequests.ts",
     find: "const expiredMax = 1000",
     replace: "const expiredMax = Infinity",
     caughtBy: "tests",
-    tests: ["test/services/node/PendingRequests.test.ts"],
+    tests: ["test/services/node/waiting/PendingRequests.test.ts"],
     property: /are answered in portions/
   }
 ]

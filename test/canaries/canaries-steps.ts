@@ -3,7 +3,7 @@ import type { Canary } from "./canaries.ts"
 
 const simulated = { rule: "programs", caughtBy: "simulation", clients: "programs/steps" } as const
 
-const journal = "src/layers/queue/client/steps/StepJournal.ts"
+const journal = "src/layers/queue/client/steps/records/StepJournal.ts"
 
 const testedIn = (file: string) => ({ rule: "programs", caughtBy: "tests", tests: [file] } as const)
 
@@ -15,7 +15,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS1",
     bug: "a step is stored without its fence",
-    file: "src/layers/queue/model/StepRules.ts",
+    file: "src/layers/queue/model/rules/StepRules.ts",
     find: " || store.get(keys.runningAt(worker, id))?.createRevision !== revision",
     replace: "",
     rule: "programs",
@@ -26,7 +26,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS2",
     bug: "a job waits although its message has just come",
-    file: "src/layers/queue/model/StepRules.ts",
+    file: "src/layers/queue/model/rules/StepRules.ts",
     find: "store.get(unreadKey(keys, id))",
     replace: "undefined as Stored | undefined",
     ...simulated,
@@ -44,7 +44,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS4",
     bug: "stored steps are not read",
-    file: "src/layers/queue/client/steps/StepLookup.ts",
+    file: "src/layers/queue/client/steps/records/StepLookup.ts",
     find: "steps.count === 0",
     replace: "steps.count >= 0",
     ...simulated,
@@ -53,7 +53,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS5",
     bug: "finished steps return in any order, so a race gets another winner",
-    file: "src/layers/queue/client/steps/Sequencer.ts",
+    file: "src/layers/queue/client/steps/order/Sequencer.ts",
     find: "const next = replay.next()",
     replace: "const next = { _tag: \"Live\" } as ReturnType<Replay[\"next\"]>",
     ...simulated,
@@ -62,7 +62,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS6",
     bug: "a caught error is not stored",
-    file: "src/layers/queue/client/steps/StepCalls.ts",
+    file: "src/layers/queue/client/steps/calls/StepCalls.ts",
     find: "isKept ? failures.store(call, exit.cause) : exit",
     replace: "exit",
     ...inErrors,
@@ -71,7 +71,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS7",
     bug: "a retry runs a compensated step again",
-    file: "src/layers/queue/client/steps/Failures.ts",
+    file: "src/layers/queue/client/steps/order/Failures.ts",
     find: "hasNewAttempts && isUnused",
     replace: "hasNewAttempts",
     ...inErrors,
@@ -80,7 +80,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS8",
     bug: "RetryLater uses an attempt of a step",
-    file: "src/layers/queue/client/steps/StepCalls.ts",
+    file: "src/layers/queue/client/steps/calls/StepCalls.ts",
     find: "find(exit.cause, RetryLater)?.when",
     replace: "undefined as RetryLater[\"when\"] | undefined",
     ...inErrors,
@@ -89,7 +89,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS9",
     bug: "a replay does not wait for a timer that has won against a step",
-    file: "src/layers/queue/client/steps/Patience.ts",
+    file: "src/layers/queue/client/steps/order/Patience.ts",
     find: "this.#ms + Math.max(0, slowMs)",
     replace: "this.#ms",
     ...inWaits,
@@ -116,7 +116,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS12",
     bug: "an interrupted wait takes its message with it",
-    file: "src/layers/queue/client/steps/WaitCalls.ts",
+    file: "src/layers/queue/client/steps/calls/WaitCalls.ts",
     find: "isInterrupted ? undefined : this.#place",
     replace: "this.#place",
     ...inEffect,
@@ -125,7 +125,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS13",
     bug: "a transaction ignores its attempts",
-    file: "src/layers/queue/client/steps/StepCalls.ts",
+    file: "src/layers/queue/client/steps/calls/StepCalls.ts",
     find: "known === undefined ? retries : {}",
     replace: "{}",
     ...inEffect,
@@ -134,19 +134,19 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS14",
     bug: "a stored error has its password",
-    file: "src/layers/queue/client/steps/StoredErrors.ts",
+    file: "src/layers/queue/client/steps/records/StoredErrors.ts",
     find: "secretPattern.test(name) && value !== undefined",
     replace: "false",
-    ...testedIn("test/layers/queue/client/steps/StoredErrors.test.ts"),
+    ...testedIn("test/layers/queue/client/steps/records/StoredErrors.test.ts"),
     property: /but no secrets/
   },
   {
     id: "JS15",
     bug: "a cached history keeps a reopened failure",
-    file: "src/layers/queue/client/steps/StepLookup.ts",
+    file: "src/layers/queue/client/steps/records/StepLookup.ts",
     find: " && merged.size + markers === fresh.count",
     replace: "",
-    ...testedIn("test/layers/queue/client/steps/StepLookup.test.ts"),
+    ...testedIn("test/layers/queue/client/steps/records/StepLookup.test.ts"),
     property: /is dropped once one has gone/
   }
 ]

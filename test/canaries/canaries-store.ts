@@ -67,7 +67,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K6",
     rule: "store",
     bug: "a large command stops the event loop",
-    file: "src/services/SlicedWork.ts",
+    file: "src/services/scheduling/SlicedWork.ts",
     find: "    if (this.#left > 0) return false\n",
     replace: "    if (this.#left !== undefined) return false\n",
     caughtBy: "tests",

@@ -31,7 +31,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "TL1c",
     rule: "timelines",
     bug: "a new cluster takes commands before its timeline begins",
-    file: "src/services/node/Timelines.ts",
+    file: "src/services/node/own-entries/Timelines.ts",
     find: "if (this.#hasBegun || this.#isUpgraded(state)) return false",
     replace: "if (this.#hasBegun || !this.#isUpgraded(state)) return false",
     caughtBy: "tests",
@@ -57,7 +57,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "if (clusterId !== undefined && clusterId !== place.clusterId) return \"elsewhere\"",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/storage/RestoredTimeline.test.ts"],
+    tests: ["test/layers/storage/backups/RestoredTimeline.test.ts"],
     property: /numbers, positions and leases of the lost cluster are refused/
   },
   {
@@ -75,7 +75,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "TL1g",
     rule: "timelines",
     bug: "any client can begin a timeline, which ends all leases",
-    file: "src/services/node/Timelines.ts",
+    file: "src/services/node/own-entries/Timelines.ts",
     find: "this.#parts.machine.timelines?.isBeginning(command) === true ? Reply.unreadable : undefined",
     replace: "undefined",
     caughtBy: "tests",

@@ -210,11 +210,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "L9b",
     rule: "L9",
     bug: "the duration of disk writes is not measured",
-    file: "src/services/node/Persister.ts",
+    file: "src/services/node/loops/Persister.ts",
     find: "writingSinceMs = now()",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/services/node/Persister.test.ts"],
+    tests: ["test/services/node/loops/Persister.test.ts"],
     property: /reports when the current write began/
   },
   {
@@ -235,18 +235,18 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "turn.nowMs < AdaptiveTimeouts.electionDeadlineMs(state) ? state : standBy(state, turn)",
     replace: "turn.nowMs < AdaptiveTimeouts.electionDeadlineMs(state) ? state : onElectionTimeout(state, turn)",
     caughtBy: "tests",
-    tests: ["test/services/node/ApplyMonitor.test.ts"],
+    tests: ["test/services/node/stalls/ApplyMonitor.test.ts"],
     property: /no server stands for election until one of them continues/
   },
   {
     id: "L9e",
     rule: "L9",
     bug: "a state machine that is always slow deposes every leader",
-    file: "src/services/node/ApplyMonitor.ts",
+    file: "src/services/node/stalls/ApplyMonitor.ts",
     find: "Math.min(2 * this.#longestMs, patienceMsMax)",
     replace: "Math.min(0 * this.#longestMs, patienceMsMax)",
     caughtBy: "tests",
-    tests: ["test/services/node/ApplyMonitor.test.ts"],
+    tests: ["test/services/node/stalls/ApplyMonitor.test.ts"],
     property: /costs the cluster a leader the first time, and none afterwards/
   },
   {

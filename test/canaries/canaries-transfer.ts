@@ -4,10 +4,10 @@
  */
 import type { Canary } from "./canaries.ts"
 
-const transfer = "test/services/node/SnapshotSender.test.ts"
-const sender = "src/services/node/SnapshotSender.ts"
-const window = "src/services/node/SnapshotWindow.ts"
-const receiver = "src/services/node/SnapshotReceiver.ts"
+const transfer = "test/services/node/snapshots/SnapshotSender.test.ts"
+const sender = "src/services/node/snapshots/SnapshotSender.ts"
+const window = "src/services/node/snapshots/SnapshotWindow.ts"
+const receiver = "src/services/node/snapshots/SnapshotReceiver.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -18,7 +18,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "    this.#next = offset\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/services/node/SnapshotSender.test.ts", "test/services/RaftNodeSnapshots.test.ts"],
+    tests: ["test/services/node/snapshots/SnapshotSender.test.ts", "test/services/RaftNodeSnapshots.test.ts"],
     property: /continues where the follower says/
   },
   {
@@ -50,7 +50,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "while (isSnapshotWanted(state(), to) && state().term === term) {",
     replace: "while (isSnapshotWanted(state(), to)) {",
     caughtBy: "tests",
-    tests: ["test/services/node/SnapshotSender.test.ts", "test/services/RaftNodeSnapshots.test.ts"],
+    tests: ["test/services/node/snapshots/SnapshotSender.test.ts", "test/services/RaftNodeSnapshots.test.ts"],
     property: /begins anew in a later term/
   },
   {
@@ -91,7 +91,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "X1h",
     rule: "L7",
     bug: "a damaged snapshot is not written again because it already contains all applied entries",
-    file: "src/services/node/Compactor.ts",
+    file: "src/services/node/snapshots/Compactor.ts",
     find: "return answer(parts, job.taken, take(true))",
     replace: "return answer(parts, job.taken, take(false))",
     caughtBy: "tests",
@@ -128,7 +128,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "if (tookMs <= allowedMs) {",
     replace: "if (tookMs <= allowedMs * 1e6) {",
     caughtBy: "tests",
-    tests: ["test/services/node/SnapshotWindow.test.ts"],
+    tests: ["test/services/node/snapshots/SnapshotWindow.test.ts"],
     property: /lets few pieces queue up on a slow link/
   },
   {
@@ -225,7 +225,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: `      parts.offer({ _tag: "SnapshotPieceReceived", from, term: request.term })\n`,
     replace: "",
     caughtBy: "tests",
-    tests: ["test/services/node/SnapshotSender.test.ts"],
+    tests: ["test/services/node/snapshots/SnapshotSender.test.ts"],
     property: /core hears/
   }
 ]

@@ -81,7 +81,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "V1h",
     rule: "V1",
     bug: "a failed write is ignored, and messages that waited for it are sent",
-    file: "src/services/node/Persister.ts",
+    file: "src/services/node/loops/Persister.ts",
     find: "storage.persist(write)",
     replace: "Effect.ignore(storage.persist(write))",
     caughtBy: "simulation",

@@ -3,12 +3,14 @@ import { assert, describe, it } from "@effect/vitest"
 import { spawn } from "node:child_process"
 import { text } from "node:stream/consumers"
 import { setTimeout } from "node:timers/promises"
-import * as SignalRelay from "../../src/cli/coordination/SignalRelay.ts"
+import * as SignalRelay from "../../src/cli/coordination/child/SignalRelay.ts"
 
 /** Returns the signals that a command on a terminal gets from a program that gets two of them. */
 const passedOn = (isFirstOfSession: boolean) => {
   const source = `
-    const { add } = await import(${JSON.stringify(import.meta.resolve("../../src/cli/coordination/SignalRelay.ts"))})
+    const { add } = await import(${
+    JSON.stringify(import.meta.resolve("../../src/cli/coordination/child/SignalRelay.ts"))
+  })
     const end = (name) => name === "SIGTERM" && process.exit()
     add({ isLeader: false, isEnding: false, receive: (name, isDelivered) => { if (!isDelivered) console.log(name); end(name) } })
     process.kill(process.pid, "SIGHUP")

@@ -1,34 +1,36 @@
-/** Checks the section "Which file" of the architecture against `src`. */
+/** Checks the architecture's map of the code against `src`. */
 import { assert, describe, it } from "@effect/vitest"
 import { existsSync, globSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { pageOf, root } from "./Pages.ts"
 
-const src = join(root, "src")
-
-/** Returns the paths without their extensions. A row without a folder continues the one above. */
-const namedFiles = (): ReadonlyArray<string> => {
-  const section = pageOf("docs/ARCHITECTURE.md").text.split("\n## Which file\n")[1] ?? ""
-  const paths: Array<string> = []
-  let folder = ""
-  for (const [, first, files = ""] of section.matchAll(/^\| (?:`(\S+)` )?\| (.*) \|$/gm)) {
-    folder = first ?? folder
-    for (const [, name = ""] of files.matchAll(/`(\w+)`/g)) paths.push(join(folder, name))
-  }
-  return paths
+/** Returns the folders of the map, in which two spaces mean one level. */
+const mapped = (): ReadonlyArray<string> => {
+  const map = /```text\n(src\/.*?)```/s.exec(pageOf("docs/ARCHITECTURE.md").text)?.[1] ?? ""
+  const parents: Array<string> = []
+  return [...map.matchAll(/^( *)([\w-]+\/(?:, [\w-]+\/)*)/gm)].flatMap(([, indent = "", names = ""]) => {
+    const depth = indent.length / 2
+    const folders = names.split(", ").map((name) => join(parents[depth - 1] ?? "", name.slice(0, -1)))
+    parents[depth] = folders[0] ?? ""
+    return folders
+  })
 }
 
-const exists = (path: string): boolean => [".ts", ".tsx"].some((extension) => existsSync(join(src, path + extension)))
-
 describe("the architecture", () => {
-  it("names only files that exist", () => {
-    assert.deepStrictEqual(namedFiles().filter((path) => !exists(path)), [])
+  it("names only folders that exist", () => {
+    assert.deepStrictEqual(mapped().filter((path) => !existsSync(join(root, path))), [])
   })
 
-  it("has a row for every folder with ten files or more", () => {
-    const listed = new Set(namedFiles().map(dirname))
-    const unlisted = globSync("**/*.{ts,tsx}", { cwd: src }).map(dirname).filter((folder) => !listed.has(folder))
-    const isLarge = (folder: string) => unlisted.filter((other) => other === folder).length >= 10
-    assert.deepStrictEqual([...new Set(unlisted)].filter(isLarge), [])
+  it("explains every folder of the services, the layers and the test kit that has ten files or more", () => {
+    const folders = globSync("src/{services,layers,testing}/**/*.ts", { cwd: root }).map(dirname)
+    const large = [...new Set(folders)].filter((folder) => folders.filter((other) => other === folder).length >= 10)
+    assert.deepStrictEqual(large.filter((folder) => !mapped().includes(folder)), [])
+  })
+
+  it("has only the services at the top of their folder", () => {
+    assert.sameMembers(
+      globSync("*.ts", { cwd: join(root, "src/services") }),
+      ["Archive.ts", "RaftClient.ts", "RaftNode.ts", "StateMachine.ts", "Storage.ts", "Transport.ts"]
+    )
   })
 })

@@ -24,7 +24,7 @@ describe("the public API", () => {
     const names = exports.map(({ file, name }) => `${file} ${name}`)
     assert.includeMembers(names, [
       "src/services/RaftNode.ts layer",
-      "src/services/RaftErrors.ts NotLeader",
+      "src/services/errors/RaftErrors.ts NotLeader",
       "src/layers/storage/MemoryDisk.ts makeDisk",
       "src/testing/TestCluster.ts make"
     ])

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { commandBytesMax } from "../../src/domain/EntryLimit.ts"
-import type { NodeAccess } from "../../src/services/machine/EarlyWork.ts"
+import type { NodeAccess } from "../../src/services/machine/interface/EarlyWork.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 

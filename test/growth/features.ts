@@ -1,9 +1,9 @@
 /** Uses of all features of a program. Each leaves as much data as it has found. */
 import { Buffer } from "node:buffer"
 import { connect as connectHttp2 } from "node:http2"
-import * as GrpcMessages from "../../src/layers/etcd/GrpcMessages.ts"
 import * as Messages from "../../src/layers/etcd/Messages.ts"
 import * as Protobuf from "../../src/layers/etcd/Protobuf.ts"
+import * as GrpcMessages from "../../src/layers/etcd/protocol/GrpcMessages.ts"
 import { connect, type TitanClient, Txn } from "../../src/promise.ts"
 
 /** Names of keys, locks and groups contain the round, so that a forgotten one shows. */

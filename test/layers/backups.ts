@@ -7,7 +7,7 @@ import type { EntryId } from "../../src/domain/Entry.ts"
 import { Sessions } from "../../src/domain/Session.ts"
 import * as Store from "../../src/layers/KeyValueStore.ts"
 import * as SnapshotFormat from "../../src/layers/wire/SnapshotFormat.ts"
-import * as SessionContent from "../../src/services/node/SessionContent.ts"
+import * as SessionContent from "../../src/services/snapshot-content/SessionContent.ts"
 
 export interface Saved {
   readonly clusterId: string

@@ -20,7 +20,7 @@ import * as Snapshot from "../../src/domain/Snapshot.ts"
 import * as KvHttp from "../../src/layers/api/KeyValueHttp.ts"
 import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../src/layers/KeyValueStore.ts"
-import { Counts, type Measures } from "../../src/services/Measures.ts"
+import { Counts, type Measures } from "../../src/services/observation/Measures.ts"
 import {
   type ChangeError,
   ChangeRefused,

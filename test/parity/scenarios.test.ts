@@ -6,7 +6,7 @@
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import { DatabaseError } from "../../src/layers/sql/client/DatabaseError.ts"
 import type { TitanClient } from "../../src/promise.ts"
-import { rows, type Tag } from "../../src/services/ErrorTable.ts"
+import { rows, type Tag } from "../../src/services/errors/ErrorTable.ts"
 import { coordination } from "./coordination.ts"
 import { databases } from "./databases.ts"
 import { largest } from "./largest.ts"

@@ -4,8 +4,8 @@ import { Readable } from "node:stream"
 import { inspect } from "node:util"
 import { Closed, connect, JobNotFound, serve } from "../../src/promise.ts"
 import { forCaller } from "../../src/promise/Errors.ts"
+import { DiskFull, OutcomeUnknown, SubscriptionFailed } from "../../src/services/errors/RaftErrors.ts"
 import { NoLeader, Unauthorized } from "../../src/services/RaftClient.ts"
-import { DiskFull, OutcomeUnknown, SubscriptionFailed } from "../../src/services/RaftErrors.ts"
 import { withClients } from "../layers/coordination/promiseClients.ts"
 
 type Failure = Error & { readonly _tag?: string; readonly statusCode?: number }

@@ -16,7 +16,7 @@ import { titan } from "../../src/cli/Titan.ts"
 import * as HttpOptions from "../../src/layers/api/store/HttpOptions.ts"
 import { counterparts } from "../../src/layers/etcd/Errors.ts"
 import * as Options from "../../src/layers/kv/model/OperationOptions.ts"
-import * as ErrorTable from "../../src/services/ErrorTable.ts"
+import * as ErrorTable from "../../src/services/errors/ErrorTable.ts"
 import { version } from "../../src/services/status/ServerStatus.ts"
 
 const generated =

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { Database, JobQueue, Lock, RaftClient, StateMachine, StorageMemory } from "../../src/index.ts"
-import type { OwnStorage, OwnTransport } from "../../src/services/OwnLayers.ts"
+import type { OwnStorage, OwnTransport } from "../../src/services/adapters/OwnLayers.ts"
 import { Storage, type StorageError } from "../../src/services/Storage.ts"
 import { type Inbound, Transport } from "../../src/services/Transport.ts"
 

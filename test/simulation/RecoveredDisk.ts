@@ -1,5 +1,5 @@
 /**
- * Recovers a memory disk as `titan recover` recovers a data directory (`storage/LostQuorum.ts`).
+ * Recovers a memory disk as `titan recover` recovers a data directory (`backups/LostQuorum.ts`).
  *
  * The rules that a `TestCluster` checks follow from the whole log. So it can't use a recovered disk
  * with a snapshot.
@@ -8,9 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Configuration from "../../src/domain/Configuration.ts"
 import type { LogIndex } from "../../src/domain/Entry.ts"
-import { batchesOf } from "../../src/layers/storage/LostQuorum.ts"
+import { batchesOf } from "../../src/layers/storage/backups/LostQuorum.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
-import * as SnapshotFile from "../../src/layers/storage/SnapshotFile.ts"
+import * as SnapshotFile from "../../src/layers/storage/snapshots/SnapshotFile.ts"
 import * as StorageMemory from "../../src/layers/storage/StorageMemory.ts"
 import { Storage, type StorageError } from "../../src/services/Storage.ts"
 

@@ -9,7 +9,7 @@ import { StorePart, storeRefusal, toStorePart } from "../../src/layers/sql/clien
 import * as Database from "../../src/layers/sql/Database.ts"
 import * as Messages from "../../src/layers/sql/model/Messages.ts"
 import { toRow } from "../../src/layers/sql/model/Rows.ts"
-import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
+import * as NamedRequests from "../../src/services/machine/encoding/NamedRequests.ts"
 import type { Coverage } from "./databaseHistory.ts"
 import { reads, type Row, type Statement, type Step, type Write } from "./databaseModel.ts"
 

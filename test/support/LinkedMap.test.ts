@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { Sequenced } from "../../src/domain/Entry.ts"
 import { Sessions } from "../../src/domain/Session.ts"
-import { PendingRequests } from "../../src/services/node/PendingRequests.ts"
+import { PendingRequests } from "../../src/services/node/waiting/PendingRequests.ts"
 import { LinkedMap, LinkedSet } from "../../src/support/LinkedMap.ts"
 import { randomBelow } from "../domain/Given.ts"
 

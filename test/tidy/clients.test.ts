@@ -17,11 +17,13 @@ const loadedWith = (entry: string): ReadonlyArray<string> => {
   return [...loaded]
 }
 
-const isOfServer = (file: string): boolean => /^src\/(?:services\/node|layers\/(?:storage|peer|server))\//.test(file)
+// `NodeService.ts` has only the node's tag.
+const isOfServer = (file: string): boolean =>
+  file !== "src/services/node/NodeService.ts" && /^src\/(?:services\/node|layers\/(?:storage|peer|server))\//.test(file)
 
 describe("clients load no server", () => {
   it("the check finds the modules of a server", () => {
-    assert.include(loadedWith("src/index.ts").filter(isOfServer), "src/services/node/TurnLoop.ts")
+    assert.include(loadedWith("src/index.ts").filter(isOfServer), "src/services/node/loops/TurnLoop.ts")
   })
 
   it.each([

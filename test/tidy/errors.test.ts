@@ -2,10 +2,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import { join } from "node:path"
 import * as EtcdErrors from "../../src/layers/etcd/Errors.ts"
-import { type Row, rows } from "../../src/services/ErrorTable.ts"
+import { type Row, rows } from "../../src/services/errors/ErrorTable.ts"
 import { assertNone, files, importsOf, read, sources, withoutDocstrings } from "./tree.ts"
 
-const table = "src/services/ErrorTable.ts"
+const table = "src/services/errors/ErrorTable.ts"
 const all = Object.entries<Row>(rows)
 const others = sources.filter((file) => file !== table).map((file) => ({ file, text: withoutDocstrings(file) }))
 

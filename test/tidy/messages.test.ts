@@ -11,24 +11,24 @@ const search = new RegExp([
   String.raw`/\^[(?:]*not applied`
 ].join("|"))
 
-const decoders = ["services/OutcomePrefix.ts", "services/ReleasedTexts.ts"]
+const decoders = ["services/errors/OutcomePrefix.ts", "services/errors/ReleasedTexts.ts"]
 
 /** These files read the messages of Node, Effect, SQLite or the system. */
 const readersOfOthers = [
   "cli/doctor/Verdict.ts",
-  "layers/client-protocol/ServerConnection.ts",
+  "layers/client-protocol/client/ServerConnection.ts",
   "layers/http/MissingUpgrade.ts",
   "layers/peer/ContactStatus.ts",
   "layers/sql/client/DatabaseError.ts",
   "layers/sql/drivers/SqlErrors.ts",
   "layers/sql/engine/Failures.ts",
   "layers/sql/engine/ForeignKeys.ts",
-  "layers/sql/engine/Importer.ts",
+  "layers/sql/engine/imports/Importer.ts",
   "layers/sql/engine/MissingFunctions.ts",
   "layers/sql/server/migrations/MigrationGate.ts",
   "promise/sql/Prisma.ts",
-  "services/Obstacle.ts",
-  "services/machine/Reply.ts"
+  "services/errors/Obstacle.ts",
+  "services/machine/encoding/Reply.ts"
 ]
 
 const systemCode = /\bE[A-Z]{4,}\b/

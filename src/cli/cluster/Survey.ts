@@ -3,7 +3,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { type Explanation, explanation } from "../../services/Obstacle.ts"
+import { type Explanation, explanation } from "../../services/errors/Obstacle.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import { type ClusterAnswers, decidingStatus, type Found } from "../../services/status/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"

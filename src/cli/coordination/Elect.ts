@@ -9,10 +9,10 @@ import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
 import { Stopping } from "../Signals.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
+import * as SignalRelay from "./child/SignalRelay.ts"
 import * as Contenders from "./Contenders.ts"
 import * as LockFlags from "./LockFlags.ts"
 import * as RunWhileHeld from "./RunWhileHeld.ts"
-import * as SignalRelay from "./SignalRelay.ts"
 
 interface Flags extends Client.Flags, LockFlags.Given {
   readonly list: boolean

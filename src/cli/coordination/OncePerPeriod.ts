@@ -15,11 +15,11 @@ import type { RequestError } from "../../layers/coordination/TransientFailures.t
 import { Patience } from "../../layers/coordination/WaitLimit.ts"
 import { KeyValueClient, type RevisionMismatch, type Value } from "../../layers/kv/KeyValueClient.ts"
 import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
-import { bootMs } from "../../services/BootClock.ts"
 import { isPassing, pauses, untilAnswered } from "../../services/retries/Retry.ts"
 import { duration } from "../../services/text/Wording.ts"
+import { bootMs } from "../../services/time/BootClock.ts"
 import * as StandardError from "../text/StandardError.ts"
-import * as SignalRelay from "./SignalRelay.ts"
+import * as SignalRelay from "./child/SignalRelay.ts"
 
 /** When this program was called. */
 export interface Call {

@@ -1,9 +1,9 @@
 /** `titan snapshot status LOCATION`: verifies an archive, and lists what it can restore. */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import * as ArchiveCheck from "../../layers/archive/ArchiveCheck.ts"
-import type { Range } from "../../layers/archive/ObjectNames.ts"
-import * as Periods from "../../layers/archive/Periods.ts"
+import type { Range } from "../../layers/archive/formats/ObjectNames.ts"
+import * as ArchiveCheck from "../../layers/archive/reading/ArchiveCheck.ts"
+import * as Periods from "../../layers/archive/reading/Periods.ts"
 import { byteSize, counted } from "../../services/text/Wording.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"

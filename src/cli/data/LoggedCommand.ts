@@ -10,7 +10,7 @@ import { machinePrefix } from "../../layers/sql/model/Limits.ts"
 import * as Sql from "../../layers/sql/model/Messages.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 import { parts, patchesOf } from "../../layers/sql/pages/ChangedPages.ts"
-import * as NamedRequests from "../../services/machine/NamedRequests.ts"
+import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import { counted } from "../../services/text/Wording.ts"
 import { base64 } from "../Client.ts"
 

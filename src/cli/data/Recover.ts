@@ -1,15 +1,15 @@
 /**
  * `titan recover`: restores service after the permanent loss of a quorum. Works on the data
- * directory of a stopped server; `storage/LostQuorum.ts` does the work.
+ * directory of a stopped server; `backups/LostQuorum.ts` does the work.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
-import * as LostQuorum from "../../layers/storage/LostQuorum.ts"
+import * as LostQuorum from "../../layers/storage/backups/LostQuorum.ts"
 import * as MachineFile from "../../layers/storage/MachineFile.ts"
-import { readVerdict } from "../../services/node/OwnVerdict.ts"
+import { readVerdict } from "../../services/node/comparisons/OwnVerdict.ts"
 import type { Difference } from "../../services/status/StateComparison.ts"
 import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"

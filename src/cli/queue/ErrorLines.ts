@@ -1,7 +1,7 @@
 /** Reads the standard error of a job's command: lines for its log, and when to try again. */
 import type { Readable } from "node:stream"
 import { RetryLater } from "../../layers/queue/client/JobErrors.ts"
-import * as Durations from "../../services/Durations.ts"
+import * as Durations from "../../services/options/Durations.ts"
 
 /** The exit code for a temporary failure in `sysexits.h`. */
 export const temporaryFailure = 75

@@ -1,6 +1,6 @@
 /** Durations on the command line: a number with its unit, such as `30s`. */
 import * as Effect from "effect/Effect"
-import * as Durations from "../../services/Durations.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 
 /**

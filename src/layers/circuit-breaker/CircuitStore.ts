@@ -2,7 +2,7 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
-import * as Durations from "../../services/Durations.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import { describe, report } from "../expiring-state/ErrorMessages.ts"
 import type { TimedStates } from "../expiring-state/TimedStates.ts"
 import { prefixOf } from "../kv/ReservedPrefixes.ts"

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
 import type { ConnectionWith } from "../../services/client/Connection.ts"
-import { TooLarge } from "../../services/RaftErrors.ts"
+import { TooLarge } from "../../services/errors/RaftErrors.ts"
 
 /** The longest command or query that a client sends, in bytes. */
 export const requestBytesMax = 32 << 20

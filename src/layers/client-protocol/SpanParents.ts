@@ -7,7 +7,7 @@
  */
 import * as Tracer from "effect/Tracer"
 import { Buffer } from "node:buffer"
-import type { Parents } from "../../services/Spans.ts"
+import type { Parents } from "../../services/observation/Spans.ts"
 
 const flagsAt = 2
 const traceAt = 3

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
+import * as ErrorIdentity from "../../services/errors/ErrorIdentity.ts"
 import type { Service } from "../kv/KeyValueClient.ts"
 import type { RequestError } from "./TransientFailures.ts"
 import { areMissing } from "./WaitQueue.ts"

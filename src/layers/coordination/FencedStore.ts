@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import { bound } from "../../services/BoundService.ts"
+import { bound } from "../../services/composition/BoundService.ts"
 import type * as Arguments from "../kv/Arguments.ts"
 import { deleteProblem, putProblem } from "../kv/client/KeyOperations.ts"
 import { conditional, refuseIf } from "../kv/client/StoreAccess.ts"

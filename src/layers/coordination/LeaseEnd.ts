@@ -1,6 +1,6 @@
 /** Waits for the end of the time that a lease has left. */
 import * as Effect from "effect/Effect"
-import * as TestHooks from "../../services/TestHooks.ts"
+import * as TestHooks from "../../services/time/TestHooks.ts"
 
 /** The longest pause between two looks at the clock, so that a suspended machine notices soon. */
 export const lookMs = 1000

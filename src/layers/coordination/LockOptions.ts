@@ -1,7 +1,7 @@
 /** Options of locks and elections, and the requests that they become. */
 import * as Effect from "effect/Effect"
-import type * as Durations from "../../services/Durations.ts"
-import * as KnownOptions from "../../services/KnownOptions.ts"
+import type * as Durations from "../../services/options/Durations.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"

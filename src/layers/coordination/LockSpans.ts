@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import * as Tracer from "effect/Tracer"
-import * as Spans from "../../services/Spans.ts"
+import * as Spans from "../../services/observation/Spans.ts"
 import type { Request } from "./LockOptions.ts"
 
 const holding = new WeakMap<object, Tracer.Span>()

@@ -6,8 +6,8 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { monotonicMs } from "../../services/MonotonicClock.ts"
-import * as TestHooks from "../../services/TestHooks.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
+import * as TestHooks from "../../services/time/TestHooks.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type { RangeError, Service } from "../kv/KeyValueClient.ts"
 import { awaitTurn, makeTimeout, PlaceLost, type Taken, transitMsMax, type Way } from "./Acquisition.ts"

@@ -2,7 +2,7 @@
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 import { hostname } from "node:os"
-import * as TestHooks from "../../services/TestHooks.ts"
+import * as TestHooks from "../../services/time/TestHooks.ts"
 
 type Host = NonNullable<TestHooks.TestHooks["host"]>
 

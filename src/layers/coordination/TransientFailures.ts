@@ -1,5 +1,5 @@
 /** The failures of the requests that locks and their relatives send. */
-import { untilLevelPart } from "../../services/Refusal.ts"
+import { untilLevelPart } from "../../services/errors/Refusal.ts"
 import type { RangeError, WriteError } from "../kv/KeyValueClient.ts"
 
 export type RequestError = RangeError | WriteError

@@ -1,9 +1,9 @@
 /** The time that a caller wants to wait, over all its attempts. */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { monotonicMs } from "../../services/MonotonicClock.ts"
 import { NoLeader } from "../../services/RaftClient.ts"
 import { isPassing, retrying, waitWarning, type Warn } from "../../services/retries/Retry.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
 /**
  * The time for which a request can outlast the wait, to find out how the wait has ended. The caller

@@ -4,7 +4,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { monotonicMs } from "../../services/MonotonicClock.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 import type { Lease } from "../kv/KeyValueClient.ts"
 
 /** cron(8) also uses the new time at once if the clock is set by more than 3 hours. */

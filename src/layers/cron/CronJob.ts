@@ -9,7 +9,7 @@
 import type * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as KnownOptions from "../../services/KnownOptions.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import { nameProblem } from "../coordination/LockOptions.ts"
 import type { RequestError } from "../coordination/TransientFailures.ts"

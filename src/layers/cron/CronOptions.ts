@@ -2,7 +2,7 @@
 import type * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type * as Durations from "../../services/Durations.ts"
+import type * as Durations from "../../services/options/Durations.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import { finishWithinProblem } from "../coordination/GracefulStop.ts"
 import * as Request from "../coordination/LockOptions.ts"

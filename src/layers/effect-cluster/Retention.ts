@@ -7,8 +7,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import * as Durations from "../../services/Durations.ts"
-import * as FailureLog from "../../services/FailureLog.ts"
+import * as FailureLog from "../../services/observation/FailureLog.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import { namesBelow } from "../coordination/NameListing.ts"
 import { retentionBatch, retentionStartMs } from "./Limits.ts"
 import type { Mail } from "./Mail.ts"

@@ -1,6 +1,6 @@
 /** The errors of the etcd v3 protocol. Clients compare their texts, so these are exactly etcd's. */
 import * as Data from "effect/Data"
-import * as ErrorTable from "../../services/ErrorTable.ts"
+import * as ErrorTable from "../../services/errors/ErrorTable.ts"
 import { operationsMax } from "./Limits.ts"
 
 /** The codes of gRPC. */

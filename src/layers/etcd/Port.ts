@@ -9,8 +9,8 @@ import type { Server as HttpServer } from "node:http"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
 import { type Connections, serverOptions } from "../http/ConnectionLimits.ts"
-import type { GrpcServer } from "./GrpcServer.ts"
 import { handshakeTimeout, silentMs, stopGraceMs } from "./Limits.ts"
+import type { GrpcServer } from "./protocol/GrpcServer.ts"
 
 /** Every connection of HTTP/2 begins with this. Other methods than `PRI` are HTTP/1.1. */
 const http2Preface = "PRI "

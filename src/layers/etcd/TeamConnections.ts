@@ -2,9 +2,9 @@
 import type { IncomingMessage, Server } from "node:http"
 import type { Socket } from "node:net"
 import type { Connections } from "../http/ConnectionLimits.ts"
-import { tokenIn } from "./Callers.ts"
-import type { Teams } from "./GrpcServer.ts"
-import { headOf } from "./WebSocketExchange.ts"
+import { tokenIn } from "./protocol/Callers.ts"
+import type { Teams } from "./protocol/GrpcServer.ts"
+import { headOf } from "./protocol/WebSocketExchange.ts"
 
 /** Watches the requests of `http1`, and returns the same check for HTTP/2. */
 export const guard = (connections: Pick<Connections, "claim" | "teamOf">, http1: Server): Teams => {

@@ -11,7 +11,7 @@ import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { bootMs } from "../../services/BootClock.ts"
+import { bootMs } from "../../services/time/BootClock.ts"
 import { needsNewLease } from "../kv/client/TransientErrors.ts"
 import type { KeyValueClient } from "../kv/KeyValueClient.ts"
 

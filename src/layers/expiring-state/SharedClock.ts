@@ -6,7 +6,7 @@
  * later. If a clock is far ahead, the others follow it instead of waiting until theirs get there.
  */
 import type * as Clock from "effect/Clock"
-import { monotonicMs } from "../../services/MonotonicClock.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
 export class SharedClock {
   readonly #clock: Clock.Clock

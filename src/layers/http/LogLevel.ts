@@ -15,7 +15,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import * as References from "effect/References"
-import * as ErrorResponse from "../../services/ErrorResponse.ts"
+import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
 import * as RequestBody from "./RequestBody.ts"
 
 /** The names that operators use. The first one is the default. */

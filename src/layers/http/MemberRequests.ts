@@ -10,7 +10,7 @@ import { Agent, type IncomingMessage, request as requestHttp, type RequestOption
 import { Agent as TlsAgent, request as requestHttps } from "node:https"
 import type { Socket } from "node:net"
 import { urlToHttpOptions } from "node:url"
-import { type Explanation, fromSystem, type Obstacle } from "../../services/Obstacle.ts"
+import { type Explanation, fromSystem, type Obstacle } from "../../services/errors/Obstacle.ts"
 import { tlsProblem } from "./Tls.ts"
 
 /** The member has not answered. `isSent` is true if it may have got the request. */

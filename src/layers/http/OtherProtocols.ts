@@ -6,7 +6,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Server } from "node:http"
 import type { Socket } from "node:net"
-import { makeLogGate } from "../../services/LogGate.ts"
+import { makeLogGate } from "../../services/observation/LogGate.ts"
 
 export type Protocol = "TLS" | "HTTP/2"
 

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { Socket } from "node:net"
 import type { Duplex } from "node:stream"
-import { asEvent } from "../../services/Handoffs.ts"
+import { asEvent } from "../../services/scheduling/Handoffs.ts"
 
 const events = ["readable", "end", "close"]
 

@@ -16,7 +16,7 @@ import { constants, X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"
 import * as Tls from "node:tls"
 import type { NodeId } from "../../domain/NodeId.ts"
-import type { Obstacle } from "../../services/Obstacle.ts"
+import type { Obstacle } from "../../services/errors/Obstacle.ts"
 
 /** PEM texts: a certificate with its chain to a CA, its key, and the trusted CAs. */
 export interface Credentials {

@@ -1,6 +1,6 @@
 /** Parses the tokens file, whose format `Tokens.ts` describes. */
-import * as Rights from "../../services/machine/Rights.ts"
-import { type Role, roles } from "../../services/RaftErrors.ts"
+import { type Role, roles } from "../../services/errors/RaftErrors.ts"
+import * as Rights from "../../services/machine/interface/Rights.ts"
 
 /**
  * A line of the token file.

@@ -2,9 +2,9 @@
  * Checks the arguments of the key-value clients, because JavaScript programs have no compiler to do
  * it.
  */
-import * as Durations from "../../services/Durations.ts"
-import * as KnownOptions from "../../services/KnownOptions.ts"
-import type { Consistency } from "../../services/Reads.ts"
+import * as Durations from "../../services/options/Durations.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
+import type { Consistency } from "../../services/options/Reads.ts"
 import * as Limits from "./model/Limits.ts"
 
 /**

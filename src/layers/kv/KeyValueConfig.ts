@@ -22,7 +22,7 @@ import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
-import { layerPer } from "../../services/LayerPerService.ts"
+import { layerPer } from "../../services/composition/LayerPerService.ts"
 import * as LiveKeys from "./client/LiveKeys.ts"
 import { KeyValueClient, type RangeError } from "./KeyValueClient.ts"
 

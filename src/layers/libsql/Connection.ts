@@ -1,6 +1,6 @@
 /** Makes the transactions of a database behave like one connection to SQLite. */
 import * as Effect from "effect/Effect"
-import { databaseReason } from "../../services/ReleasedTexts.ts"
+import { databaseReason } from "../../services/errors/ReleasedTexts.ts"
 import type { Access } from "../sql/client/Access.ts"
 import { fromFailure } from "../sql/client/DatabaseError.ts"
 import { repeatedBytes, repeatedSteps, sizeOf } from "../sql/client/Transcript.ts"

@@ -1,6 +1,6 @@
 /** The errors of the protocol. Libraries map SQLite's codes to their own errors. */
 import * as Data from "effect/Data"
-import { withoutOutcome } from "../../services/OutcomePrefix.ts"
+import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
 import type { DatabaseError, SqlFailure } from "../sql/client/DatabaseError.ts"
 
 export class LibsqlError extends Data.TaggedError("LibsqlError")<{ readonly code: string; readonly message: string }> {}

@@ -2,7 +2,7 @@
  * All metrics in the order of the output, each with its name, its help text and its source. A test
  * compares them with the table in `docs/reference/metrics.md`.
  */
-import type { Traffic } from "../../services/Measures.ts"
+import type { Traffic } from "../../services/observation/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
 import { ready } from "../../services/status/Readiness.ts"

@@ -2,7 +2,7 @@
  * Measures how long jobs wait and run, from the changes of their keys and the clock of this server.
  * So it covers workers of all versions, whatever their clocks say.
  */
-import * as Histogram from "../../services/Histogram.ts"
+import * as Histogram from "../../services/observation/Histogram.ts"
 import { nameIn, prefixOf } from "../kv/ReservedPrefixes.ts"
 import * as ByteKeys from "../kv/store/ByteKeys.ts"
 import type { ChangeLog, KeyChange } from "../kv/store/ChangeLog.ts"

@@ -1,7 +1,7 @@
 /** Declares metrics: their names, their help texts and how they are read. */
 import type * as Effect from "effect/Effect"
-import type { Histogram } from "../../services/Histogram.ts"
-import type { Measures } from "../../services/Measures.ts"
+import type { Histogram } from "../../services/observation/Histogram.ts"
+import type { Measures } from "../../services/observation/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import type { ProcessUse } from "./ProcessUse.ts"
 import type { Family, Sample } from "./PrometheusText.ts"

@@ -1,5 +1,5 @@
 /** Prometheus' text format, version 0.0.4. */
-import type { Histogram } from "../../services/Histogram.ts"
+import type { Histogram } from "../../services/observation/Histogram.ts"
 
 export const contentType = "text/plain; version=0.0.4; charset=utf-8"
 

@@ -1,5 +1,5 @@
 /** The state of queues, scheduled jobs and locks, as the metrics show it. */
-import type { Histogram } from "../../services/Histogram.ts"
+import type { Histogram } from "../../services/observation/Histogram.ts"
 
 /** The numbers of one queue, scheduled job or lock. Those that end with `Ms` are times. */
 export type Row<Field extends string> = {

@@ -4,7 +4,7 @@
  * continues by itself, and an operator has to decide which one to keep.
  */
 import type { NodeId } from "../../domain/NodeId.ts"
-import { phrases } from "../../services/ReleasedTexts.ts"
+import { phrases } from "../../services/errors/ReleasedTexts.ts"
 import * as RestoredId from "../wire/RestoredId.ts"
 
 /** `URL` is the address of a server of the cluster to keep. */

@@ -22,9 +22,9 @@ import * as Layer from "effect/Layer"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Random from "../../domain/Random.ts"
-import * as Eager from "../../services/Eager.ts"
-import * as KnownOptions from "../../services/KnownOptions.ts"
-import { monotonicMs } from "../../services/MonotonicClock.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
+import * as Eager from "../../services/scheduling/Eager.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 import {
   type Contact,
   type ContactProblem,

@@ -15,8 +15,8 @@ import * as KeyValueClient from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import { formatsOf, type JobQueue, makeWith, type Options } from "./client/QueueApi.ts"
 
-export type { JobToAdd } from "./client/AddMany.ts"
-export type { DeleteOptions } from "./client/DrainAndDelete.ts"
+export type { JobToAdd } from "./client/adding/AddMany.ts"
+export type { JobSchedule, ScheduleOptions } from "./client/adding/Schedules.ts"
 export {
   JobFailed,
   JobLost,
@@ -28,13 +28,13 @@ export {
   RetryLater,
   Unrecoverable
 } from "./client/JobErrors.ts"
-export type { JobEvent } from "./client/JobEvents.ts"
+export type { JobEvent } from "./client/lookup/JobEvents.ts"
+export type { DeleteOptions } from "./client/managing/DrainAndDelete.ts"
 export type { Added, Counts, JobQueue, Options } from "./client/QueueApi.ts"
 export type { StepRetries } from "./client/RetryBackoff.ts"
-export type { JobSchedule, ScheduleOptions } from "./client/Schedules.ts"
+export type { StepError } from "./client/steps/records/StepJournal.ts"
 export type { AsJson, SendOptions, StepOptions, Steps } from "./client/steps/StepApi.ts"
-export type { StepError } from "./client/steps/StepJournal.ts"
-export type { DurableJob, JobWithSteps, RunningJob } from "./client/WorkLoop.ts"
+export type { DurableJob, JobWithSteps, RunningJob } from "./client/working/WorkLoop.ts"
 export type { AttemptError, JobError } from "./model/AttemptErrors.ts"
 export type { Job, JobState, JobStep, OnChildFailure } from "./model/Job.ts"
 export type { AddOptions, ChildJob, GrowingPauses, JobOptions, Limit, WorkOptions } from "./model/JobOptions.ts"

@@ -7,7 +7,7 @@ import type { Limits, Machines } from "../KeyValueStore.ts"
 import { keyBytesMax } from "../kv/model/Limits.ts"
 import { machinePrefix } from "../sql/model/Limits.ts"
 import { invalid } from "./ServerError.ts"
-import type { Complete, Values } from "./ServerSettings.ts"
+import type { Complete, Values } from "./settings/ServerSettings.ts"
 
 export interface Options {
   readonly settings: Partial<Settings>

@@ -6,10 +6,10 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as ByteSize from "../../support/ByteSize.ts"
 import * as Options from "./Options.ts"
-import { describe, type Key, keys, type Values } from "./ServerSettings.ts"
-import * as SettingNames from "./SettingNames.ts"
-import * as ValidValues from "./ValidValues.ts"
-import { variableName } from "./VariableName.ts"
+import { describe, type Key, keys, type Values } from "./settings/ServerSettings.ts"
+import * as SettingNames from "./settings/SettingNames.ts"
+import * as ValidValues from "./settings/ValidValues.ts"
+import { variableName } from "./settings/VariableName.ts"
 
 const optional = <A>(config: Config.Config<A>): Config.Config<A | undefined> =>
   Config.map(Config.option(config), Option.getOrUndefined)

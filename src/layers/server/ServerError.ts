@@ -1,7 +1,7 @@
 /** The errors with which a server can't start, or has to stop, besides those of its disk. */
 import * as Schema from "effect/Schema"
-import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
-import { SettingsError } from "../../services/RaftErrors.ts"
+import * as ErrorIdentity from "../../services/errors/ErrorIdentity.ts"
+import { SettingsError } from "../../services/errors/RaftErrors.ts"
 
 /**
  * The server cannot start, or has stopped. `message` says why, and what to do.

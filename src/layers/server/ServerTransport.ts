@@ -3,7 +3,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { NodeId } from "../../domain/NodeId.ts"
-import * as OwnLayers from "../../services/OwnLayers.ts"
+import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import { RaftNode, type SettingsError } from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import { Storage } from "../../services/Storage.ts"
@@ -11,7 +11,7 @@ import type { Transport } from "../../services/Transport.ts"
 import { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
-import type { Cluster } from "./ClusterSettings.ts"
+import type { Cluster } from "./settings/ClusterSettings.ts"
 
 export class Peers extends Context.Service<Peers, {
   /** Is `undefined` if the transport doesn't use the server's port. */

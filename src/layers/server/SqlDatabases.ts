@@ -6,11 +6,11 @@ import type { RaftNode, SettingsError } from "../../services/RaftNode.ts"
 import type * as RaftClientHttp from "../client-protocol/RaftClientHttp.ts"
 import type { Machines } from "../KeyValueStore.ts"
 import type { Described } from "../sql/server/Databases.ts"
-import type { Cluster } from "./ClusterSettings.ts"
-import * as EmbeddedClient from "./EmbeddedClient.ts"
-import * as LocalSql from "./LocalSql.ts"
-import type * as Security from "./Security.ts"
+import * as EmbeddedClient from "./ports/EmbeddedClient.ts"
+import * as LocalSql from "./ports/LocalSql.ts"
+import type * as Security from "./security/Security.ts"
 import * as ServerTransport from "./ServerTransport.ts"
+import type { Cluster } from "./settings/ClusterSettings.ts"
 
 export interface Options {
   readonly cluster: Cluster

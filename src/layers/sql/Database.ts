@@ -5,9 +5,9 @@
  * @since 0.2.0
  */
 import * as Effect from "effect/Effect"
-import * as KnownOptions from "../../services/KnownOptions.ts"
+import { SettingsError } from "../../services/errors/RaftErrors.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
-import { SettingsError } from "../../services/RaftErrors.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
 import * as Access from "./client/Access.ts"

@@ -8,7 +8,7 @@ import type { HardState, Start } from "../../domain/Command.ts"
 import { type Configuration, ofVoters } from "../../domain/Configuration.ts"
 import { type Entry, type EntryId, type LogIndex, origin } from "../../domain/Entry.ts"
 import { none, type Snapshot } from "../../domain/Snapshot.ts"
-import * as KnownOptions from "../../services/KnownOptions.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { type Identity, type KnownDisks, noKnownDisks, StorageError } from "../../services/Storage.ts"
 
 /**

@@ -20,7 +20,7 @@ import { isEmptyWrite, type Start, type Write } from "../../domain/Command.ts"
 import type { Configuration } from "../../domain/Configuration.ts"
 import type { EntryId } from "../../domain/Entry.ts"
 import { none, type Snapshot } from "../../domain/Snapshot.ts"
-import * as KnownOptions from "../../services/KnownOptions.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import {
   type KnownDisks,
   type Recovered,

@@ -4,10 +4,10 @@ import * as FiberMap from "effect/FiberMap"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
-import { monotonicMs } from "../../services/MonotonicClock.ts"
-import type { Obstacle } from "../../services/Obstacle.ts"
+import type { Obstacle } from "../../services/errors/Obstacle.ts"
 import { ServerEvent } from "../../services/status/ServerEvent.ts"
 import { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 import { type MemberRequests, NoAnswer } from "../http/MemberRequests.ts"
 
 /** The answers of another server. */

@@ -8,7 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
-import * as ErrorResponse from "../../services/ErrorResponse.ts"
+import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
 import * as AccessControl from "../api/AccessControl.ts"
 import { type Answer, isRead, type Request } from "../api/Responses.ts"
 import { isLoopbackAddress } from "../http/LoopbackAddress.ts"

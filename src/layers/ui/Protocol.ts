@@ -4,8 +4,8 @@
  * several times a second, `timeline` with all recent events at the beginning, and `events` whenever
  * there are new ones.
  */
-import type { Obstacle } from "../../services/Obstacle.ts"
-import type { Role } from "../../services/RaftErrors.ts"
+import type { Obstacle } from "../../services/errors/Obstacle.ts"
+import type { Role } from "../../services/errors/RaftErrors.ts"
 import type { ServerEvent } from "../../services/status/ServerEvent.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import type { Description } from "../kv/KeyValueClient.ts"

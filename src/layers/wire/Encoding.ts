@@ -16,7 +16,7 @@
  *
  * This module uses nothing from Node, because clients also need it in browsers and other runtimes.
  */
-import type { Pace, Steps } from "../../services/SlicedWork.ts"
+import type { Pace, Steps } from "../../services/scheduling/SlicedWork.ts"
 import { type Input, malformed, type Output } from "./MessageBytes.ts"
 
 const refuse = (value: unknown, expected: string): never => {

@@ -3,11 +3,11 @@
  * `adapt`, because they need the schemas and put a guard around `apply`.
  */
 import * as Effect from "effect/Effect"
-import * as Eager from "../Eager.ts"
-import type { Format } from "../machine/Extensions.ts"
-import type { Service } from "../machine/Machine.ts"
-import * as PromptQueries from "../machine/PromptQueries.ts"
-import { adopted } from "../machine/WrappedMachine.ts"
+import { adopted } from "../machine/decorators/WrappedMachine.ts"
+import type { Format } from "../machine/interface/Extensions.ts"
+import type { Service } from "../machine/interface/Machine.ts"
+import * as PromptQueries from "../machine/interface/PromptQueries.ts"
+import * as Eager from "../scheduling/Eager.ts"
 
 type Filled = "attach" | "canSnapshot" | "limits" | "onSnapshotFailed" | "renumber"
 

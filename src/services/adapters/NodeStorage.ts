@@ -9,9 +9,9 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import { bound } from "../BoundService.ts"
-import * as SharedPages from "../SharedPages.ts"
-import * as SnapshotSeek from "../SnapshotSeek.ts"
+import { bound } from "../composition/BoundService.ts"
+import * as SharedPages from "../snapshot-content/SharedPages.ts"
+import * as SnapshotSeek from "../snapshot-content/SnapshotSeek.ts"
 import type { SnapshotReader, SnapshotWriter, Storage, StorageError } from "../Storage.ts"
 
 type Service = Storage["Service"]

@@ -5,8 +5,8 @@ import type * as Effect from "effect/Effect"
 import { constFalse, constVoid } from "effect/Function"
 import type * as Scope from "effect/Scope"
 import type { NodeId } from "../../domain/NodeId.ts"
-import { bound } from "../BoundService.ts"
-import * as Eager from "../Eager.ts"
+import { bound } from "../composition/BoundService.ts"
+import * as Eager from "../scheduling/Eager.ts"
 import type { Inbound, InstallSnapshotResponse, PeerMessage, Transport } from "../Transport.ts"
 
 type Service = Transport["Service"]

@@ -3,11 +3,18 @@
  * the command, and `message` says what to do.
  */
 import * as Schema from "effect/Schema"
-import { describeRefusals } from "../CertificateProblems.ts"
-import * as ErrorIdentity from "../ErrorIdentity.ts"
-import * as ErrorResponse from "../ErrorResponse.ts"
-import { obstacles } from "../Obstacle.ts"
-import type { ChangeRefused, DiskFull, OutcomeUnknown, Overloaded, SessionExpired, TooLarge } from "../RaftErrors.ts"
+import { describeRefusals } from "../errors/CertificateProblems.ts"
+import * as ErrorIdentity from "../errors/ErrorIdentity.ts"
+import * as ErrorResponse from "../errors/ErrorResponse.ts"
+import { obstacles } from "../errors/Obstacle.ts"
+import type {
+  ChangeRefused,
+  DiskFull,
+  OutcomeUnknown,
+  Overloaded,
+  SessionExpired,
+  TooLarge
+} from "../errors/RaftErrors.ts"
 
 const explanation = {
   reason: Schema.String,

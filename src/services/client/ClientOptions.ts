@@ -1,7 +1,7 @@
 /**
  * The options of a client, and their checks, because JavaScript programs have no compiler to do it.
  */
-import * as KnownOptions from "../KnownOptions.ts"
+import * as KnownOptions from "../options/KnownOptions.ts"
 
 /**
  * Options of a client: the servers, time limits, and how many requests may wait.

@@ -4,7 +4,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { Obstacle } from "../Obstacle.ts"
+import type { Obstacle } from "../errors/Obstacle.ts"
 import { isReportedDown } from "../status/ClusterHealth.ts"
 import type { ServerStatus } from "../status/ServerStatus.ts"
 import type { SnapshotReport } from "../status/SnapshotReport.ts"

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
-import { isRunning } from "../machine/Reply.ts"
+import { isRunning } from "../machine/encoding/Reply.ts"
 import type { ProposeError } from "./ClientErrors.ts"
 import type { WriteTraffic } from "./ClientSession.ts"
 import { RequestBatcher } from "./RequestBatcher.ts"

@@ -3,8 +3,8 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Tracer from "effect/Tracer"
-import { childOf, serverTracer } from "../ServerSpans.ts"
-import { noteError, type Parents } from "../Spans.ts"
+import { childOf, serverTracer } from "../observation/ServerSpans.ts"
+import { noteError, type Parents } from "../observation/Spans.ts"
 
 /** The span of each request, by its position in the batch. */
 type Firsts = ReadonlyMap<number, Tracer.AnySpan>

@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as NamedRequests from "../machine/NamedRequests.ts"
-import * as Reply from "../machine/Reply.ts"
+import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
+import * as Reply from "../machine/encoding/Reply.ts"
 import type { WriteTraffic } from "./ClientSession.ts"
 import type { Connection } from "./Connection.ts"
 

@@ -3,7 +3,7 @@
  * causes, and each has its own remedy.
  */
 import { majority } from "../../domain/Quorum.ts"
-import { type Explanation, isRefusal, type Obstacle } from "../Obstacle.ts"
+import { type Explanation, isRefusal, type Obstacle } from "../errors/Obstacle.ts"
 import {
   answeredStatus,
   answeredStatuses,

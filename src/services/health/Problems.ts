@@ -9,7 +9,7 @@
  * - The dashboard notices that it has lost its server, and forecasts the size of the store.
  * - Prometheus notices failed scrapes, and has the metrics of queues, scheduled jobs and locks.
  */
-import { faults } from "../CertificateProblems.ts"
+import { faults } from "../errors/CertificateProblems.ts"
 import { lagEntriesWarn } from "../status/FollowerLag.ts"
 import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
 import { listed } from "../text/Wording.ts"

@@ -2,26 +2,26 @@
  * Combines the key-value store with further state machines. They share one log and one snapshot.
  *
  * A machine begins with a command of the leader (`NamedRequests.ts`), which follows once every
- * member has the machine (`services/node/MachineOpenings.ts`). A server that has to apply such a
- * command, or to restore such a snapshot, without having the machine, stops: it can't skip what the
- * other servers apply.
+ * member has the machine (`services/node/own-entries/MachineOpenings.ts`). A server that has to
+ * apply such a command, or to restore such a snapshot, without having the machine, stops: it can't
+ * skip what the other servers apply.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
-import * as Eager from "../Eager.ts"
-import type { DiskUse } from "../machine/DiskUse.ts"
-import type { Inspection, Leader, Levels, NamedMachines } from "../machine/Extensions.ts"
-import type { StateMachine } from "../machine/Machine.ts"
-import { databaseOf, databaseSetting, wordsFor } from "../machine/MachineNames.ts"
-import * as NamedRequests from "../machine/NamedRequests.ts"
-import * as PromptQueries from "../machine/PromptQueries.ts"
-import * as Reply from "../machine/Reply.ts"
-import type { ApplyToStore, Committed, RequestKind } from "../machine/Requests.ts"
-import { namedRole } from "../machine/RequiredRoles.ts"
-import { restarting } from "../node/Leadership.ts"
-import { SubscriptionFailed } from "../RaftErrors.ts"
-import { phrases } from "../ReleasedTexts.ts"
+import { SubscriptionFailed } from "../errors/RaftErrors.ts"
+import { phrases } from "../errors/ReleasedTexts.ts"
+import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
+import * as Reply from "../machine/encoding/Reply.ts"
+import type { DiskUse } from "../machine/interface/DiskUse.ts"
+import type { Inspection, Leader, Levels, NamedMachines } from "../machine/interface/Extensions.ts"
+import type { StateMachine } from "../machine/interface/Machine.ts"
+import { databaseOf, databaseSetting, wordsFor } from "../machine/interface/MachineNames.ts"
+import * as PromptQueries from "../machine/interface/PromptQueries.ts"
+import type { ApplyToStore, Committed, RequestKind } from "../machine/interface/Requests.ts"
+import { namedRole } from "../machine/interface/RequiredRoles.ts"
+import { restarting } from "../node/cluster/Leadership.ts"
+import * as Eager from "../scheduling/Eager.ts"
 import type { Limit } from "../status/LimitAdvice.ts"
 import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"

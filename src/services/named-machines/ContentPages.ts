@@ -4,7 +4,7 @@
  */
 import { firstLevel } from "../../domain/Features.ts"
 import type { Plan } from "../../support/CuttingPlan.ts"
-import * as SessionContent from "../node/SessionContent.ts"
+import * as SessionContent from "../snapshot-content/SessionContent.ts"
 import * as NamedContent from "./NamedContent.ts"
 
 /** Ends after the last pages, or at content of another format. */

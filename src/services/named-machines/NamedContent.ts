@@ -16,11 +16,11 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { look, type Plan, skip } from "../../support/CuttingPlan.ts"
-import { framed, framedInPieces, Incoming, lengthOf, unreadable } from "../machine/ContentFrames.ts"
-import { databaseOf } from "../machine/MachineNames.ts"
-import { SchemaLayout } from "../machine/SchemaLayout.ts"
-import { jsonBytes } from "../machine/SchemaNotes.ts"
-import * as SnapshotSeek from "../SnapshotSeek.ts"
+import { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
+import { jsonBytes } from "../machine/encoding/SchemaNotes.ts"
+import { databaseOf } from "../machine/interface/MachineNames.ts"
+import { framed, framedInPieces, Incoming, lengthOf, unreadable } from "../snapshot-content/ContentFrames.ts"
+import * as SnapshotSeek from "../snapshot-content/SnapshotSeek.ts"
 
 const Head = Schema.Struct({
   name: Schema.String,

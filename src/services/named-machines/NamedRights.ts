@@ -1,8 +1,8 @@
 /** Decides about requests of limited tokens to the store and the state machines beside it. */
-import type { StateMachine } from "../machine/Machine.ts"
-import * as NamedRequests from "../machine/NamedRequests.ts"
-import * as Rights from "../machine/Rights.ts"
-import { Forbidden } from "../RaftErrors.ts"
+import { Forbidden } from "../errors/RaftErrors.ts"
+import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
+import type { StateMachine } from "../machine/interface/Machine.ts"
+import * as Rights from "../machine/interface/Rights.ts"
 
 type Machine = StateMachine["Service"]
 

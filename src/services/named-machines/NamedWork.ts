@@ -1,10 +1,10 @@
 /** Connects the machines that use time, or run commands before the log, to their node. */
 import * as Effect from "effect/Effect"
-import { type EarlyWork, type NodeAccess, together } from "../machine/EarlyWork.ts"
-import type { StateMachine } from "../machine/Machine.ts"
-import * as NamedRequests from "../machine/NamedRequests.ts"
-import type { StateHashing } from "../machine/StateHashing.ts"
-import type { MachineClock } from "../machine/TimeEntries.ts"
+import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
+import type { MachineClock } from "../machine/encoding/TimeEntries.ts"
+import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"
+import type { StateMachine } from "../machine/interface/Machine.ts"
+import type { StateHashing } from "../machine/interface/StateHashing.ts"
 import * as NamedContent from "./NamedContent.ts"
 import type { NamedMachine } from "./NamedMachine.ts"
 

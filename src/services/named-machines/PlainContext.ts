@@ -1,6 +1,6 @@
 /** The third argument of a plain machine's `apply`, which collects its timers and events. */
-import * as JsonDraft from "../machine/JsonDraft.ts"
-import type { Applied, TimerChanges } from "../machine/TypedForms.ts"
+import type { Applied, TimerChanges } from "../machine/encoding/TypedForms.ts"
+import * as JsonDraft from "../machine/json/JsonDraft.ts"
 
 /**
  * Describes a command, and lets it set timers and emit events. They count only if `apply` returns.

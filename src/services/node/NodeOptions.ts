@@ -4,8 +4,8 @@ import * as Configuration from "../../domain/Configuration.ts"
 import * as EntryLimit from "../../domain/EntryLimit.ts"
 import * as Settings from "../../domain/Settings.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
-import * as KnownOptions from "../KnownOptions.ts"
-import { SettingsError } from "../RaftErrors.ts"
+import { SettingsError } from "../errors/RaftErrors.ts"
+import * as KnownOptions from "../options/KnownOptions.ts"
 
 /**
  * Options of a node.

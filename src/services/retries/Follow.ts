@@ -1,8 +1,8 @@
 /** The resumable subscription behind the watches of keys, rows and state machines. */
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import * as Backoff from "../Backoff.ts"
-import { SubscriptionFailed } from "../RaftErrors.ts"
+import { SubscriptionFailed } from "../errors/RaftErrors.ts"
+import * as Backoff from "../time/Backoff.ts"
 
 /** A feature's part of a subscription. It keeps the position from one connection to the next. */
 export interface Cursor<A, E, E2> {

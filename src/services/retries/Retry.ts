@@ -1,9 +1,9 @@
 /** Repeats requests beyond the deadline of a client, for work that must outlast an outage. */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as Backoff from "../Backoff.ts"
-import { isTransient } from "../ErrorTable.ts"
-import { monotonicMs } from "../MonotonicClock.ts"
+import { isTransient } from "../errors/ErrorTable.ts"
+import * as Backoff from "../time/Backoff.ts"
+import { monotonicMs } from "../time/MonotonicClock.ts"
 
 /** Returns true for a transient error, and for a full disk, on which a server makes room itself. */
 export const isPassing = (error: { readonly _tag: string; readonly isStoreFull?: unknown }): boolean =>

@@ -2,7 +2,7 @@
  * Reads the answers of a cluster's servers: which are up, how far they lag, and how many may fail.
  */
 import { majority } from "../../domain/Quorum.ts"
-import type { Explanation } from "../Obstacle.ts"
+import type { Explanation } from "../errors/Obstacle.ts"
 import { measureLag } from "./FollowerLag.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
 import { stalledText } from "./Readiness.ts"

@@ -6,7 +6,7 @@ import * as RequestSizes from "../../layers/client-protocol/RequestSizes.ts"
 import { ofNode } from "../../services/client/Connection.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
-import * as TestHooks from "../../services/TestHooks.ts"
+import * as TestHooks from "../../services/time/TestHooks.ts"
 import type { Process } from "./Process.ts"
 
 /** The nodes of a cluster that are up. */

@@ -4,10 +4,10 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { RaftClient } from "../../services/RaftClient.ts"
-import * as RealTime from "../../services/RealTime.ts"
+import * as RealTime from "../../services/time/RealTime.ts"
 import { aroundCalls } from "./Calls.ts"
-import { type Claim, claimWhile } from "./RealOperations.ts"
-import { type AnyFiber, manualClocks, RealWork, unseen } from "./RealWork.ts"
+import { type Claim, claimWhile } from "./real-work/RealOperations.ts"
+import { type AnyFiber, manualClocks, RealWork, unseen } from "./real-work/RealWork.ts"
 import * as Stalls from "./Stalls.ts"
 
 /** The test clocks that move by themselves, and have their own watch. */

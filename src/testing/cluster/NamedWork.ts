@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Scheduler from "effect/Scheduler"
 import * as ManualClock from "./ManualClock.ts"
-import type { RealWork } from "./RealWork.ts"
+import type { RealWork } from "./real-work/RealWork.ts"
 
 /** The real work for which the fiber's clock waits, unless that is Effect's own `TestClock`. */
 export const CurrentWork = Context.Reference<RealWork | undefined>("titan/testing/CurrentWork", {

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
-import * as OwnLayers from "../../services/OwnLayers.ts"
+import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import type { Storage } from "../../services/Storage.ts"
 import { type Contact, type Inbound, Transport } from "../../services/Transport.ts"
 

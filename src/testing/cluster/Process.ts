@@ -7,7 +7,7 @@ import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scheduler from "effect/Scheduler"
-import { monotonicMs, simulatedNanos } from "../../services/MonotonicClock.ts"
+import { monotonicMs, simulatedNanos } from "../../services/time/MonotonicClock.ts"
 import type { IdleTime } from "./IdleTime.ts"
 
 /** The scheduler and the clock of the test. */

@@ -11,9 +11,9 @@ import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { isMainThread } from "node:worker_threads"
 import { databaseDefaults } from "../../layers/sql/model/Limits.ts"
-import * as RealTime from "../../services/RealTime.ts"
-import { type Claim, claimWhile } from "./RealOperations.ts"
-import { realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
+import * as RealTime from "../../services/time/RealTime.ts"
+import { type Claim, claimWhile } from "./real-work/RealOperations.ts"
+import { realWaitMsMax, warnOfLongWait } from "./real-work/RealWork.ts"
 import { type Pace, patienceMs, type SimulatedTime } from "./SimulatedTime.ts"
 
 /** The time after a request in which its consequences arrive, in milliseconds. */

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as Stream from "effect/Stream"
-import * as TestHooks from "../../services/TestHooks.ts"
+import * as TestHooks from "../../services/time/TestHooks.ts"
 import type { Draws } from "../Draws.ts"
 import { aroundCalls } from "./Calls.ts"
 

@@ -1,6 +1,6 @@
 /** Warns of a test that waits for a simulated clock which nothing moves. */
-import * as RealTime from "../../services/RealTime.ts"
-import { type RealWork, unseen } from "./RealWork.ts"
+import * as RealTime from "../../services/time/RealTime.ts"
+import { type RealWork, unseen } from "./real-work/RealWork.ts"
 
 /** Counts checks instead of time, so that a machine that stands still causes no warning. */
 const quietChecksMax = 8

@@ -8,7 +8,7 @@
  * does not give an answer, or that it contradicts real time.
  */
 import type { LogIndex } from "../../domain/Entry.ts"
-import { describe } from "../../services/machine/Reply.ts"
+import { describe } from "../../services/machine/encoding/Reply.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
 import type { Outcome } from "./Outcome.ts"
 import { type Applied, attempted, replay, type Replayed } from "./Replay.ts"

@@ -1,7 +1,7 @@
 /** Applies a log to a reducer, with a plain list of timers, to find the right answers. */
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { firedTimersMax } from "../../services/machine/Limits.ts"
-import { entriesOf } from "../../services/machine/Timers.ts"
+import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
 
 /** A command in the order of the log. `id` is the request that proposed it. */

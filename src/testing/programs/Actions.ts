@@ -7,7 +7,7 @@ import type { Operation } from "../../layers/kv/v2/Operations.ts"
 import { jobCommands } from "../../layers/queue/model/JobCodecs.ts"
 import { machinePrefix } from "../../layers/sql/model/Limits.ts"
 import * as Sql from "../../layers/sql/model/Messages.ts"
-import * as NamedRequests from "../../services/machine/NamedRequests.ts"
+import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import { cut } from "../Values.ts"
 
 export interface Action {

@@ -1,7 +1,7 @@
 /** Follows what the programs of a service read, write and hold. */
 import * as Effect from "effect/Effect"
 import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
-import type { Holding } from "../../services/TestHooks.ts"
+import type { Holding } from "../../services/time/TestHooks.ts"
 import { type Action, meaningOf, type Outcome } from "./Actions.ts"
 import type { Call, Passage } from "./Link.ts"
 import type { Program } from "./Program.ts"

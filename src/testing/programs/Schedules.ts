@@ -1,5 +1,5 @@
 /** Finds a start time at which a scheduled job of a service meets the faults of a run. */
-import type { Timetable } from "../../services/TestHooks.ts"
+import type { Timetable } from "../../services/time/TestHooks.ts"
 import type { Plan } from "./plan.ts"
 
 /** The part of the time for faults after which the job is due. All aimed faults wait by then. */

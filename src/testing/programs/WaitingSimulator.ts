@@ -6,9 +6,9 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as RealTime from "../../services/RealTime.ts"
+import * as RealTime from "../../services/time/RealTime.ts"
 import { CurrentWork } from "../cluster/NamedWork.ts"
-import { type AnyFiber, type Background, RealWork, unseen } from "../cluster/RealWork.ts"
+import { type AnyFiber, type Background, RealWork, unseen } from "../cluster/real-work/RealWork.ts"
 import { Simulator } from "../simulation/Simulator.ts"
 
 /** The longest real time of one wait, in milliseconds. */

@@ -1,8 +1,8 @@
 /** Checks the rules that users state for their own state machines. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { describe } from "../../services/machine/Reply.ts"
-import { SettingsError } from "../../services/RaftErrors.ts"
+import { SettingsError } from "../../services/errors/RaftErrors.ts"
+import { describe } from "../../services/machine/encoding/Reply.ts"
 import { type Change, StateMachine } from "../../services/StateMachine.ts"
 import { lineOf } from "../Values.ts"
 import { machineOf, type TestedMachine } from "./TestedMachine.ts"

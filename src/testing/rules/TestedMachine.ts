@@ -1,6 +1,6 @@
 /** Accepts both kinds of state machines that users can test. */
+import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import * as PlainMachine from "../../services/named-machines/PlainMachine.ts"
-import { SettingsError } from "../../services/RaftErrors.ts"
 import type { Machine } from "../../services/StateMachine.ts"
 
 /** A machine from `StateMachine.make`, or a plain object as `titan-raft/promise` takes it. */

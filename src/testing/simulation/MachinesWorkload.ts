@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Store from "../../layers/KeyValueStore.ts"
-import * as KnownOptions from "../../services/KnownOptions.ts"
-import { SettingsError } from "../../services/RaftErrors.ts"
+import { SettingsError } from "../../services/errors/RaftErrors.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { requestTo, type StateMachine, type Target } from "../../services/StateMachine.ts"
 import type { Outcome } from "../history/Outcome.ts"
 import type { Client, RequestTarget } from "./Clients.ts"

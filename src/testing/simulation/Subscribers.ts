@@ -7,7 +7,7 @@ import * as Formatter from "effect/Formatter"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { SubscriptionFailed } from "../../services/RaftErrors.ts"
+import { SubscriptionFailed } from "../../services/errors/RaftErrors.ts"
 import { type Machine, Malformed, type Target } from "../../services/StateMachine.ts"
 import { attempted, type Replayed } from "../history/Replay.ts"
 

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import * as TextFile from "../../../src/layers/wire/TextFile.ts"
-import * as Rights from "../../../src/services/machine/Rights.ts"
+import * as Rights from "../../../src/services/machine/interface/Rights.ts"
 import * as Titan from "../titan.ts"
 
 const create = (path: string, ...args: ReadonlyArray<string>) =>

@@ -6,8 +6,8 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import * as ClusterChanges from "../../../src/cli/cluster/ClusterChanges.ts"
 import { unknown } from "../../../src/domain/Configuration.ts"
+import { ChangeRefused } from "../../../src/services/errors/RaftErrors.ts"
 import { RaftClient } from "../../../src/services/RaftClient.ts"
-import { ChangeRefused } from "../../../src/services/RaftErrors.ts"
 
 const flags = { endpoints: [], timeoutMs: 60_000, json: false, ca: Option.none(), tokenFile: Option.none() }
 

@@ -9,7 +9,7 @@ import * as Jobs from "../../../src/layers/queue/model/JobCodecs.ts"
 import type { Action } from "../../../src/layers/queue/model/JobCommands.ts"
 import { encodeCommand, type Outcome, replies } from "../../../src/layers/sql/model/Messages.ts"
 import { newPage, PartWriter } from "../../../src/layers/sql/pages/ChangedPages.ts"
-import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
+import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
 import * as Titan from "../titan.ts"
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

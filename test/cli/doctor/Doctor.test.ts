@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { makeSurvey } from "../../../src/cli/cluster/Survey.ts"
 import { metricIn } from "../../../src/cli/doctor/ServerProbes.ts"
 import * as Verdict from "../../../src/cli/doctor/Verdict.ts"
-import type { Obstacle } from "../../../src/services/Obstacle.ts"
+import type { Obstacle } from "../../../src/services/errors/Obstacle.ts"
 import { report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
 

@@ -6,7 +6,7 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Schema from "effect/Schema"
 import * as Errors from "../../../src/layers/api/Errors.ts"
 import * as StoreErrors from "../../../src/layers/kv/client/StoreErrors.ts"
-import * as RaftErrors from "../../../src/services/RaftErrors.ts"
+import * as RaftErrors from "../../../src/services/errors/RaftErrors.ts"
 import { Malformed } from "../../../src/services/StateMachine.ts"
 
 const documented: Readonly<Record<string, unknown>> = { ...Errors }

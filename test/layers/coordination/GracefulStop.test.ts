@@ -6,7 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { finishWithin, finishWithinProblem, unlessRequested } from "../../../src/layers/coordination/GracefulStop.ts"
 import { Trigger } from "../../../src/layers/coordination/Trigger.ts"
-import { StopRequest } from "../../../src/services/StopRequest.ts"
+import { StopRequest } from "../../../src/services/scheduling/StopRequest.ts"
 
 /** Writes down how work that takes ten seconds ends. */
 const tenSeconds = (log: Array<string>) =>

@@ -8,7 +8,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
 import * as CronJob from "../../../src/layers/cron/CronJob.ts"
 import * as CronRun from "../../../src/layers/cron/CronRun.ts"
-import { StopRequest } from "../../../src/services/StopRequest.ts"
+import { StopRequest } from "../../../src/services/scheduling/StopRequest.ts"
 import { randomBelow } from "../../domain/Given.ts"
 import * as Copies from "./cronCopies.ts"
 

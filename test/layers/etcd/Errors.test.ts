@@ -1,7 +1,7 @@
 /** The errors of the etcd v3 protocol. */
 import { assert, it } from "@effect/vitest"
 import * as Errors from "../../../src/layers/etcd/Errors.ts"
-import { Malformed } from "../../../src/services/machine/Reply.ts"
+import { Malformed } from "../../../src/services/machine/encoding/Reply.ts"
 
 it("clients send a request again if only upgraded servers know it", () => {
   const codeOf = (reason: "TooNew" | "Unreadable" | "Failed") =>

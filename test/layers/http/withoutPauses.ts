@@ -2,7 +2,7 @@
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { monotonicMs } from "../../../src/services/MonotonicClock.ts"
+import { monotonicMs } from "../../../src/services/time/MonotonicClock.ts"
 
 const tickMs = 10
 

@@ -6,7 +6,7 @@ import type { Step } from "../../../src/layers/libsql/Requests.ts"
 import { Stream } from "../../../src/layers/libsql/Stream.ts"
 import * as Access from "../../../src/layers/sql/client/Access.ts"
 import type { SqlFailure } from "../../../src/layers/sql/client/DatabaseError.ts"
-import { OutcomeUnknown, Overloaded } from "../../../src/services/RaftErrors.ts"
+import { OutcomeUnknown, Overloaded } from "../../../src/services/errors/RaftErrors.ts"
 import { type Shop, shopTest } from "../sql/shopCluster.ts"
 import { codeOf, transaction } from "./hrana.ts"
 

@@ -14,7 +14,7 @@ import * as PeerRpc from "../../../src/layers/peer/connections/PeerRpc.ts"
 import * as TransportHttp from "../../../src/layers/peer/TransportHttp.ts"
 import * as MessageCodec from "../../../src/layers/wire/MessageCodec.ts"
 import * as MessageFrame from "../../../src/layers/wire/MessageFrame.ts"
-import * as LogGate from "../../../src/services/LogGate.ts"
+import * as LogGate from "../../../src/services/observation/LogGate.ts"
 import type { Inbound } from "../../../src/services/Transport.ts"
 import {
   chunk,

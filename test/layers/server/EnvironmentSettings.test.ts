@@ -7,8 +7,8 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { read } from "../../../src/layers/server/EnvironmentSettings.ts"
 import type { Given } from "../../../src/layers/server/Options.ts"
-import { SettingNames } from "../../../src/layers/server/SettingNames.ts"
-import { check } from "../../../src/layers/server/Startup.ts"
+import { SettingNames } from "../../../src/layers/server/settings/SettingNames.ts"
+import { check } from "../../../src/layers/server/start/Startup.ts"
 import { directory } from "../../cli/titan.ts"
 
 const readFrom = (env: Record<string, string>, given: Given = {}) =>

@@ -5,8 +5,8 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { describe as describeOptions, type Options, read } from "../../../src/layers/server/Options.ts"
 import * as Server from "../../../src/layers/server/Server.ts"
-import { keys, type Setting, settings } from "../../../src/layers/server/ServerSettings.ts"
-import { check, checkNumbers } from "../../../src/layers/server/Startup.ts"
+import { keys, type Setting, settings } from "../../../src/layers/server/settings/ServerSettings.ts"
+import { check, checkNumbers } from "../../../src/layers/server/start/Startup.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 
 const valid: Options = { id: "n1", peers: { n1: "http://127.0.0.1:7101" }, directory: "data/n1" }

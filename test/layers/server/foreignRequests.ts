@@ -13,8 +13,8 @@ import {
 } from "../../../src/layers/queue/model/JobCodecs.ts"
 import type { Action } from "../../../src/layers/queue/model/JobCommands.ts"
 import * as Sql from "../../../src/layers/sql/model/Messages.ts"
-import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
-import type { RequestKind } from "../../../src/services/machine/Requests.ts"
+import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
+import type { RequestKind } from "../../../src/services/machine/interface/Requests.ts"
 
 /** Names the team's key, queue, scheduled job and database. No answer to another team has it. */
 export const team = "payments"

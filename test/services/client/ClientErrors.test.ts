@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { NoLeader } from "../../../src/services/client/ClientErrors.ts"
-import type { Obstacle } from "../../../src/services/Obstacle.ts"
+import type { Obstacle } from "../../../src/services/errors/Obstacle.ts"
 
 const messageFor = (reason: string, obstacle: Obstacle): string =>
   new NoLeader({ deadlineMs: 500, attempts: [{ url: "http://n1", reason, obstacle }] }).message

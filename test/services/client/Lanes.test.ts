@@ -5,9 +5,9 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import * as LaneCommands from "../../../src/services/client/LaneCommands.ts"
-import * as Reply from "../../../src/services/machine/Reply.ts"
+import { Overloaded } from "../../../src/services/errors/RaftErrors.ts"
+import * as Reply from "../../../src/services/machine/encoding/Reply.ts"
 import * as RaftClient from "../../../src/services/RaftClient.ts"
-import { Overloaded } from "../../../src/services/RaftErrors.ts"
 import { type Answer, each, silent } from "../../layers/scriptedServers.ts"
 
 const quick = Uint8Array.of(0, 1)

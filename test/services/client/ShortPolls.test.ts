@@ -2,8 +2,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { withShortPolls } from "../../../src/services/client/ShortPolls.ts"
-import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
-import { running, unreadable } from "../../../src/services/machine/Reply.ts"
+import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
+import { running, unreadable } from "../../../src/services/machine/encoding/Reply.ts"
 
 it.effect("a long command travels again only to a server that doesn't know its number", () =>
   Effect.gen(function*() {

@@ -5,7 +5,7 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { machinePrefix } from "../../../src/layers/sql/model/Limits.ts"
 import * as NamedContent from "../../../src/services/named-machines/NamedContent.ts"
-import * as SnapshotSeek from "../../../src/services/SnapshotSeek.ts"
+import * as SnapshotSeek from "../../../src/services/snapshot-content/SnapshotSeek.ts"
 
 const machines: ReadonlyArray<NamedContent.Head> = [
   { name: "orders", level: 0, index: 7 },

@@ -6,7 +6,7 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import { setTimeout as sleep } from "node:timers/promises"
 import { serveInMemory } from "../../../src/promise.ts"
-import { RealWork, unseen } from "../../../src/testing/cluster/RealWork.ts"
+import { RealWork, unseen } from "../../../src/testing/cluster/real-work/RealWork.ts"
 import * as Simulation from "../../../src/testing/Simulation.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 

@@ -1,6 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import { describe } from "../../../src/layers/ui/TokenAccess.ts"
-import * as Rights from "../../../src/services/machine/Rights.ts"
+import * as Rights from "../../../src/services/machine/interface/Rights.ts"
 import { ofText } from "../../../src/ui/dashboard/state/KeyNames.ts"
 import * as TokenRights from "../../../src/ui/dashboard/state/TokenRights.ts"
 

@@ -1,7 +1,7 @@
 /** The routes of transactions, watches, leases and history. */
 import * as Effect from "effect/Effect"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
-import { ReadUnconfirmed } from "../../../services/RaftErrors.ts"
+import { ReadUnconfirmed } from "../../../services/errors/RaftErrors.ts"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import { LeaseNotFound } from "../../kv/client/StoreErrors.ts"
 import * as AccessControl from "../AccessControl.ts"

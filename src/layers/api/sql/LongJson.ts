@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
-import { run, type Steps } from "../../../services/SlicedWork.ts"
+import { run, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import * as RequestBody from "../../http/RequestBody.ts"
 import { jsonDepthMax, sqlValuesMax } from "../Limits.ts"
 

@@ -1,6 +1,6 @@
 /** Values of programs without a schema, as JSON text. */
 import * as Result from "effect/Result"
-import { isPlain, NoJson, noJson } from "../../../services/machine/JsonDraft.ts"
+import { isPlain, NoJson, noJson } from "../../../services/machine/json/JsonDraft.ts"
 
 type Replacer = (this: object, key: string, value: unknown) => unknown
 

@@ -1,7 +1,7 @@
 /** Puts, gets, deletes and lists of text keys. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import type { RaftClient } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as Arguments from "../Arguments.ts"

@@ -12,9 +12,9 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
-import { bootMs } from "../../../services/BootClock.ts"
-import * as Spans from "../../../services/Spans.ts"
-import type * as TestHooks from "../../../services/TestHooks.ts"
+import * as Spans from "../../../services/observation/Spans.ts"
+import { bootMs } from "../../../services/time/BootClock.ts"
+import type * as TestHooks from "../../../services/time/TestHooks.ts"
 import type { StoreAccess } from "./StoreAccess.ts"
 
 /** The pause before a renewal is tried again, while no server can confirm it. */

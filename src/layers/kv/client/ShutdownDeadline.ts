@@ -6,7 +6,7 @@
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { monotonicMs } from "../../../services/MonotonicClock.ts"
+import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 
 /** The limit of all waits in a row, unless one has a longer limit. It allows for an election. */
 const totalMs = 2000

@@ -3,7 +3,7 @@
  * have no compiler to do it. Each function returns the problem, or `undefined`.
  */
 import * as Record from "effect/Record"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import { listed } from "../../../services/text/Wording.ts"
 import { key as textKey, options, shown, value, wholeNumber } from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"

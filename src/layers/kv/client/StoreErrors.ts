@@ -1,16 +1,16 @@
 /** The errors with which operations of the store fail. */
 import * as Base64 from "effect/encoding/Base64"
 import * as Schema from "effect/Schema"
-import type { Compacted } from "../../../services/Compacted.ts"
-import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
-import * as ErrorResponse from "../../../services/ErrorResponse.ts"
+import type { Compacted } from "../../../services/errors/Compacted.ts"
+import * as ErrorIdentity from "../../../services/errors/ErrorIdentity.ts"
+import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { Revision } from "../model/Limits.ts"
 import { decodeKey } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
 
-export { Compacted } from "../../../services/Compacted.ts"
+export { Compacted } from "../../../services/errors/Compacted.ts"
 
 const outcome = Schema.tag("not-applied")
 

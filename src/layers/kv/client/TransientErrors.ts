@@ -1,5 +1,5 @@
 /** Errors after which a client can go on by itself. */
-import { foreignLeasePart } from "../../../services/Refusal.ts"
+import { foreignLeasePart } from "../../../services/errors/Refusal.ts"
 
 /**
  * Returns true if a client must replace a lease that it has granted. The lease has ended, or the

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { bound } from "../../../services/BoundService.ts"
+import { bound } from "../../../services/composition/BoundService.ts"
 import type { NoLeader, RaftClient } from "../../../services/RaftClient.ts"
 import { patienceMs, type Position, StartBarrier } from "../../../services/retries/StartBarrier.ts"
 import type { Service } from "./Service.ts"

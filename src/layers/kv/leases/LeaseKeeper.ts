@@ -28,7 +28,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Leader, ReadContext } from "../../../services/StateMachine.ts"
-import * as TestHooks from "../../../services/TestHooks.ts"
+import * as TestHooks from "../../../services/time/TestHooks.ts"
 import type { GrantTable, LeaseClock } from "../store/Replica.ts"
 import { LeaseTerm } from "./LeaseTerm.ts"
 

@@ -10,7 +10,7 @@ import * as Latch from "effect/Latch"
 import * as Schedule from "effect/Schedule"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
-import * as Timer from "../../../services/Timer.ts"
+import * as Timer from "../../../services/time/Timer.ts"
 import type { Grant, GrantTable } from "../store/Replica.ts"
 import { LeaseDeadlines } from "./LeaseDeadlines.ts"
 

@@ -1,6 +1,6 @@
 /** Tells the node what the store takes on the disk, and shortens the history when room is short. */
 import * as Effect from "effect/Effect"
-import type { DiskUser, Footprint } from "../../../services/machine/DiskUse.ts"
+import type { DiskUser, Footprint } from "../../../services/machine/interface/DiskUse.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import { codecs } from "../v2/Messages.ts"

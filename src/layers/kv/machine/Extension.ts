@@ -4,7 +4,7 @@
  */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
 import type { Codec, Leader } from "../../../services/StateMachine.ts"
 import type { ExtensionRights } from "../rights/Decision.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"

@@ -5,11 +5,11 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { firstLevel, levelMax } from "../../../domain/Features.ts"
-import * as Eager from "../../../services/Eager.ts"
-import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
-import * as Reply from "../../../services/machine/Reply.ts"
-import * as TypedMachine from "../../../services/machine/TypedMachine.ts"
-import * as Steps from "../../../services/SlicedWork.ts"
+import * as Reply from "../../../services/machine/encoding/Reply.ts"
+import * as PromptQueries from "../../../services/machine/interface/PromptQueries.ts"
+import * as TypedMachine from "../../../services/machine/typed/TypedMachine.ts"
+import * as Eager from "../../../services/scheduling/Eager.ts"
+import * as Steps from "../../../services/scheduling/SlicedWork.ts"
 import type { Codec, Committed, ReadContext, StateMachine } from "../../../services/StateMachine.ts"
 import { permit } from "../rights/Decision.ts"
 import { type Scope, unwrap } from "../rights/Scope.ts"
@@ -153,7 +153,10 @@ const splitRuns = (commands: ReadonlyArray<Committed>): ReadonlyArray<Run> => {
   return runs
 }
 
-/** Returns the eager form of `apply` (`services/Eager.ts`). `old` applies commands with text. */
+/**
+ * Returns the eager form of `apply` (`services/scheduling/Eager.ts`). `old` applies commands with
+ * text.
+ */
 const applying = (store: LocalStore, extension: Extension, old: Pick<StateMachine["Service"], "apply">) => {
   const applyRun = ({ commands, kind }: Run): Effect.Effect<ReadonlyArray<Uint8Array>> => {
     switch (kind) {

@@ -3,9 +3,9 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { isNodeId, nodeIdRule } from "../../../domain/NodeId.ts"
+import { SettingsError } from "../../../services/errors/RaftErrors.ts"
 import { initialBytesMax } from "../../../services/machine/Limits.ts"
 import * as PlainMachine from "../../../services/named-machines/PlainMachine.ts"
-import { SettingsError } from "../../../services/RaftErrors.ts"
 import { StateMachine } from "../../../services/StateMachine.ts"
 
 /**

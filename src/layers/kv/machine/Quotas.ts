@@ -2,10 +2,10 @@
  * Keeps parts of the store within their quotas. The leader reserves room for each command that it
  * accepts until the command is applied, so that concurrent commands don't get the same room.
  */
-import type { Reservation } from "../../../services/machine/NodeHooks.ts"
-import { formatPart } from "../../../services/machine/Rights.ts"
-import { DiskFull, Overloaded, TooLarge } from "../../../services/RaftErrors.ts"
-import { leasesQuota } from "../../../services/Refusal.ts"
+import { DiskFull, Overloaded, TooLarge } from "../../../services/errors/RaftErrors.ts"
+import { leasesQuota } from "../../../services/errors/Refusal.ts"
+import type { Reservation } from "../../../services/machine/interface/NodeHooks.ts"
+import { formatPart } from "../../../services/machine/interface/Rights.ts"
 import { type Limit, quotaLimitName, quotaWarnFrom } from "../../../services/status/LimitAdvice.ts"
 import { KeySet } from "../rights/KeySet.ts"
 import { prefixesOf } from "../rights/Parts.ts"

@@ -10,7 +10,7 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"
-import type { Steps } from "../../../services/SlicedWork.ts"
+import type { Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { State } from "../store/State.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 

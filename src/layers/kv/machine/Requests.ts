@@ -1,6 +1,6 @@
 /** Executes the commands of the coordination store, and answers its queries. */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { copied, type Steps } from "../../../services/SlicedWork.ts"
+import { copied, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
 import { allQueues } from "../ReservedPrefixes.ts"
 import type { Scope } from "../rights/Scope.ts"

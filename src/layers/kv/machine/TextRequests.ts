@@ -4,7 +4,7 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { firstLevel } from "../../../domain/Features.ts"
-import { copied, finish, type Steps } from "../../../services/SlicedWork.ts"
+import { copied, finish, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"

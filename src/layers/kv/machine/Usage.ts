@@ -1,7 +1,7 @@
 /**
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
-import type { Demand } from "../../../services/machine/DiskUse.ts"
+import type { Demand } from "../../../services/machine/interface/DiskUse.ts"
 import type { Limit } from "../../../services/status/LimitAdvice.ts"
 import { allFlows, allQueues } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"

@@ -4,7 +4,7 @@
  *
  * A new option also needs its encoding (`v2/Operations.ts`), its effect (`store/Reads.ts` or
  * `store/Transactions.ts`), its public type (`client/Txn.ts`) and, if etcd has it too, a line in
- * `etcd/Operations.ts`.
+ * `etcd/services/Operations.ts`.
  */
 
 export interface Option {

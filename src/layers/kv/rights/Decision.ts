@@ -5,9 +5,9 @@
  * The decision depends only on the request and the rights. The store checks the owners of leases,
  * and leaves out the keys of a list or watch that the token may not see (`v2/Scoped.ts`).
  */
-import type { RequestKind } from "../../../services/machine/Requests.ts"
-import * as Rights from "../../../services/machine/Rights.ts"
-import { Forbidden, type Role } from "../../../services/RaftErrors.ts"
+import { Forbidden, type Role } from "../../../services/errors/RaftErrors.ts"
+import type { RequestKind } from "../../../services/machine/interface/Requests.ts"
+import * as Rights from "../../../services/machine/interface/Rights.ts"
 import { allMarks } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"

@@ -1,5 +1,5 @@
 /** The keys that belong to a part of the data, such as a queue. */
-import { formatPart, type NamedKind, namedKinds, type Part } from "../../../services/machine/Rights.ts"
+import { formatPart, type NamedKind, namedKinds, type Part } from "../../../services/machine/interface/Rights.ts"
 import { escape, prefixOf, unescape } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"

@@ -1,5 +1,5 @@
 /** A limit for the bytes of a part of the store, and its spelling: `PART=SIZE`. */
-import { formatPart, parsePart, type Part, type Problem } from "../../../services/machine/Rights.ts"
+import { formatPart, parsePart, type Part, type Problem } from "../../../services/machine/interface/Rights.ts"
 import * as ByteSize from "../../../support/ByteSize.ts"
 
 export interface Quota {

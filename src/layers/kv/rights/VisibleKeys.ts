@@ -1,7 +1,7 @@
 /** The store as a limited token reads it. Reads jump over hidden keys, so these cost no time. */
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
-import type { ReadableKeys } from "../store/KeyTable.ts"
+import type { ReadableKeys } from "../store/memory/KeyTable.ts"
 import type { Readable } from "../store/Reads.ts"
 import type { StoredValue } from "../store/StoredValue.ts"
 import type { KeySet } from "./KeySet.ts"

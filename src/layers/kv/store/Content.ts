@@ -47,9 +47,9 @@ import type { ByteKey } from "./ChangeLog.ts"
 import { pieceBytes, Pieces } from "./ContentPieces.ts"
 import type { GrantsView } from "./Grants.ts"
 import type { View } from "./History.ts"
+import { ValueMemory } from "./memory/ValueMemory.ts"
 import type { Grant } from "./Replica.ts"
 import * as StoredValue from "./StoredValue.ts"
-import { ValueMemory } from "./ValueMemory.ts"
 
 /** The first bytes of every content. */
 export const magic = "tkv"

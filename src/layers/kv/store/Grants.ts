@@ -4,8 +4,8 @@
  */
 import { allMarks } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
+import { makeTree, type Tree } from "./memory/Tree.ts"
 import type { Grant } from "./Replica.ts"
-import { makeTree, type Tree } from "./Tree.ts"
 
 interface GrantWithKeys extends Grant {
   /** Ordered, because a revocation deletes keys in order. Absent without keys. */

@@ -3,11 +3,11 @@
  * had, so a change costs little more than the value that it replaced.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { Pace, Steps } from "../../../services/SlicedWork.ts"
+import type { Pace, Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { ByteKey, KeyChange } from "./ChangeLog.ts"
-import type { KeyTable } from "./KeyTable.ts"
+import type { KeyTable } from "./memory/KeyTable.ts"
+import { unknown } from "./memory/ValueMemory.ts"
 import type { StoredValue } from "./StoredValue.ts"
-import { unknown } from "./ValueMemory.ts"
 
 const chunkChanges = 1024
 

@@ -3,12 +3,12 @@
  * read has ended, so long reads use a copy.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { Pace, sorted, type Steps } from "../../../services/SlicedWork.ts"
+import { Pace, sorted, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { Keys, KeyValue, Operation, OperationResult } from "../v2/Operations.ts"
 import * as ByteKeys from "./ByteKeys.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 import { firstAfter, type View } from "./History.ts"
-import type { ReadableKeys } from "./KeyTable.ts"
+import type { ReadableKeys } from "./memory/KeyTable.ts"
 import { type Budget, type Failure, tooLarge } from "./Results.ts"
 import type { State } from "./State.ts"
 import * as StoredValue from "./StoredValue.ts"

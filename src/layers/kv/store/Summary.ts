@@ -7,7 +7,7 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as NamedContent from "../../../services/named-machines/NamedContent.ts"
-import * as SessionContent from "../../../services/node/SessionContent.ts"
+import * as SessionContent from "../../../services/snapshot-content/SessionContent.ts"
 import * as Content from "./Content.ts"
 
 export interface Summary {

@@ -8,7 +8,7 @@
  */
 import * as ByteKeys from "./ByteKeys.ts"
 import type { ByteKey } from "./ChangeLog.ts"
-import type { ReadableKeys } from "./KeyTable.ts"
+import type { ReadableKeys } from "./memory/KeyTable.ts"
 import type { StoredValue } from "./StoredValue.ts"
 
 type Found = readonly [key: ByteKey, stored: StoredValue]

@@ -4,12 +4,12 @@
  * the id of the cluster can repeat.
  *
  * The first leader that finds no timeline of its cluster in the state writes `BeginTimeline` before
- * the first command of a client (`services/node/Timelines.ts`). An upgrade in place also begins a
- * timeline, but nothing was lost there.
+ * the first command of a client (`services/node/own-entries/Timelines.ts`). An upgrade in place
+ * also begins a timeline, but nothing was lost there.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
-import type { Steps } from "../../../services/SlicedWork.ts"
+import type { Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { Timeline } from "../v2/Messages.ts"
 import type { State } from "./State.ts"
 

@@ -2,7 +2,7 @@
 import * as Latch from "effect/Latch"
 import type { AppendEntries } from "../../../domain/Message.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import * as Eager from "../../../services/Eager.ts"
+import * as Eager from "../../../services/scheduling/Eager.ts"
 import type { PeerMessage } from "../../../services/Transport.ts"
 
 export interface Waiting {

@@ -1,6 +1,6 @@
 /** Counts the traffic on the connections to other servers. */
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { Traffic } from "../../../services/Measures.ts"
+import type { Traffic } from "../../../services/observation/Measures.ts"
 import { LinkedMap } from "../../../support/LinkedMap.ts"
 
 /** More than the members of any cluster. Beyond this number, the oldest peers are forgotten. */

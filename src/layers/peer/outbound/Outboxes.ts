@@ -9,7 +9,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import * as Eager from "../../../services/Eager.ts"
+import * as Eager from "../../../services/scheduling/Eager.ts"
 import type { PeerMessage, Transport } from "../../../services/Transport.ts"
 import * as MessageCodec from "../../wire/MessageCodec.ts"
 import * as OversizedEntries from "../legacy/OversizedEntries.ts"

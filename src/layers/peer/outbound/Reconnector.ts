@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
-import * as Backoff from "../../../services/Backoff.ts"
+import * as Backoff from "../../../services/time/Backoff.ts"
 import type * as Outbox from "../messages/Outbox.ts"
 import type { TransportState } from "../TransportState.ts"
 import { attempt } from "./ConnectionAttempt.ts"

@@ -1,8 +1,8 @@
 /** The errors of job queues. */
 import * as Schema from "effect/Schema"
-import * as Durations from "../../../services/Durations.ts"
-import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as ErrorIdentity from "../../../services/errors/ErrorIdentity.ts"
+import * as Durations from "../../../services/options/Durations.ts"
+import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import type { AttemptError, JobError } from "../model/AttemptErrors.ts"

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Tracer from "effect/Tracer"
-import { noteError, tracerOf } from "../../../services/Spans.ts"
+import { noteError, tracerOf } from "../../../services/observation/Spans.ts"
 import type { Ending, HeldJob } from "./HeldJobs.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>

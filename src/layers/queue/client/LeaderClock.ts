@@ -5,8 +5,8 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { bootMs } from "../../../services/BootClock.ts"
-import * as TestHooks from "../../../services/TestHooks.ts"
+import { bootMs } from "../../../services/time/BootClock.ts"
+import * as TestHooks from "../../../services/time/TestHooks.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 
 /** The longest time between two requests for the leader's time, in milliseconds. */

@@ -1,6 +1,6 @@
 /** Checks the options of jobs, and converts them into what a queue stores. */
-import * as Durations from "../../../services/Durations.ts"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as Durations from "../../../services/options/Durations.ts"
+import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import type { Backoff, StoredOptions } from "../model/Job.ts"
 import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "../model/JobOptions.ts"

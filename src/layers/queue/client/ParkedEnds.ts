@@ -1,7 +1,7 @@
 /** Handles the ends of attempts for which the store has no room: they shrink, or wait for it. */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import * as Backoff from "../../../services/Backoff.ts"
+import * as Backoff from "../../../services/time/Backoff.ts"
 import { textSize } from "../model/JobCommands.ts"
 import { parkedMsMin, reportRetryMs, shortTextMax, warningMs } from "../model/Limits.ts"
 import { type Ended, type Ending, released } from "./HeldJobs.ts"

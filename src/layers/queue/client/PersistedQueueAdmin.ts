@@ -3,12 +3,12 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
+import * as ErrorIdentity from "../../../services/errors/ErrorIdentity.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { parsePayload } from "./AddJob.ts"
-import * as Lookup from "./JobLookup.ts"
+import { parsePayload } from "./adding/AddJob.ts"
+import * as Lookup from "./lookup/JobLookup.ts"
+import { type Change, changeOne } from "./managing/RetryAndRemove.ts"
 import { makeKeys } from "./QueueClient.ts"
-import { type Change, changeOne } from "./RetryAndRemove.ts"
 
 /**
  * A job that has failed in its last attempt, and is not tried again.

@@ -2,7 +2,7 @@
  * The options of jobs. Their checks, their flags and the dashboard's form come from the table at
  * the end. The dashboard bundles this module, so it imports only types and limits.
  */
-import type * as Durations from "../../../services/Durations.ts"
+import type * as Durations from "../../../services/options/Durations.ts"
 import type { OnChildFailure, StoredOptions } from "./Job.ts"
 import { attemptsDefault, backoffDefault, groupLimitDefault, keepMsDefault, priorityMax } from "./Limits.ts"
 

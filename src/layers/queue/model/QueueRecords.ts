@@ -1,7 +1,7 @@
 /** Encodes and decodes the values of a queue's keys. All versions share these bytes. */
 import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
-import { isLocal } from "../../../services/machine/Reply.ts"
+import { isLocal } from "../../../services/machine/encoding/Reply.ts"
 import { areValid, type JobHeader, type StoredOptions } from "./Job.ts"
 import type { JobRef, Work } from "./JobCommands.ts"
 import { headerBytesMax } from "./Limits.ts"

@@ -3,10 +3,10 @@ import * as Result from "effect/Result"
 import { hasFeature } from "../../../domain/Features.ts"
 import { Occurrences } from "../../cron/CronSchedule.ts"
 import { type Firing, type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
-import type { Keys, Stored } from "../model/JobMoves.ts"
 import { clockJumpMs, jobsMax, timeMax } from "../model/Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "../model/QueueKeys.ts"
-import { decodeSchedule } from "../model/ScheduleRules.ts"
+import type { Keys, Stored } from "../model/rules/JobMoves.ts"
+import { decodeSchedule } from "../model/rules/ScheduleRules.ts"
 
 const scheduleOf = (store: Keys, keys: QueueKeys, key: string): Stored | undefined =>
   store.get(keys.schedules + splitKey(keys.due, key).id)

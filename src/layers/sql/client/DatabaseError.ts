@@ -1,9 +1,9 @@
 /** The errors of statements. */
 import * as Schema from "effect/Schema"
-import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
-import * as ErrorResponse from "../../../services/ErrorResponse.ts"
-import { Malformed } from "../../../services/machine/Reply.ts"
-import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
+import * as ErrorIdentity from "../../../services/errors/ErrorIdentity.ts"
+import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
+import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
+import { Malformed } from "../../../services/machine/encoding/Reply.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { StoreError } from "../../kv/client/StoreErrors.ts"
 import { type Failure, reasons } from "../model/Messages.ts"

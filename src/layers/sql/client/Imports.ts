@@ -1,8 +1,8 @@
 /** Uploads a SQLite file to the leader, which then imports it as one transaction. */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
-import * as Reply from "../../../services/machine/Reply.ts"
+import * as NamedRequests from "../../../services/machine/encoding/NamedRequests.ts"
+import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import { machinePrefix } from "../model/Limits.ts"
 import { type UploadCommand, uploadCommands, uploadIdleMs, uploadReplies } from "../model/UploadMessages.ts"
 import * as Access from "./Access.ts"

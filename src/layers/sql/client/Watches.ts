@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
-import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
+import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import { follow } from "../../../services/retries/Follow.ts"
 import { untilAnswered, waitWarning, type Warn } from "../../../services/retries/Retry.ts"
 import { type Position, StartBarrier } from "../../../services/retries/StartBarrier.ts"

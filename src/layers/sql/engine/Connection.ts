@@ -1,7 +1,7 @@
 /** One connection to a SQLite file, which runs the statements of programs under the authorizer. */
 import { Buffer } from "node:buffer"
 import type { SQLInputValue, StatementSync } from "node:sqlite"
-import { phrases } from "../../../services/ReleasedTexts.ts"
+import { phrases } from "../../../services/errors/ReleasedTexts.ts"
 import {
   answerBytesMax,
   answerValuesMax,

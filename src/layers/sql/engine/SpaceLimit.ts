@@ -1,6 +1,6 @@
 /** Keeps the transactions of the writer within the limit of the database, and the free space. */
 import { statfsSync } from "node:fs"
-import { phrases } from "../../../services/ReleasedTexts.ts"
+import { phrases } from "../../../services/errors/ReleasedTexts.ts"
 import { count, flag, struct, type TypeOf } from "../../wire/Encoding.ts"
 import { noRows, type Recorded } from "../model/Changes.ts"
 import type { Work } from "../model/Messages.ts"

@@ -16,7 +16,7 @@ import { type Budget, type Connection, countTypes, type Prepared } from "./Conne
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import { findViolations, noViolations, refuseAdded, type Violations } from "./ForeignKeys.ts"
-import { endImport, importUpload } from "./Importer.ts"
+import { endImport, importUpload } from "./imports/Importer.ts"
 import { checkClock, type SeededFunctions } from "./SeededFunctions.ts"
 import type { SpaceLimit } from "./SpaceLimit.ts"
 import { calledBy } from "./StatementCost.ts"

@@ -240,7 +240,10 @@ export type Outcome = TypeOf<typeof outcome>
 const plainKind = 16
 const jointKind = 17
 
-/** The first byte of a reply to a request that was readable, as in `services/machine/Reply.ts`. */
+/**
+ * The first byte of a reply to a request that was readable, as in
+ * `services/machine/encoding/Reply.ts`.
+ */
 const understood = 0
 
 /** Returns the codec of messages whose first byte is `kind`. `decode` throws for other bytes. */

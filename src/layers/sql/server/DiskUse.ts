@@ -1,6 +1,6 @@
 /** Tells the node what a database takes on the disk, and frees its working files on request. */
 import * as Effect from "effect/Effect"
-import type { DiskUse, Footprint } from "../../../services/machine/DiskUse.ts"
+import type { DiskUse, Footprint } from "../../../services/machine/interface/DiskUse.ts"
 import { reserveOf } from "../engine/SpaceLimit.ts"
 import { pageBytes } from "../pages/ChangedPages.ts"
 import { distanceMax } from "../pages/RecentBytes.ts"

@@ -1,5 +1,5 @@
 /** Applies `statementBytesMax` to the commands, queries and connections of a database. */
-import type { EarlyWork } from "../../../services/machine/EarlyWork.ts"
+import type { EarlyWork } from "../../../services/machine/interface/EarlyWork.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { statementBytes } from "../model/Limits.ts"
 import { decodeCommand, failed, storeCommandOf } from "../model/Messages.ts"

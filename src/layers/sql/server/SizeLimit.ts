@@ -1,5 +1,5 @@
 /** The size limit of a database on one server, and its figures for the status and the metrics. */
-import * as Reply from "../../../services/machine/Reply.ts"
+import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import { doneKind, kindOf, reasons, replies, severalKind, stoppedKind } from "../model/Messages.ts"
 
 const conflict = kindOf({ _tag: "Conflict" })

@@ -1,6 +1,6 @@
 /** Delays a due snapshot during a large transaction, because it would copy all parts so far. */
 import * as Effect from "effect/Effect"
-import type { LogUse } from "../../../services/machine/DiskUse.ts"
+import type { LogUse } from "../../../services/machine/interface/DiskUse.ts"
 
 /** A transaction is `Settling` until it has left the WAL, which a snapshot would delay. */
 export type Phase = "Changing" | "Settling" | "Idle"

@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer"
 import { type ChildProcess, spawn } from "node:child_process"
 import { dirname } from "node:path"
 import type { Duplex, Readable, Writable } from "node:stream"
-import { asEvent } from "../../../services/Handoffs.ts"
+import { asEvent } from "../../../services/scheduling/Handoffs.ts"
 import {
   type Answer,
   type Call,

@@ -1,6 +1,6 @@
 /** Makes the additions of a database from its options `functions` and `extensions`. */
 import { resolve } from "node:path"
-import { SettingsError } from "../../../services/RaftErrors.ts"
+import { SettingsError } from "../../../services/errors/RaftErrors.ts"
 import { shown } from "../../kv/Arguments.ts"
 import { valueProblem } from "../client/Statements.ts"
 import { type Additions, openWith, type Returned } from "../engine/UserFunctions.ts"

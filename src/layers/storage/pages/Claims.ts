@@ -5,9 +5,9 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Buffer } from "node:buffer"
-import { monotonicMs } from "../../../services/MonotonicClock.ts"
-import { keyBytes } from "../../../services/SharedPages.ts"
-import { eachInSlices } from "../../../services/Slices.ts"
+import { eachInSlices } from "../../../services/scheduling/Slices.ts"
+import { keyBytes } from "../../../services/snapshot-content/SharedPages.ts"
+import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 import { type PageStore, slicePages } from "./PageStore.ts"
 import { keyOf, pageBytes } from "./Slots.ts"
 

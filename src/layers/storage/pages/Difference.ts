@@ -11,7 +11,7 @@
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
-import { type Difference, keyBytes, type PageList } from "../../../services/SharedPages.ts"
+import { type Difference, keyBytes, type PageList } from "../../../services/snapshot-content/SharedPages.ts"
 import type { StorageError } from "../../../services/Storage.ts"
 import type { Plan } from "../../../support/CuttingPlan.ts"
 import { toBuffer } from "../../wire/Buffers.ts"

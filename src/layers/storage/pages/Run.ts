@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
-import type { Replacement } from "../../../services/SharedPages.ts"
+import type { Replacement } from "../../../services/snapshot-content/SharedPages.ts"
 import type { StorageError } from "../../../services/Storage.ts"
 import { joining } from "../../wire/Crc32.ts"
 import { pageIn, type PageStore, slicePages } from "./PageStore.ts"

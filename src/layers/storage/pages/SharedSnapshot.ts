@@ -11,8 +11,8 @@
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
-import { type Encoded, keyBytes } from "../../../services/SharedPages.ts"
-import { eachInSlices } from "../../../services/Slices.ts"
+import { eachInSlices } from "../../../services/scheduling/Slices.ts"
+import { type Encoded, keyBytes } from "../../../services/snapshot-content/SharedPages.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import type { Read } from "../SnapshotBlocks.ts"

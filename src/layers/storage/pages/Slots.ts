@@ -6,7 +6,7 @@ import * as Latch from "effect/Latch"
 import { Buffer } from "node:buffer"
 import { hash } from "node:crypto"
 import { crc32 } from "node:zlib"
-import { keyBytes } from "../../../services/SharedPages.ts"
+import { keyBytes } from "../../../services/snapshot-content/SharedPages.ts"
 
 export const pageBytes = 4096
 

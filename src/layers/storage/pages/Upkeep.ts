@@ -1,6 +1,6 @@
 /** Finds damage and gaps in the file `pages`, which no new snapshot would remove by itself. */
 import * as Effect from "effect/Effect"
-import type { PageStorage } from "../../../services/SharedPages.ts"
+import type { PageStorage } from "../../../services/snapshot-content/SharedPages.ts"
 import { isDifference } from "./Difference.ts"
 import type { PageStore } from "./PageStore.ts"
 import { describeDamage, type Shared } from "./SharedSnapshot.ts"

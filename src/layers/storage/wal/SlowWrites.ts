@@ -1,7 +1,7 @@
 /** Measures how long the disk takes for each write to the log, and logs slow writes. */
 import * as Effect from "effect/Effect"
-import * as Histogram from "../../../services/Histogram.ts"
-import type { Writes } from "../../../services/Measures.ts"
+import * as Histogram from "../../../services/observation/Histogram.ts"
+import type { Writes } from "../../../services/observation/Measures.ts"
 
 /**
  * A slow disk is slow for every write, so at most one log line is written in this many

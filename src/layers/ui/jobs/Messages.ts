@@ -2,7 +2,7 @@
  * The answers of the routes for scheduled jobs and queues, as JSON. Times are in milliseconds since
  * 1970.
  */
-import type { StoredJob } from "../../queue/client/JobLookup.ts"
+import type { StoredJob } from "../../queue/client/lookup/JobLookup.ts"
 import type { Counts } from "../../queue/JobQueue.ts"
 import type { JobError } from "../../queue/model/AttemptErrors.ts"
 import type { JobStep, Relatives, StoredOptions } from "../../queue/model/Job.ts"

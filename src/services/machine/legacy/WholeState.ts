@@ -14,9 +14,9 @@
  * no server could start from it.
  */
 import * as Schema from "effect/Schema"
-import * as DeepJson from "../DeepJson.ts"
-import { isRecursive } from "../SchemaLayout.ts"
-import { type Codec, codec, textProblem } from "../ValueCodec.ts"
+import { isRecursive } from "../encoding/SchemaLayout.ts"
+import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
+import * as DeepJson from "../json/DeepJson.ts"
 
 /** No value in SchemaBinary begins with the byte 0. */
 const mark = new TextEncoder().encode("\0json ")

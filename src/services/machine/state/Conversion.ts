@@ -4,7 +4,7 @@
  */
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import type * as SlicedWork from "../../SlicedWork.ts"
+import type * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { containsItself, type KeyLists, landmark } from "./Tree.ts"
 
 /** Stands for the value of an absent field. */

@@ -12,7 +12,7 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { codec } from "../ValueCodec.ts"
+import { codec } from "../encoding/ValueCodec.ts"
 import {
   atOnce,
   chain,

@@ -1,8 +1,8 @@
 /** Derives from a schema the conversions between a state and its tree, on first use. */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { isPlain } from "../JsonDraft.ts"
-import { findLink, findRepresentation, generics, hasTransformation } from "../SchemaLayout.ts"
+import { findLink, findRepresentation, generics, hasTransformation } from "../encoding/SchemaLayout.ts"
+import { isPlain } from "../json/JsonDraft.ts"
 import {
   absent,
   atOnce,

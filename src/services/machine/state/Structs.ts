@@ -5,7 +5,7 @@
  * Other keys that begin with "\0" get a second one.
  */
 import * as SchemaAST from "effect/SchemaAST"
-import { findFieldId } from "../SchemaLayout.ts"
+import { findFieldId } from "../encoding/SchemaLayout.ts"
 import {
   absent,
   atOnce,

@@ -1,8 +1,8 @@
 /** Writes a tree of any depth in pieces (`Tokens.ts`). */
 import * as Bytes from "../../../support/Bytes.ts"
-import * as SlicedWork from "../../SlicedWork.ts"
-import { framed } from "../ContentFrames.ts"
-import { isPlain, settled } from "../JsonDraft.ts"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import { framed } from "../../snapshot-content/ContentFrames.ts"
+import { isPlain, settled } from "../json/JsonDraft.ts"
 import { Code, type Token } from "./Tokens.ts"
 import { Box, containsItself, jsonType, type KeyLists, landmark, type Properties } from "./Tree.ts"
 

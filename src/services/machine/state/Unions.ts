@@ -4,7 +4,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { findRepresentation } from "../SchemaLayout.ts"
+import { findRepresentation } from "../encoding/SchemaLayout.ts"
 import { absent, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
 import { isOmitted } from "./Structs.ts"
 import type { Properties } from "./Tree.ts"

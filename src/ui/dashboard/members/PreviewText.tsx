@@ -1,7 +1,7 @@
 /** Asks the leader for the effect of a change, and shows it in plain sentences. */
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
-import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
+import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import type { Member } from "../../../services/status/ServerStatus.ts"
 import { type RequestFailed, toFailure } from "../state/Requests.ts"
 import { describeVoters, judge, notesOn, type Situation } from "./ChangeEffects.ts"

@@ -1,7 +1,7 @@
 /** Converts the view that a server sends into the form that `titan status` judges. */
 import type { ClusterView, ServerView } from "../../../layers/ui/Protocol.ts"
-import { explanation } from "../../../services/Obstacle.ts"
-import { pollObstacle } from "../../../services/ReleasedTexts.ts"
+import { explanation } from "../../../services/errors/Obstacle.ts"
+import { pollObstacle } from "../../../services/errors/ReleasedTexts.ts"
 import type { ClusterAnswers, Found } from "../../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
 

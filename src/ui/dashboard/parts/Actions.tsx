@@ -1,7 +1,7 @@
 /** Buttons that change the cluster, their confirmation, and the result. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
-import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
+import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { useChanges, whyDisabled } from "../state/AllowChanges.ts"
 import { toFailure } from "../state/Requests.ts"
 import type { RequestFailed } from "../state/Requests.ts"

@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
-import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
+import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { count } from "../overview/Numbers.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.tsx"

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { connect } from "../../../../src/promise.ts"
-import { NotLeader } from "../../../../src/services/RaftErrors.ts"
+import { NotLeader } from "../../../../src/services/errors/RaftErrors.ts"
 import * as HttpRequests from "../../httpRequests.ts"
 import * as SqlServer from "./sqlServer.ts"
 

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
-import * as Reply from "../../../../src/services/machine/Reply.ts"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { json, send } from "../../httpRequests.ts"
 import { base64, start } from "../../kv/http/storeServer.ts"
 

@@ -4,7 +4,7 @@ import * as Stream from "effect/Stream"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { make } from "../../../../src/layers/kv/KeyValueClient.ts"
 import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
-import * as Reply from "../../../../src/services/machine/Reply.ts"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import type { RaftClient } from "../../../../src/services/RaftClient.ts"
 
 const item = (key: string) => ({

@@ -10,8 +10,8 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Watch from "../../../../src/layers/kv/client/Watch.ts"
 import { type WatchRequest, watchRequest } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Change, WatchEvent } from "../../../../src/layers/kv/v2/WatchFrames.ts"
+import { SubscriptionFailed } from "../../../../src/services/errors/RaftErrors.ts"
 import { NoLeader, type RaftClient } from "../../../../src/services/RaftClient.ts"
-import { SubscriptionFailed } from "../../../../src/services/RaftErrors.ts"
 import { encode } from "./watchEvents.ts"
 
 const bytes = (text: string) => new TextEncoder().encode(text)

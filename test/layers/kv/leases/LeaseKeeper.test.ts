@@ -6,7 +6,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as LeaseKeeper from "../../../../src/layers/kv/leases/LeaseKeeper.ts"
 import type { Grant, GrantTable } from "../../../../src/layers/kv/store/Replica.ts"
 import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
-import { Overloaded, type ProposeError } from "../../../../src/services/RaftErrors.ts"
+import { Overloaded, type ProposeError } from "../../../../src/services/errors/RaftErrors.ts"
 import { make, put } from "../store/coordinated.ts"
 
 /** The replicated leases, which a test grants and ends. */

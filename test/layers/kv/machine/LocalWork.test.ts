@@ -11,7 +11,7 @@ import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { limitHistory } from "../../../../src/layers/kv/machine/LocalWork.ts"
 import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
-import { Overloaded } from "../../../../src/services/RaftErrors.ts"
+import { Overloaded } from "../../../../src/services/errors/RaftErrors.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { make, put } from "../store/coordinated.ts"
 

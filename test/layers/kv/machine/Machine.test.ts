@@ -11,7 +11,7 @@ import { Buffer } from "node:buffer"
 import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../../../src/layers/KeyValueStore.ts"
 import { codecs, type StoreCommand } from "../../../../src/layers/kv/v2/Messages.ts"
-import { unreadable } from "../../../../src/services/machine/Reply.ts"
+import { unreadable } from "../../../../src/services/machine/encoding/Reply.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { all, bytes, get, itemsOf, make, one, put, range, remove, txn, write } from "../store/coordinated.ts"
 

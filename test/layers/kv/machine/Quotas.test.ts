@@ -14,7 +14,7 @@ import { codecs, scopedRequest } from "../../../../src/layers/kv/v2/Messages.ts"
 import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
 import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import * as GuardedNode from "../../../../src/services/client/GuardedNode.ts"
-import { DiskFull, Forbidden, Overloaded } from "../../../../src/services/RaftErrors.ts"
+import { DiskFull, Forbidden, Overloaded } from "../../../../src/services/errors/RaftErrors.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { inBackground } from "../../queue/QueueProcesses.ts"
 

@@ -11,8 +11,8 @@ import * as Wire from "../../../../src/layers/kv/v1/Wire.ts"
 import { codecs, watchRequest } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Keys, Operation } from "../../../../src/layers/kv/v2/Operations.ts"
 import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
-import type { Right } from "../../../../src/services/machine/Rights.ts"
-import { Forbidden } from "../../../../src/services/RaftErrors.ts"
+import { Forbidden } from "../../../../src/services/errors/RaftErrors.ts"
+import type { Right } from "../../../../src/services/machine/interface/Rights.ts"
 
 const pick = <A>(all: ReadonlyArray<A>): A => all[Math.floor(Math.random() * all.length)] as A
 const some = <A>(max: number, make: () => A) => Array.from({ length: Math.floor(Math.random() * (max + 1)) }, make)

@@ -5,7 +5,7 @@ import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { Unreachable } from "../../../../src/services/client/ClientErrors.ts"
 import { ofNode } from "../../../../src/services/client/Connection.ts"
 import * as GuardedNode from "../../../../src/services/client/GuardedNode.ts"
-import * as Rights from "../../../../src/services/machine/Rights.ts"
+import * as Rights from "../../../../src/services/machine/interface/Rights.ts"
 import * as RaftClient from "../../../../src/services/RaftClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 

@@ -1,8 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as ByteKeys from "../../../../src/layers/kv/store/ByteKeys.ts"
-import { KeyTable } from "../../../../src/layers/kv/store/KeyTable.ts"
+import { KeyTable } from "../../../../src/layers/kv/store/memory/KeyTable.ts"
+import { unknown } from "../../../../src/layers/kv/store/memory/ValueMemory.ts"
 import { inTextOrder } from "../../../../src/layers/kv/store/TextOrder.ts"
-import { unknown } from "../../../../src/layers/kv/store/ValueMemory.ts"
 
 import { randomBelow } from "../../../domain/Given.ts"
 

@@ -2,8 +2,8 @@
  * A change log for tests of watches, which also remembers every change that it ever had.
  */
 import type { ByteKey, ChangeLog, KeyChange } from "../../../../src/layers/kv/store/ChangeLog.ts"
+import { ValueMemory } from "../../../../src/layers/kv/store/memory/ValueMemory.ts"
 import * as StoredValue from "../../../../src/layers/kv/store/StoredValue.ts"
-import { ValueMemory } from "../../../../src/layers/kv/store/ValueMemory.ts"
 
 /** A key with its new value, or `undefined` to delete it. */
 export type Write = readonly [key: ByteKey, value: string | undefined]

@@ -1,7 +1,7 @@
 /** Stored values from texts, and back. */
 import type { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
+import { ValueMemory } from "../../../../src/layers/kv/store/memory/ValueMemory.ts"
 import * as StoredValue from "../../../../src/layers/kv/store/StoredValue.ts"
-import { ValueMemory } from "../../../../src/layers/kv/store/ValueMemory.ts"
 
 const memory = new ValueMemory()
 

@@ -10,7 +10,7 @@ import {
   type StoreResult
 } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../../../src/layers/kv/v2/Operations.ts"
-import { Pace, run } from "../../../../src/services/SlicedWork.ts"
+import { Pace, run } from "../../../../src/services/scheduling/SlicedWork.ts"
 import type { Codec } from "../../../../src/services/StateMachine.ts"
 
 const largest = Number.MAX_SAFE_INTEGER

@@ -13,7 +13,7 @@ import { jobsMax } from "../../../../src/layers/queue/model/Limits.ts"
 import { keysOf, splitKey } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import { encodeHeader } from "../../../../src/layers/queue/model/QueueRecords.ts"
 import { firstKeys, keysIn } from "../../../../src/layers/queue/server/JobExecution.ts"
-import { unreadable } from "../../../../src/services/machine/Reply.ts"
+import { unreadable } from "../../../../src/services/machine/encoding/Reply.ts"
 import { bytes, make, one, put, remove, txn, write } from "../../kv/store/coordinated.ts"
 
 type Server = ReturnType<typeof make>

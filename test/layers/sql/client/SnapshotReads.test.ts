@@ -6,8 +6,8 @@ import { beginDeferred } from "../../../../src/layers/sql/client/Transactions.ts
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { snapshotLimits } from "../../../../src/layers/sql/model/Limits.ts"
 import { queries } from "../../../../src/layers/sql/model/Messages.ts"
-import * as NamedRequests from "../../../../src/services/machine/NamedRequests.ts"
-import * as Reply from "../../../../src/services/machine/Reply.ts"
+import * as NamedRequests from "../../../../src/services/machine/encoding/NamedRequests.ts"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { order, shopTest, timeOf } from "../shopCluster.ts"
 
 const single = { size: 1 }

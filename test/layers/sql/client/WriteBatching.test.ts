@@ -7,8 +7,8 @@ import * as Struct from "effect/Struct"
 import { WriteBatching } from "../../../../src/layers/sql/client/WriteBatching.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { decodeCommand, encodeCommand, groups, replies, type Run } from "../../../../src/layers/sql/model/Messages.ts"
-import * as NamedRequests from "../../../../src/services/machine/NamedRequests.ts"
-import { TooLarge } from "../../../../src/services/RaftErrors.ts"
+import { TooLarge } from "../../../../src/services/errors/RaftErrors.ts"
+import * as NamedRequests from "../../../../src/services/machine/encoding/NamedRequests.ts"
 import { order, shopTest, upTo } from "../shopCluster.ts"
 
 const together = <A, E>(all: ReadonlyArray<Effect.Effect<A, E>>) => Effect.all(all, { concurrency: "unbounded" })

@@ -1,7 +1,7 @@
 /** @module-tag slow */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { finishedSizeOf } from "../../../../src/services/SharedPages.ts"
+import { finishedSizeOf } from "../../../../src/services/snapshot-content/SharedPages.ts"
 import { session } from "../../../contracts/storage.ts"
 import { failing, imageOf, restore } from "../../storageDirectory.ts"
 import {

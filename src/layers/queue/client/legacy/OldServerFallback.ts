@@ -11,11 +11,11 @@ import { namesBelow } from "../../../coordination/NameListing.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../../kv/KeyValueClient.ts"
 import type { Action, DispatchedJob, JobCommand } from "../../model/JobCommands.ts"
-import type { Keys, Stored } from "../../model/JobMoves.ts"
 import { encodeResult } from "../../model/JobResults.ts"
-import { Rules } from "../../model/JobRules.ts"
 import { fallbackJobsMax } from "../../model/Limits.ts"
 import { fits, type QueueKeys, splitKey } from "../../model/QueueKeys.ts"
+import type { Keys, Stored } from "../../model/rules/JobMoves.ts"
+import { Rules } from "../../model/rules/JobRules.ts"
 
 /** A worker begins its jobs after at most so many transactions. */
 const claimsMax = 8

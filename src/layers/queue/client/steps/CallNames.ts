@@ -6,7 +6,7 @@ import { stepsMax } from "../../model/Limits.ts"
 import { fits } from "../../model/QueueKeys.ts"
 import { type CallKind, endedPath, pathOf } from "../../model/StepRecords.ts"
 import { nameProblem } from "../OptionChecks.ts"
-import { attemptsPath } from "./History.ts"
+import { attemptsPath } from "./records/History.ts"
 
 const isRepeatable = (kind: CallKind): boolean => kind === "sleep" || kind === "wait"
 

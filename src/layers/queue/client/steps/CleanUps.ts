@@ -1,11 +1,11 @@
 /** The clean-ups of `job.defer`. They run once when a run ends, the last one first. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as FailureLog from "../../../../services/FailureLog.ts"
+import * as FailureLog from "../../../../services/observation/FailureLog.ts"
 import { closingMs, unfinishedMs } from "../../model/Limits.ts"
 import { Unrecoverable } from "../JobErrors.ts"
-import { type StepWork, Within } from "./CallScope.ts"
-import type { JobSteps } from "./JobSteps.ts"
+import { type StepWork, Within } from "./calls/CallScope.ts"
+import type { JobSteps } from "./calls/JobSteps.ts"
 
 type CleanUp = Effect.Effect<unknown, unknown>
 

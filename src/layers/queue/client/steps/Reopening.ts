@@ -6,11 +6,11 @@ import * as Txn from "../../../kv/client/Txn.ts"
 import { operationsMax } from "../../../kv/model/Limits.ts"
 import { encodeOrdered, parsePath, pathOf } from "../../model/StepRecords.ts"
 import { JobNotFound, JobRunning, named } from "../JobErrors.ts"
-import * as Lookup from "../JobLookup.ts"
+import * as Lookup from "../lookup/JobLookup.ts"
+import { changeOne } from "../managing/RetryAndRemove.ts"
 import { isRefused, type QueueClient } from "../QueueClient.ts"
-import { changeOne } from "../RetryAndRemove.ts"
-import { failureIn, type Records, reopenedRecords } from "./History.ts"
-import { read } from "./StepLookup.ts"
+import { failureIn, type Records, reopenedRecords } from "./records/History.ts"
+import { read } from "./records/StepLookup.ts"
 
 const failureKinds: ReadonlySet<string> = new Set(["failed", "attempt", "retried"])
 

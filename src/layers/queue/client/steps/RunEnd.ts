@@ -6,8 +6,8 @@ import { briefly } from "../../../kv/client/ShutdownDeadline.ts"
 import { overlapMs, unfinishedMs } from "../../model/Limits.ts"
 import { ownFailure } from "../../model/StepRecords.ts"
 import { released } from "../HeldJobs.ts"
-import type { JobSteps } from "./JobSteps.ts"
-import { thrownBy } from "./StoredErrors.ts"
+import type { JobSteps } from "./calls/JobSteps.ts"
+import { thrownBy } from "./records/StoredErrors.ts"
 
 /** Makes an effect interruptible by the worker. */
 export type Restore = <A, S>(work: Effect.Effect<A, never, S>) => Effect.Effect<A, never, S>

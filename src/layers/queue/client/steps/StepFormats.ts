@@ -2,9 +2,9 @@
 import * as Effect from "effect/Effect"
 import * as Json from "../../../kv/client/Json.ts"
 import type { Format } from "../../../kv/client/TypedValues.ts"
-import { parsePayload } from "../AddJob.ts"
+import { parsePayload } from "../adding/AddJob.ts"
 import { Declined, type Unrecoverable } from "../JobErrors.ts"
-import { unstorable } from "./StepJournal.ts"
+import { unstorable } from "./records/StepJournal.ts"
 
 /** The format of results without a schema. Later attempts must get the same value as the first. */
 export const plainJson: Format<unknown, never> = {

@@ -8,9 +8,9 @@ import { fits } from "../../model/QueueKeys.ts"
 import { overrun, parsePath, pathOf, type StepRecord, timedOut } from "../../model/StepRecords.ts"
 import * as Children from "../Children.ts"
 import type { QueueClient } from "../QueueClient.ts"
-import { callOf, failureIn, type Records } from "./History.ts"
-import { read } from "./StepLookup.ts"
-import { summaryOf } from "./StoredErrors.ts"
+import { callOf, failureIn, type Records } from "./records/History.ts"
+import { read } from "./records/StepLookup.ts"
+import { summaryOf } from "./records/StoredErrors.ts"
 
 const dateOf = (ms: number): Date | undefined => ms < timeMax ? new Date(ms) : undefined
 

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import type { EarlyCommand, NodeAccess } from "../../../../services/machine/EarlyWork.ts"
+import type { EarlyCommand, NodeAccess } from "../../../../services/machine/interface/EarlyWork.ts"
 import { encodeCommand, type Version } from "../../model/Messages.ts"
 import type { Event } from "./LeaderState.ts"
 

@@ -3,7 +3,7 @@
  * each would otherwise cost every server its own messages and sync. Their answers still wait for
  * the log.
  */
-import * as Timer from "../../../../services/Timer.ts"
+import * as Timer from "../../../../services/time/Timer.ts"
 import type { State } from "./LeaderState.ts"
 import { asksForLock, type Request } from "./WriteQueue.ts"
 

@@ -1,5 +1,5 @@
 /** The requests that wait for the writer, in the order of their arrival. A queue is immutable. */
-import type { EarlyCommand } from "../../../../services/machine/EarlyWork.ts"
+import type { EarlyCommand } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Run } from "../../model/Messages.ts"
 
 export interface Request extends Pick<EarlyCommand, "append" | "answer" | "isAwaited"> {

@@ -1,6 +1,6 @@
 /** Connects the leader's writer with the node, which keeps and makes room on the disk. */
 import * as Effect from "effect/Effect"
-import type { NodeAccess } from "../../../../services/machine/EarlyWork.ts"
+import type { NodeAccess } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Task } from "../../engine/Writer.ts"
 import { pageBytes } from "../../pages/ChangedPages.ts"
 import type { Replica } from "../Replica.ts"

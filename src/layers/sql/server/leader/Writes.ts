@@ -5,9 +5,9 @@ import * as Exit from "effect/Exit"
 import * as FiberSet from "effect/FiberSet"
 import * as Stream from "effect/Stream"
 import { firstLevel } from "../../../../domain/Features.ts"
-import type { EarlyCommand, EarlyWork } from "../../../../services/machine/EarlyWork.ts"
-import * as Reply from "../../../../services/machine/Reply.ts"
-import { Overloaded } from "../../../../services/RaftErrors.ts"
+import { Overloaded } from "../../../../services/errors/RaftErrors.ts"
+import * as Reply from "../../../../services/machine/encoding/Reply.ts"
+import type { EarlyCommand, EarlyWork } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Leader } from "../../../../services/StateMachine.ts"
 import {
   decodeCommand,

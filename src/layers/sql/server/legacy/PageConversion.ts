@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, rmSync } from "node:fs"
-import * as Reply from "../../../../services/machine/Reply.ts"
+import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import { pageBytes, partPages, PartWriter } from "../../pages/ChangedPages.ts"
 import type { Files } from "../Files.ts"
 import type { MakeHost } from "../SqliteProcess.ts"

@@ -1,5 +1,5 @@
 /** Tells clients of feature level 3 that writes wait for the upgrade of other servers. */
-import * as Reply from "../../../../services/machine/Reply.ts"
+import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import { failed } from "../../model/Messages.ts"
 
 /**

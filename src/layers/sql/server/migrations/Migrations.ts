@@ -5,7 +5,7 @@
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Backoff from "../../../../services/Backoff.ts"
+import * as Backoff from "../../../../services/time/Backoff.ts"
 import { detailOf, type SqlFailure } from "../../client/DatabaseError.ts"
 import type { Database } from "../../client/Service.ts"
 import { fromStatement } from "../../model/SqlText.ts"

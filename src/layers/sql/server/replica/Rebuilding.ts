@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
-import type { NodeAccess } from "../../../../services/machine/EarlyWork.ts"
+import type { NodeAccess } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { StorageError } from "../../../../services/Storage.ts"
 import { countBytes } from "../../../wire/Buffers.ts"
 import { type Command, decodeCommand } from "../../model/Messages.ts"

@@ -1,6 +1,6 @@
 /** Passes the jobs, keys and conditions of a transaction to the store. */
 import * as Effect from "effect/Effect"
-import * as Reply from "../../../../services/machine/Reply.ts"
+import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import type { ApplyToStore, Committed } from "../../../../services/StateMachine.ts"
 import { asPart } from "../../../kv/machine/DatabasePart.ts"
 import { partProblem } from "../../../kv/machine/Validation.ts"

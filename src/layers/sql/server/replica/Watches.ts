@@ -5,8 +5,8 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
-import { SubscriptionFailed } from "../../../../services/RaftErrors.ts"
-import { phrases } from "../../../../services/ReleasedTexts.ts"
+import { SubscriptionFailed } from "../../../../services/errors/RaftErrors.ts"
+import { phrases } from "../../../../services/errors/ReleasedTexts.ts"
 import { type Chunk, events, keyOf, reachedBy, type Section } from "../../model/Changes.ts"
 import { orUndefined, type Subscription } from "../../model/Messages.ts"
 

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { Buffer } from "node:buffer"
 import { extensionKind } from "../../../../../src/layers/kv/v2/Messages.ts"
-import { unreadable } from "../../../../../src/services/machine/Reply.ts"
+import { unreadable } from "../../../../../src/services/machine/encoding/Reply.ts"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
 import { inBackground, Link, queueOver, storeUpTo } from "../../QueueProcesses.ts"
 

@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { decodeCommand, isSame, type Version } from "../../../../../src/layers/sql/model/Messages.ts"
 import { CommandChain } from "../../../../../src/layers/sql/server/leader/CommandChain.ts"
-import { Overloaded } from "../../../../../src/services/RaftErrors.ts"
+import { Overloaded } from "../../../../../src/services/errors/RaftErrors.ts"
 
 const numbers = [0, 1, 2, 3]
 

@@ -6,7 +6,7 @@ import { permit } from "../../../../../src/layers/kv/rights/Decision.ts"
 import { queues } from "../../../../../src/layers/queue/server/QueueExtension.ts"
 import { StorePart, storeRefusal, toStorePart } from "../../../../../src/layers/sql/client/StorePart.ts"
 import { applyPart, precheck } from "../../../../../src/layers/sql/server/replica/StoreParts.ts"
-import * as Reply from "../../../../../src/services/machine/Reply.ts"
+import * as Reply from "../../../../../src/services/machine/encoding/Reply.ts"
 import { holderOf } from "../../../kv/rights/limited.ts"
 import { all, get, itemsOf, make, put } from "../../../kv/store/coordinated.ts"
 

@@ -16,7 +16,7 @@ import * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import * as Persistence from "../../../../../src/layers/persistence/Persistence.ts"
 import * as JobQueue from "../../../../../src/layers/queue/JobQueue.ts"
 import { keysOf, type QueueKeys } from "../../../../../src/layers/queue/model/QueueKeys.ts"
-import * as TestHooks from "../../../../../src/services/TestHooks.ts"
+import * as TestHooks from "../../../../../src/services/time/TestHooks.ts"
 import type { Program } from "../../../../../src/testing/programs/Program.ts"
 
 /** The modules of a release have only a part of today's members. */

@@ -1,0 +1,146 @@
+/**
+ * Starts a command together with its watchdog, and passes signals on to it. No shell is involved.
+ */
+import { type ChildProcess, spawn } from "node:child_process"
+import { closeSync, openSync } from "node:fs"
+import { constants } from "node:os"
+import { sameSignalMs } from "../../Signals.ts"
+import * as ProcessTree from "./ProcessTree.ts"
+import * as SignalRelay from "./SignalRelay.ts"
+import type * as Watchdog from "./Watchdog.ts"
+import * as WatchdogStarter from "./WatchdogStarter.ts"
+
+/** Returns whether this process belongs to a terminal, even if its input and output don't. */
+const hasTerminal = (): boolean => {
+  try {
+    closeSync(openSync("/dev/tty", "r"))
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Signals that ask a program to stop, and nothing else. SIGHUP may mean to reload files. */
+const postponable: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT"])
+
+/** The longest time that a timer of Node can wait. */
+const timerMsMax = 2 ** 31 - 1
+
+export interface Options {
+  readonly command: string
+  readonly args: ReadonlyArray<string>
+  readonly environment: Readonly<Record<string, string>>
+  /** The variable of `environment` that no other command has. */
+  readonly mark: string
+  readonly graceMs: number
+  readonly killMs: number
+  /** The time for which the command may go on after this program was asked to stop. */
+  readonly finishMs: number
+  /** The time for which the lock is certain when the command starts. */
+  readonly remainingMs: number
+  /** The boot time at which `remainingMs` was asked for. */
+  readonly askedMs: number
+  /** Gets the command with pipes. Otherwise, it inherits standard input, output and error. */
+  readonly onStart?: ((command: ChildProcess) => void) | undefined
+}
+
+/** The exit code of a command as shells return it, or the reason why the command did not start. */
+export type Ended = { readonly exitCode: number } | { readonly problem: string }
+
+/** A command that runs with its watchdog. */
+export class Child implements SignalRelay.Recipient {
+  readonly isLeader: boolean = !hasTerminal()
+  /** True if the command has got a signal that asks this program to stop. */
+  isAskedToStop = false
+  #order: Watchdog.Order
+  #process: ChildProcess | undefined
+  #leaveRelay = (): void => {}
+  readonly #finishMs: number
+  /** The signal that the command gets when its time to finish is over. */
+  #postponed: { readonly timer: NodeJS.Timeout; readonly sinceMs: number } | undefined
+
+  constructor({ askedMs, finishMs, graceMs, killMs, mark, remainingMs }: Options) {
+    const session = this.isLeader ? undefined : ProcessTree.ownSession()
+    const target = { pid: undefined, isLeader: this.isLeader, session, mark }
+    this.#finishMs = finishMs
+    this.#order = { target, endMs: askedMs + remainingMs, graceMs, killMs, isTerminated: false }
+  }
+
+  /** Starts the watchdog and then the command. Calls `onEnd` when the command has ended. */
+  start({ args, command, environment, onStart }: Options, onEnd: (ended: Ended) => void): void {
+    this.#tell({})
+    this.#leaveRelay = SignalRelay.add(this)
+    const child = spawn(command, args, {
+      detached: this.isLeader,
+      env: { ...process.env, ...environment },
+      stdio: onStart === undefined ? "inherit" : "pipe"
+    })
+    this.#process = child
+    onStart?.(child)
+    child.once("error", ({ message }) => {
+      if (child.pid === undefined) onEnd({ problem: message })
+    })
+    child.once(
+      // Has all output, unlike `exit`.
+      "close",
+      (code, signal) => onEnd({ exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]) })
+    )
+    if (child.pid !== undefined) this.#tell({ target: { ...this.#order.target, pid: child.pid } })
+  }
+
+  /** Tells the watchdog that the lock has been renewed. */
+  extend(askedMs: number, remainingMs: number): void {
+    this.#tell({ endMs: askedMs + remainingMs })
+  }
+
+  /** Ends the command because the lock is lost. The watchdog kills it if it doesn't end in time. */
+  terminate(): void {
+    if (this.#order.isTerminated) return
+    this.#tell({ isTerminated: true })
+    this.signal("SIGTERM")
+  }
+
+  get isEnding(): boolean {
+    return this.#order.isTerminated
+  }
+
+  /**
+   * Passes on a signal that this program has got. One that asks it to stop only arrives after the
+   * time to finish, or when a second one comes.
+   */
+  receive(name: NodeJS.Signals, isDelivered: boolean): void {
+    const pass = (): void => {
+      this.isAskedToStop ||= SignalRelay.stops.has(name)
+      if (!isDelivered) this.signal(name)
+    }
+    if (isDelivered || !postponable.has(name) || this.#finishMs === 0 || this.isEnding) return pass()
+    if (this.#postponed === undefined) {
+      const timer = setTimeout(pass, Math.min(this.#finishMs, timerMsMax))
+      this.#postponed = { timer, sinceMs: performance.now() }
+    } else if (performance.now() - this.#postponed.sinceMs > sameSignalMs) {
+      clearTimeout(this.#postponed.timer)
+      pass()
+    }
+  }
+
+  signal(name: NodeJS.Signals): void {
+    if (this.#process?.pid !== undefined) ProcessTree.signal(this.#order.target, name)
+  }
+
+  /** Returns whether processes of the command still run, such as its background jobs. */
+  get isRunning(): boolean {
+    return this.#process?.pid !== undefined && ProcessTree.running(this.#order.target).length > 0
+  }
+
+  /** Forgets the command, once the command and its background jobs have ended. */
+  close(): void {
+    clearTimeout(this.#postponed?.timer)
+    WatchdogStarter.forget(this.#order)
+    this.#leaveRelay()
+  }
+
+  #tell(news: Partial<Watchdog.Order>): void {
+    this.#order = { ...this.#order, ...news }
+    WatchdogStarter.follow(this.#order)
+  }
+}

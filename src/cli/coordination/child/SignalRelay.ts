@@ -1,0 +1,96 @@
+/**
+ * Passes signals on to the commands that this process runs. While there is one, a signal is for the
+ * commands. Otherwise, it ends this program.
+ */
+import * as Effect from "effect/Effect"
+import { constants } from "node:os"
+import { replaceListeners, sameSignalMs } from "../../Signals.ts"
+import { ownSession } from "./ProcessTree.ts"
+
+/** A command that runs. */
+export interface Recipient {
+  /** False if the command belongs to the terminal of this process. */
+  readonly isLeader: boolean
+  /** True if the command has to end, because its lock is lost. */
+  readonly isEnding: boolean
+  /** `isDelivered` is true if the command has got the signal from its terminal. */
+  readonly receive: (name: NodeJS.Signals, isDelivered: boolean) => void
+}
+
+/** Signals that a terminal never sends. */
+const directed = ["SIGTERM", "SIGUSR1", "SIGUSR2"] as const
+
+/** Signals that a terminal sends to its commands itself, too, so they are not passed on there. */
+const shared = ["SIGINT", "SIGQUIT", "SIGHUP"] as const
+
+/** Signals that ask a program to stop. */
+export const stops: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGHUP"])
+
+const recipients = new Set<Recipient>()
+const restore: Array<() => void> = []
+const waiting = new Set<() => void>()
+/** The latest signal that asks to stop. */
+let latest: NodeJS.Signals | undefined
+/** True if this program must not go on after its command. */
+let mustStop = false
+
+/**
+ * Returns whether the commands get this signal from the terminal, too. If a terminal closes, only
+ * the first process of its session gets SIGHUP, and a shell passes it on to its commands.
+ */
+const isSentToAll = (name: NodeJS.Signals): boolean =>
+  shared.some((one) => one === name) && !(name === "SIGHUP" && ownSession() === process.pid)
+
+const receive = (name: NodeJS.Signals): void => {
+  const isShared = isSentToAll(name)
+  for (const one of recipients) one.receive(name, isShared && !one.isLeader)
+  if (!stops.has(name)) return
+  latest = name
+  // The command may go on after the other signals: it can take SIGHUP as an order to reload files.
+  if (name === "SIGTERM" || [...recipients].every(({ isEnding }) => isEnding)) mustStop = true
+  for (const resume of waiting) resume()
+}
+
+/** Sends signals to a command until the returned function is called. */
+export const add = (recipient: Recipient): () => void => {
+  if (recipients.size === 0) {
+    latest = undefined
+    mustStop = false
+    for (const name of [...directed, ...shared]) restore.push(replaceListeners(name, () => receive(name)))
+    // Ctrl-Z would also stop the renewals, and the watchdog would then kill the command.
+    restore.push(replaceListeners("SIGTSTP", () => process.kill(0, "SIGCONT")))
+  }
+  recipients.add(recipient)
+  return () => {
+    if (recipients.delete(recipient) && recipients.size === 0) { for (const one of restore.splice(0)) one() }
+  }
+}
+
+/** Waits until somebody asks this program to stop while a command runs. */
+export const stopAsked: Effect.Effect<void> = Effect.callback((resume) => {
+  const done = () => resume(Effect.void)
+  waiting.add(done)
+  return Effect.sync(() => waiting.delete(done))
+})
+
+/** Returns whether the signal that asks this program to stop has ended a command with this code. */
+export const hasCaused = (exitCode: number): boolean =>
+  latest !== undefined && exitCode === 128 + constants.signals[latest]
+
+/**
+ * Waits briefly for a signal to this program if one has ended its command. A service manager may
+ * signal all processes of a service, in any order.
+ */
+export const awaitSameSignal = (exitCode: number): Effect.Effect<void> =>
+  latest === undefined && [...stops].some((name) => exitCode === 128 + constants.signals[name])
+    ? Effect.asVoid(Effect.timeoutOption(stopAsked, sameSignalMs))
+    : Effect.void
+
+/** Returns whether this program was asked to stop while the last command ran. */
+export const isStopAsked = (): boolean => mustStop
+
+/**
+ * Stops this program if it was asked to while the last command ran. For a program that would wait
+ * for the lock again.
+ */
+export const stopIfAsked: Effect.Effect<void> = Effect.sync(() => void (mustStop && process.emit("SIGTERM")))

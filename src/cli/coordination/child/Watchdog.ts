@@ -1,0 +1,94 @@
+/**
+ * The watchdog of commands that run under a lock or for a job: a process that ends them in time if
+ * `titan lock` or `titan queue work` is killed or paused.
+ *
+ * `titan lock` writes a line to the watchdog's standard input whenever the lock has been renewed.
+ * If no line arrives in time, the watchdog sends SIGTERM, and SIGKILL before others can get the
+ * lock. It does so at once if its input ends. It has a session of its own, so it survives its
+ * parent and the terminal. `WatchdogStarter.ts` starts it, and kills it when no command is left.
+ */
+import { bootTimeMs } from "../../../services/time/BootTime.ts"
+import * as ProcessTree from "./ProcessTree.ts"
+
+/** The first argument of a process that is a watchdog. */
+export const argument = "--guard-command"
+
+/** A message to the watchdog about one command, which `target.mark` identifies. */
+export interface Order {
+  readonly target: ProcessTree.Target
+  /** The time since the start of the machine at which others may get the lock. */
+  readonly endMs: number
+  /** The watchdog sends SIGTERM when only this time is left. */
+  readonly graceMs: number
+  /** The watchdog sends SIGKILL when only this time is left. */
+  readonly killMs: number
+  /** True if the command has got SIGTERM already. */
+  readonly isTerminated: boolean
+  /** True if the command has ended. */
+  readonly isOver?: boolean
+}
+
+/** The longest pause between two looks at the clock, so that a suspended machine notices soon. */
+const lookMs = 250
+
+/** The pause between two looks at the processes while they end. */
+const endingMs = 20
+
+class Watchdog {
+  readonly #orders = new Map<string, Order>()
+  /** Set when the parent has ended without stopping its watchdog. */
+  #isAlone = false
+
+  follow(order: Order): void {
+    const { mark } = order.target
+    const isTerminated = order.isTerminated || this.#orders.get(mark)?.isTerminated === true
+    if (order.isOver === true) this.#orders.delete(mark)
+    else this.#orders.set(mark, { ...order, isTerminated })
+  }
+
+  /** Gives the commands the same time to end as if the lock had been lost, but no more. */
+  leave(): void {
+    this.#isAlone = true
+    const nowMs = bootTimeMs()
+    for (const [mark, order] of this.#orders) {
+      this.#orders.set(mark, { ...order, endMs: Math.min(order.endMs, nowMs + order.graceMs) })
+    }
+    this.#look()
+  }
+
+  #look(): void {
+    for (const [mark, order] of this.#orders) {
+      const { endMs, graceMs, isTerminated, killMs, target } = order
+      const leftMs = endMs - bootTimeMs()
+      if (!isTerminated && (this.#isAlone || leftMs <= graceMs)) {
+        this.#orders.set(mark, { ...order, isTerminated: true })
+        ProcessTree.signal(target, "SIGTERM")
+      }
+      if (leftMs <= killMs) ProcessTree.signal(target, "SIGKILL")
+      if (this.#isAlone && ProcessTree.running(target).length === 0) this.#orders.delete(mark)
+    }
+    if (this.#isAlone && this.#orders.size === 0) process.exit()
+  }
+
+  run(): void {
+    this.#look()
+    const isEnding = [...this.#orders.values()].some(({ isTerminated }) => isTerminated)
+    setTimeout(() => this.run(), isEnding ? endingMs : lookMs)
+  }
+}
+
+/** Runs the watchdog in this process. */
+export const run = (): void => {
+  // Signals for everybody, such as those of a service that stops, are not for the watchdog.
+  for (const name of ["SIGTERM", "SIGINT", "SIGHUP"] as const) process.on(name, () => {})
+  const watchdog = new Watchdog()
+  let rest = ""
+  process.stdin.setEncoding("utf8")
+    .on("data", (more: string) => {
+      const lines = `${rest}${more}`.split("\n")
+      rest = lines.pop() ?? ""
+      for (const line of lines) watchdog.follow(JSON.parse(line))
+    })
+    .on("end", () => watchdog.leave())
+  watchdog.run()
+}

@@ -1,0 +1,122 @@
+/**
+ * The names of the objects in an archive. They sort by index, and say enough to plan a restore from
+ * a list alone.
+ *
+ * ```
+ * HISTORY/base/INDEX-TIME.snapshot                         a backup, as `titan snapshot save` writes it
+ * HISTORY/log/LAST-FIRST-EARLIEST-LATEST-MERGES-CRC.log    committed entries (`LogObject.ts`)
+ * HISTORY/moved/next                                       servers go on in HISTORY-2, then HISTORY-3
+ * ```
+ *
+ * HISTORY is the cluster's id and its timeline, so a restored or recreated cluster has a folder of
+ * its own. Times are milliseconds since 1970. Logs may overlap, because several servers upload.
+ * Overlapping logs agree on their entries, because all of these are committed.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { Archive, ArchiveError, Listed } from "../../../services/Archive.ts"
+
+/** A snapshot in the archive. */
+export interface Base extends Listed {
+  readonly index: LogIndex
+  /** A time at which all its entries were committed. */
+  readonly timeMs: number
+}
+
+/** The indices from `first` to `last`, including both. */
+export interface Range {
+  readonly first: LogIndex
+  readonly last: LogIndex
+}
+
+export interface LogDescription extends Range {
+  /** The lowest and the highest time of its marks. */
+  readonly earliestMs: number
+  readonly latestMs: number
+  /** How often its entries were merged into a larger object. */
+  readonly merges: number
+  /** The CRC of its last entry, with which a server recognizes the log as its own. */
+  readonly lastCrc: number
+}
+
+export interface LogPart extends Listed, LogDescription {}
+
+/** Returns the folder of a cluster. A cluster with another state machine may have no timeline. */
+export const history = (clusterId: string, timeline: string | undefined): string => {
+  const id = clusterId.replaceAll(/[^\w-]/g, "_")
+  return timeline === undefined ? id : `${id}.${timeline}`
+}
+
+const digits = (value: number): string => String(value).padStart(15, "0")
+
+/** The empty history is for a location that is the folder of one history. */
+const folder = (history: string, kind: "base" | "log" | "moved"): string => history === "" ? kind : `${history}/${kind}`
+
+export const ofBase = (history: string, { index, timeMs }: Pick<Base, "index" | "timeMs">): string =>
+  `${folder(history, "base")}/${digits(index)}-${timeMs}.snapshot`
+
+export const ofLog = (history: string, log: LogDescription): string => {
+  const fields = [digits(log.last), log.first, log.earliestMs, log.latestMs, log.merges, log.lastCrc.toString(16)]
+  return `${folder(history, "log")}/${fields.join("-")}.log`
+}
+
+export const ofMove = (history: string): string => `${folder(history, "moved")}/next`
+
+/** Returns the highest number among the folders `first`, `first-2` and so on. */
+const highestNumber = (folders: ReadonlyArray<string>, first: string): number =>
+  folders.filter((name) => name.startsWith(first))
+    .reduce((highest, name) => Math.max(highest, Number(/^-(\d{1,6})$/.exec(name.slice(first.length))?.[1] ?? 1)), 1)
+
+/** Returns the folder in which the servers of a cluster go on. Earlier ones may be deleted. */
+export const current = Effect.fnUntraced(function*(
+  archive: Archive["Service"],
+  clusterId: string,
+  timeline: string | undefined
+) {
+  const first = history(clusterId, timeline)
+  // Without a timeline, `shop-2` may be the id of another cluster.
+  const from = timeline === undefined ? 1 : highestNumber(yield* archive.folders, first)
+  for (let number = from;; number++) {
+    const name = number === 1 ? first : `${first}-${number}`
+    if ((yield* Stream.runCount(archive.list(folder(name, "moved")))) === 0) return name
+  }
+})
+
+const parseBase = (listed: Listed): Base | undefined => {
+  const found = /\/(\d{15})-(\d{1,16})\.snapshot$/.exec(listed.name)
+  return found === null ? undefined : { ...listed, index: Number(found[1]), timeMs: Number(found[2]) }
+}
+
+const parseLog = (listed: Listed): LogPart | undefined => {
+  const found = /\/(\d{15})-(\d{1,15})-(\d{1,16})-(\d{1,16})-(\d)-([0-9a-f]{1,8})\.log$/.exec(listed.name)
+  if (found === null) return undefined
+  const [last = 0, first = 0, earliestMs = 0, latestMs = 0, merges = 0] = found.slice(1).map(Number)
+  return { ...listed, first, last, earliestMs, latestMs, merges, lastCrc: Number.parseInt(found[6] ?? "", 16) }
+}
+
+const parsed = <A>(all: Stream.Stream<Listed, ArchiveError>, parse: (listed: Listed) => A | undefined) =>
+  Stream.filter(Stream.map(all, parse), (one): one is A => one !== undefined)
+
+/** Lists the snapshots by their indices. Ignores other objects. */
+export const bases = (archive: Archive["Service"], history: string): Stream.Stream<Base, ArchiveError> =>
+  parsed(archive.list(folder(history, "base")), parseBase)
+
+/** Lists the logs that end at `from` or later, by their last indices. Ignores other objects. */
+export const logs = (archive: Archive["Service"], history: string, from = 0): Stream.Stream<LogPart, ArchiveError> =>
+  parsed(archive.list(folder(history, "log"), `${folder(history, "log")}/${digits(from)}`), parseLog)
+
+/** Returns the indices that the ranges cover, in order, as few ranges as possible. */
+export const covered = (ranges: ReadonlyArray<Range>): ReadonlyArray<Range> => {
+  const joined: Array<Range> = []
+  for (const { first, last } of ranges.toSorted((a, b) => a.first - b.first)) {
+    const previous = joined.at(-1)
+    if (previous === undefined || first > previous.last + 1) joined.push({ first, last })
+    else joined[joined.length - 1] = { first: previous.first, last: Math.max(previous.last, last) }
+  }
+  return joined
+}
+
+/** Returns the last index that the ranges reach from `index` without a gap. */
+export const reach = (ranges: ReadonlyArray<Range>, index: LogIndex): LogIndex =>
+  covered(ranges).find(({ first, last }) => first <= index + 1 && index < last)?.last ?? index

@@ -1,0 +1,234 @@
+/**
+ * An archive in a directory, which several servers may share. An object is a file.
+ *
+ * It is written as `NAME~RANDOM.partial`, synced and renamed, and then its folder is synced. No
+ * object has a `~` in its name, so lists leave out the files that a crash has left. A later write
+ * to the same folder deletes them.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import { randomUUID } from "node:crypto"
+import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from "node:fs/promises"
+import * as Path from "node:path"
+import { Archive, type ArchiveError, type Listed } from "../../../services/Archive.ts"
+import { attempt } from "../../storage/backups/BackupFile.ts"
+import * as BackupTarget from "../../storage/backups/BackupTarget.ts"
+import * as DiskRoom from "../../storage/backups/DiskRoom.ts"
+import * as Objects from "../Objects.ts"
+import * as DirectoryCalls from "./DirectoryCalls.ts"
+
+export interface Options {
+  /** If the archive is on the disk of this directory, it leaves room for the server's data. */
+  readonly dataDirectory?: string | undefined
+}
+
+const pieceBytes = 1 << 20
+
+/** A large file is synced in steps, because one long sync would delay all other writes. */
+const unsyncedBytesMax = 8 << 20
+
+/** A partial file that has not changed for this long has no writer any more. */
+const leftoverMs = 3_600_000
+
+/** The number of files that a list examines in one turn. */
+const statsPerCall = 100
+
+/** A list reads its folder at most this often. */
+const listRoundsMax = 3
+
+const partialPattern = /~[0-9a-f-]{36}\.partial$/
+
+const unlessMissing = <A>(call: Promise<A>): Promise<A | undefined> =>
+  call.catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT") return undefined
+    throw error
+  })
+
+/** Creates a folder and its parents, durably. Other servers may create them at the same time. */
+const makeFolder = async (path: string): Promise<void> => {
+  if (await unlessMissing(stat(path)) !== undefined) return
+  if (Path.dirname(path) !== path) await makeFolder(Path.dirname(path))
+  await mkdir(path, 0o700).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "EEXIST") throw error
+  })
+  await BackupTarget.syncName(path)
+}
+
+const deleteLeftovers = async (folder: string, nowMs: number): Promise<void> => {
+  for (const name of await readdir(folder)) {
+    const path = Path.join(folder, name)
+    const found = partialPattern.test(name) ? await unlessMissing(stat(path)) : undefined
+    if (found !== undefined && found.mtimeMs < nowMs - leftoverMs) await unlessMissing(unlink(path))
+  }
+}
+
+/** Returns the bytes of all files below `folder`, except those in `skipped`. */
+const sizeOf = async (folder: string, skipped: string): Promise<number> => {
+  let sum = 0
+  // A mount point has a `lost+found` that only root may read.
+  for (const entry of await readdir(folder, { withFileTypes: true }).catch(() => [])) {
+    const path = Path.join(folder, entry.name)
+    if (entry.isFile()) sum += (await unlessMissing(stat(path)))?.size ?? 0
+    else if (entry.isDirectory() && path !== skipped) sum += await sizeOf(path, skipped)
+  }
+  return sum
+}
+
+interface Place {
+  readonly location: string
+  readonly calls: DirectoryCalls.DirectoryCalls
+  /** Runs system calls one after another. `doing` completes "could not …". */
+  readonly call: <A>(doing: string, path: string, run: () => Promise<A>) => Effect.Effect<A, ArchiveError>
+}
+
+const pathOf = ({ location }: Place, name: string): Effect.Effect<string, ArchiveError> =>
+  Effect.as(Objects.checkName(name), Path.join(location, name))
+
+/** Opens a file until the scope ends. `end` runs after the file is closed. */
+const opened = Effect.fnUntraced(function*<A extends FileHandle | undefined>(
+  { call, calls }: Place,
+  doing: string,
+  path: string,
+  begin: () => Promise<A>,
+  end?: () => Promise<unknown>
+): Effect.fn.Return<A, ArchiveError, Scope.Scope> {
+  // The caller may leave while the file is being opened, so the cleanup waits for that call.
+  let opening: Promise<A> | undefined
+  const close = attempt("close", path, async () => void await (await opening)?.close().finally(end))
+  yield* Effect.addFinalizer(() => opening === undefined ? Effect.void : calls.cleanUp(close))
+  return yield* call(doing, path, () => opening = begin())
+})
+
+const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["put"] => {
+  const { call, calls, location } = place
+  const sweptAtMs = new Map<string, number>()
+  const sweep = Effect.fnUntraced(function*(folder: string) {
+    const nowMs = yield* Clock.currentTimeMillis
+    if (Math.abs(nowMs - (sweptAtMs.get(folder) ?? -Infinity)) < leftoverMs) return
+    sweptAtMs.set(folder, nowMs)
+    yield* Effect.ignore(call("clean", folder, () => deleteLeftovers(folder, nowMs)))
+  })
+
+  // A small log says nothing about the size of the next snapshot, but the data directory does.
+  const dataBytes = Effect.runSync(Effect.cachedWithTTL(
+    Effect.promise(() =>
+      dataDirectory === undefined ? Promise.resolve(0) : sizeOf(Path.resolve(dataDirectory), location).catch(() => 0)
+    ),
+    "10 seconds"
+  ))
+  const checkRoom = (folder: string, sizeBytes: number): Effect.Effect<void, ArchiveError> =>
+    calls.run(DiskRoom.check({
+      directory: folder,
+      dataDirectory,
+      sizeBytes,
+      snapshotRoomBytes: Effect.map(dataBytes, (bytes) => Math.max(bytes, 2 * sizeBytes)),
+      subject: "the next object",
+      advice: "keep the archive for a shorter time"
+    }))
+
+  return Effect.fnUntraced(function*<E>(name: string, sizeBytes: number, bytes: Stream.Stream<Uint8Array, E>) {
+    const path = yield* pathOf(place, name)
+    const folder = Path.dirname(path)
+    yield* call("create", folder, () => makeFolder(folder))
+    yield* sweep(folder)
+    yield* checkRoom(folder, sizeBytes)
+    const partial = `${path}~${randomUUID()}.partial`
+    let isNamed = false
+    const discard = async (): Promise<unknown> => isNamed || unlink(partial)
+    const file = yield* opened(place, "write", path, () => open(partial, "wx", 0o600), discard)
+    let writtenBytes = 0
+    let syncedBytes = 0
+    yield* Stream.runForEach(
+      Objects.inParts(Objects.sized(name, sizeBytes, bytes), sizeBytes, pieceBytes),
+      (piece) =>
+        Effect.gen(function*() {
+          yield* call("write", path, () => file.writeFile(piece))
+          writtenBytes += piece.length
+          if (writtenBytes - syncedBytes < unsyncedBytesMax) return
+          yield* call("sync", path, () => file.datasync())
+          syncedBytes = writtenBytes
+          // Other writers may have taken the room meanwhile.
+          yield* checkRoom(folder, sizeBytes - writtenBytes)
+        })
+    )
+    yield* call("write", path, async () => {
+      await file.sync()
+      await file.close()
+      await rename(partial, path)
+      isNamed = true
+      await BackupTarget.syncName(path)
+    })
+  }, Effect.scoped)
+}
+
+const get = (place: Place, name: string): Stream.Stream<Uint8Array, ArchiveError> =>
+  Stream.unwrap(Effect.gen(function*() {
+    const { call, location } = place
+    const path = yield* pathOf(place, name)
+    const file = yield* opened(place, "open", path, () => unlessMissing(open(path, "r")))
+    if (file === undefined) return yield* Objects.missing(location, name)
+    const { size } = yield* call("examine", path, () => file.stat())
+    return Stream.unfold(0, (at) =>
+      at >= size ? Effect.undefined : call("read", path, async () => {
+        const length = Math.min(pieceBytes, size - at)
+        const { buffer, bytesRead } = await file.read(Buffer.allocUnsafeSlow(length), 0, length, at)
+        if (bytesRead === 0) throw new Error("it was truncated while it was being read")
+        return [buffer.subarray(0, bytesRead), at + bytesRead] as const
+      }))
+  }))
+
+const namesIn = ({ call }: Place, path: string): Effect.Effect<ReadonlyArray<string>, ArchiveError> =>
+  Effect.map(call("list", path, () => unlessMissing(readdir(path))), (names = []) => names.filter(Objects.isName))
+
+const list = Effect.fnUntraced(function*(place: Place, folder: string, after: string) {
+  const { call, location } = place
+  const path = yield* pathOf(place, folder)
+  // An unrelated folder of the location may have a file with this name, such as `log`.
+  if ((yield* call("list", path, () => unlessMissing(stat(path))))?.isDirectory() === false) return []
+  const seen = new Set<string>()
+  const listed: Array<Listed> = []
+  // A file that vanishes may have been merged into a new one, without which the list has a gap.
+  for (let round = 0, hasVanished = true; hasVanished && round < listRoundsMax; round++) {
+    hasVanished = false
+    const names = (yield* namesIn(place, path)).map((name) => `${folder}/${name}`)
+      .filter((name) => name > after && !seen.has(name))
+    for (let at = 0; at < names.length; at += statsPerCall) {
+      yield* call("list", path, async () => {
+        for (const name of names.slice(at, at + statsPerCall)) {
+          const found = await unlessMissing(stat(Path.join(location, name)))
+          if (found === undefined) hasVanished = true
+          else seen.add(name)
+          if (found?.isFile() === true) listed.push({ name, sizeBytes: found.size })
+        }
+      })
+    }
+  }
+  return listed.toSorted((a, b) => a.name < b.name ? -1 : 1)
+})
+
+/** Does no I/O until it is used. Only `put` creates the directory. */
+export const make = (directory: string, options: Options = {}): Archive["Service"] => {
+  const location = Path.resolve(directory)
+  const calls = DirectoryCalls.make(location)
+  const call: Place["call"] = (doing, path, run) => calls.run(attempt(doing, path, run))
+  const place = { location, calls, call }
+  const isFolder = (name: string): Effect.Effect<boolean, ArchiveError> =>
+    call("list", location, async () => (await unlessMissing(stat(Path.join(location, name))))?.isDirectory() === true)
+
+  return {
+    location,
+    put: makePut(place, options),
+    get: (name) => get(place, name),
+    list: (folder, after = "") => Stream.fromIterableEffect(list(place, folder, after)),
+    folders: Effect.flatMap(namesIn(place, location), (names) => Effect.filter(names.toSorted(), isFolder)),
+    remove: (name) =>
+      Effect.flatMap(pathOf(place, name), (path) => call("delete", path, () => unlessMissing(unlink(path))))
+  }
+}
+
+export const layer = (directory: string, options?: Options): Layer.Layer<Archive> =>
+  Layer.sync(Archive, () => make(directory, options))

@@ -1,0 +1,101 @@
+/** An archive in a bucket of S3, or of another server with its API. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { Archive, type ArchiveError, type Listed } from "../../../services/Archive.ts"
+import * as Objects from "../Objects.ts"
+import type { Bucket, Query } from "../s3/Bucket.ts"
+import * as Download from "../s3/Download.ts"
+import type { Failure } from "../s3/Failure.ts"
+import * as Requests from "../s3/Requests.ts"
+import * as Upload from "../s3/Upload.ts"
+import * as Xml from "../s3/Xml.ts"
+
+interface Page {
+  readonly xml: string
+  /** The token for the next page, if there is one. */
+  readonly next: string | undefined
+}
+
+/** Refuses a page that can't be continued, because a shortened list would look like a gap. */
+const readPage = (token: string | undefined): Requests.Read<Page> => (answer) => {
+  const [xml] = Xml.all(answer, "ListBucketResult")
+  if (xml === undefined) return undefined
+  if (Xml.text(xml, "IsTruncated") !== "true") return { xml, next: undefined }
+  const next = Xml.text(xml, "NextContinuationToken") ?? ""
+  return next === "" || next === token ? undefined : { xml, next }
+}
+
+/** Does no I/O until it is used. */
+export const make = (bucket: Bucket): Archive["Service"] => {
+  const { location, prefix } = bucket
+  const requests = Requests.make(bucket)
+  const failed = (doing: string, name: string) => ({ problem }: Failure): ArchiveError =>
+    Objects.failed(`could not ${doing} ${location}/${name}: ${problem}`)
+
+  /** Returns the pages of ListObjectsV2 for a folder, which is empty or ends with `/`. */
+  const pages = (folder: string, first: Query = {}): Stream.Stream<string, ArchiveError> =>
+    Stream.paginate(undefined, (token: string | undefined) => {
+      const from = token === undefined ? first : { "continuation-token": token }
+      const query = { "list-type": "2", "delimiter": "/", "prefix": prefix + folder, ...from }
+      return Effect.mapBoth(requests.call({ method: "GET", query }, readPage(token)), {
+        onFailure: failed("list", folder),
+        onSuccess: ({ next, xml }) => [[xml], Option.fromUndefinedOr(next)] as const
+      })
+    })
+
+  // SeaweedFS lists nothing if the text is the folder itself.
+  const startAfter = (folder: string, after: string): Query =>
+    after.startsWith(`${folder}/`) && after !== `${folder}/` ? { "start-after": prefix + after } : {}
+
+  const objectsIn = (page: string): ReadonlyArray<Listed> =>
+    Xml.all(page, "Contents").map((xml) => ({
+      name: Xml.text(xml, "Key")?.slice(prefix.length) ?? "",
+      sizeBytes: Number(Xml.text(xml, "Size"))
+    }))
+
+  const foldersIn = (page: string): ReadonlyArray<string> =>
+    Xml.all(page, "CommonPrefixes").map((xml) => Xml.text(xml, "Prefix")?.slice(prefix.length, -1) ?? "")
+
+  return {
+    location,
+    put: (name, sizeBytes, bytes) => {
+      const target = { call: requests.call, name, sizeBytes, failed: failed("write", name) }
+      return Effect.andThen(
+        Objects.checkName(name),
+        Upload.put(target, Objects.sized(name, sizeBytes, bytes))
+      )
+    },
+    get: (name) =>
+      Stream.unwrap(Effect.as(
+        Objects.checkName(name),
+        Stream.mapError(Download.stream(requests, name), (failure) =>
+          failure.code === "NoSuchKey" ? Objects.missing(location, name) : failed("read", name)(failure))
+      )),
+    list: (folder, after = "") =>
+      Stream.unwrap(Effect.as(
+        Objects.checkName(folder),
+        pages(`${folder}/`, startAfter(folder, after)).pipe(
+          Stream.map(objectsIn),
+          Stream.flattenIterable,
+          Stream.filter(({ name }) => name > after && Objects.isName(name))
+        )
+      )),
+    // S3 sorts folders with their `/`, which puts `a.b` before `a`.
+    folders: Effect.map(
+      Stream.runCollect(pages("")),
+      (all) => [...new Set(all.flatMap(foldersIn))].filter(Objects.isName).toSorted()
+    ),
+    remove: (name) =>
+      Effect.andThen(
+        Objects.checkName(name),
+        Effect.catch(
+          Effect.asVoid(requests.call({ method: "DELETE", name }, () => true)),
+          (failure) => failure.code === "NoSuchKey" ? Effect.void : Effect.fail(failed("delete", name)(failure))
+        )
+      )
+  }
+}
+
+export const layer = (bucket: Bucket): Layer.Layer<Archive> => Layer.sync(Archive, () => make(bucket))

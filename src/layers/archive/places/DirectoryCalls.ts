@@ -1,0 +1,50 @@
+/**
+ * Runs the system calls of an archive in a directory, which may be a share that hangs.
+ *
+ * A call can't be interrupted, and blocks one of the four threads that the write-ahead log needs
+ * too. So only one call runs at a time, and its caller can leave without it.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Semaphore from "effect/Semaphore"
+import type { ArchiveError } from "../../../services/Archive.ts"
+import type { StorageError } from "../../../services/Storage.ts"
+import { duration } from "../../../services/text/Wording.ts"
+import * as Objects from "../Objects.ts"
+
+export interface DirectoryCalls {
+  /** Runs `call` in its turn. If the caller leaves before that, the call never starts. */
+  readonly run: <A>(call: Effect.Effect<A, StorageError>) => Effect.Effect<A, ArchiveError>
+  /** Runs `call` after the current call, however long that takes, but waits only briefly for it. */
+  readonly cleanUp: (call: Effect.Effect<void, StorageError>) => Effect.Effect<void>
+}
+
+const answerMsMax = 60_000
+
+/** The time that a server which stops waits for the directory. */
+const cleanUpMsMax = 2000
+
+/** The servers of one process share its threads, so they take turns at the same directory. */
+const turns = new Map<string, Semaphore.Semaphore>()
+
+export const make = (directory: string): DirectoryCalls => {
+  const turn = turns.get(directory) ?? Semaphore.makeUnsafe(1)
+  turns.set(directory, turn)
+  const start = <A>(call: Effect.Effect<A, StorageError>): Effect.Effect<Fiber.Fiber<A, StorageError>> =>
+    Effect.forkDetach(turn.withPermit(Effect.uninterruptible(call)))
+  const silent = `${directory} has not answered for ${duration(answerMsMax)}. Check its disk or its mount`
+  return {
+    run: (call) =>
+      Effect.acquireUseRelease(
+        start(call),
+        (fiber) =>
+          Effect.timeoutOrElse(Effect.mapError(Fiber.join(fiber), ({ message }) => Objects.failed(message)), {
+            duration: answerMsMax,
+            orElse: () => Effect.fail(Objects.failed(silent))
+          }),
+        (fiber) => Effect.sync(() => fiber.interruptUnsafe())
+      ),
+    cleanUp: (call) =>
+      Effect.flatMap(start(call), (fiber) => Effect.asVoid(Effect.timeoutOption(Fiber.await(fiber), cleanUpMsMax)))
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Finds the index of a time from the marks of logs.
+ *
+ * A mark says that entries were committed by its time, so the earliest time of an entry is the best
+ * one. Times need not rise with the index, because they come from the clocks of several servers.
+ */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { Mark } from "../formats/LogObject.ts"
+import type { LogPart, Range } from "../formats/ObjectNames.ts"
+
+/** Entries whose marks lie between two times. */
+export type Span = Pick<LogPart, "first" | "last" | "earliestMs" | "latestMs">
+
+/** Clocks may differ by so much before a time counts as ambiguous. */
+export const skewMsMax = 5000
+
+/** Returns true if the name of a log doesn't tell on which side of `timeMs` its entries are. */
+export const isOpen = ({ earliestMs, latestMs }: Span, timeMs: number): boolean =>
+  earliestMs <= timeMs && timeMs < latestMs
+
+/** Returns one span for each mark of a log. */
+export const ofMarks = ({ first }: Range, marks: ReadonlyArray<Mark>): ReadonlyArray<Span> =>
+  marks.map(({ index, timeMs }, i) => ({
+    first: (marks[i - 1]?.index ?? first - 1) + 1,
+    last: index,
+    earliestMs: timeMs,
+    latestMs: timeMs
+  }))
+
+/** Cuts `range` into pieces, in order, and gives each the covering span that ends earliest. */
+const earliest = (spans: ReadonlyArray<Span>, range: Range): ReadonlyArray<Range & { readonly span: Span }> => {
+  const waiting = spans.filter(({ last }) => last >= range.first).toSorted((a, b) => b.first - a.first)
+  const pieces: Array<Range & { readonly span: Span }> = []
+  let covering: Array<Span> = []
+  for (let first = range.first; first <= range.last;) {
+    for (let next = waiting.at(-1); next !== undefined && next.first <= first; next = waiting.at(-1)) {
+      covering.push(next)
+      waiting.pop()
+    }
+    if (covering.length === 0) break
+    const span = covering.reduce((best, one) => one.latestMs < best.latestMs ? one : best)
+    const last = Math.min(span.last, range.last, (waiting.at(-1)?.first ?? Infinity) - 1)
+    pieces.push({ first, last, span })
+    covering = covering.filter((one) => one.last > last)
+    first = last + 1
+  }
+  return pieces
+}
+
+/** Returns a time by which all entries of `range` were committed, or 0 if it is empty. */
+export const endMs = (spans: ReadonlyArray<Span>, range: Range): number =>
+  earliest(spans, range).reduce((highest, { span }) => Math.max(highest, span.latestMs), 0)
+
+/**
+ * Returns the last index before the first entry of `range` that is later than `timeMs`. If the time
+ * went back across `timeMs` by more than `skewMsMax`, it returns the index of each crossing.
+ *
+ * The spans must cover `range`, and none of them may be open at `timeMs`.
+ */
+export const indicesAt = (spans: ReadonlyArray<Span>, range: Range, timeMs: number): ReadonlyArray<LogIndex> => {
+  const crossings: Array<LogIndex> = []
+  let isLater = false
+  let highestMs = timeMs
+  let skewMs = 0
+  for (const { first, last, span } of earliest(spans, range)) {
+    if (span.latestMs > timeMs) {
+      if (!isLater) crossings.push(first - 1)
+      // The latest mark of a span may lie behind this piece.
+      highestMs = Math.max(highestMs, last === span.last ? span.latestMs : span.earliestMs)
+    } else if (crossings.length > 0) {
+      skewMs = Math.max(skewMs, highestMs - span.earliestMs)
+    }
+    isLater = span.latestMs > timeMs
+  }
+  if (!isLater) crossings.push(range.last)
+  return skewMs > skewMsMax ? crossings : crossings.slice(0, 1)
+}

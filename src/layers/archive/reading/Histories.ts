@@ -1,0 +1,27 @@
+/** Lists the histories of a location. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import type { Listing } from "./Periods.ts"
+
+export const list = Effect.fnUntraced(function*(
+  archive: Archive["Service"],
+  history: string
+): Effect.fn.Return<Listing, ArchiveError> {
+  const bases = yield* Stream.runCollect(ObjectNames.bases(archive, history))
+  const logs = yield* Stream.runCollect(ObjectNames.logs(archive, history))
+  return { history, bases, logs }
+})
+
+const hasObjects = ({ bases, logs }: Listing): boolean => bases.length + logs.length > 0
+
+/** Lists all histories with objects. If the location is the folder of a history, that one is "". */
+export const listAll = Effect.fnUntraced(function*(
+  archive: Archive["Service"]
+): Effect.fn.Return<ReadonlyArray<Listing>, ArchiveError> {
+  const folders = (yield* archive.folders).filter((name) => /^[\w-][\w.-]*$/.test(name))
+  const own = folders.includes("base") || folders.includes("log") ? yield* list(archive, "") : undefined
+  if (own !== undefined && hasObjects(own)) return [own]
+  return (yield* Effect.forEach(folders, (history) => list(archive, history), { concurrency: 4 })).filter(hasObjects)
+})

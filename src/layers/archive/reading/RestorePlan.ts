@@ -1,0 +1,168 @@
+/** Chooses the history and the periods for a moment, or explains what can be restored instead. */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { ArchiveError } from "../../../services/Archive.ts"
+import { listed } from "../../../services/text/Wording.ts"
+import type { Range } from "../formats/ObjectNames.ts"
+import { skewMsMax } from "./CommitTimes.ts"
+import * as Periods from "./Periods.ts"
+import { formatTime, type Listing, type Period } from "./Periods.ts"
+
+/** A time, an index, or neither for the end of the archive. */
+export type Moment =
+  | { readonly timeMs?: undefined; readonly index?: undefined }
+  | { readonly timeMs: number; readonly index?: undefined }
+  | { readonly timeMs?: undefined; readonly index: LogIndex }
+
+/** Returns the location that contains only this history. */
+export const locationOf = (location: string, history: string): string =>
+  history === "" ? location : `${location}/${history}`
+
+const notRestorable = (message: string): ArchiveError => new ArchiveError({ reason: "NotRestorable", message })
+
+export const empty = (location: string): ArchiveError =>
+  notRestorable(
+    `${location} contains no archive. Use the location that the servers have as --archive; a new archive is empty ` +
+      "until their first upload"
+  )
+
+const describeMoment = ({ index, timeMs }: Moment): string =>
+  timeMs !== undefined ? formatTime(timeMs) : index !== undefined ? `revision ${index}` : "the end"
+
+const covers = ({ first, fromMs, last, toMs }: Period, { index, timeMs }: Moment): boolean =>
+  timeMs !== undefined ? fromMs <= timeMs && timeMs <= toMs : index !== undefined && first <= index && index <= last
+
+/** A message lists so many periods of a history, or so many revisions. */
+const listedMax = 10
+
+/** Lists the periods, each on a line of its own. */
+const possible = (location: string, listings: ReadonlyArray<Listing>): string =>
+  listings.flatMap((listing) => {
+    const periods = Periods.of(listing)
+    const lines = [
+      ...(periods.length === 0 ? ["nothing, because there is no intact snapshot"] : []),
+      ...(periods.length > listedMax ? ["… (titan snapshot status lists earlier periods)"] : []),
+      ...periods.slice(-listedMax).map(Periods.describe)
+    ]
+    return lines.map((line) => `\n  ${listings.length > 1 ? `${locationOf(location, listing.history)}: ` : ""}${line}`)
+  }).join("")
+
+const flagOf = ({ timeMs }: Moment): string => timeMs === undefined ? "--at-revision" : "--at"
+
+/** Says why none of the periods covers the moment. */
+const whyNot = (listings: ReadonlyArray<Listing>, moment: Moment): string => {
+  const { index, timeMs } = moment
+  const periods = listings.flatMap(Periods.of)
+  if (periods.length === 0) return "a restore needs a snapshot, which a running cluster uploads by itself"
+  if (periods.every(({ first, fromMs }) => timeMs === undefined ? (index ?? 0) < first : timeMs < fromMs)) {
+    return "the archive begins later"
+  }
+  const isAfter = periods.every(({ last, toMs }) => timeMs === undefined ? (index ?? 0) > last : timeMs > toMs)
+  const isComplete = listings.every((listing) => Periods.of(listing).at(-1)?.last === Periods.lastIndex(listing))
+  return isAfter && isComplete
+    ? `nothing later is archived. Leave out ${flagOf(moment)} to restore all archived writes`
+    : "the archive has a gap there"
+}
+
+const outside = (location: string, listings: ReadonlyArray<Listing>, moment: Moment, why: string): string =>
+  `${location} can't restore ${describeMoment(moment)}: ${why}. You can restore these periods:${
+    possible(location, listings)
+  }`
+
+/** Says which history is the last to end before the moment, unless one has a gap there. */
+const endBefore = (location: string, listings: ReadonlyArray<Listing>, moment: Moment): string | undefined => {
+  const at = moment.timeMs ?? moment.index ?? 0
+  const isTime = moment.timeMs !== undefined
+  const begun = listings.flatMap((listing) => {
+    const periods = Periods.of(listing)
+    const first = periods[0]
+    const last = periods.at(-1)
+    if (first === undefined || last === undefined || at < (isTime ? first.fromMs : first.first)) return []
+    return [{ listing, end: isTime ? last.toMs : last.last, isComplete: last.last === Periods.lastIndex(listing) }]
+  })
+  const latest = begun.toSorted((a, b) => a.end - b.end).at(-1)
+  if (latest === undefined || latest.end >= at || !latest.isComplete) return undefined
+  const end = describeMoment(isTime ? { timeMs: latest.end } : { index: latest.end })
+  return `the history ${locationOf(location, latest.listing.history)} ends at ${end}. ` +
+    `To restore all its writes, use that location without ${flagOf(moment)}`
+}
+
+/**
+ * Chooses among histories that have objects. Damage plays no part here, so that it never leads to
+ * the data of another cluster. The latest history is no default, because after the loss of all
+ * disks it belongs to a new, empty cluster.
+ */
+export const chooseHistory = (
+  location: string,
+  listings: ReadonlyArray<Listing>,
+  moment: Moment
+): Listing | ArchiveError => {
+  if (listings.length <= 1) return listings[0] ?? empty(location)
+  const isEnd = moment.timeMs === undefined && moment.index === undefined
+  const fitting = isEnd
+    ? listings
+    : listings.filter((listing) => Periods.of(listing).some((period) => covers(period, moment)))
+  if (fitting.length <= 1) {
+    const why = (): string => endBefore(location, listings, moment) ?? whyNot(listings, moment)
+    return fitting[0] ?? notRestorable(outside(location, listings, moment, why()))
+  }
+  const what = isEnd ? "" : ` with ${describeMoment(moment)}`
+  return notRestorable(
+    `${location} has the histories of several clusters${what}. Use one of these locations instead:${
+      possible(location, fitting)
+    }`
+  )
+}
+
+/**
+ * Returns the periods that contain the moment, without the objects in `damage`, which has a message
+ * for each name. There are several only for a time at which clocks differed.
+ */
+export const choosePeriods = (
+  location: string,
+  listing: Listing,
+  damage: ReadonlyMap<string, string>,
+  moment: Moment
+): ReadonlyArray<Period> | ArchiveError => {
+  const intact = Periods.without(listing, damage)
+  const periods = Periods.of(intact)
+  const refuse = (message: string): ArchiveError =>
+    damage.size === 0
+      ? notRestorable(message)
+      : new ArchiveError({ reason: "Damaged", message: [message, ...damage.values()].join("\n") })
+  const why = (): string => damage.size === 0 ? whyNot([intact], moment) : "it needs an object that is damaged"
+  const last = periods.at(-1)
+  if (last === undefined) return refuse([`${location} can't restore anything`, why()].join(": "))
+  if (moment.timeMs === undefined && moment.index === undefined) {
+    const end = Periods.lastIndex(listing)
+    if (last.last === end) return [last]
+    const next = intact.logs.reduce((low, { first }) => first > last.last ? Math.min(low, first) : low, end + 1)
+    const lack = damage.size === 0 ? "lacks" : "has no intact copy of"
+    const missing = Periods.describeRange({ first: last.last + 1, last: next - 1 })
+    return refuse(
+      `${location} goes up to revision ${end}, but ${lack} ${missing}. To accept the loss of all writes after ` +
+        `revision ${last.last}, use --at-revision ${last.last}`
+    )
+  }
+  const fitting = periods.filter((period) => covers(period, moment))
+  const [first, ...others] = fitting
+  if (first === undefined) return refuse(outside(location, [intact], moment, why()))
+  return others.every(({ fromMs }) => first.toMs - fromMs <= skewMsMax) ? [first] : fitting
+}
+
+/** The error for a time that the marks pass more than once. */
+export const ambiguous = (location: string, moment: Moment, indices: ReadonlyArray<LogIndex>): ArchiveError => {
+  const shown = indices.length > listedMax ? [...indices.slice(0, listedMax - 1), ...indices.slice(-1)] : indices
+  return notRestorable(
+    `${location} has ${describeMoment(moment)} more than once, because a clock jumped or the clocks of the servers ` +
+      `differed. Use --at-revision with ${listed(shown.map(String), "or")}`
+  )
+}
+
+/** The error for a time that may lie within entries whose times are lost. */
+export const undated = (location: string, moment: Moment, { first, last }: Range): ArchiveError =>
+  notRestorable(
+    `${location} can't tell which of the revisions ${first} to ${last} were committed by ${describeMoment(moment)}, ` +
+      `because the server that uploaded them had restarted or was behind. Use --at-revision: ${
+        first - 1
+      } has none of them, and ${last} has all`
+  )

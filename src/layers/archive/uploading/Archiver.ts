@@ -1,0 +1,323 @@
+/**
+ * Keeps the archive up to date, beside the node and without ever holding it up.
+ *
+ * The leader uploads at once, and a follower uploads what is still missing after a while. Servers
+ * need not agree on who uploads, because they upload only committed entries, which never change.
+ * So two servers that both think they lead cause duplicates, but no fork.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type * as Scope from "effect/Scope"
+import type { LogIndex, Term } from "../../../domain/Entry.ts"
+import { listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { type Archive, ArchiveError } from "../../../services/Archive.ts"
+import { isSettled } from "../../../services/node/cluster/Leadership.ts"
+import type { RaftNode } from "../../../services/node/NodeService.ts"
+import type { Watching } from "../../../services/node/Observers.ts"
+import type { Archiving } from "../../../services/status/NodeStatus.ts"
+import { bootMs } from "../../../services/time/BootClock.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import * as Limits from "../Limits.ts"
+import { type Clocks, CommittedLog } from "./CommittedLog.ts"
+import * as Holdings from "./Holdings.ts"
+import { findMergeable } from "./Housekeeping.ts"
+import { Job } from "./Job.ts"
+import { Uploads } from "./Uploads.ts"
+
+export interface Options {
+  /** How far back the archive can restore. */
+  readonly keepMs: number
+}
+
+type Node = Pick<RaftNode["Service"], "status" | "takeSnapshot" | "openSnapshot" | "watching">
+
+interface Parts extends Options {
+  readonly node: Node
+  readonly watching: Watching
+  readonly archive: Archive["Service"]
+  readonly clocks: Clocks
+  readonly scope: Scope.Scope
+}
+
+const leads = (state: NodeState): boolean => isSettled(state) && !mustMove(state)
+
+const failed = (message: string): ArchiveError => new ArchiveError({ reason: "Failed", message })
+
+const notBegun = (): ArchiveError => failed("the archive begins once all members are connected and upgraded")
+
+class Archiver {
+  readonly #parts: Parts
+  readonly #committed: CommittedLog
+  readonly #jobs: Readonly<Record<"logs" | "base" | "housekeeping", Job>>
+  readonly wake: Latch.Latch = Latch.makeUnsafe(true)
+  #uploads: Uploads | undefined
+  /** The time of the latest list, and the term if this server led. A failure makes it invalid. */
+  #listed: { readonly atMs: number; readonly term: Term | undefined; readonly isValid: boolean } | undefined
+  #restorable: LogIndex | undefined
+  #needsBase: { readonly sinceMs: number; readonly isUrgent: boolean } | undefined
+  #gap: Holdings.Gap | undefined
+  /** The time at which to expire objects and to look for gaps. */
+  #expiresMs = -Infinity
+  #uploadedMs = -Infinity
+  #ledMs = -Infinity
+
+  constructor(parts: Parts) {
+    const { clocks, watching } = parts
+    const state = watching.state()
+    this.#parts = parts
+    // A small heap gets a small log, and so must get few kept entries.
+    this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
+    this.#jobs = {
+      logs: new Job("upload the log to the archive", clocks.now, Limits.retryMsMax),
+      base: new Job("upload a snapshot to the archive", clocks.now, Limits.baseRetryMsMax),
+      housekeeping: new Job("merge or delete objects of the archive", clocks.now, Limits.baseRetryMsMax)
+    }
+  }
+
+  readonly observe = (state: NodeState): void => {
+    this.#committed.observe(state)
+    const isBehind = state.commitIndex > (this.#restorable ?? 0)
+    const hasWork = leads(state) ? isBehind || this.#isFailing || this.#listed?.term !== state.term : this.#keepsMuch
+    if (hasWork) this.wake.openUnsafe()
+  }
+
+  get #isFailing(): boolean {
+    return this.#jobs.logs.failures + this.#jobs.base.failures + this.#jobs.housekeeping.failures > 0
+  }
+
+  get #keepsMuch(): boolean {
+    return this.#committed.keptBytes > Limits.keptBytesMax / 4
+  }
+
+  /** The server that has uploaded of late also merges and deletes. */
+  get #isInCharge(): boolean {
+    const { clocks, watching } = this.#parts
+    return leads(watching.state()) || clocks.now() - this.#uploadedMs < 2 * Limits.followerEveryMs
+  }
+
+  /** Returns `undefined` until the cluster has begun its log and its timeline. */
+  readonly #open = Effect.fnUntraced({ self: this }, function*() {
+    const { archive, node, watching: { hasTimelines: hasTimeline, state } } = this.#parts
+    if (this.#uploads !== undefined) return this.#uploads
+    const { clusterId, timeline } = yield* node.status
+    if (mustMove(state()) || state().lastApplied === 0 || (hasTimeline && timeline === undefined)) {
+      return leads(state()) && this.#committed.ageAfter(0) > Limits.retryMsMax ? yield* notBegun() : undefined
+    }
+    const history = yield* ObjectNames.current(archive, clusterId, timeline)
+    return this.#uploads = new Uploads({ ...this.#parts, history, hasTimeline, committed: this.#committed })
+  })
+
+  #mustList(state: NodeState): boolean {
+    if (this.#listed === undefined) return true
+    const { atMs, isValid, term } = this.#listed
+    const ageMs = this.#parts.clocks.now() - atMs
+    if (leads(state) && (!isValid || term !== state.term || ageMs >= Limits.expireEveryMs)) return true
+    if (!leads(state) && this.#keepsMuch && ageMs >= Limits.releaseEveryMs) return true
+    const isBehind = state.commitIndex > (this.#restorable ?? 0) || this.#needsBase !== undefined
+    return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
+  }
+
+  readonly #list = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, watching: { state } } = this.#parts
+    const listed = { atMs: clocks.now(), term: leads(state()) ? state().term : undefined }
+    const termBefore = this.#listed?.term
+    this.#listed = { ...listed, isValid: false }
+    if (listed.term !== termBefore) this.#expiresMs = -Infinity
+    // A leader has all committed entries. One that was replaced may lack some, until it learns so.
+    if (yield* uploads.list(() => leads(state()) ? state().log.lastIndex : Infinity)) {
+      this.#listed = { ...listed, isValid: true }
+      return
+    }
+    const problem = `${uploads.location} has entries that this server lacks`
+    if (listPeers(state()).length > 0) {
+      return yield* failed(`${problem}. Unless another server leads by now, give this cluster another archive`)
+    }
+    // A single server may start from an old copy of its directory.
+    yield* uploads.leave()
+    this.#uploads = undefined
+    return yield* failed(`${problem}, probably because it runs on a copy of its directory. It begins a new history`)
+  })
+
+  #distrustList(): void {
+    if (this.#listed !== undefined) this.#listed = { ...this.#listed, isValid: false }
+  }
+
+  #noteProgress(uploads: Uploads): void {
+    this.#restorable = Holdings.restorable(uploads)
+    // Without a base, the archive is still going to need entries that are kept now.
+    if (this.#restorable === undefined && !leads(this.#parts.watching.state())) return
+    const stored = (uploads.findMissing()?.first ?? Infinity) - 1
+    // The marks after a gap tell the lag.
+    this.#committed.release(stored, Math.min(stored, this.#restorable ?? stored))
+  }
+
+  #putLogs(uploads: Uploads, index: LogIndex): Effect.Effect<void, unknown> {
+    return uploads.putLogs(index, () => {
+      this.#uploadedMs = this.#parts.clocks.now()
+      this.#noteProgress(uploads)
+    })
+  }
+
+  #fork(job: Job, work: Effect.Effect<unknown, unknown>): Effect.Effect<unknown> {
+    return Effect.forkIn(job.run(work), this.#parts.scope)
+  }
+
+  readonly #startBase = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, keepMs, node, watching } = this.#parts
+    const state = watching.state()
+    const present = {
+      available: this.#committed.ranges,
+      commitIndex: state.commitIndex,
+      timeMs: clocks.timeMs(),
+      keepMs,
+      deployedIndex: watching.hasOwnMachines ? Math.min(this.#committed.recovered, state.lastApplied) : 0
+    }
+    const reason = Holdings.baseReason(uploads, present)
+    const isUrgent = reason !== "Due"
+    const sinceMs = this.#needsBase?.isUrgent === isUrgent ? this.#needsBase.sinceMs : clocks.now()
+    this.#needsBase = reason && { sinceMs, isUrgent }
+    if (reason === undefined) return yield* this.#jobs.base.succeed()
+    if (!this.#jobs.base.canRun || !(leads(state) || clocks.now() - sinceMs >= Limits.followerBaseMs)) return
+    if (reason === "Gap") {
+      const afterIndex = ObjectNames.reach([...uploads.logs, ...present.available], uploads.bases.at(-1)?.index ?? 0)
+      yield* this.#noteGap({ afterIndex, timeMs: present.timeMs })
+    }
+    const logged = Effect.flatMap(uploads.putBase(node), ({ name, sizeBytes }) => {
+      this.#needsBase = undefined
+      this.#expiresMs = Math.min(this.#expiresMs, clocks.now() + Limits.gapCheckMs)
+      this.#restorable = Holdings.restorable(uploads)
+      return Effect.annotateLogs(Effect.logInfo("uploaded a snapshot to the archive"), { name, bytes: sizeBytes })
+    })
+    yield* this.#fork(this.#jobs.base, logged)
+  })
+
+  #noteGap(gap: Holdings.Gap | undefined): Effect.Effect<void> {
+    const isKnown = this.#gap?.afterIndex === gap?.afterIndex
+    this.#gap = gap
+    return gap === undefined || isKnown ? Effect.void : Effect.logWarning(
+      `the archive lacks entries after revision ${gap.afterIndex}, which this server no longer has. ` +
+        "It can't restore the time between that revision and its next snapshot"
+    )
+  }
+
+  readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, watching } = this.#parts
+    const isUrgent = this.#needsBase?.isUrgent === true
+    // Without a timeline, the latest base before a gap may be that of another cluster.
+    if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
+    const gap = isUrgent ? undefined : yield* uploads.findGap()
+    const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
+    if (!isUrgent && this.#needsBase?.isUrgent !== true) yield* this.#noteGap(gap)
+    this.#expiresMs = clocks.now() + (mayClose ? Limits.gapCheckMs : Limits.expireEveryMs)
+  })
+
+  #startHousekeeping(uploads: Uploads): Effect.Effect<unknown> {
+    const { housekeeping } = this.#jobs
+    if (!this.#isInCharge) return housekeeping.succeed()
+    if (!housekeeping.canRun) return Effect.void
+    const isExpiring = this.#parts.clocks.now() >= this.#expiresMs
+    if (!isExpiring && findMergeable(uploads.logs) === undefined) return housekeeping.succeed()
+    const merging = uploads.mergeAll().pipe(
+      Effect.tapError(() => Effect.sync(() => this.#distrustList())),
+      // Another server has merged these logs first.
+      Effect.catchIf(({ reason }) => reason === "Missing", () => Effect.void)
+    )
+    // Deleting comes first, because a full archive has no room for a merged log.
+    return this.#fork(housekeeping, isExpiring ? Effect.andThen(this.#expire(uploads), merging) : merging)
+  }
+
+  readonly #update = Effect.fnUntraced({ self: this }, function*(mustList: boolean) {
+    const { state } = this.#parts.watching
+    const uploads = yield* this.#open()
+    if (uploads === undefined) return
+    if (mustList) yield* this.#list(uploads)
+    this.#noteProgress(uploads)
+    yield* this.#startBase(uploads)
+    yield* this.#startHousekeeping(uploads)
+    const index = leads(state()) ? state().commitIndex : this.#committed.indexOfAge(Limits.followerEveryMs)
+    yield* this.#putLogs(uploads, index)
+  }, Effect.tapError(() => Effect.sync(() => this.#distrustList())))
+
+  readonly round: Effect.Effect<void> = Effect.suspend(() => {
+    const { clocks, watching } = this.#parts
+    const state = watching.state()
+    if (leads(state)) this.#ledMs = clocks.now()
+    const mustList = this.#mustList(state)
+    const isDue = this.#jobs.logs.canRun && (mustList || leads(state))
+    return isDue ? this.#jobs.logs.run(this.#update(mustList)) : Effect.void
+  })
+
+  /** Uploads the last entries of a leader that stops, because there may be no next one. */
+  readonly finish: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    const { clocks, watching } = this.#parts
+    const { commitIndex } = watching.state()
+    const hasLed = clocks.now() - this.#ledMs < Limits.retryMsMax || leads(watching.state())
+    const isBehind = (): boolean => (this.#restorable ?? 0) < commitIndex
+    const uploads = this.#uploads
+    if (!hasLed || !isBehind()) return
+    if (uploads !== undefined) {
+      const listed = this.#listed?.isValid === true ? Effect.void : this.#list(uploads)
+      const stored = Effect.andThen(listed, this.#putLogs(uploads, commitIndex))
+      yield* Effect.ignoreCause(Effect.timeout(Effect.interruptible(stored), Limits.stopMsMax))
+      this.#restorable = Holdings.restorable(uploads)
+    }
+    if (isBehind()) yield* Effect.logWarning("the server stops before the archive has its last entries")
+  })
+
+  #lagMs(): number {
+    const { clocks, watching } = this.#parts
+    const withoutBaseMs = this.#needsBase?.isUrgent === true ? clocks.now() - this.#needsBase.sinceMs : 0
+    const lagMs = Math.max(withoutBaseMs, this.#committed.ageAfter(this.#restorable ?? 0))
+    // A follower learns of the leader's uploads only once a minute, and then waits as long again.
+    return leads(watching.state()) ? lagMs : lagMs - 2 * Limits.followerEveryMs
+  }
+
+  readonly status = (): Archiving => {
+    const { archive: { location }, clocks, keepMs } = this.#parts
+    const { failures = 0, problem } = Object.values(this.#jobs).find((job) => job.failures > 0) ?? {}
+    // Only a server that looks for gaps learns that one has closed.
+    const found = this.#isInCharge ? this.#gap : undefined
+    const loss = this.#uploads?.loss
+    // The latest one counts, because the alert ends by its age.
+    const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
+    const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
+    return {
+      location,
+      keepMs,
+      ...(this.#restorable === undefined ? {} : { index: this.#restorable }),
+      lagMs: Math.max(0, Math.round(this.#lagMs())),
+      failures,
+      ...(problem === undefined ? {} : { problem }),
+      ...(gap === undefined ? {} : { gap })
+    }
+  }
+}
+
+/** Uploads until the scope closes. Returns a function that reports the state of the uploads. */
+export const run = Effect.fnUntraced(function*(
+  node: Node,
+  archive: Archive["Service"],
+  options: Options
+): Effect.fn.Return<() => Archiving, never, Scope.Scope> {
+  const { watching } = node
+  if (watching === undefined) return yield* Effect.die(new Error("an archive needs a node of RaftNode.layer"))
+  const clock = yield* Clock.Clock
+  const clocks = { timeMs: () => Math.max(0, Math.ceil(clock.currentTimeMillisUnsafe())), now: () => bootMs(clock) }
+  const archiver = new Archiver({ ...options, node, watching, archive, clocks, scope: yield* Effect.scope })
+  const named = Effect.annotateLogs({ node: watching.state().id })
+  const next = Effect.gen(function*() {
+    yield* Effect.timeoutOption(archiver.wake.await, Limits.followerEveryMs)
+    // The node's turn has opened the latch, and must end first.
+    yield* Effect.yieldNow
+    const beganMs = clocks.now()
+    yield* archiver.round
+    yield* Effect.sleep(Math.max(0, beganMs + Limits.uploadEveryMs - clocks.now()))
+    archiver.wake.closeUnsafe()
+    archiver.observe(watching.state())
+  })
+  yield* watching.watch(archiver.observe)
+  yield* Effect.addFinalizer(() => named(archiver.finish))
+  yield* Effect.forkScoped(named(Effect.forever(next)))
+  return archiver.status
+})

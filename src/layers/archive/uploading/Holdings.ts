@@ -1,0 +1,80 @@
+/** What a server knows of its history in the archive, and what it should upload next. */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { type Base, covered, type LogPart, type Range, reach } from "../formats/ObjectNames.ts"
+import { baseEveryMsMin, logBytesPerBase } from "../Limits.ts"
+
+export interface Holdings {
+  /** All bases, ordered by index. */
+  readonly bases: ReadonlyArray<Base>
+  /** At least the logs after the latest base, and those whose entries the server has. */
+  readonly logs: ReadonlyArray<LogPart>
+}
+
+/** Returns the latest index that a restore reaches, or `undefined` without a base. */
+export const restorable = ({ bases, logs }: Holdings): LogIndex | undefined => {
+  const latest = bases.at(-1)
+  return latest && reach(logs, latest.index)
+}
+
+/** Returns the first range of `available` after `index` that no log has. */
+export const findMissing = (
+  logs: ReadonlyArray<Range>,
+  available: ReadonlyArray<Range>,
+  index: LogIndex
+): Range | undefined => {
+  const stored = covered(logs)
+  for (const range of available) {
+    const first = reach(stored, Math.max(index, range.first - 1)) + 1
+    const next = stored.find((one) => one.first > first)?.first ?? Infinity
+    if (first <= range.last) return { first, last: Math.min(range.last, next - 1) }
+  }
+  return undefined
+}
+
+/** Entries that a restore can't cross. */
+export interface Gap {
+  readonly afterIndex: LogIndex
+  /** The time from which the archive goes on, in milliseconds since 1970. */
+  readonly timeMs: number
+}
+
+/** Returns the latest gap between two bases. */
+export const findGap = (bases: ReadonlyArray<Base>, ranges: ReadonlyArray<Range>): Gap | undefined => {
+  const stored = covered(ranges)
+  return bases.slice(1)
+    .map(({ index, timeMs }, i) => ({ index, timeMs, afterIndex: reach(stored, bases[i]?.index ?? index) }))
+    .findLast(({ afterIndex, index }) => afterIndex < index)
+}
+
+/** The state of the server, on which the next base depends. */
+export interface Present {
+  readonly available: ReadonlyArray<Range>
+  readonly commitIndex: LogIndex
+  readonly timeMs: number
+  readonly keepMs: number
+  /** Another version of a user's program may have applied the entries up to this index. */
+  readonly deployedIndex: LogIndex
+}
+
+/**
+ * Returns why the archive needs a base:
+ *
+ * - `First`: it has none.
+ * - `Gap`: it lacks entries that the server no longer has.
+ * - `Due`: a restore would replay too long, or with two versions of a program, or old data could
+ *   not expire.
+ */
+export const baseReason = (
+  { bases, logs }: Holdings,
+  { available, commitIndex, deployedIndex, keepMs, timeMs }: Present
+): "First" | "Gap" | "Due" | undefined => {
+  const latest = bases.at(-1)
+  if (latest === undefined) return "First"
+  if (commitIndex <= latest.index) return undefined
+  if (reach([...logs, ...available], latest.index) < commitIndex) return "Gap"
+  // A base from the future would otherwise stay the latest one until the clock gets there.
+  const ageMs = Math.abs(timeMs - latest.timeMs)
+  const logBytes = logs.reduce((sum, { last, sizeBytes }) => last > latest.index ? sum + sizeBytes : sum, 0)
+  const isLong = logBytes >= Math.max(logBytesPerBase, latest.sizeBytes / 2) && ageMs >= baseEveryMsMin
+  return isLong || latest.index < deployedIndex || ageMs >= keepMs / 4 ? "Due" : undefined
+}

@@ -1,0 +1,120 @@
+/**
+ * Merges small logs and deletes what has expired. Several servers may do so at once: a log is
+ * deleted only after another one with its entries is stored, or if no kept base needs it.
+ */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { Entry } from "../../../domain/Entry.ts"
+import type { Archive, ArchiveError, Listed } from "../../../services/Archive.ts"
+import * as LogObject from "../formats/LogObject.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import type { Base, LogPart } from "../formats/ObjectNames.ts"
+import { batchLimits, mergedCount, mergesMax, smallLogBytes } from "../Limits.ts"
+
+const concurrency = 4
+
+/** Returns logs without a gap that should become one, ordered by their first indices. */
+export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPart> | undefined => {
+  const ordered = logs.toSorted((a, b) => a.first - b.first)
+  for (let merges = 0; merges < mergesMax; merges++) {
+    let run: Array<LogPart> = []
+    let last = 0
+    for (const log of ordered) {
+      const isSmall = log.sizeBytes < smallLogBytes
+      if (log.first > last + 1) run = []
+      if (isSmall && log.merges === merges) {
+        last = Math.max(last, log.last)
+        if (run.push(log) === mergedCount) return run
+      } else if (run.length > 1 && log.last > last && (!isSmall || log.merges > merges)) {
+        // The run can't grow any more.
+        return run
+      }
+    }
+  }
+  return undefined
+}
+
+const join = (contents: ReadonlyArray<LogObject.Content>): LogObject.Content => {
+  const entries: Array<Entry> = []
+  const marks: Array<LogObject.Mark> = []
+  for (const content of contents) {
+    const last = entries.at(-1)?.index ?? 0
+    for (const entry of content.batches.flat()) if (entry.index > last) entries.push(entry)
+    for (const mark of content.marks) if (mark.index > last) marks.push(mark)
+  }
+  return { marks, batches: Arr.chunksOf(entries, batchLimits.entriesMax) }
+}
+
+const removeAll = (archive: Archive["Service"], objects: ReadonlyArray<Listed>): Effect.Effect<void, ArchiveError> =>
+  Effect.forEach(objects, ({ name }) => archive.remove(name), { concurrency, discard: true })
+
+/** Replaces the result of `findMergeable` by one log. `onDamaged` gets a log that can't be read. */
+export const merge = Effect.fnUntraced(function*(
+  archive: Archive["Service"],
+  history: string,
+  run: ReadonlyArray<LogPart>,
+  onDamaged: (log: LogPart) => void
+): Effect.fn.Return<LogPart, ArchiveError> {
+  const read = (log: LogPart) =>
+    Effect.tapError(LogObject.get(archive, log), ({ reason }) =>
+      Effect.sync(() => {
+        if (reason === "Damaged") onDamaged(log)
+      }))
+  const contents = yield* Effect.forEach(run, read, { concurrency })
+  const merged = yield* LogObject.put(archive, history, join(contents), (run[0]?.merges ?? 0) + 1)
+  yield* removeAll(archive, run)
+  return merged
+})
+
+export interface Expiry {
+  readonly keepMs: number
+  /** The present time, in milliseconds since 1970. */
+  readonly timeMs: number
+  /** How long this server has known the latest base, by a clock that never jumps. */
+  readonly knownMs: number
+}
+
+/**
+ * Returns the latest base that is older than `keepMs`. Each step from one base to the next counts
+ * as at most half of that time, so that a clock that jumps by years can't expire everything.
+ */
+export const findOldestNeeded = (bases: ReadonlyArray<Base>, { keepMs, knownMs, timeMs }: Expiry): Base | undefined => {
+  let ageMs = 0
+  let laterMs = timeMs
+  let stepMsMax = keepMs / 2 + knownMs
+  for (const base of bases.toReversed()) {
+    ageMs += Math.max(-keepMs / 2, Math.min(stepMsMax, laterMs - base.timeMs))
+    if (ageMs >= keepMs) return base
+    laterMs = base.timeMs
+    stepMsMax = keepMs / 2
+  }
+  return undefined
+}
+
+/**
+ * Returns the first index that is certainly of the cluster of the latest base. Clusters without a
+ * timeline share a folder if they have the same id, and only a gap separates them.
+ */
+const findOwnBeginning = Effect.fnUntraced(function*(archive: Archive["Service"], history: string, latest: Base) {
+  const ranges = ObjectNames.covered(yield* Stream.runCollect(ObjectNames.logs(archive, history)))
+  const own = ranges.find(({ first, last }) => first <= latest.index && latest.index <= last)
+  return own === undefined ? latest.index : own.first - 1
+})
+
+/** Deletes what no restore within `keepMs` needs. Returns the names of the deleted bases. */
+export const expire = Effect.fnUntraced(function*(
+  archive: Archive["Service"],
+  { hasTimeline, history }: { readonly history: string; readonly hasTimeline: boolean },
+  bases: ReadonlyArray<Base>,
+  expiry: Expiry
+): Effect.fn.Return<ReadonlySet<string>, ArchiveError> {
+  const oldest = findOldestNeeded(bases, expiry)
+  if (oldest === undefined) return new Set()
+  const from = hasTimeline ? 0 : yield* findOwnBeginning(archive, history, bases.at(-1) ?? oldest)
+  const expired = bases.filter(({ index }) => index >= from && index < oldest.index)
+  yield* removeAll(archive, expired)
+  const logs = Stream.takeWhile(ObjectNames.logs(archive, history, from), ({ last }) => last <= oldest.index)
+  yield* removeAll(archive, yield* Stream.runCollect(logs))
+  return new Set(expired.map(({ name }) => name))
+})

@@ -1,0 +1,177 @@
+/** The requests of a server to its history in the archive. `Archiver.ts` decides when they run. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { type Archive, ArchiveError } from "../../../services/Archive.ts"
+import * as Backup from "../../../services/node/Backup.ts"
+import type { RaftNode } from "../../../services/node/NodeService.ts"
+import type { SnapshotReader, StorageError } from "../../../services/Storage.ts"
+import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
+import * as LogObject from "../formats/LogObject.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import type { Clocks, CommittedLog } from "./CommittedLog.ts"
+import * as Holdings from "./Holdings.ts"
+import * as Housekeeping from "./Housekeeping.ts"
+
+export interface Parts {
+  readonly archive: Archive["Service"]
+  readonly history: string
+  readonly hasTimeline: boolean
+  readonly keepMs: number
+  readonly committed: CommittedLog
+  readonly clocks: Clocks
+}
+
+/** Returns the bytes of a snapshot, and fails at their end if the disk has damaged them. */
+const verified = (reader: SnapshotReader): Stream.Stream<Uint8Array, StorageError | ArchiveError> =>
+  Stream.suspend(() => {
+    const checker = SnapshotFormat.checker(reader.snapshot.sizeBytes)
+    const message =
+      "this server's snapshot is damaged, so it was not uploaded; write anything and run titan snapshot take, which replaces it only after a write"
+    const check = Effect.suspend(() =>
+      checker.end()._tag === "Whole" ? Effect.void : Effect.fail(new ArchiveError({ reason: "Damaged", message }))
+    )
+    return Backup.bytesOf(reader).pipe(
+      Stream.tap((piece) => Effect.sync(() => checker.add(piece))),
+      Stream.concat(Stream.fromEffectDrain(check))
+    )
+  })
+
+export class Uploads implements Holdings.Holdings {
+  readonly #parts: Parts
+  /** The names of logs that count as missing, so that a log or a base replaces them. */
+  readonly #damaged = new Set<string>()
+  /** The index of a first base on its way. Its upload may take longer than entries are kept. */
+  #firstBase: LogIndex | undefined
+  #latestBase = { name: "", sinceMs: 0 }
+  bases: ReadonlyArray<ObjectNames.Base> = []
+  logs: ReadonlyArray<ObjectNames.LogPart> = []
+  /** Objects that somebody else has deleted. */
+  loss: Holdings.Gap | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  #useBases(bases: ReadonlyArray<ObjectNames.Base>): void {
+    this.bases = bases.toSorted((a, b) => a.index - b.index)
+    const name = this.bases.at(-1)?.name ?? ""
+    if (name !== this.#latestBase.name) this.#latestBase = { name, sinceMs: this.#parts.clocks.now() }
+  }
+
+  /**
+   * Lists the archive. Returns false if it has another log of this cluster. `lastIndex` is asked
+   * after the lists, and returns an index beyond which nothing can be committed.
+   */
+  list(lastIndex: () => LogIndex): Effect.Effect<boolean, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const { archive, committed, history } = this.#parts
+      const before = new Set<object>([...this.bases, ...this.logs])
+      const bases = yield* Stream.runCollect(ObjectNames.bases(archive, history))
+      const from = Math.min(bases.at(-1)?.index ?? Infinity, committed.ranges[0]?.first ?? Infinity)
+      const logs = from === Infinity ? [] : yield* Stream.runCollect(ObjectNames.logs(archive, history, from))
+      const isOwn = ({ last, lastCrc }: ObjectNames.LogPart): boolean => {
+        const entry = committed.entryAt(last)
+        return entry === undefined || LogObject.crcOf(entry) === lastCrc
+      }
+      const end = Math.max(bases.at(-1)?.index ?? 0, logs.at(-1)?.last ?? 0)
+      if (end > lastIndex() || !logs.slice(-2).every(isOwn)) return false
+      // A base or a merge of this server may have ended while the lists were on their way.
+      const added = <A extends { readonly name: string }>(known: ReadonlyArray<A>, listed: ReadonlyArray<A>) =>
+        known.filter((one) => !before.has(one) && !listed.some(({ name }) => name === one.name))
+      const known = this.bases
+      this.#useBases([...bases, ...added(known, bases)])
+      // Servers never delete the latest base.
+      if ((this.bases.at(-1)?.index ?? 0) < (known.at(-1)?.index ?? 0)) yield* this.#noteLoss(known[0]?.index ?? 0)
+      this.logs = [...logs, ...added(this.logs, logs)].filter(({ name }) => !this.#damaged.has(name))
+      return true
+    })
+  }
+
+  #noteLoss(afterIndex: LogIndex): Effect.Effect<void> {
+    this.loss = { afterIndex, timeMs: this.#parts.clocks.timeMs() }
+    return Effect.logError(
+      `the latest snapshot has disappeared from ${this.location}, so earlier moments may be lost. ` +
+        "Check the mount and the lifecycle rules of the archive"
+    )
+  }
+
+  get location(): string {
+    return `${this.#parts.archive.location}/${this.#parts.history}`
+  }
+
+  /** Notes in the archive that this history has ended, so that a restart doesn't return to it. */
+  leave(): Effect.Effect<void, ArchiveError> {
+    const { archive, history } = this.#parts
+    return archive.put(ObjectNames.ofMove(history), 1, Stream.succeed(Uint8Array.of(10)))
+  }
+
+  /** Lists the whole history, and returns its latest gap that this server can't fill. */
+  findGap(): Effect.Effect<Holdings.Gap | undefined, ArchiveError> {
+    return Effect.suspend(() => {
+      const { archive, committed, history } = this.#parts
+      const { bases } = this
+      const available = committed.ranges
+      return bases.length < 2 ? Effect.undefined : Effect.map(
+        Stream.runCollect(ObjectNames.logs(archive, history)),
+        (logs) => Holdings.findGap(bases, [...logs.filter(({ name }) => !this.#damaged.has(name)), ...available])
+      )
+    })
+  }
+
+  /** Returns the first entries that this server has and the archive needs. */
+  findMissing(): ObjectNames.Range | undefined {
+    const index = this.bases[0]?.index ?? this.#firstBase
+    return index === undefined ? undefined : Holdings.findMissing(this.logs, this.#parts.committed.ranges, index)
+  }
+
+  /** Uploads the missing entries up to `index`. Calls `onStored` after each object. */
+  putLogs(index: LogIndex, onStored: () => void): Effect.Effect<void, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const { archive, committed, history } = this.#parts
+      for (let next = this.findMissing(); next !== undefined && next.first <= index; next = this.findMissing()) {
+        const content = committed.read({ first: next.first, last: Math.min(next.last, index) })
+        const stored = yield* LogObject.put(archive, history, content)
+        this.#damaged.delete(stored.name)
+        this.logs = [...this.logs, stored]
+        onStored()
+      }
+    })
+  }
+
+  putBase(node: Pick<RaftNode["Service"], "takeSnapshot" | "openSnapshot">): Effect.Effect<ObjectNames.Base, Error> {
+    return Effect.scoped(Effect.gen({ self: this }, function*() {
+      const { archive, clocks, history } = this.#parts
+      const reader = yield* Backup.open(node)
+      const { last: { index }, sizeBytes } = reader.snapshot
+      const timeMs = clocks.timeMs()
+      const base = { name: ObjectNames.ofBase(history, { index, timeMs }), sizeBytes, index, timeMs }
+      this.#firstBase = index
+      yield* archive.put(base.name, sizeBytes, verified(reader))
+      this.#useBases([...this.bases.filter(({ name }) => name !== base.name), base])
+      return base
+    })).pipe(Effect.ensuring(Effect.sync(() => this.#firstBase = undefined)))
+  }
+
+  mergeAll(): Effect.Effect<void, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const { archive, history } = this.#parts
+      for (;;) {
+        const run = Housekeeping.findMergeable(this.logs)
+        if (run === undefined) return
+        const merged = yield* Housekeeping.merge(archive, history, run, ({ name }) => this.#damaged.add(name))
+        const replaced = new Set([...run, merged].map(({ name }) => name))
+        this.logs = [...this.logs.filter(({ name }) => !replaced.has(name)), merged]
+      }
+    })
+  }
+
+  expire(): Effect.Effect<void, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const { archive, clocks, keepMs } = this.#parts
+      const expiry = { keepMs, timeMs: clocks.timeMs(), knownMs: clocks.now() - this.#latestBase.sinceMs }
+      const expired = yield* Housekeeping.expire(archive, this.#parts, this.bases, expiry)
+      this.#useBases(this.bases.filter(({ name }) => !expired.has(name)))
+    })
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Chooses the way to a server: straight if the client reaches it, and otherwise through a gateway,
+ * which is an endpoint that forwards the connection (`ForwardedConnections.ts`). The rest of the
+ * client sees the same `Connection` either way, so it routes and retries as always.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type * as Scope from "effect/Scope"
+import { type Connect, type Connection, Unreachable } from "../../../services/RaftClient.ts"
+import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
+import * as Links from "./Links.ts"
+import type { Target } from "./ServerConnection.ts"
+
+/** The user's endpoints, for a client whose own endpoints are members that a command has found. */
+export const Gateways = Context.Reference<ReadonlyArray<string> | undefined>("titan/layers/Gateways", {
+  defaultValue: () => undefined
+})
+
+/** The longest wait for a direct connection alone, because firewalls drop packets in silence. */
+const headStartMsMax = 250
+
+/** The pause before a client that takes a detour tries the direct way again. */
+const directAgainMs = 10_000
+
+export interface Options {
+  readonly direct: Links.Links
+  readonly gateways: ReadonlyArray<string>
+  readonly attemptMs: number
+  readonly open: Links.Open<Target>
+}
+
+/** Opens connections through the gateways that answer, in turn, because one may be cut off. */
+const throughGateway = ({ direct, gateways, open }: Options): Links.Open<string> => {
+  const turns = new Map<string, number>()
+  return Effect.fnUntraced(function*(url, scope, broken) {
+    const others = gateways.filter((one) => one !== url)
+    const connected = others.filter((one) => direct.get(one) !== undefined)
+    const turn = turns.get(url) ?? 0
+    turns.set(url, turn + 1)
+    const gateway = connected[turn % connected.length] ??
+      (yield* Effect.raceAll(others.map((one) => Effect.as(direct.connect(one), one))))
+    const connection = yield* Effect.mapError(
+      open({ url, gateway }, scope, broken),
+      (error) => new Unreachable({ ...error, reason: `not reached through ${gateway} (${error.reason})` })
+    )
+    // Failing closes the detour, which would otherwise stay open on two servers without any use.
+    if (direct.get(url) !== undefined) return yield* new Unreachable({ reason: "reached directly meanwhile" })
+    return connection
+  })
+}
+
+/**
+ * The direct failure explains a member's silence, unless it only says that there is no direct way.
+ */
+const explain = (direct: Unreachable, detour: Unreachable): Unreachable =>
+  direct.obstacle === undefined || direct.obstacle === "NotAsked"
+    ? new Unreachable({ reason: `${detour.reason}; directly: ${direct.reason}` })
+    : direct
+
+/** Ends as `detour` does, unless the direct connection opens before. */
+const firstOf = (
+  straight: Fiber.Fiber<Connection, Unreachable>,
+  detour: Effect.Effect<Connection, Unreachable>
+): Effect.Effect<Connection, Unreachable> =>
+  Effect.raceFirst(Effect.catch(Fiber.join(straight), () => Effect.never), detour)
+
+export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Connect, never, Scope.Scope> {
+  const { attemptMs, direct, gateways } = options
+  const clock = yield* Clock.Clock
+  const clientScope = yield* Effect.scope
+  const forwarded = yield* Links.make(throughGateway(options))
+  /**
+   * The servers that the client last reached by a detour, and when it last tried the direct way.
+   */
+  const detours = new Map<string, number>()
+
+  /** Tries the direct way, and soon also a detour. Takes the first that works. */
+  const findWay = Effect.fnUntraced(function*(url: string): Effect.fn.Return<Connection, Unreachable> {
+    const straight = yield* Effect.forkIn(connectDirectly(url), clientScope)
+    const headStart = Effect.timeoutOption(Fiber.join(straight), Math.min(headStartMsMax, attemptMs / 4))
+    // A refusal is the server's answer, which a detour would not change.
+    yield* Effect.catchIf(headStart, ({ obstacle }) => obstacle !== "Refused", () => Effect.void)
+    const detour = Effect.tap(forwarded.connect(url), () => Effect.sync(() => detours.set(url, monotonicMs(clock))))
+    const neither = (error: Unreachable): Effect.Effect<Connection, Unreachable> =>
+      Effect.mapError(Fiber.join(straight), (own) => gateways.includes(url) ? own : explain(own, error))
+    return yield* direct.get(url) ?? firstOf(straight, Effect.catch(detour, neither))
+  })
+
+  const connectDirectly: Connect = (url) =>
+    Effect.tap(direct.connect(url), () => Effect.sync(() => detours.delete(url)))
+
+  /** Takes the known detour at once. If the direct way works again, it serves the next requests. */
+  const takeDetour: Connect = Effect.fnUntraced(function*(url) {
+    detours.set(url, monotonicMs(clock))
+    const straight = yield* Effect.forkIn(connectDirectly(url), clientScope)
+    return yield* firstOf(straight, forwarded.connect(url))
+  })
+
+  const connect: Connect = (url) => {
+    if (gateways.every((one) => one === url)) return direct.connect(url)
+    const triedMs = detours.get(url)
+    if (triedMs === undefined) return findWay(url)
+    const open = forwarded.get(url)
+    return open !== undefined && monotonicMs(clock) - triedMs < directAgainMs ? open : takeDetour(url)
+  }
+
+  return (url) => direct.get(url) ?? connect(url)
+})

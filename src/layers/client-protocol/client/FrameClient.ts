@@ -1,0 +1,202 @@
+/**
+ * The client side of a connection with frames (`ClientFrames.ts`). It begins as an HTTP request
+ * that upgrades to another protocol.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as RpcSerialization from "effect/rpc/RpcSerialization"
+import type * as Scope from "effect/Scope"
+import * as Socket from "effect/socket/Socket"
+import type { Buffer } from "node:buffer"
+import * as Http from "node:http"
+import * as Https from "node:https"
+import type { Duplex } from "node:stream"
+import type { Answers, ConnectionWith } from "../../../services/client/Connection.ts"
+import type { Parents } from "../../../services/observation/Spans.ts"
+import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
+import { NumberedMap } from "../../../support/NumberedMap.ts"
+import * as NodeSocket from "../../http/platform/NodeSocket.ts"
+import type { Frame } from "../../wire/Frames.ts"
+import * as ClientFrames from "../ClientFrames.ts"
+import { serialization } from "../ClientRpc.ts"
+import * as FrameSocket from "../FrameSocket.ts"
+
+export interface Options {
+  /** The address of the route, which begins with `http:` or `https:`. */
+  readonly url: string
+  readonly ca: string | undefined
+  readonly headers: Readonly<Record<string, string>>
+  readonly timeoutMs: number
+}
+
+/**
+ * The time that a server has to answer once it is connected, in milliseconds, beyond twice the time
+ * that connecting took. Some proxies never answer a request for a protocol that they don't know.
+ */
+const answerMsMax = 1000
+
+/**
+ * The client waits in this many steps. A pause of its process, in which it neither sends a request
+ * nor reads the answer, then costs one step instead of the whole time.
+ */
+const answerSteps = 10
+
+/**
+ * Returns how long Node tries one address of a host before it gives that up for the next. With
+ * Node's own 250 ms, a client could not reach such a host over a longer round trip.
+ */
+export const addressOptions = (timeoutMs: number): { readonly autoSelectFamilyAttemptTimeout: number } => ({
+  autoSelectFamilyAttemptTimeout: Math.ceil(Math.min(Math.max(timeoutMs / 10, 250), 3000))
+})
+
+/** Node's timers fire at once if they are longer. Effect's own timers have no limit. */
+const timerMsMax = 2 ** 31 - 1
+
+/**
+ * Only the upgrade was refused, so a WebSocket may work. A silent server is one that has not
+ * answered: a proxy, or a server that is busy or stops.
+ */
+export type Refused = "Refused" | "Silent"
+
+const failed = (cause: unknown, kind: "Unknown" | "Timeout" = "Unknown"): Socket.SocketError =>
+  new Socket.SocketError({ reason: new Socket.SocketOpenError({ kind, cause }) })
+
+/** Returns whether the server closed the connection without an answer. */
+const isHungUp = (error: NodeJS.ErrnoException): boolean => error.code === "ECONNRESET"
+
+/** Asks for the upgrade. The stream is destroyed with the scope, even before it is open. */
+const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.SocketError, Scope.Scope> =>
+  Effect.suspend(() => {
+    let opened: { readonly destroy: () => unknown } | undefined
+    const asked = Effect.callback<Duplex | Refused, Socket.SocketError>((resume) => {
+      const { ca, headers, timeoutMs, url } = options
+      const isSecure = url.startsWith("https:")
+      const beganMs = performance.now()
+      const request = (isSecure ? Https : Http).request(url, {
+        ...(ca === undefined ? {} : { ca }),
+        headers: { ...headers, connection: "Upgrade", upgrade: ClientFrames.protocol },
+        ...addressOptions(timeoutMs),
+        agent: false
+      })
+      opened = request
+      const timedOut = () => end(Effect.fail(failed(new Error(`no connection within ${timeoutMs} ms`), "Timeout")))
+      let timer = setTimeout(timedOut, Math.min(timeoutMs, timerMsMax))
+      const end = (result: Effect.Effect<Duplex | Refused, Socket.SocketError>): void => {
+        clearTimeout(timer)
+        resume(result)
+      }
+      const refused = (how: Refused) => {
+        request.destroy()
+        end(Effect.succeed(how))
+      }
+      const awaitAnswer = (stepMs: number, steps: number): void => {
+        timer = setTimeout(() => steps > 1 ? awaitAnswer(stepMs, steps - 1) : refused("Silent"), stepMs)
+      }
+      request.on("socket", (socket) =>
+        socket.once(isSecure ? "secureConnect" : "connect", () => {
+          clearTimeout(timer)
+          awaitAnswer((answerMsMax + 2 * (performance.now() - beganMs)) / answerSteps, answerSteps)
+        }))
+      request.on("upgrade", (_, stream, head) => {
+        opened = stream
+        // Node crashes the process for an error without a listener. The reader reports the end.
+        stream.on("error", () => {})
+        stream.setNoDelay(true)
+        if (head.length > 0) stream.unshift(head)
+        end(Effect.succeed(stream))
+      })
+      request.on("response", ({ statusCode = 0 }) => {
+        if (statusCode < 500) return refused("Refused")
+        request.destroy()
+        end(Effect.fail(failed(new Error(`Unexpected server response: ${statusCode}`))))
+      })
+      request.on("error", (error) => end(isHungUp(error) ? Effect.succeed("Silent") : Effect.fail(failed(error))))
+      request.end()
+      return Effect.sync(() => clearTimeout(timer))
+    })
+    return Effect.andThen(
+      Effect.addFinalizer(() => Effect.sync(() => void opened?.destroy())),
+      Effect.catchDefect(asked, (defect) => Effect.fail(failed(defect)))
+    )
+  })
+
+type Resume = (body: Effect.Effect<Uint8Array, Socket.SocketError>) => void
+
+/** The calls that wait for an answer. */
+class Calls {
+  readonly #waiting = new NumberedMap<Resume>()
+  readonly #writer: FrameSocket.FrameWriter
+  #lastId = 0
+  #end: Exit.Exit<never, Socket.SocketError> | undefined
+
+  constructor(stream: Duplex) {
+    this.#writer = new FrameSocket.FrameWriter(stream)
+  }
+
+  /** Sends a request, and returns the body of the frame that answers it. */
+  ask(encode: (id: number) => Buffer, parents: Parents | undefined): Effect.Effect<Uint8Array, Socket.SocketError> {
+    return Effect.callback((resume) => {
+      if (this.#end !== undefined) return resume(this.#end)
+      const id = this.#lastId = (this.#lastId + 1) >>> 0
+      this.#waiting.set(id, resume)
+      if (parents !== undefined) this.#writer.write(ClientFrames.parents(id, parents))
+      this.#writer.write(encode(id))
+      return Effect.sync(() => {
+        if (this.#waiting.delete(id)) this.#writer.write(ClientFrames.cancel(id))
+      })
+    })
+  }
+
+  readonly receive = ({ body, kind }: Frame): void => {
+    if (kind !== ClientFrames.kinds.answers) throw new RangeError(`a frame of kind ${kind} is out of place`)
+    const id = ClientFrames.readId(body)
+    const resume = this.#waiting.get(id)
+    this.#waiting.delete(id)
+    resume?.(Effect.succeed(body))
+  }
+
+  end(exit: Exit.Exit<unknown, unknown>): void {
+    this.#end = Exit.isFailure(exit) ? exit as Exit.Exit<never, Socket.SocketError> : Exit.interrupt()
+    const all = [...this.#waiting.values()]
+    this.#waiting.clear()
+    for (const resume of all) resume(this.#end)
+  }
+}
+
+export interface FrameConnection extends Pick<ConnectionWith<Socket.SocketError>, "propose" | "read"> {
+  /** The socket of the RPCs. The connection works while its reader is in use. */
+  readonly socket: Socket.Socket
+}
+
+/** Encodes the answer to a probe. It is copied, because a view would hold the encoder's 64 KiB. */
+const pong = Effect.map(RpcSerialization.RpcSerialization, (rpc) => {
+  const encoded = rpc.makeUnsafe().encode({ _tag: "Pong" })
+  return typeof encoded === "string" ? new TextEncoder().encode(encoded) : new Uint8Array(encoded ?? [])
+}).pipe(Effect.provide(serialization))
+
+/** Opens a connection that lasts as long as the scope. */
+export const open = Effect.fnUntraced(function*(
+  options: Options
+): Effect.fn.Return<FrameConnection | Refused, Socket.SocketError, Scope.Scope> {
+  const stream = yield* upgrade(options)
+  if (typeof stream === "string") return stream
+  const calls = new Calls(stream)
+  const clock = yield* Clock.Clock
+  const { reader, writer } = FrameSocket.rpcs(
+    yield* NodeSocket.fromDuplex(Effect.succeed(stream)),
+    calls.receive,
+    { stream, alive: { pong: yield* pong, now: () => monotonicMs(clock) } }
+  )
+  const ask = <F>(encode: (id: number) => Buffer, decode: (body: Uint8Array) => Answers<F>, parents?: Parents) =>
+    Effect.map(calls.ask(encode, parents), decode)
+  return {
+    socket: Socket.make({
+      writer,
+      reader: Effect.andThen(Effect.addFinalizer((exit) => Effect.sync(() => calls.end(exit))), reader)
+    }),
+    propose: (asked, parents) => ask((id) => ClientFrames.propose(id, asked), ClientFrames.toProposal.decode, parents),
+    read: (queries, consistency, parents) =>
+      ask((id) => ClientFrames.read(id, queries, consistency), ClientFrames.toRead.decode, parents)
+  }
+})

@@ -1,0 +1,277 @@
+/**
+ * Opens the connection of a client to one server, and turns its calls into those of `Connection`.
+ */
+import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as RpcClient from "effect/rpc/RpcClient"
+import { RpcClientError } from "effect/rpc/RpcClientError"
+import * as Schedule from "effect/Schedule"
+import * as Scope from "effect/Scope"
+import * as Socket from "effect/socket/Socket"
+import { type Change, changesMax } from "../../../domain/Configuration.ts"
+import type { ConnectionWith } from "../../../services/client/Connection.ts"
+import { fromSystem } from "../../../services/errors/Obstacle.ts"
+import { ChangeRefused } from "../../../services/errors/RaftErrors.ts"
+import { type Connection, Lost, Unreachable } from "../../../services/RaftClient.ts"
+import * as MissingUpgrade from "../../http/MissingUpgrade.ts"
+import { memberHeader, memberPath } from "../../http/RpcPaths.ts"
+import * as Tls from "../../http/Tls.ts"
+import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
+import * as ConfigurationCodec from "../../wire/ConfigurationCodec.ts"
+import { ClientRpcs, path, proposal, questions, type Reconfigure, serialization, unpack } from "../ClientRpc.ts"
+import * as RequestSizes from "../RequestSizes.ts"
+import * as SpanParents from "../SpanParents.ts"
+import * as FrameClient from "./FrameClient.ts"
+import * as SubscriptionCalls from "./SubscriptionCalls.ts"
+
+/** The interval between probes of an idle connection, in milliseconds. */
+const pingIntervalMs = 1000
+
+/** A server counts as dead after this silence at the earliest, in milliseconds. */
+const pingTimeoutMsMin = 2000
+
+/**
+ * Returns why a connection or a call ended, for messages. It prefers the system's own text, such as
+ * `connect ECONNREFUSED 127.0.0.1:7101`.
+ */
+const describeCause = (cause: Cause.Cause<unknown>): string => {
+  if (Cause.hasInterruptsOnly(cause)) return "the server ended the call without an answer"
+  const error = Cause.squash(cause)
+  if (!(error instanceof RpcClientError) && !Socket.isSocketError(error)) return String(error)
+  const reason: { readonly message: string; readonly code?: number; readonly cause?: unknown } = error.reason
+  if (reason.code !== undefined) return `the connection was closed (code ${reason.code})`
+  const { message } = (reason.cause ?? {}) as { readonly message?: unknown }
+  return typeof message === "string" && message.length > 0 ? message : reason.message
+}
+
+/**
+ * Reasons for the status codes with which a server, or a proxy in front of it, refuses a client.
+ */
+const accessRefusals: ReadonlyMap<string, string> = new Map([
+  ["401", "it requires a valid token"],
+  ["403", "it refuses clients from this address"]
+])
+
+/**
+ * Returns whether the connection was closed without an answer, as a server does that speaks only
+ * TLS.
+ */
+const isHungUp = (reason: string): boolean => reason === "socket hang up" || reason.includes("ECONNRESET")
+
+const isTimeout = (error: unknown): boolean =>
+  Socket.isSocketError(error) && error.reason._tag === "SocketOpenError" && error.reason.kind === "Timeout"
+
+const unreachable = (cause: Cause.Cause<unknown>, url: string): Unreachable => {
+  const untrusted = Tls.tlsProblem(Cause.squash(cause))
+  if (untrusted !== undefined) {
+    const { isDistrust, obstacle, text: reason } = untrusted
+    return new Unreachable(isDistrust ? { reason, obstacle, isUnauthorized: true } : { reason, obstacle })
+  }
+  const reason = describeCause(cause)
+  if (isTimeout(Cause.squash(cause))) return new Unreachable({ reason, obstacle: "Timeout" })
+  const refused = accessRefusals.get(/Unexpected server response: (\d+)/.exec(reason)?.[1] ?? "")
+  if (refused !== undefined) {
+    return new Unreachable({ reason: `${refused} (${reason})`, obstacle: "Refused", isUnauthorized: true })
+  }
+  const advice = MissingUpgrade.adviceFor(reason)
+  if (advice !== undefined) return new Unreachable({ reason: advice, obstacle: "Proxy" })
+  return new Unreachable(
+    isHungUp(reason) && url.startsWith("ws:")
+      ? { reason: `${reason}; the server may accept only TLS: try https://`, obstacle: "Handshake" }
+      : fromSystem(reason)
+  )
+}
+
+type Sent = typeof Reconfigure.payloadSchema.Type["changes"]
+
+/**
+ * Prepares changes for sending. Refuses a new server without an address, because the others could
+ * not find it.
+ */
+const sendable = (changes: ReadonlyArray<Change>): Effect.Effect<Sent, ChangeRefused> => {
+  const sent = changes.flatMap((change): Sent => {
+    if (change._tag !== "Add") return [change]
+    return change.address === undefined ? [] : [{ ...change, address: change.address }]
+  })
+  if (sent.length === changes.length && sent.length <= changesMax) return Effect.succeed(sent)
+  const message = sent.length < changes.length
+    ? "a server that is added needs an address, such as http://127.0.0.1:7104"
+    : `at most ${changesMax} changes are made at once, and these are ${changes.length}`
+  return Effect.fail(new ChangeRefused({ reason: "Invalid", message }))
+}
+
+/**
+ * Wraps a socket: `opened` gets the result of opening it, and `broken` runs when it can no longer
+ * be used.
+ */
+const watch = (
+  socket: Socket.Socket,
+  url: string,
+  opened: Deferred.Deferred<void, Unreachable>,
+  broken: Effect.Effect<void>
+): Socket.Socket =>
+  Socket.make({
+    writer: socket.writer,
+    reader: Effect.addFinalizer(() => broken).pipe(
+      Effect.andThen(socket.reader),
+      Effect.onExit((exit) =>
+        Exit.isSuccess(exit)
+          ? Deferred.succeed(opened, undefined)
+          : Deferred.fail(opened, unreachable(exit.cause, url))
+      )
+    )
+  })
+
+/** Until when the addresses that have refused frames are not asked for them, in milliseconds. */
+export type Refusals = Map<string, number>
+
+/** The time after which a refused protocol is tried again, in milliseconds. */
+const refusedMs: Readonly<Record<FrameClient.Refused, number>> = { Refused: 600_000, Silent: 10_000 }
+
+/**
+ * Opens a connection with frames. Returns `undefined` if the server refuses: earlier versions and
+ * some proxies support only WebSockets.
+ */
+const withFrames = Effect.fnUntraced(function*(
+  options: FrameClient.Options,
+  refusals: Refusals
+) {
+  if (performance.now() < (refusals.get(options.url) ?? 0)) return undefined
+  const opened = yield* FrameClient.open(options)
+  if (typeof opened !== "string") return opened
+  refusals.set(options.url, performance.now() + refusedMs[opened])
+  return undefined
+})
+
+/** Returns functions that turn the end of a connection into `Lost`, after running `broken`. */
+const losses = (broken: Effect.Effect<void>) => {
+  const lost = (cause: Cause.Cause<unknown>): Effect.Effect<never, Lost> =>
+    Effect.andThen(broken, Effect.fail(new Lost(fromSystem(describeCause(cause)))))
+  const orLost = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<A, Exclude<E, RpcClientError> | Lost> =>
+    Effect.catchCause(call, (cause): Effect.Effect<never, Exclude<E, RpcClientError> | Lost> => {
+      const answer = cause.reasons.find(Cause.isFailReason)
+      if (answer !== undefined && !(answer.error instanceof RpcClientError)) {
+        return Effect.fail(answer.error as Exclude<E, RpcClientError>)
+      }
+      return lost(cause)
+    })
+  return { lost, orLost }
+}
+
+/** Shared by all connections of one client. */
+export interface Shared {
+  readonly request: Pick<FrameClient.Options, "ca" | "headers">
+  readonly refusals: Refusals
+  /** The ping timeouts after which the latest connections to these URLs were closed. */
+  readonly silences: Map<string, number>
+}
+
+/** Opens a WebSocket at once, because RPC would count the time of connecting as silence. */
+const openWebSocket = Effect.fnUntraced(function*({ ca, headers, timeoutMs, url }: FrameClient.Options) {
+  const options = { ...(ca === undefined ? {} : { ca }), headers, ...FrameClient.addressOptions(timeoutMs) }
+  const { reader, writer } = yield* Socket.makeWebSocket(url, { openTimeout: Duration.millis(timeoutMs) }).pipe(
+    Effect.provideService(Socket.WebSocketConstructor, WebSocketRoute.constructor(() => options))
+  )
+  return Socket.make({ writer, reader: Effect.succeed(yield* reader) })
+})
+
+/**
+ * Returns the options for probes of a connection that took `openingMs` to open, which is at least a
+ * round trip. The timeout doubles after a connection has fallen silent, because a probe may wait
+ * behind a large request on a narrow link.
+ */
+const probes = ({ silences }: Shared, url: string, openingMs: number, timeoutMs: number) => {
+  const wantedMs = Math.max(pingIntervalMs + 2 * openingMs, 2 * (silences.get(url) ?? 0))
+  const pingTimeout = Math.max(pingTimeoutMsMin, Math.min(wantedMs, timeoutMs))
+  silences.delete(url)
+  return { pingInterval: pingIntervalMs, pingTimeout, onPingTimeout: Effect.sync(() => silences.set(url, pingTimeout)) }
+}
+
+type Frequent = Pick<ConnectionWith<RpcClientError | Socket.SocketError>, "propose" | "read">
+
+const asRpcs = (client: RpcClient.FromGroup<typeof ClientRpcs, RpcClientError>): Frequent => ({
+  propose: (asked, parents) =>
+    Effect.map(client.Propose({ ...proposal(asked), ...SpanParents.field(parents) }), unpack),
+  read: (queries, consistency, parents) =>
+    Effect.map(client.Read({ queries: questions(queries), consistency, ...SpanParents.field(parents) }), unpack)
+})
+
+/** The base URLs of a server, and of the server that forwards the connection to it, if one does. */
+export interface Target {
+  readonly url: string
+  readonly gateway?: string
+}
+
+const requestFor = ({ request }: Shared, { gateway, url }: Target): Shared["request"] =>
+  gateway === undefined
+    ? request
+    : { ...request, headers: { ...request.headers, [memberHeader]: URL.parse(url)?.origin ?? "" } }
+
+/**
+ * Opens a connection that lives in `scope`. After it breaks, calls fail with `Lost`, and `broken`
+ * runs before they do.
+ */
+export const open = Effect.fnUntraced(
+  function*(
+    shared: Shared,
+    target: Target,
+    scope: Scope.Closeable,
+    timeoutMs: number,
+    broken: Effect.Effect<void>
+  ) {
+    const { gateway, url } = target
+    const request = { ...requestFor(shared, target), timeoutMs }
+    const address = WebSocketRoute.address(gateway ?? url, gateway === undefined ? path : memberPath)
+    if ("problem" in address) return yield* new Unreachable({ reason: address.problem })
+    const opened = yield* Deferred.make<void, Unreachable>()
+    const orUnreachable = <A>(
+      opening: Effect.Effect<A, Socket.SocketError, Scope.Scope>
+    ) => Effect.catchCause(Scope.provide(opening, scope), (cause) => Effect.fail(unreachable(cause, address.url)))
+    const beganMs = performance.now()
+    const framed = yield* orUnreachable(
+      withFrames({ ...request, url: address.httpUrl }, shared.refusals)
+    )
+    const socket = framed?.socket ?? (yield* orUnreachable(openWebSocket({ ...request, url: address.url })))
+    const protocol = Layer.effect(
+      RpcClient.Protocol,
+      RpcClient.makeProtocolSocket({
+        retryPolicy: Schedule.recurs(0),
+        ...probes(shared, url, performance.now() - beganMs, timeoutMs)
+      })
+    ).pipe(Layer.provide([Layer.succeed(Socket.Socket, watch(socket, address.url, opened, broken)), serialization]))
+    const context = yield* Layer.buildWithScope(protocol, scope)
+    const client = yield* RpcClient.make(ClientRpcs, { disableTracing: true }).pipe(
+      Effect.provideContext(Context.add(context, Scope.Scope, scope))
+    )
+    const frequent: Frequent = framed ?? asRpcs(client)
+    yield* Deferred.await(opened)
+
+    const { lost, orLost } = losses(broken)
+    const reconfigure = (changes: ReadonlyArray<Change>, preview: boolean) =>
+      Effect.flatMap(
+        sendable(changes),
+        (sent) => Effect.map(orLost(client.Reconfigure({ changes: sent, preview })), ConfigurationCodec.fromData)
+      )
+    const connection: Connection = {
+      propose: (asked, parents) => Effect.catchCause(frequent.propose(asked, parents), lost),
+      read: (queries, consistency, parents) => Effect.catchCause(frequent.read(queries, consistency, parents), lost),
+      readStale: (query, minIndex, parents) => {
+        const asked = minIndex === undefined ? { query } : { query, minIndex }
+        return orLost(client.ReadStale({ ...asked, ...SpanParents.field(parents) }))
+      },
+      openSession: orLost(client.OpenSession()),
+      reconfigure: (changes) => reconfigure(changes, false),
+      previewReconfigure: (changes) => reconfigure(changes, true),
+      transferLeadership: (to) => orLost(client.TransferLeadership(to === undefined ? {} : { to })),
+      status: orLost(client.Status()),
+      takeSnapshot: orLost(client.TakeSnapshot()),
+      subscribe: SubscriptionCalls.make((request, options) => client.Subscribe({ request }, options), lost)
+    }
+    return RequestSizes.limited(connection)
+  }
+)

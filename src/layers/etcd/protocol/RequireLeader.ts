@@ -1,0 +1,70 @@
+/**
+ * The header `hasleader: true`. A client sends it to get an error from a server without a leader,
+ * and then goes on at another server. `clientv3.WithRequireLeader` sets it, and so do all renewals
+ * of leases by that client.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type * as Scope from "effect/Scope"
+import type { RaftNode, Status } from "../../../services/RaftNode.ts"
+import { hasLasted } from "../../../services/status/LeaderlessClock.ts"
+import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
+import * as Errors from "../Errors.ts"
+import type { EtcdError } from "../Errors.ts"
+import { leaderlessElectionsMax } from "../Limits.ts"
+import type { Admit } from "./GrpcServer.ts"
+
+/** The interval at which waiting callers look for a leader, in milliseconds. */
+const lookMs = 50
+
+const isOutage = ({ electionTimeoutMsMax, leaderless }: Status): boolean =>
+  hasLasted(leaderless, leaderlessElectionsMax, electionTimeoutMsMax)
+
+/**
+ * Lets hundreds of waiting callers share their looks. `Effect.cachedWithTTL` would keep an old
+ * status after the wall clock has jumped back.
+ */
+const shared = (status: Effect.Effect<Status>, clock: Clock.Clock): Effect.Effect<Status> => {
+  let last: { readonly status: Status; readonly untilMs: number } | undefined
+  const look = Effect.map(status, (now) => {
+    last = { status: now, untilMs: monotonicMs(clock) + lookMs / 2 }
+    return now
+  })
+  return Effect.suspend(() =>
+    last !== undefined && monotonicMs(clock) < last.untilMs ? Effect.succeed(last.status) : look
+  )
+}
+
+/**
+ * Admits callers with this header only while there is a leader, and ends their streams without one.
+ * During an election, new callers wait: the clients of a dead leader open their watches again just
+ * then, and Go's client would end a refused watch.
+ */
+export const make = Effect.fnUntraced(function*(
+  { status }: Pick<RaftNode["Service"], "status">,
+  admit: Admit
+): Effect.fn.Return<Admit, never, Scope.Scope> {
+  const isLost = Latch.makeUnsafe()
+  const lostLeader = Effect.andThen(isLost.await, Effect.fail(Errors.noLeader()))
+  const observed = Effect.flatMap(status, (now) => {
+    if (isOutage(now)) isLost.openUnsafe()
+    else isLost.closeUnsafe()
+    return Effect.sleep(now.electionTimeoutMsMax)
+  })
+  yield* Effect.forkScoped(Effect.forever(observed))
+  const later = Effect.delay(shared(status, yield* Clock.Clock), lookMs)
+  const untilLed = (now: Status): Effect.Effect<void, EtcdError> => {
+    if (now.leaderId === undefined) {
+      return isOutage(now) ? Effect.fail(Errors.noLeader()) : Effect.flatMap(later, untilLed)
+    }
+    // The leader may have returned since the last look.
+    isLost.closeUnsafe()
+    return Effect.void
+  }
+  const led = Effect.flatMap(status, untilLed)
+  return (needs, header, use) =>
+    header("hasleader") !== "true"
+      ? admit(needs, header, use)
+      : Effect.flatMap(led, () => admit(needs, header, (call) => use({ ...call, lostLeader })))
+})

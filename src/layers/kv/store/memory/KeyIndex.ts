@@ -1,0 +1,168 @@
+/**
+ * Finds the slot of a key by its bytes. With a `Map`, each put would first make a string of its
+ * key, which the history then keeps.
+ *
+ * ```
+ * bytes ── hash ──► one of 64 tables ──► hash, slot │ hash, slot │ …       the next free place after it
+ * ```
+ *
+ * One table that grows to a million keys stops the process for 70 ms when it is enlarged. Many
+ * small ones don't.
+ */
+import type { ByteKey } from "../ChangeLog.ts"
+
+const tables = 64
+const placesMin = 16
+
+/** Differs between processes, so that nobody can choose keys that have the same hash everywhere. */
+const seed = crypto.getRandomValues(new Int32Array(1))[0] ?? 0
+
+const mix = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x01000193)
+
+/** Lets all bits of the hash depend on all bytes. */
+const finish = (hash: number): number => {
+  const half = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
+  return half ^ (half >>> 13)
+}
+
+const hashOfBytes = (bytes: Uint8Array, from: number, to: number): number => {
+  let hash = seed
+  for (let i = from; i < to; i++) hash = mix(hash, bytes[i] ?? 0)
+  return finish(hash)
+}
+
+const hashOfKey = (key: ByteKey): number => {
+  let hash = seed
+  for (let i = 0; i < key.length; i++) hash = mix(hash, key.charCodeAt(i))
+  return finish(hash)
+}
+
+/** Begins at the end, because most keys begin with the same characters. */
+const hasBytes = (key: ByteKey, bytes: Uint8Array, from: number, to: number): boolean => {
+  if (key.length !== to - from) return false
+  for (let i = key.length - 1; i >= 0; i--) if (key.charCodeAt(i) !== bytes[from + i]) return false
+  return true
+}
+
+/** Pairs of a hash and a slot. A free place has the slot -1. */
+class Table {
+  #places = new Int32Array(2 * placesMin).fill(-1)
+  #used = 0
+
+  /** Returns the place at which the search for a hash begins. */
+  first(hash: number): number {
+    return 2 * hash & this.#places.length - 1
+  }
+
+  next(place: number): number {
+    return place + 2 & this.#places.length - 1
+  }
+
+  hashAt(place: number): number {
+    return this.#places[place] ?? 0
+  }
+
+  /** Returns -1 for a free place. */
+  slotAt(place: number): number {
+    return this.#places[place + 1] ?? -1
+  }
+
+  add(hash: number, slot: number): void {
+    if (4 * ++this.#used > this.#places.length) this.#enlarge()
+    let place = this.first(hash)
+    while (this.slotAt(place) !== -1) place = this.next(place)
+    this.#places[place] = hash
+    this.#places[place + 1] = slot
+  }
+
+  #enlarge(): void {
+    const before = this.#places
+    this.#places = new Int32Array(2 * before.length).fill(-1)
+    this.#used = 1
+    for (let at = 0; at < before.length; at += 2) {
+      const slot = before[at + 1] ?? -1
+      if (slot !== -1) this.add(before[at] ?? 0, slot)
+    }
+  }
+
+  /** Also moves later pairs, so that no search ends too early. */
+  delete(hash: number, slot: number): void {
+    let free = this.first(hash)
+    while (this.slotAt(free) !== slot) free = this.next(free)
+    const last = this.#places.length - 1
+    for (let place = this.next(free); this.slotAt(place) !== -1; place = this.next(place)) {
+      // A pair stays if its search begins after the free place.
+      const searched = place - this.first(this.hashAt(place)) & last
+      if (searched < (place - free & last)) continue
+      this.#places.copyWithin(free, place, place + 2)
+      free = place
+    }
+    this.#places[free + 1] = -1
+    this.#used--
+  }
+}
+
+const blockBits = 12
+const blockMask = (1 << blockBits) - 1
+
+/** Grows block by block. A plain array of 400,000 items stops the process for 15 ms to grow. */
+export class LongArray<A> {
+  readonly #blocks: Array<Array<A>> = []
+
+  get(index: number): A | undefined {
+    return this.#blocks[index >>> blockBits]?.[index & blockMask]
+  }
+
+  set(index: number, item: A): void {
+    const block = this.#blocks[index >>> blockBits] ??= []
+    block[index & blockMask] = item
+  }
+}
+
+export class KeyIndex {
+  readonly #tables = Array.from({ length: tables }, () => new Table())
+  /** By slot. */
+  readonly #keys = new LongArray<ByteKey | undefined>()
+
+  #table(hash: number): Table {
+    return this.#tables[hash >>> 26] as Table
+  }
+
+  /** Returns the slot of the key whose bytes are between `from` and `to`. */
+  findBytes(bytes: Uint8Array, from: number, to: number): number | undefined {
+    const hash = hashOfBytes(bytes, from, to)
+    const table = this.#table(hash)
+    for (let place = table.first(hash);; place = table.next(place)) {
+      const slot = table.slotAt(place)
+      if (slot === -1) return undefined
+      if (table.hashAt(place) === hash && hasBytes(this.#keys.get(slot) ?? "", bytes, from, to)) return slot
+    }
+  }
+
+  find(key: ByteKey): number | undefined {
+    const hash = hashOfKey(key)
+    const table = this.#table(hash)
+    for (let place = table.first(hash);; place = table.next(place)) {
+      const slot = table.slotAt(place)
+      if (slot === -1) return undefined
+      if (table.hashAt(place) === hash && this.#keys.get(slot) === key) return slot
+    }
+  }
+
+  keyAt(slot: number): ByteKey | undefined {
+    return this.#keys.get(slot)
+  }
+
+  /** Adds a key that is not there. */
+  add(key: ByteKey, slot: number): void {
+    const hash = hashOfKey(key)
+    this.#table(hash).add(hash, slot)
+    this.#keys.set(slot, key)
+  }
+
+  delete(key: ByteKey, slot: number): void {
+    const hash = hashOfKey(key)
+    this.#table(hash).delete(hash, slot)
+    this.#keys.set(slot, undefined)
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * The memory of the values, outside of Node's heap. Many short values share a page of 64 KiB, and a
+ * longer one has a page of its own. Node frees a page when nothing refers to a value in it: no key,
+ * no change in the history, and no snapshot that is being written.
+ *
+ * ```
+ * key ──► StoredValue { page, at, length } ──► page: │ value │ value │ value │ …
+ * ```
+ *
+ * A single value keeps its whole page. So if the values of the keys occupy less than half of their
+ * pages, each change looks at some of them, in turn, and copies those from sparse pages to the
+ * present one. All references to a value see its new place.
+ *
+ * As strings in the heap, values took more memory and about a microsecond of each put, because the
+ * garbage collector copied each of them twice.
+ */
+import { Buffer } from "node:buffer"
+import { type Meta, type Page, sizeOf, type StoredValue, write } from "../StoredValue.ts"
+
+const pageBytes = 1 << 16
+
+/** Longer values have pages of their own, so that little of a page is wasted. */
+const sharedBytesMax = pageBytes / 8
+
+/** The unused bytes in pages that don't matter. */
+const wasteBytesMax = 16 << 20
+
+/** Each change looks at one value for so many bytes that it writes or removes, and at one more. */
+const bytesPerLook = 256
+
+/** The time to pass a free slot, in looks. Most slots are free after most keys were deleted. */
+const freeSlotLooks = 1 / 32
+
+const makePage = (bytes: number, usedBytes = 0): Page => ({ bytes: Buffer.allocUnsafeSlow(bytes), usedBytes })
+
+/** Keeps all fields in one order, which makes reading them faster. */
+class Placed implements StoredValue {
+  page: Page
+  at: number
+  readonly length: number
+
+  constructor(page: Page, at: number, length: number) {
+    this.page = page
+    this.at = at
+    this.length = length
+  }
+}
+
+/** Stands for a value that is not known yet. */
+export const unknown: StoredValue = new Placed(makePage(0), 0, 0)
+
+/** The values of all keys, by number. */
+interface Slots {
+  readonly slots: number
+  readonly valueAt: (slot: number) => StoredValue | undefined
+}
+
+export class ValueMemory {
+  /** The page for the next short values, and how much of it is taken. */
+  #page = makePage(0)
+  #taken = 0
+  /** The size of the short values that keys have, and of the pages with at least one of them. */
+  #usedBytes = 0
+  #heldBytes = 0
+  /** The slot at which the last change looked. */
+  #slot = 0
+
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+
+  #place(length: number): StoredValue {
+    if (length > sharedBytesMax) return new Placed(makePage(length, length), 0, length)
+    if (this.#taken + length > this.#page.bytes.length) {
+      this.#page = makePage(pageBytes)
+      this.#taken = 0
+    }
+    const at = this.#taken
+    this.#taken += length
+    return new Placed(this.#page, at, length)
+  }
+
+  /** Copies `value`, which may be a view on a block of many entries and belongs to the caller. */
+  make(value: Uint8Array, meta: Meta): StoredValue {
+    const stored = this.#place(sizeOf(value, meta))
+    write(stored.page.bytes, stored.at, value, meta)
+    return stored
+  }
+
+  /** Copies the bytes of a stored value from a snapshot. */
+  copy(bytes: Uint8Array): StoredValue {
+    const stored = this.#place(bytes.length)
+    stored.page.bytes.set(bytes, stored.at)
+    return stored
+  }
+
+  /** A key has this value now. */
+  use({ length, page }: StoredValue): void {
+    if (length > sharedBytesMax) return
+    if (page.usedBytes === 0) this.#heldBytes += page.bytes.length
+    page.usedBytes += length
+    this.#usedBytes += length
+  }
+
+  /** A key does not have this value any more. */
+  leave({ length, page }: StoredValue): void {
+    if (length > sharedBytesMax) return
+    page.usedBytes -= length
+    this.#usedBytes -= length
+    if (page.usedBytes === 0) this.#heldBytes -= page.bytes.length
+  }
+
+  /** Makes sparse pages free, a little with each change, which writes or removes so many bytes. */
+  tidy(keys: Slots, changedBytes: number): void {
+    if (this.#heldBytes <= 2 * this.#usedBytes + wasteBytesMax) return
+    // Long values make no page sparse, and looking at thousands of values would block the process.
+    const looks = 1 + Math.ceil(Math.min(changedBytes, sharedBytesMax) / bytesPerLook)
+    for (let left = looks; left > 0;) {
+      this.#slot = this.#slot < keys.slots ? this.#slot + 1 : 0
+      const stored = keys.valueAt(this.#slot)
+      left -= stored === undefined ? freeSlotLooks : 1
+      const isSparse = stored !== undefined && stored.page !== this.#page
+        && 2 * stored.page.usedBytes < stored.page.bytes.length
+      if (isSparse) this.#move(stored)
+    }
+  }
+
+  #move(stored: StoredValue): void {
+    const { at, length, page } = stored
+    const copy = this.#place(length)
+    copy.page.bytes.set(page.bytes.subarray(at, at + length), copy.at)
+    this.leave(stored)
+    stored.page = copy.page
+    stored.at = copy.at
+    this.use(stored)
+  }
+}

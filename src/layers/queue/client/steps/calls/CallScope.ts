@@ -1,0 +1,68 @@
+/** The calls that the work of a job makes, or the work of one of its steps. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { type CallKind, endedPath, parsePath, pathOf } from "../../../model/StepRecords.ts"
+import { Failures } from "../order/Failures.ts"
+import { type Call, type Run, Sequencer } from "../order/Sequencer.ts"
+import type { Timeline } from "../records/History.ts"
+import type { StepError } from "../records/StepJournal.ts"
+import type { StepWorker } from "../records/WorkerSteps.ts"
+
+/** The run of a job, as its scopes see it. */
+export interface RunOfScopes extends Run {
+  readonly worker: StepWorker
+  readonly timelineOf: (scope: string) => Effect.Effect<Timeline, StepError>
+  onJump(failures: Failures, missing: string | undefined, hasNewCall: boolean): Effect.Effect<void, StepError>
+}
+
+export class CallScope {
+  readonly run: Run
+  readonly sequencer: Sequencer
+  readonly failures: Failures
+  /** The number of calls with each kind and name. */
+  readonly #counts = new Map<string, number>()
+  /** The names that the calls have taken, also those in their own work. */
+  readonly names: Array<string> = []
+
+  /** `step` is the path of the step whose work this is, and empty for the work of the job. */
+  constructor(run: RunOfScopes, step: string) {
+    this.run = run
+    this.sequencer = new Sequencer(
+      run,
+      step,
+      run.timelineOf(step),
+      (missing, hasNewCall) => run.onJump(this.failures, missing, hasNewCall)
+    )
+    this.failures = new Failures(run.journal, this.sequencer, run.worker.steps, step)
+  }
+
+  /** Returns the id of the next call with this kind and name. */
+  nextId(kind: CallKind, name: string): string {
+    const first = pathOf(kind, name)
+    const occurrence = (this.#counts.get(first) ?? 0) + 1
+    this.#counts.set(first, occurrence)
+    return pathOf(kind, name, occurrence)
+  }
+
+  /** Stores the success of a call whose result is in the record `path`, or belongs to it. */
+  commitEnd(call: Call, path: string): Effect.Effect<void, StepError> {
+    if (this.sequencer.endsAlone(call)) return Effect.void
+    const { kind, name, occurrence } = parsePath(path)
+    const end = pathOf("end", name)
+    const isFirst = occurrence === 1 && (this.run.journal.known(end)?.text ?? kind) === kind
+    return this.sequencer.commit(call, isFirst ? { path: end, text: kind } : { path: endedPath(path), text: "" })
+  }
+}
+
+/** The work of one step or clean-up. Most make no calls, so their scope begins with the first. */
+export interface StepWork {
+  readonly run: Run
+  /** Empty for a clean-up. */
+  readonly path: string
+  scope?: CallScope
+  isOver: boolean
+  hasFailed?: boolean
+}
+
+/** The step in whose work this code runs. */
+export const Within = Context.Reference<StepWork | undefined>("titan/queue/Within", { defaultValue: () => undefined })

@@ -1,0 +1,314 @@
+/**
+ * The steps of one run. Each run of a job calls its work from the start, and the calls get their
+ * outcomes from the job's history. Once the work only waits, the job leaves its worker.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import { Buffer } from "node:buffer"
+import type { Outcome } from "../../../model/JobCommands.ts"
+import { overlapMs, roomMs, timeMax } from "../../../model/Limits.ts"
+import { seriesOf } from "../../../model/QueueKeys.ts"
+import { type CallKind, overrun, parsePath, pathOf } from "../../../model/StepRecords.ts"
+import type { Input } from "../../adding/AddJob.ts"
+import { type HeldJob, released } from "../../HeldJobs.ts"
+import { named, Unrecoverable } from "../../JobErrors.ts"
+import type { LeaderClock } from "../../LeaderClock.ts"
+import type { QueueClient } from "../../QueueClient.ts"
+import { CallNames } from "../CallNames.ts"
+import type { Failures } from "../order/Failures.ts"
+import type { Wait } from "../order/OpenWaits.ts"
+import type { Call } from "../order/Sequencer.ts"
+import * as History from "../records/History.ts"
+import { type StepError, StepJournal } from "../records/StepJournal.ts"
+import type { StepWorker } from "../records/WorkerSteps.ts"
+import { CallScope, type RunOfScopes, type StepWork, Within } from "./CallScope.ts"
+
+interface Calling {
+  readonly kind: CallKind
+  readonly name: string
+  /** True for a step that waits between its own attempts. */
+  readonly mayPause?: boolean
+  readonly endedBefore?: Call["endedBefore"]
+  /** Runs when the call begins. Returns the function that runs at its end. */
+  readonly onBegin?: (id: string) => (isInterrupted: boolean) => void
+}
+
+interface Reports {
+  readonly pending: Effect.Effect<void> | undefined
+}
+
+/** The parts of a run in which promises differ from effects. */
+export interface Host {
+  readonly settle: Effect.Effect<void>
+  /** Called when the job would leave to wait. Returns true if it must stay in its worker. */
+  readonly mustStay: () => boolean
+  /** Asks the running steps of a failed attempt to stop. */
+  readonly abort: () => void
+  /** Returns the errors of steps that the work has never awaited. */
+  readonly ignored: () => ReadonlySet<unknown>
+}
+
+export class JobSteps implements RunOfScopes {
+  readonly worker: StepWorker
+  readonly queue: QueueClient
+  readonly clock: LeaderClock
+  readonly job: HeldJob
+  readonly input: Input
+  readonly journal: StepJournal
+  readonly limitAtMs: number
+  readonly root: CallScope
+  readonly #reports: Reports
+  readonly #names: CallNames
+  /** The open calls of all scopes, with their fibers. */
+  readonly #open = new Map<Call, Fiber.Fiber<unknown, unknown>>()
+  readonly isDrained = Latch.makeUnsafe(true)
+  /** The names of the outermost steps that have failed, by their errors. */
+  readonly failed = new Map<unknown, string>()
+  #timelines: ReadonlyMap<string, History.Timeline> | undefined
+  readonly #usedScopes = new Set<string>()
+  #hasJumped = false
+  /** When the job has left, until its work has gone on. */
+  #leftMs: number | undefined
+
+  /** The position of the next child among those of the job. */
+  nextChild: number | undefined
+  /** The places of messages whose waits were interrupted, by their name. */
+  readonly sparePlaces = new Map<string, ReadonlyArray<number>>()
+  /** The open waits for messages by their name, with the number of outcomes before each. */
+  readonly openWaits = new Map<string, Map<string, number>>()
+  outcomeCount = 0
+  /** Set once the job leaves its worker, to wait or to begin again. */
+  suspension: Outcome | undefined
+  /** True if the job has left because the store has no room for a step. */
+  isPostponed = false
+  /** True once two steps were under way together. */
+  hasOverlap = false
+  host: Host = {
+    settle: Effect.yieldNow,
+    mustStay: () => false,
+    abort: () => this.#open.forEach((fiber) => fiber.interruptUnsafe()),
+    ignored: () => new Set()
+  }
+
+  constructor(worker: StepWorker, job: HeldJob, input: Input, reports: Reports, limitMs: number = Infinity) {
+    this.worker = worker
+    this.queue = worker.queue
+    this.clock = worker.queue.clock
+    this.job = job
+    this.input = input
+    this.limitAtMs = job.sinceMs + limitMs
+    this.#reports = reports
+    this.#names = new CallNames(this.queue.keys.stepsOf(job.id))
+    const postpone = Effect.flatMap(Effect.suspend(() => this.clock.after(roomMs)), (dueMs) => {
+      this.isPostponed ||= !this.#isOver
+      return this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
+    })
+    this.journal = new StepJournal(worker, job, postpone)
+    this.root = new CallScope(this, "")
+  }
+
+  /** Names the job in a message. */
+  get title(): string {
+    return named({ queue: this.queue.keys.name, id: this.job.id })
+  }
+
+  get settle(): Effect.Effect<void> {
+    return this.host.settle
+  }
+
+  get reports(): Effect.Effect<void> | undefined {
+    return this.#reports.pending
+  }
+
+  get #isOver(): boolean {
+    return this.suspension !== undefined || this.root.sequencer.isClosed
+  }
+
+  timelineOf(scope: string): Effect.Effect<History.Timeline, StepError> {
+    // A step that runs again must see what its work has stored in this run.
+    const isStale = this.#usedScopes.has(scope)
+    this.#usedScopes.add(scope)
+    return Effect.map(isStale ? this.journal.refresh() : this.journal.load, () => {
+      if (isStale || this.#timelines === undefined) this.#timelines = History.read(this.journal.records)
+      return this.#timelines.get(scope) ?? new History.Timeline()
+    })
+  }
+
+  #problemOf({ kind, mayPause = false, name }: Calling, within: StepWork | undefined): string | undefined {
+    if (within?.path === "") {
+      return `a clean-up can't begin ${JSON.stringify(name)}; call it in the work`
+    }
+    if (within?.hasFailed === true) return `the step around ${JSON.stringify(name)} has failed, so it does not begin`
+    if (within !== undefined && (mayPause || (kind !== "step" && kind !== "transaction"))) {
+      const reason = mayPause ? ", not even between attempts" : ""
+      return `a job can't wait inside a step${reason}; move ${JSON.stringify(name)} out of it`
+    }
+    return this.#names.take(kind, name, mayPause)
+  }
+
+  /** Makes a call. `run` gets its first turn, unless the history has a failure for it. */
+  call<A, E, R>(
+    calling: Calling,
+    run: (scope: CallScope, call: Call, isReplayed: boolean) => Effect.Effect<A, E, R>
+  ): Effect.Effect<A, E | StepError, R> {
+    return Effect.uninterruptibleMask((restore) =>
+      Effect.withFiber((fiber): Effect.Effect<A, E | StepError, R> => {
+        const { endedBefore, kind, name, onBegin } = calling
+        const around = fiber.getRef(Within)
+        const within = around?.run === this ? around : undefined
+        const isInStep = within?.isOver === false
+        const hasLeft = this.job.isLost === true || this.suspension !== undefined
+        if (within?.path !== "" && (hasLeft || (this.#isOver && !isInStep))) return Effect.interrupt
+        const problem = this.#problemOf(calling, within)
+        if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
+        const scope = isInStep ? within.scope ??= new CallScope(this, within.path) : this.root
+        const call: Call = {
+          id: scope.nextId(kind, name),
+          isWait: kind !== "step" && kind !== "transaction",
+          endedBefore
+        }
+        const onEnd = onBegin?.(call.id)
+        if (isInStep) scope.names.push(name)
+        scope.failures.noteCall(call.id)
+        this.hasOverlap ||= this.#open.size > 0
+        this.#open.set(call, fiber)
+        this.isDrained.closeUnsafe()
+        const running = Effect.flatMap(scope.sequencer.begin(call), (turn) =>
+          typeof turn === "object" && turn.failure !== undefined
+            ? scope.failures.replay(turn, turn.failure)
+            : run(scope, call, turn !== "New"))
+        return Effect.onExit(restore(running), (exit) => {
+          const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
+          if (Exit.isFailure(exit)) {
+            this.#names.free(name)
+          }
+          if (Exit.isFailure(exit) && !isInterrupted && !isInStep) {
+            this.failed.set(Cause.squash(exit.cause), name)
+          }
+          if (!isInterrupted) {
+            this.outcomeCount++
+          }
+          onEnd?.(isInterrupted)
+          this.#open.delete(call)
+          scope.sequencer.exit(call, isInterrupted)
+          if (this.#open.size === 0) {
+            this.isDrained.openUnsafe()
+          }
+          return Effect.void
+        })
+      })
+    )
+  }
+
+  /** Runs the work of a step. The steps inside of it follow the rules of a job's attempt. */
+  inStep<A, E, R>(outer: CallScope, path: string, work: (within: StepWork) => Effect.Effect<A, E, R>) {
+    return Effect.suspend((): Effect.Effect<A, E | StepError, R> => {
+      const within: StepWork = { run: this, path, isOver: false }
+      const checkMisread = (cause: Cause.Cause<unknown>): Effect.Effect<void, StepError> =>
+        within.scope?.failures.mayBeMisread !== true ? Effect.void : Effect.flatMap(
+          this.restartIfMisread(within.scope.failures, cause),
+          (isMisread) => isMisread ? this.#interrupt() : Effect.void
+        )
+      const afterFailure = (cause: Cause.Cause<E>): Effect.Effect<void, StepError> => {
+        const { scope } = within
+        if (scope === undefined || Cause.hasInterruptsOnly(cause)) return Effect.void
+        within.hasFailed = true
+        scope.failures.noteThrown(cause)
+        scope.sequencer.close()
+        const reopen = () => scope.failures.reopen(cause, false, this.host.ignored())
+        return scope.sequencer.isDrained.await.pipe(Effect.flatMap(() => checkMisread(cause)), Effect.flatMap(reopen))
+      }
+      const working = Effect.provideService(Effect.suspend(() => work(within)), Within, within)
+      const checked = Effect.tap(Effect.tapCause(working, afterFailure), () => checkMisread(Cause.empty))
+      return Effect.onExit(checked, (exit) => {
+        within.isOver = true
+        for (const name of within.scope?.names ?? []) {
+          if (Exit.isFailure(exit)) this.#names.free(name)
+          else outer.names.push(name)
+        }
+        return Effect.void
+      })
+    })
+  }
+
+  /** Begins the work again if a stored error has led it off its history. Returns true if so. */
+  readonly restartIfMisread = Effect.fnUntraced(
+    function*(this: JobSteps, failures: Failures, cause?: Cause.Cause<unknown>) {
+      const names = yield* failures.reopenMisread(cause)
+      if (names.length === 0) return false
+      yield* Effect.logWarning(
+        `${this.title} treats the stored error of step ${
+          names.map((name) => JSON.stringify(name)).join(", ")
+        } differently from the original, so that step runs again in every run; to keep the error, list its class in the worker's option errors`
+      )
+      this.suspension = released
+      return true
+    }
+  )
+
+  readonly onJump = Effect.fnUntraced(
+    function*(this: JobSteps, failures: Failures, missing: string | undefined, hasNewCall: boolean) {
+      if (hasNewCall && (yield* this.restartIfMisread(failures))) return yield* this.#interrupt()
+      if (this.#hasJumped || missing === undefined) return
+      this.#hasJumped = true
+      // After a reopened failure, the work can take another branch.
+      if ([...this.journal.records.keys()].some((path) => path.startsWith("retried/"))) return
+      yield* Effect.logWarning(
+        `${this.title} goes on without step ${
+          JSON.stringify(parsePath(missing).name)
+        }, which an earlier run had begun at this point; that is normal after a deployment, and otherwise put slow or random code into steps`
+      )
+    }
+  )
+
+  #interrupt(): Effect.Effect<never> {
+    this.job.onLost?.()
+    this.root.sequencer.close()
+    return Effect.interrupt
+  }
+
+  /** Interrupts the work, whose job then leaves its worker. */
+  suspend(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
+    if (this.#isOver) return Effect.interrupt
+    const dueMs = Math.min(timeMax, ...waits.map((wait) => wait.dueMs))
+    // A newer job must replace a debounced one that awaits a retry, or that would write last.
+    const awaitsRetry = seriesOf(this.job.id) !== undefined && waits.every((wait) => wait.isBackoff)
+    this.suspension = awaitsRetry
+      ? { _tag: "Delayed", dueMs, isCounted: false }
+      : { _tag: "Suspended", dueMs, isForChildren: waits.every((wait) => wait.isForChildren) }
+    this.#leftMs = this.clock.elapsedMs
+    return this.#interrupt()
+  }
+
+  leave(waits: ReadonlyArray<Wait>): Effect.Effect<boolean, StepError> {
+    const mayLeave = this.#open.size === waits.length && this.clock.elapsedMs - this.job.sinceMs >= this.#stayMs
+    if (!mayLeave || this.host.mustStay()) return Effect.succeed(false)
+    const lines = this.journal.takeLines()
+    return lines === undefined ? this.suspend(waits) : Effect.as(this.journal.write(lines), true)
+  }
+
+  /** The time from the start of a run before which no wait suspends the job. */
+  get #stayMs(): number {
+    const stayMs = Number(this.journal.known(pathOf("message", overrun))?.text ?? 0) || 0
+    // The work needs half of this time. The job leaves before its time limit if that half fits.
+    return Math.min(stayMs, Math.max(stayMs / 2, this.limitAtMs - this.job.sinceMs - 2 * overlapMs))
+  }
+
+  /**
+   * Wakes a job whose work has ended or reached a step after the job left. The work did not need
+   * its waits, such as the losers of a race, so the next run stays long enough to get as far.
+   */
+  readonly wentOn: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    if (this.#leftMs === undefined) return
+    const stayMs = 2 * Math.ceil(this.#stayMs + overlapMs + this.clock.elapsedMs - this.#leftMs)
+    this.#leftMs = undefined
+    if (yield* this.journal.isOutdated) return
+    yield* Effect.logWarning(
+      `${this.title} has gone on after it left to wait, and runs again; put slow work into steps`
+    )
+    yield* this.queue.sendAbout({ _tag: "Send", id: this.job.id, name: overrun, message: Buffer.from(`${stayMs}`) })
+  }).pipe(Effect.catch(({ message }) => Effect.logWarning(`the job runs again only after its wait: ${message}`)))
+}

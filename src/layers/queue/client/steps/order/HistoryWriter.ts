@@ -1,0 +1,97 @@
+/** Appends outcomes to one timeline, with the notes that a replay needs to repeat their order. */
+import * as Effect from "effect/Effect"
+import { noteCallsMax } from "../../../model/Limits.ts"
+import { callOf, type Note } from "../records/History.ts"
+import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.ts"
+import type { Replay } from "./Replay.ts"
+
+/** Timers of the work can begin calls faster than notes are stored. */
+const amendmentsMax = 3
+
+const unlessEmpty = <A>(all: ReadonlyArray<A>): ReadonlyArray<A> | undefined => all.length === 0 ? undefined : all
+
+export class HistoryWriter {
+  readonly #journal: StepJournal
+  readonly #scope: string | undefined
+  /** The calls of this run that no note lists yet, each with its `slowMs`. */
+  readonly #unlisted = new Map<string, number>()
+  /** The call whose outcome is stored, although the work has not got it. */
+  #unseen: string | undefined
+  /** True once this run has got a new outcome. */
+  hasAppended = false
+  hasSlowCalls = false
+
+  constructor(journal: StepJournal, scope: string) {
+    this.#journal = journal
+    this.#scope = scope === "" ? undefined : scope
+  }
+
+  begin(call: string, slowMs: number): void {
+    this.#unlisted.set(call, slowMs)
+  }
+
+  /** Notes that the work has got the outcome of a call. */
+  end(call: string): void {
+    this.#unlisted.delete(call)
+    this.#unseen = undefined
+  }
+
+  #newCalls({ timeline }: Replay): ReadonlyArray<string> {
+    for (const call of this.#unlisted.keys()) {
+      if (timeline.noted.has(call) || timeline.entryOf.has(call)) this.#unlisted.delete(call)
+      else if (timeline.begunAt.has(call)) this.#unlisted.set(call, 0)
+    }
+    return [...this.#unlisted.keys()]
+  }
+
+  /** Leaves out the entry of a call, and returns true, if no note lists it or is due. */
+  skip(replay: Replay, call: string): boolean {
+    const calls = this.#newCalls(replay)
+    if (this.#scope !== undefined || calls.length !== 1 || calls[0] !== call) return false
+    this.hasAppended = true
+    return true
+  }
+
+  /** Stores calls and jumps in as many notes as they need. The last one goes with the `outcome`. */
+  readonly #write = Effect.fnUntraced(
+    function*(this: HistoryWriter, replay: Replay, calls: ReadonlyArray<string>, own: Note, outcome?: NewRecord) {
+      for (let from = 0, isLast = false; !isLast; from += noteCallsMax) {
+        const begun = calls.slice(from, from + noteCallsMax)
+        const jumps = replay.jumps.splice(0, noteCallsMax)
+        isLast = from + noteCallsMax >= calls.length && replay.jumps.length === 0
+        const slowMs = Math.max(0, ...begun.map((call) => this.#unlisted.get(call) ?? 0)) || undefined
+        const note: Note = { ...own, scope: this.#scope, begun: unlessEmpty(begun), jumps: unlessEmpty(jumps), slowMs }
+        const record = { path: this.#journal.newPath("note"), text: JSON.stringify(note) }
+        yield* isLast && outcome !== undefined ? this.#journal.write(outcome, record) : this.#journal.write(record)
+        this.hasSlowCalls ||= slowMs !== undefined
+        for (const call of begun) this.#unlisted.delete(call)
+      }
+    }
+  )
+
+  /**
+   * Stores the calls that a timer may have caused, before they start. After a crash, the replay
+   * must know that a timer of the work has won against a step.
+   */
+  noteSlowCalls(replay: Replay): Effect.Effect<void, StepError> | undefined {
+    const calls = this.#newCalls(replay)
+    const isSlow = calls.some((call) => this.#unlisted.get(call) !== 0)
+    return isSlow ? this.#write(replay, calls, { before: this.#unseen }) : undefined
+  }
+
+  readonly append = Effect.fnUntraced(function*(this: HistoryWriter, replay: Replay, call: string, outcome: NewRecord) {
+    const { path, text } = outcome
+    const namesCall = path.startsWith("failed/") || (this.#scope === undefined && callOf(path, text) === call)
+    replay.append(call)
+    this.#unlisted.delete(call)
+    this.#unseen = call
+    this.hasAppended = true
+    const calls = this.#newCalls(replay)
+    if (namesCall && calls.length + replay.jumps.length === 0) yield* this.#journal.write(outcome)
+    else yield* this.#write(replay, calls, { call }, outcome)
+    // A rival can win a race while this outcome is being stored.
+    for (let round = 0; round < amendmentsMax && this.#newCalls(replay).length > 0; round++) {
+      yield* this.#write(replay, this.#newCalls(replay), { before: call })
+    }
+  })
+}

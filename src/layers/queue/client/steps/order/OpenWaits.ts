@@ -1,0 +1,54 @@
+/** The waits of a run. Finds the one that has ended first, even if no worker ran at that time. */
+import * as Effect from "effect/Effect"
+import type { StepError, StepJournal } from "../records/StepJournal.ts"
+
+/** A time of the leader. Events in the store also have a revision, which is exact. */
+export interface Moment {
+  readonly atMs: number
+  readonly revision?: number | undefined
+}
+
+export interface Wait {
+  readonly dueMs: number
+  /** True if only the retry or the removal of a failed child can end the wait. */
+  isForChildren: boolean
+  /** True for the pause between two attempts of a step. */
+  readonly isBackoff?: boolean
+  /** Looks for a message or the end of children, and sets `event`. */
+  readonly check?: Effect.Effect<void, StepError>
+  event?: Moment | undefined
+}
+
+const checksAtOnce = 16
+
+const isBefore = (a: Moment, b: Moment): boolean =>
+  a.revision !== undefined && b.revision !== undefined ? a.revision < b.revision : a.atMs < b.atMs
+
+export class OpenWaits<C> {
+  readonly #journal: StepJournal
+  readonly all = new Map<C, Wait>()
+  /** The news of the job at the last check of each wait. */
+  readonly #checked = new WeakMap<Wait, number>()
+
+  constructor(journal: StepJournal) {
+    this.#journal = journal
+  }
+
+  /** Returns the call whose wait has ended first, and when. One read tells if any needs a check. */
+  readonly first = Effect.fnUntraced(function*(this: OpenWaits<C>, nowMs: number) {
+    const open = [...this.all.values()].filter(({ check, event }) => check !== undefined && event === undefined)
+    if (open.length > 0) {
+      const news = yield* this.#journal.look()
+      const stale = open.filter((wait) => wait.isForChildren || this.#checked.get(wait) !== news)
+      yield* Effect.forEach(stale, ({ check }) => check ?? Effect.void, { concurrency: checksAtOnce, discard: true })
+      for (const wait of stale) this.#checked.set(wait, news)
+    }
+    let first: (Moment & { readonly call: C }) | undefined
+    for (const [call, { dueMs, event }] of this.all) {
+      if (event === undefined && dueMs > nowMs) continue
+      const ended = event !== undefined && event.atMs <= dueMs ? event : { atMs: dueMs }
+      if (first === undefined || isBefore(ended, first)) first = { ...ended, call }
+    }
+    return first
+  })
+}

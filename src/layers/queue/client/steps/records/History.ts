@@ -1,0 +1,218 @@
+/**
+ * Reads the records of a job as its history: the outcomes of its calls in the order in which the
+ * work has got them, each with the calls that had begun before. `StepRecords.ts` has the format.
+ */
+import { escape } from "../../../../kv/ReservedPrefixes.ts"
+import { ownFailure, parsePath, pathOf, type StepRecord } from "../../../model/StepRecords.ts"
+import type { StoredError } from "./StoredErrors.ts"
+
+export interface StoredRecord extends StepRecord {
+  readonly revision: number
+}
+
+/** The records of a job by their paths, the oldest first. */
+export type Records = ReadonlyMap<string, StoredRecord>
+
+/** A replay has left the stored order: the outcome of `to` has followed the outcome of `from`. */
+export type Jump = readonly [from: string, to: string]
+
+/** Adds to the history what other records don't show. A step that runs alone needs none. */
+export interface Note {
+  /** The step in whose work the calls were made. The work of the job has none. */
+  readonly scope?: string | undefined
+  /** The call whose outcome has the same revision. */
+  readonly call?: string | undefined
+  readonly begun?: ReadonlyArray<string> | undefined
+  /** The calls have begun after the outcome of this call was stored, but before the work got it. */
+  readonly before?: string | undefined
+  /** Code outside of steps, such as a timer, may have needed this time to begin the calls. */
+  readonly slowMs?: number | undefined
+  readonly jumps?: ReadonlyArray<Jump> | undefined
+}
+
+export interface Failure {
+  readonly call: string
+  readonly scope?: string | undefined
+  readonly error: StoredError
+  /** The attempt of the job in which it has happened. */
+  readonly attempt?: number
+  /** True if it is the last failure of a step with its own attempts. */
+  readonly isLast?: boolean | undefined
+  /** The end of the pause before the step's next attempt. */
+  readonly dueMs?: number | undefined
+  /** The record that lets `send` replace a refused message, once the failure is reopened. */
+  readonly refused?: string | undefined
+  /** True if the work has treated the stored error differently from the original one. */
+  readonly isMisread?: boolean | undefined
+}
+
+/** The calls that must begin before a replay passes a point, and the last record up to there. */
+export interface Gate {
+  readonly begun: Array<string>
+  /** True with records of format 1, whose calls may be inside of a step or behind an error. */
+  isGuessed?: boolean
+  slowMs: number
+  /** True if the steps that were too slow for a timer at this point get another chance. */
+  isLifted?: boolean
+  atMs: number
+  revision: number
+}
+
+export interface Entry {
+  readonly call: string
+  readonly position: number
+  readonly gate: Gate
+  readonly path: string
+  readonly failure: Failure | undefined
+}
+
+const newGate = (): Gate => ({ begun: [], slowMs: 0, atMs: 0, revision: 0 })
+
+/** Returns the prefix of the failed attempts of a call. */
+export const attemptsPath = (call: string): string => `attempt/${escape(call)}/`
+
+/** The history of the work of a job, or of the work of one step. */
+export class Timeline {
+  readonly entries: Array<Entry> = []
+  /** The latest entry of each call. A worker of format 1 runs a failed step again. */
+  readonly entryOf = new Map<string, Entry>()
+  /** The number of entries that there were when a call began. */
+  readonly begunAt = new Map<string, number>()
+  /** The calls that notes list. Their outcomes count only if they are entries. */
+  readonly noted = new Set<string>()
+  /** The number of entries that there were when the failure of a call was reopened. */
+  readonly reopenedAt = new Map<string, number>()
+  readonly jumps = new Map<string, string>()
+  /** The gate behind the last entry. */
+  tail: Gate = newGate()
+  /** The number of entries that there were when the last call began. */
+  lastBegunAt = 0
+  /** True if a call has begun after a timer of the work, or after other code outside of steps. */
+  hasSlowCalls = false
+
+  begin(call: string, before?: Entry): void {
+    if (this.begunAt.has(call)) return
+    const position = before?.position ?? this.entries.length
+    const gate = before?.gate ?? this.tail
+    gate.begun.push(call)
+    this.begunAt.set(call, position)
+    this.lastBegunAt = Math.max(this.lastBegunAt, position)
+  }
+
+  /** Adds a record that proves that its call has begun. */
+  addCall(call: string, record: StoredRecord): void {
+    this.begin(call)
+    this.reach(record)
+  }
+
+  reach({ atMs, isOrdered, revision }: StoredRecord): void {
+    if (isOrdered !== true) this.tail.isGuessed = true
+    this.tail.atMs = Math.max(this.tail.atMs, atMs)
+    this.tail.revision = revision
+  }
+
+  addNote({ before = "", begun = [], jumps = [], slowMs = 0 }: Note, isLifted: boolean): void {
+    const entry = this.entryOf.get(before)
+    const gate = entry?.gate ?? this.tail
+    if (slowMs > 0) gate.isLifted = isLifted
+    gate.slowMs = Math.max(gate.slowMs, slowMs)
+    this.hasSlowCalls ||= slowMs > 0
+    for (const call of begun) {
+      this.begin(call, entry)
+      this.noted.add(call)
+    }
+    for (const [from, to] of jumps) this.jumps.set(from, to)
+  }
+
+  addReopened(call: string): void {
+    this.reopenedAt.set(call, this.entries.length)
+    if (!this.begunAt.has(call)) this.lastBegunAt = this.entries.length
+  }
+
+  addEntry(call: string, path: string, record: StoredRecord, failure?: Failure): void {
+    this.addCall(call, record)
+    const entry: Entry = { call, position: this.entries.length, gate: this.tail, path, failure }
+    this.entries.push(entry)
+    this.entryOf.set(call, entry)
+    this.tail = newGate()
+  }
+}
+
+/** Returns the timelines of a job by their scopes. The scope of its own work is empty. */
+export const read = (records: Records): ReadonlyMap<string, Timeline> => {
+  const timelines = new Map<string, Timeline>()
+  const of = (scope: string = ""): Timeline => {
+    const timeline = timelines.get(scope) ?? new Timeline()
+    timelines.set(scope, timeline)
+    return timeline
+  }
+  const failedAt = records.get(ownFailure)?.revision ?? 0
+  let latest: { readonly note: Note; readonly revision: number } | undefined
+  for (const [path, record] of records) {
+    const { kind } = parsePath(path)
+    const note = latest?.revision === record.revision ? latest.note : undefined
+    switch (kind) {
+      case "note": {
+        const stored: Note = JSON.parse(record.text)
+        latest = { note: stored, revision: record.revision }
+        of(stored.scope).reach(record)
+        of(stored.scope).addNote(stored, record.revision < failedAt)
+        break
+      }
+      case "sleep":
+      case "wait":
+      case "children":
+        of().addCall(path, record)
+        break
+      case "transaction":
+        // The record doesn't tell its scope or occurrence, so it can't be part of a gate.
+        of().lastBegunAt = of().entries.length
+        of().reach(record)
+        break
+      case "attempt":
+        of().addCall(failureIn(record).call, record)
+        break
+      case "failed": {
+        const failure = failureIn(record)
+        of(failure.scope).addEntry(failure.call, path, record, failure)
+        break
+      }
+      case "retried":
+        if (path !== ownFailure) of(failureIn(record).scope).addReopened(failureIn(record).call)
+        break
+      case "step":
+      case "end":
+      case "ended":
+        of(note?.scope).addEntry(note?.call ?? callOf(path, record.text), path, record)
+        break
+      default:
+        break
+    }
+  }
+  return timelines
+}
+
+export const failureIn = ({ text }: StepRecord): Failure => JSON.parse(text)
+
+/** Returns the texts that replace reopened failures, by their paths. The last of a name counts. */
+export const reopenedRecords = (failures: ReadonlyArray<Failure>): ReadonlyMap<string, string> => {
+  const records = new Map<string, string>()
+  for (const failure of failures) {
+    records.set(pathOf("retried", parsePath(failure.call).name), JSON.stringify(failure))
+    if (failure.refused !== undefined) records.set(failure.refused, "")
+  }
+  return records
+}
+
+/** Returns the call to which a result or an end belongs, unless a note names another one. */
+export const callOf = (path: string, text: string): string => {
+  if (path.startsWith("step/")) return path
+  const { kind, name } = parsePath(path)
+  return kind === "end" ? `${text}/${name}` : name
+}
+
+/** Sorts records. A note comes before the outcome that shares its revision. */
+export const inOrder = (records: ReadonlyArray<readonly [string, StoredRecord]>): typeof records =>
+  records.toSorted(([a, first], [b, second]) =>
+    first.revision - second.revision || Number(b.startsWith("note/")) - Number(a.startsWith("note/"))
+  )

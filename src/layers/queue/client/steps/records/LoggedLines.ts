@@ -1,0 +1,48 @@
+/** Recognizes the lines that earlier runs of a job have logged outside of steps. */
+import { hash } from "node:crypto"
+import { loggedLinesMax } from "../../../model/Limits.ts"
+import type { Records } from "./History.ts"
+
+const hashLength = 8
+
+/** One record has so many hashes. */
+const recordLinesMax = 500
+
+export class LoggedLines {
+  /** Counts the earlier lines by their hash, so that a loop can log one text in each round. */
+  readonly #earlier = new Map<string, number>()
+  #unstored: Array<string> = []
+  #count = 0
+
+  /** Takes the lines of earlier runs. This run may have logged some of them again before. */
+  load(records: Records): void {
+    const own = this.#unstored
+    this.#unstored = []
+    this.#count = 0
+    for (const [path, { text }] of records) {
+      if (!path.startsWith("logged/")) continue
+      for (const line of text.split(" ")) {
+        this.#earlier.set(line, (this.#earlier.get(line) ?? 0) + 1)
+        this.#count++
+      }
+    }
+    for (const line of own) this.#add(line)
+  }
+
+  #add(line: string): boolean {
+    const earlier = this.#earlier.get(line) ?? 0
+    if (earlier > 0) this.#earlier.set(line, earlier - 1)
+    else if (this.#count++ < loggedLinesMax) this.#unstored.push(line)
+    return earlier === 0
+  }
+
+  /** Returns true if a line is new. */
+  add(text: string): boolean {
+    return this.#add(hash("sha256", text, "base64").slice(0, hashLength))
+  }
+
+  /** Returns the text of the next record, if there are new lines. */
+  take(): string | undefined {
+    return this.#unstored.length === 0 ? undefined : this.#unstored.splice(0, recordLinesMax).join(" ")
+  }
+}

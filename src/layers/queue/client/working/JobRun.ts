@@ -1,0 +1,79 @@
+/** The steps, reports and clean-ups of one run. Each begins when the work first uses it. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type { StoredOptions } from "../../model/Job.ts"
+import type { Outcome } from "../../model/JobCommands.ts"
+import type { Input } from "../adding/AddJob.ts"
+import { type Ending, type HeldJob, released } from "../HeldJobs.ts"
+import { RetryLater, Unrecoverable } from "../JobErrors.ts"
+import { afterFailure, find } from "../RetryBackoff.ts"
+import { JobSteps } from "../steps/calls/JobSteps.ts"
+import { CleanUps } from "../steps/CleanUps.ts"
+import { endSteps, reopen, type Restore } from "../steps/RunEnd.ts"
+import { Reports } from "./JobReports.ts"
+import type { QueueWorker } from "./QueueWorker.ts"
+
+export class JobRun {
+  readonly #worker: QueueWorker
+  readonly #job: HeldJob
+  readonly #input: Input
+  readonly #options: StoredOptions
+  readonly reports: Reports
+  #steps: JobSteps | undefined
+  #cleanUps: CleanUps | undefined
+  #phase: "Working" | "EndingSteps" | "Over" = "Working"
+
+  constructor(worker: QueueWorker, job: HeldJob, input: Input, options: StoredOptions) {
+    this.#worker = worker
+    this.#job = job
+    this.#input = input
+    this.#options = options
+    this.reports = new Reports(worker, job, this.steps)
+  }
+
+  readonly steps = (): JobSteps => {
+    if (this.#steps !== undefined) return this.#steps
+    const steps = this.#steps = new JobSteps(
+      this.#worker,
+      this.#job,
+      this.#input,
+      this.reports,
+      this.#options.timeLimitMs
+    )
+    this.reports.attach(steps)
+    if (this.#phase !== "Working") steps.root.sequencer.close()
+    return steps
+  }
+
+  readonly defer = <R>(cleanUp: Effect.Effect<unknown, unknown, R>): Effect.Effect<void, never, R> =>
+    (this.#cleanUps ??= new CleanUps(this.steps(), this.#phase === "Over")).add(cleanUp)
+
+  get suspension(): Outcome | undefined {
+    return this.#steps?.suspension
+  }
+
+  /** Ends the steps, and then runs the clean-ups. A run without either returns `undefined`. */
+  end(exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore): Effect.Effect<void> | undefined {
+    this.#phase = this.#steps === undefined ? "Over" : "EndingSteps"
+    return this.#steps && Effect.flatMap(endSteps(this.#steps, exit, restore), () => {
+      this.#phase = "Over"
+      return this.#cleanUps?.end(exit?._tag === "Success") ?? Effect.void
+    })
+  }
+
+  /** Returns the end of an attempt that has failed. */
+  fail(cause: Cause.Cause<unknown>, restore: Restore): Effect.Effect<Ending> {
+    const steps = this.#steps
+    const { header } = this.#job
+    const limited = steps?.root.failures.isExhausted(cause) === true ? { ...header, maxAttempts: 0 } : header
+    const step = steps?.failed.get(Cause.squash(cause))
+    const ending = afterFailure(this.#worker.queue, limited, this.#options, cause, step)
+    if (steps === undefined) return ending
+    // Parallel branches throw their errors one at a time, which must not cost an attempt each.
+    const isFree = steps.root.failures.isStale(cause) && !find(cause, Unrecoverable) && !find(cause, RetryLater)
+    if (!isFree) return Effect.tap(ending, ({ _tag }) => reopen(steps, cause, _tag === "Failed", restore))
+    // An error that stays would restart the job for ever.
+    return Effect.flatMap(reopen(steps, cause, false, restore), (isDone) => isDone ? Effect.succeed(released) : ending)
+  }
+}

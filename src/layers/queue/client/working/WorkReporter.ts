@@ -1,0 +1,149 @@
+/**
+ * Tells the servers, in one command after the other, how a worker's attempts have ended and how
+ * many jobs it can hold.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Result from "effect/Result"
+import { keepMsOf } from "../../model/Job.ts"
+import { type AttemptEnd, textSize, toCommands, weightOf } from "../../model/JobCommands.ts"
+import { jobsMax, parkedMax, reportRetryMs } from "../../model/Limits.ts"
+import type { Ended, Ending, HeldJob, HeldJobs } from "../HeldJobs.ts"
+import { ParkedEnds, shrink, type WarnOfRoom } from "../ParkedEnds.ts"
+import { isRefused, type QueueClient, type RequestError } from "../QueueClient.ts"
+import type { WorkerLease } from "../WorkerLease.ts"
+
+interface Owner {
+  readonly queue: QueueClient
+  readonly jobs: HeldJobs
+  readonly isStopping: boolean
+  readonly isClosing: boolean
+  readonly warnOfRoom: WarnOfRoom
+}
+
+export class WorkReporter {
+  readonly #owner: Owner
+  readonly #lease: WorkerLease
+  readonly #unsent: Array<Ended> = []
+  readonly parked = new ParkedEnds((ends) => {
+    this.#unsent.push(...ends)
+    this.wake()
+  })
+  readonly #hasNews = Latch.makeUnsafe()
+  readonly #isQuiet = Latch.makeUnsafe(true)
+  /** Waits until nothing is left to report. */
+  readonly flushed: Effect.Effect<void> = this.#isQuiet.await
+  /** The capacity that the servers know. `MustAsk` forces a command, whatever they know. */
+  #reported: number | "MustAsk" = 0
+  #attempts = 1
+
+  constructor(owner: Owner, lease: WorkerLease) {
+    this.#owner = owner
+    this.#lease = lease
+  }
+
+  /** Keeps an end for the next command. */
+  add(ended: Ended): void {
+    this.#unsent.push(ended)
+  }
+
+  wake(): void {
+    this.#isQuiet.closeUnsafe()
+    this.#hasNews.openUnsafe()
+  }
+
+  /** Asks for jobs, even if nothing has changed. */
+  ask(): void {
+    this.#reported = "MustAsk"
+    this.wake()
+  }
+
+  /** Sends the next command, when there is something to report. */
+  readonly sendNext = Effect.fnUntraced({ self: this }, function*(this: WorkReporter) {
+    const { jobs, queue } = this.#owner
+    yield* this.#hasNews.await
+    // A fiber that has ended a job asks for the next one in a moment.
+    if (this.#unsent.length > 0 || !jobs.isIdle) yield* Effect.yieldNow
+    this.#hasNews.closeUnsafe()
+
+    const batch = this.#takeBatch()
+    const capacity = this.#capacityAfter(batch)
+    const { canReceive, id: worker } = this.#lease
+    if (worker === undefined || (batch.length === 0 && this.#isKnown(capacity))) return void this.#isQuiet.openUnsafe()
+
+    const wasRefused = batch[0]?.isAlone === true
+    const quickEnds = jobs.takeQuickEnds()
+    const mayPrefetch = !this.#owner.isStopping && this.parked.size === 0 && !wasRefused
+    const ahead = mayPrefetch ? Math.min(jobsMax, 2 * quickEnds) : 0
+    this.#attempts = jobs.nextAttempts ?? this.#attempts
+    this.#reported = capacity
+    const ends = batch.flatMap(toEnds)
+    const sent = yield* Effect.result(
+      queue.send({ _tag: "Work", worker, ends, capacity, ahead, attempts: this.#attempts, canReceive })
+    )
+    if (Result.isFailure(sent)) return yield* this.#tryAgain(batch, sent.failure)
+
+    for (const ended of batch) jobs.confirm(ended)
+    if (wasRefused) this.parked.retryOldest()
+    if (!jobs.hasPrefetched) this.wake()
+    if (capacity > 0) yield* this.#lease.answered(sent.success.isRegistered)
+  })
+
+  /** Takes the ends that fit into one command. After a refusal, ends go one by one. */
+  #takeBatch(): ReadonlyArray<Ended> {
+    const { keys } = this.#owner.queue
+    const next = this.#unsent.slice(0, jobsMax)
+    const [part = []] = toCommands(next, bytesOf, ({ job, outcome }) => jobsOf(keys, job, outcome))
+    return this.#unsent.splice(0, part.some(({ isAlone }) => isAlone) ? 1 : part.length)
+  }
+
+  /** Returns the number of jobs that the worker can hold once these ends are stored. */
+  #capacityAfter(batch: ReadonlyArray<Ended>): number {
+    if (this.#owner.isStopping) return 0
+    const refused = this.#unsent.filter(({ isAlone }) => isAlone).length
+    const unsent = this.#unsent.length - refused + Math.min(refused + this.parked.size, parkedMax)
+    return this.#owner.jobs.fibers + unsent + batch.filter(({ takesNext }) => takesNext).length
+  }
+
+  #isKnown(capacity: number): boolean {
+    if (this.#reported === "MustAsk") return false
+    // The worker returns a job for which it has no room any more, so a lower capacity can wait.
+    return this.#owner.isStopping ? this.#reported === 0 : capacity <= this.#reported
+  }
+
+  /** Repeats a failed batch. A refused one is split, and a refused end shrinks or is parked. */
+  #tryAgain(batch: ReadonlyArray<Ended>, error: RequestError): Effect.Effect<void> {
+    const again = (some: ReadonlyArray<Ended>) =>
+      Effect.sync(() => {
+        this.#unsent.unshift(...some)
+        this.ask()
+      })
+    const [one] = batch
+    if (one === undefined || !isRefused(error)) return Effect.andThen(again(batch), Effect.sleep(reportRetryMs))
+    if (one.isAlone !== true) return again(batch.map((each) => ({ ...each, isAlone: true })))
+    const outcome = shrink(one.outcome, error, this.#owner.isClosing)
+    if (outcome !== undefined) return again([{ ...one, outcome }])
+    this.parked.park(one)
+    return Effect.andThen(again([]), this.#owner.warnOfRoom("results of finished jobs wait in this worker", error))
+  }
+}
+
+const toEnds = ({ job: { id, revision }, outcome }: Ended): ReadonlyArray<AttemptEnd> => {
+  const end = { id, revision, outcome }
+  const { details } = outcome
+  return details === undefined ? [end] : [{ id, revision, outcome: { _tag: "Explained", details } }, end]
+}
+
+/** A record or an error doubles the changes of an end, and so does the next turn of a group. */
+export const jobsOf = (
+  { root }: QueueClient["keys"],
+  { id, header }: Pick<HeldJob, "id" | "header">,
+  outcome: Ending
+): number =>
+  weightOf(root + id) * (keepMsOf(header) > 0 || "error" in outcome || "details" in outcome ? 2 : 1) *
+  (header.options?.group ? 2 : 1)
+
+/** The servers copy the payload into the record of a job. */
+const bytesOf = ({ job, outcome }: Ended): number =>
+  job.id.length + textSize(outcome) + (outcome.details?.length ?? 0) +
+  (keepMsOf(job.header) > 0 ? job.payload.length : 0)

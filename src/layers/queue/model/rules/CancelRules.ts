@@ -1,0 +1,39 @@
+/**
+ * Cancels a job, from feature level 5 on. Unlike a removal, it leaves a mark in the job's flow, so
+ * that `FlowRules.ts` also removes the descendants that run.
+ */
+import { isLocal } from "../../../../services/machine/encoding/Reply.ts"
+import { encodeMember, flowKeysOf } from "../FlowRecords.ts"
+import type { BulkResult, Cancellation, JobRef } from "../JobCommands.ts"
+import { idIn, type QueueKeys } from "../QueueKeys.ts"
+import { decodeHeader } from "../QueueRecords.ts"
+import { FlowRules } from "./FlowRules.ts"
+import type { Keys, Moves } from "./JobMoves.ts"
+
+/** Returns true if the job has children. A damaged record of its flow must not keep it alive. */
+const markFlow = (store: Keys, job: JobRef): boolean => {
+  try {
+    const found = new FlowRules(store, 0).find(job)
+    if (found?.state !== "present" || found.member.children === 0) return false
+    store.put(flowKeysOf(job).member, encodeMember({ ...found.member, isCancelled: true }))
+    return true
+  } catch (cause) {
+    if (isLocal(cause)) throw cause
+    return false
+  }
+}
+
+/** The result counts the job unless it has moved, and has its id if it has children. */
+export const cancel = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: Cancellation): BulkResult => {
+  const states = [keys.running, keys.waiting, keys.waitingInGroups, keys.blocked, keys.delayed]
+  const state = states.find((prefix) => place.startsWith(prefix))
+  const stored = store.get(place)
+  if (state === undefined || stored?.createRevision !== revision) return { count: 0 }
+  const id = idIn(keys, state, place)
+  const hasChildren = markFlow(store, { queue: keys.name, id })
+  // Listeners take a job for completed if its running key goes first.
+  store.delete(keys.job(id))
+  store.delete(place)
+  moves.endTurn(id, decodeHeader(stored.value))
+  return hasChildren ? { count: 1, last: id } : { count: 1 }
+}

@@ -1,0 +1,110 @@
+/**
+ * The changes that move a job into a state. They read nothing, so both the rules of the servers and
+ * the transactions of clients consist of them.
+ */
+import { hasFeature } from "../../../../domain/Features.ts"
+import type { JobHeader } from "../Job.ts"
+import type { DispatchedJob } from "../JobCommands.ts"
+import { delayedErrorMax, errorMax } from "../Limits.ts"
+import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "../QueueKeys.ts"
+import { encodeFailure, encodeHeader, encodeOutcome } from "../QueueRecords.ts"
+
+export interface Writer {
+  /** The feature level whose rules apply. The transactions of clients have none. */
+  readonly level?: number
+  readonly put: (key: string, value: string | Uint8Array, lease?: number) => void
+  readonly delete: (key: string) => void
+}
+
+export interface Stored {
+  readonly key: string
+  readonly value: Uint8Array
+  readonly revision: number
+  readonly createRevision: number
+  readonly lease: number
+}
+
+/** The store during one command. Reads see its earlier changes. */
+export interface Keys extends Writer {
+  /** The revision of the command. */
+  readonly revision: number
+  readonly level: number
+  readonly get: (key: string) => Stored | undefined
+  /** Only the rules of level 4 begin `from` a later key. */
+  readonly first: (prefix: string, count: number, from?: string) => ReadonlyArray<Stored>
+  readonly count: (prefix: string) => number
+  /** Returns the key of a job that waits or is delayed. */
+  readonly placeOf?: (keys: QueueKeys, id: string) => Stored | undefined
+  /** Brings the flow of a job up to date with its end, from level 4 on. */
+  readonly follow?: (id: string) => void
+  /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
+  readonly deliver?: (worker: string, jobs: ReadonlyArray<DispatchedJob>, room: number) => void
+}
+
+export class Moves {
+  readonly #writer: Writer
+  readonly #keys: QueueKeys
+  readonly #revision: number
+  /** Orders the jobs that wait behind the same revision. */
+  next: number
+  /** The groups in which a job may get a turn now. */
+  readonly groups = new Set<string>()
+  /** The number of jobs that have begun to wait for a worker. */
+  waiting = 0
+
+  /** Jobs wait behind those that were added up to `revision`. `next` orders them. */
+  constructor(writer: Writer, keys: QueueKeys, revision: number, next: number = 0) {
+    this.#writer = writer
+    this.#keys = keys
+    this.#revision = revision
+    this.next = next
+  }
+
+  /** Earlier versions accepted groups that are too long for a key. Such jobs need no turn. */
+  #groupOf(id: string, { options }: JobHeader): string | undefined {
+    const group = options?.group?.name
+    return group !== undefined && fits(longestKey(this.#keys, id, group)) ? group : undefined
+  }
+
+  /** Lets a job wait for a worker. If it belongs to a group, it must have its turn. */
+  offer(id: string, header: JobHeader, revision: number = this.#revision): void {
+    this.offerAt(id, header, placeAfter(revision, this.next++, header.options?.priority))
+  }
+
+  offerAt(id: string, header: JobHeader, place: string): void {
+    const isSuspect = header.options?.crashes !== undefined && hasFeature(this.#writer, "suspects")
+    this.#writer.put(this.#keys.waitingAt(isSuspect ? asSuspect(place) : place, id), encodeHeader(header))
+    this.waiting++
+  }
+
+  /** Lets a job wait for a worker, or first for its turn. Without a place, it goes to the end. */
+  wait(id: string, header: JobHeader, given?: string): void {
+    const group = this.#groupOf(id, header)
+    const place = given ?? placeAfter(this.#revision, this.next++, header.options?.priority)
+    if (group === undefined) return this.offerAt(id, header, place)
+    this.#writer.put(`${this.#keys.waitingIn(group)}${place}/${id}`, encodeHeader(header))
+    this.groups.add(group)
+  }
+
+  endTurn(id: string, header: JobHeader): void {
+    const group = this.#groupOf(id, header)
+    if (group === undefined) return
+    this.#writer.delete(`${this.#keys.turnsOf(group)}${id}`)
+    this.groups.add(group)
+  }
+
+  delay(id: string, header: JobHeader, dueMs: number, delayMs: number, error?: string): void {
+    this.#writer.put(
+      this.#keys.delayedUntil(dueMs, id),
+      encodeHeader(header, delayMs, error?.slice(0, delayedErrorMax))
+    )
+    this.endTurn(id, header)
+  }
+
+  /** Turns a job into a dead letter. */
+  fail(id: string, header: JobHeader, error: string, atMs: number): void {
+    this.#writer.put(this.#keys.failedAt(atMs, id), encodeFailure(header, error.slice(0, errorMax)))
+    this.#writer.put(this.#keys.endOf(id), encodeOutcome("failed", atMs))
+    this.endTurn(id, header)
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * The rules of job queues: they execute a command on the keys of its queue, and know nothing else.
+ * Every server runs them, so what they compute is fixed for each feature level. Below level 3,
+ * clients run them (`OldServerFallback.ts`).
+ */
+import type { Action, JobCommand, NewJob } from "../JobCommands.ts"
+import { type JobResult, noResult } from "../JobResults.ts"
+import { jobsMax } from "../Limits.ts"
+import * as Records from "../QueueRecords.ts"
+import * as Attempts from "./AttemptRules.ts"
+import * as Dispatch from "./DispatchRules.ts"
+import * as Groups from "./GroupRules.ts"
+import type { Keys, Moves } from "./JobMoves.ts"
+import * as Logs from "./LogRules.ts"
+import { maintain } from "./MaintenanceRules.ts"
+import { RuleContext } from "./RuleContext.ts"
+import * as Schedules from "./ScheduleRules.ts"
+import * as Steps from "./StepRules.ts"
+
+export class Rules {
+  readonly #context: RuleContext
+  readonly moves: Moves
+
+  constructor(store: Keys, command: Omit<JobCommand, "action">, limit: number = jobsMax) {
+    this.#context = new RuleContext(store, command, limit)
+    this.moves = this.#context.moves
+  }
+
+  execute(action: Action): JobResult {
+    const context = this.#context
+    const { keys, moves, store, timeMs } = context
+    let result: JobResult = noResult
+    switch (action._tag) {
+      case "Work":
+        // A worker whose lease has ended can still end the jobs that nobody has taken over.
+        for (const end of action.ends) Attempts.end(context, action.worker, end)
+        Groups.giveTurns(context)
+        return { _tag: "Worked", isRegistered: Dispatch.toWorker(context, action) }
+      case "Steps":
+        return { _tag: "JobsAdded", areNew: action.steps.map((step) => Steps.add(store, keys, step)) }
+      case "Add":
+        result = { _tag: "JobsAdded", areNew: action.jobs.map((job) => add(context, job)) }
+        break
+      case "Fire":
+        for (const job of Schedules.fire(store, keys, action.schedules, timeMs)) add(context, job)
+        break
+      case "Log":
+        Logs.append(store, keys, action)
+        break
+      case "Keep":
+        maintain(context, action.keys, action.seen)
+        break
+      default:
+        // `JobExecution.ts` has made the changes of the other actions.
+        break
+    }
+    Groups.giveTurns(context)
+    // A `Bulk` command has no time for the start of a job, so the worker has to ask.
+    if (moves.waiting > 0 && action._tag !== "Bulk") Dispatch.toReceiver(context)
+    return result
+  }
+}
+
+/** Adds a job. Returns false if its id is taken. */
+const add = (
+  { keys, moves, store }: RuleContext,
+  { dueMs, element: payload, id, replaces, ticket: value }: NewJob
+): boolean => {
+  const header = Records.decodeHeader(value)
+  const ended = header.isCustomId ? store.get(keys.endOf(id)) : undefined
+  if (header.isCustomId && ended === undefined && store.get(keys.job(id)) !== undefined) return false
+  if (ended !== undefined) {
+    if (replaces !== true) return false
+    store.delete(keys.failedAt(Records.decodeOutcome(ended.value).at, id))
+    store.delete(ended.key)
+    Logs.sweep(store, keys, id, true)
+  }
+  store.put(keys.job(id), payload)
+  if (dueMs === undefined) moves.wait(id, header)
+  else store.put(keys.delayedUntil(dueMs, id), value)
+  return true
+}

@@ -1,0 +1,35 @@
+/** The state that the rules of a queue share during one command. */
+import { type JobCommand, weightOf } from "../JobCommands.ts"
+import { timeMax } from "../Limits.ts"
+import { keysOf, type QueueKeys } from "../QueueKeys.ts"
+import { givesTurns } from "../QueueRecords.ts"
+import { type Keys, Moves } from "./JobMoves.ts"
+
+export class RuleContext {
+  readonly store: Keys
+  readonly keys: QueueKeys
+  readonly timeMs: number
+  readonly moves: Moves
+  /** The most jobs that the command dispatches. */
+  readonly dispatchMax: number
+  /** The number of jobs that the command may still move by itself. The leader moves the rest. */
+  budget: number
+
+  constructor(store: Keys, { queue, timeMs }: Omit<JobCommand, "action">, limit: number) {
+    this.store = store
+    this.keys = keysOf(queue)
+    this.timeMs = Math.min(timeMs, timeMax)
+    this.moves = new Moves(store, this.keys, store.revision - 1)
+    this.dispatchMax = limit
+    this.budget = limit
+  }
+
+  /** Deletes a key, and charges it to the budget. */
+  take(key: string, header?: Uint8Array): void {
+    this.budget -= weightOf(key, header)
+    this.store.delete(key)
+  }
+}
+
+/** Returns true if a worker of an earlier version gives the turns. It relies on being alone. */
+export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)

@@ -1,0 +1,27 @@
+/** Finds the place of a job whose wait in a step has ended, from feature level 5 on. */
+import { hasFeature } from "../../../../domain/Features.ts"
+import { type JobHeader, priorityOf } from "../Job.ts"
+import { jobsMax } from "../Limits.ts"
+import { placeAfter, type QueueKeys } from "../QueueKeys.ts"
+import type { Keys } from "./JobMoves.ts"
+
+/** The highest position that a place can have within a revision. */
+const positionMax = 999_999
+
+/** Returns true if the job's next run continues an attempt that has waited in a step. */
+export const continuesAttempt = (store: Keys, { options }: JobHeader): boolean =>
+  options?.suspended !== undefined && hasFeature(store, "wokenKeepsPlace")
+
+/**
+ * Returns a place just before the jobs that were added with this one and have not begun. Storing
+ * the exact place would cost every job, so the first step, which creates the log, orders the rest.
+ */
+export const originalPlace = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): string => {
+  const added = store.get(keys.job(id))?.createRevision ?? store.revision
+  const begun = Math.max(added, store.get(keys.log(id))?.createRevision ?? store.revision)
+  return placeAfter(Math.max(0, added - 2), Math.min(jobsMax + begun - added, positionMax), priorityOf(header))
+}
+
+/** Returns the place of a woken job. Other jobs have none, and go to the end. */
+export const wokenPlace = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): string | undefined =>
+  continuesAttempt(store, header) ? originalPlace(store, keys, id, header) : undefined

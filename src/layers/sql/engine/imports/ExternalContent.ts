@@ -1,0 +1,26 @@
+/** Finds the full-text indexes that stay while an import replaces the tables with their text. */
+import { contentOf, type Definition, folded, namesIn } from "../FileSchema.ts"
+
+/** Returns the indexes among `kept` that read one of the folded `names`, perhaps through views. */
+export const indexesOver = (names: ReadonlySet<string>, kept: ReadonlyArray<Definition>): ReadonlyArray<Definition> => {
+  const changed = new Set(names)
+  const views = kept.filter(({ type }) => type === "view").map(({ name, sql }) => ({ name, used: namesIn(sql) }))
+  // The loop also visits the names that it adds.
+  for (const name of changed) {
+    for (const view of views) if (view.used.has(name)) changed.add(folded(view.name))
+  }
+  return kept.filter((one) => changed.has(folded(contentOf(one) ?? "")))
+}
+
+const maintains = ({ sql, type }: Definition, index: Definition): boolean =>
+  type === "trigger" && namesIn(sql).has(folded(index.name))
+
+/** Returns the dropped triggers that have maintained `indexes`, unless the file has its own. */
+export const lostTriggers = (
+  indexes: ReadonlyArray<Definition>,
+  dropped: ReadonlyArray<Definition>,
+  imported: ReadonlyArray<Definition>
+): ReadonlyArray<Definition> => {
+  const unmaintained = indexes.filter((index) => !imported.some((one) => maintains(one, index)))
+  return dropped.filter((one) => unmaintained.some((index) => maintains(one, index)))
+}

@@ -1,0 +1,79 @@
+/** Copies the rows of an uploaded file into the writer's tables, with their rowids. */
+import type { SQLInputValue } from "node:sqlite"
+import type { DatabaseSync } from "../../model/Sqlite.ts"
+import { quoted } from "../../model/SqlText.ts"
+import { columnsOf } from "../FileSchema.ts"
+
+/** The name under which the writer attaches the file. */
+export const attached = "upload"
+
+/** Returns the name of the rowid, unless the table has none or a column holds it. */
+const hiddenRowid = (database: DatabaseSync, table: string): string | undefined => {
+  const has = (sql: string): boolean => database.prepare(sql).get(table) !== undefined
+  const columns = database.prepare("select name, pk from pragma_table_xinfo(?, 'main')").all(table)
+  // Every other primary key has an index.
+  const hasAlias = columns.some(({ pk }) => pk !== 0) &&
+    !has("select 1 from pragma_index_list(?, 'main') where origin = 'pk'")
+  // Only a table without a rowid is an index itself.
+  if (hasAlias || has("select 1 from pragma_index_info(?, 'main')")) return undefined
+  return ["rowid", "_rowid_", "oid"].find((free) => columns.every(({ name }) => String(name).toLowerCase() !== free))
+}
+
+const storedColumns = (database: DatabaseSync, table: string): ReadonlyArray<string> => {
+  const rowid = hiddenRowid(database, table)
+  return [...rowid === undefined ? [] : [rowid], ...columnsOf(database, table)]
+}
+
+/** Returns true if SQLite copies whole records for this statement. */
+const isTransfer = (database: DatabaseSync, sql: string): boolean => {
+  try {
+    return database.prepare(`explain ${sql}`).all().some(({ opcode }) => opcode === "RowData")
+  } catch {
+    // `select *` has too many values for a table with generated columns.
+    return false
+  }
+}
+
+const changesOf = (database: DatabaseSync, sql: string): number => {
+  const statement = database.prepare(sql)
+  statement.setReadBigInts(true)
+  return Number(statement.run().changes)
+}
+
+/** Fills an empty table from the attached file. Returns the number of rows. */
+export const copyAttached = (database: DatabaseSync, table: string): number => {
+  const name = quoted(table)
+  const whole = `insert or abort into main.${name} select * from ${attached}.${name}`
+  const indexes = database.prepare("select name from pragma_index_list(?, 'main')").all(table)
+  // Single inserts would change the pages of unique indexes in random order, which is far slower.
+  // A transfer avoids that, and keeps the rowids of a table that has an index.
+  if (indexes.length > 0 && isTransfer(database, whole)) {
+    const rows = changesOf(database, whole)
+    // `quick_check` doesn't compare indexes with their tables.
+    database.exec(`reindex main.${name}`)
+    return rows
+  }
+  const columns = storedColumns(database, table).join()
+  return changesOf(
+    database,
+    `insert or abort into main.${name} (${columns}) select ${columns} from ${attached}.${name} not indexed`
+  )
+}
+
+/** Does the same for a file in UTF-16, which SQLite can't attach. */
+export const copyConverted = (database: DatabaseSync, table: string, source: DatabaseSync): number => {
+  const columns = storedColumns(database, table)
+  const select = source.prepare(`select ${columns.join()} from ${quoted(table)} not indexed`)
+  const insert = database.prepare(
+    `insert or abort into main.${quoted(table)} (${columns.join()}) values (${columns.map(() => "?").join()})`
+  )
+  select.setReturnArrays(true)
+  select.setReadBigInts(true)
+  insert.setReadBigInts(true)
+  let rows = 0
+  for (const row of select.iterate()) {
+    insert.run(...row as unknown as Array<SQLInputValue>)
+    rows++
+  }
+  return rows
+}

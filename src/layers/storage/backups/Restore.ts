@@ -1,0 +1,306 @@
+/**
+ * Creates the directory of a server of a new cluster from a backup.
+ *
+ * Every server of the new cluster is created separately, from the same backup and the same list of
+ * servers. Everything that the servers must agree on is therefore derived from these two: the
+ * cluster id, the configuration, and where the log begins. The log begins after a snapshot with the
+ * backup's state, and has no entries yet. A server that was created from another backup, or from
+ * none, belongs to another cluster, and the others refuse it.
+ *
+ * The log continues at a higher index than in the backup (`skippedIndices`, `restoredAtMs`). Writes
+ * made after the backup are lost, but clients may still hold revisions and session ids from that
+ * time. These are indices, so none of them may be reused. Other systems may have seen revisions as
+ * fencing tokens, also those of a cluster that was restored from the same backup before.
+ *
+ * Members rise to the highest feature level together, once all of them are connected. Until then,
+ * the store could not tell leases of the lost cluster from its own. So the new cluster begins with
+ * the highest level (`levelMin`).
+ *
+ * A restore from an archive also has the entries that follow the backup. They go into the snapshot,
+ * and the server applies them at its first start (`services/node/recovery/Replay.ts`). The
+ * beginning then depends on the last entry only, so servers may be created from different backups.
+ *
+ * ```
+ * DIR/restoring/*      DIR/*.snapshot    DIR/*.wal
+ * some                                                 written, synced, read back
+ * wal and snapshot                                     the snapshot renamed, DIR synced
+ * wal                  there                           the segment renamed, DIR synced
+ *                      there             there         whole
+ * ```
+ *
+ * A directory without a segment holds no server, and no server starts in one that contains
+ * `restoring` (see `StorageFile.ts`). An interrupted restore therefore never looks complete, and
+ * the next one starts over. All files stay within DIR, because DIR may be a mount point and its
+ * parent may belong to another user.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { createHash } from "node:crypto"
+import * as Path from "node:path"
+import * as Configuration from "../../../domain/Configuration.ts"
+import type { Entry, EntryId, LogIndex } from "../../../domain/Entry.ts"
+import { firstLevel } from "../../../domain/Features.ts"
+import * as Levels from "../../../domain/Levels.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { firstIndexAt, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
+import { refusing } from "../../../services/machine/versions/StartupCheck.ts"
+import * as ReplayContent from "../../../services/node/recovery/ReplayContent.ts"
+import * as SessionContent from "../../../services/snapshot-content/SessionContent.ts"
+import { Storage, StorageError } from "../../../services/Storage.ts"
+import { encodeEntries } from "../../wire/EntryCodec.ts"
+import * as RestoredId from "../../wire/RestoredId.ts"
+import * as DisposableFolders from "../DisposableFolders.ts"
+import { fileName as pagesName } from "../pages/PageStore.ts"
+import * as StorageFile from "../StorageFile.ts"
+import { lock } from "../wal/DirectoryLock.ts"
+import * as File from "../wal/File.ts"
+import { refused } from "../wal/File.ts"
+import * as Segment from "../wal/Segment.ts"
+import type { Backup } from "./BackupFile.ts"
+import * as LostQuorum from "./LostQuorum.ts"
+
+/** A backup, and the committed entries that follow it. Each stream is read once. */
+export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
+  /** The name of the history in an archive. Histories may share a cluster id and indices. */
+  readonly folder?: string | undefined
+  readonly log?: {
+    readonly last: EntryId
+    /** Exactly the entries after `snapshot.last`, up to `last`. */
+    readonly entries: Stream.Stream<ReadonlyArray<Entry>, StorageError>
+  } | undefined
+}
+
+export interface Options extends LostQuorum.Options {
+  readonly directory: string
+  readonly nodeId: NodeId
+  /** The URL of each voter of the new cluster, including `nodeId`. */
+  readonly urls: ReadonlyMap<NodeId, string>
+  /**
+   * The number of indices to skip after the backup's last one. It must be the same on all servers.
+   */
+  readonly skippedIndices: number
+  /**
+   * The time of the restore, in milliseconds since 1970. It must be the same on all servers.
+   *
+   * With it, the log begins after all indices of the clusters before, even if one of them was
+   * restored from the same backup. Without it, only `skippedIndices` counts.
+   */
+  readonly restoredAtMs?: number | undefined
+  /**
+   * The lowest feature level with which the cluster begins. All its servers must support it. A
+   * backup of level 0 keeps its level, because it has no leases.
+   */
+  readonly levelMin?: number | undefined
+}
+
+export const skippedIndicesDefault = lostIndicesMax
+
+/** The largest index that fits into the six bytes of the disk and wire formats. */
+export const indexMax = 2 ** 47
+
+/**
+ * Returns true for files that don't belong to a server: those that file systems and the directory
+ * lock (`storage/wal/DirectoryLock.ts`) create, and hidden ones. The directory may be the home of
+ * the server's user, where this command itself has put its cache of compiled code.
+ */
+const isOtherFile = (name: string): boolean => name === "lost+found" || name === "lock" || name.startsWith(".")
+
+const isOfSnapshot = (name: string): boolean => name === pagesName || /^\d{15}-\d+\.snapshot$/.test(name)
+const isSegment = (name: string): boolean => name.endsWith(".wal")
+
+/**
+ * Deletes the files of an interrupted restore, and refuses a directory with any other files. One of
+ * them may be the backup itself, which may have the name of a snapshot.
+ */
+const clear = Effect.fnUntraced(function*(directory: string, staging: string, backup: Source) {
+  const names = (yield* File.list(directory)).filter((name) => !isOtherFile(name))
+  const isInterrupted = names.includes(Segment.restoringName) && !names.some(isSegment)
+  const place = yield* File.realPath(directory)
+  const source = yield* File.realPath(backup.path)
+  const isSource = (name: string): boolean => Path.join(place ?? directory, name) === source
+  const leftovers = isInterrupted ? names.filter((name) => isOfSnapshot(name) && !isSource(name)) : []
+  const others = names.filter((name) => !(isInterrupted && name === Segment.restoringName) && !leftovers.includes(name))
+  if (others.length > 0) {
+    const some = others.slice(0, 3).join(", ")
+    return yield* refused(directory, `${directory} is not empty: it contains ${some}${others.length > 3 ? ", …" : ""}`)
+  }
+  if (!isInterrupted) return
+  for (const name of leftovers) yield* File.unlink(Path.join(directory, name))
+  for (const name of yield* File.list(staging)) yield* File.unlink(Path.join(staging, name))
+  yield* File.removeDirectory(staging)
+})
+
+/**
+ * A restored cluster begins its log at an index higher than an empty cluster does at the same time.
+ * This is the difference. The restored cluster may replace a recovered one, which is up to
+ * `4 * lostIndicesMax` ahead (`LostQuorum.firstIndexAfter`).
+ */
+const aheadMax = 5 * lostIndicesMax
+
+/** The state with which every server of the new cluster begins. */
+interface Beginning {
+  readonly last: EntryId
+  readonly configuration: Configuration.Configuration
+  /** Absent if it is 0. A replay may raise it. */
+  readonly level?: Levels.Raised
+  /** Present if entries follow the backup. */
+  readonly replay?: ReplayContent.Head
+}
+
+export const planBeginning = (
+  { log, snapshot }: Pick<Source, "snapshot" | "log">,
+  { levelMin = 0, restoredAtMs, skippedIndices, urls }: Omit<Options, "directory" | "nodeId" | "segmentBytes">
+): Beginning => {
+  const { index, term } = log?.last ?? snapshot.last
+  const present = restoredAtMs === undefined ? 0 : firstIndexAt(restoredAtMs) + aheadMax
+  const last = { term, index: Math.max(index + skippedIndices, present) }
+  const configuration = Configuration.ofVoters([...urls.keys()].toSorted(), urls)
+  const level = ReplayContent.levelAtLeast(snapshot.level, levelMin, last.index)
+  const base = snapshot.last.index
+  return {
+    last,
+    configuration,
+    ...(level && { level }),
+    ...(index !== base && { replay: { base, last: index, levelMin } })
+  }
+}
+
+/**
+ * Returns true if 0.2.0 and earlier can't start from a backup of this level. Without `levelMin`,
+ * the machine is a user's, and counts its own levels.
+ */
+const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
+  (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= firstLevel.ownMachines
+
+/**
+ * Returns a cluster id that is the same on every server restored from this state with this list of
+ * servers and this time.
+ */
+const deriveClusterId = (
+  { folder, head, log, snapshot }: Source,
+  { last, level }: Beginning,
+  { levelMin = 0, restoredAtMs, urls }: Options
+): string => {
+  const servers = Array.from(urls, ([id, url]) => `${id}=${url}`).toSorted()
+  // With a time, `last.index` says nothing about the state. Earlier versions hash only that,
+  // and all versions must agree on the backups that all of them can restore.
+  const isNew = log !== undefined || needsLevel5(snapshot.level?.level, levelMin)
+  const state = isNew ? [(log ?? snapshot).last.index, folder ?? ""] : []
+  const what = ["restored", head.clusterId, last.term, last.index, servers, ...state]
+  // Earlier versions keep the level of the backup, and the servers must agree on it. They
+  // restore no archives, whose backups may have different levels.
+  const isRaised = log === undefined && level !== undefined && level !== snapshot.level
+  const text = JSON.stringify(isRaised ? [...what, level.level] : what)
+  const hash = createHash("sha256").update(text).digest("hex").slice(0, 16)
+  return restoredAtMs === undefined ? hash : RestoredId.make(restoredAtMs, hash)
+}
+
+/** Checks and encodes the entries. The blocks are small, because a replay keeps one in memory. */
+const toBlocks = (
+  { entries, last }: NonNullable<Source["log"]>,
+  base: LogIndex
+): Stream.Stream<Uint8Array, StorageError> =>
+  Stream.suspend(() => {
+    let reached: EntryId = { index: base, term: last.term }
+    const misfit = (): StorageError =>
+      new StorageError({
+        reason: "Corrupt",
+        path: "log",
+        message:
+          `the entries to restore lead from index ${base} only to ${reached.index}, and not to entry ${last.index} of term ${last.term}. Restore an earlier moment`
+      })
+    const checked = Stream.mapEffect(entries, (batch) => {
+      for (const entry of batch) {
+        if (entry.index !== reached.index + 1 || entry.index > last.index) return Effect.fail(misfit())
+        reached = entry
+      }
+      return Effect.succeed(LostQuorum.batchesOf(batch, base))
+    })
+    const isComplete = (): boolean => reached.index === last.index && reached.term === last.term
+    return Stream.concat(
+      Stream.map(Stream.flattenIterable(checked), encodeEntries),
+      Stream.suspend(() => isComplete() ? Stream.empty : Stream.fail(misfit()))
+    )
+  })
+
+/** Returns the content of the snapshot with which the server begins. */
+export const contentOf = (
+  { content, log }: Pick<Source, "content" | "log">,
+  { level, replay }: Pick<Beginning, "level" | "replay">
+): Stream.Stream<Uint8Array, StorageError> => {
+  if (log !== undefined && replay !== undefined) return ReplayContent.write(replay, content, toBlocks(log, replay.base))
+  return level === undefined ? content : SessionContent.withLevel(content, level)
+}
+
+/** Writes this state, with the content of the source, to the storage of a server. */
+export const begin = Effect.fnUntraced(function*(
+  source: Pick<Source, "content" | "log">,
+  beginning: Beginning
+) {
+  const { configuration, last } = beginning
+  const storage = yield* Storage
+  yield* storage.recover(configuration)
+  if (storage.prepareSnapshot === undefined) return yield* Effect.die(new Error("a restore needs prepareSnapshot"))
+  // A storage takes content without errors, and discards it after a defect.
+  const snapshot = yield* refusing(storage.prepareSnapshot(beginning, Stream.orDie(contentOf(source, beginning))))
+  yield* storage.persist({
+    // Terms are used as fencing tokens, and the lost cluster may have reached later terms than its
+    // backup has. Servers need not start with the same term.
+    hardState: { term: Math.max(last.term, termAt(yield* Clock.currentTimeMillis)), votedFor: undefined },
+    install: { snapshot, keepsLog: false },
+    entries: []
+  })
+})
+
+const write = Effect.fnUntraced(function*(staging: string, backup: Source, beginning: Beginning, options: Options) {
+  const { nodeId, segmentBytes } = options
+  const layer = StorageFile.layer({
+    directory: staging,
+    clusterId: deriveClusterId(backup, beginning, options),
+    nodeId,
+    ...(segmentBytes === undefined ? {} : { segmentBytes })
+  })
+  yield* Effect.scoped(Effect.provide(begin(backup, beginning), layer, { local: true }))
+})
+
+/** Reads the directory back as its server will. */
+const verify = (staging: string, last: EntryId) =>
+  Effect.scoped(Effect.gen(function*() {
+    yield* lock(staging)
+    const held = yield* LostQuorum.read(staging)
+    const found = held.snapshot?.last
+    if (found?.index === last.index && found.term === last.term && held.entries.length === 0) return held
+    return yield* refused(
+      staging,
+      `${staging} was written, but its contents are wrong. This is a bug in Titan: please report it`
+    )
+  }))
+
+/**
+ * Creates the directory, and returns once it is durable. After a failure or a crash, running it
+ * again completes the restore.
+ */
+export const restore = Effect.fnUntraced(function*(backup: Source, options: Options) {
+  const directory = Path.resolve(options.directory)
+  const staging = Path.join(directory, Segment.restoringName)
+  const beginning = planBeginning(backup, options)
+  const { last } = beginning
+  if (last.index > indexMax) {
+    return yield* refused(directory, `the log cannot continue at index ${last.index}: the largest is ${indexMax}`)
+  }
+  yield* File.makeDirectory(directory)
+  yield* lock(directory)
+  yield* clear(directory, staging, backup)
+  yield* Effect.provideService(write(staging, backup, beginning, options), DisposableFolders.IsStaging, true)
+  const held = yield* verify(staging, last)
+  const names = yield* File.list(staging)
+  for (const isNext of [isOfSnapshot, isSegment]) {
+    for (const name of names.filter(isNext)) yield* File.rename(Path.join(staging, name), Path.join(directory, name))
+    yield* File.syncDirectory(directory)
+  }
+  yield* File.syncOwnName(directory)
+  for (const name of yield* File.list(staging)) yield* File.unlink(Path.join(staging, name))
+  yield* File.removeDirectory(staging)
+  return { ...held, directory }
+}, Effect.scoped)

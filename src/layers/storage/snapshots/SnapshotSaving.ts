@@ -1,0 +1,128 @@
+/** Writes a snapshot of this server's own state, and reuses the runs that have not changed. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as SharedPages from "../../../services/snapshot-content/SharedPages.ts"
+import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
+import { fillFrom, Run, runBytesMax } from "../pages/Run.ts"
+import { pagesIn, plainBefore, type Source } from "../pages/SharedSnapshot.ts"
+import type { PartialSnapshot } from "./PartialSnapshot.ts"
+
+/** The runs of earlier snapshots, by the names of their pieces. */
+export type KnownRuns = WeakMap<object, Run>
+
+/** The memory of all stand-ins. Nobody touches it, so the system doesn't have to provide it. */
+let unread: ArrayBuffer | undefined
+
+class Reusing implements SharedPages.Reuse {
+  readonly #file: PartialSnapshot
+  readonly #known: KnownRuns | undefined
+  /** The stand-ins that have not arrived yet. Their runs are held. */
+  readonly awaited = new Map<Uint8Array, Run>()
+  readonly #names = new WeakMap<Uint8Array, object>()
+  readonly #replacements = new WeakMap<Uint8Array, SharedPages.Replacement>()
+
+  constructor(file: PartialSnapshot, known: KnownRuns | undefined) {
+    this.#file = file
+    this.#known = known
+  }
+
+  #stored(name: object): Run | undefined {
+    let run = this.#known?.get(name)
+    while (run?.isStored === false) run = run.moved
+    return run
+  }
+
+  readonly standIn = (name: object): Uint8Array | undefined => {
+    const run = this.#stored(name)
+    const { damaged } = this.#file.store.slots
+    if (run === undefined || run.slots.some((slot) => damaged.has(slot))) {
+      return undefined
+    }
+    const piece = new Uint8Array(unread ??= new ArrayBuffer(runBytesMax), 0, run.bytes)
+    run.hold()
+    this.awaited.set(piece, run)
+    return piece
+  }
+
+  readonly named: SharedPages.Reuse["named"] = (piece, name, replacement) => {
+    this.#names.set(piece, name)
+    if (replacement !== undefined) this.#replacements.set(piece, replacement)
+    return piece
+  }
+
+  readonly #addChanged = Effect.fnUntraced(
+    function*(this: Reusing, earlier: Run, replacement: SharedPages.Replacement) {
+      const { openPages, store } = this.#file
+      const run = new Run(store.slots, earlier.bytes)
+      yield* this.#file.addRun(run)
+      yield* fillFrom(run, earlier, replacement, { store, fd: yield* openPages, limit: Infinity })
+      return run
+    }
+  )
+
+  /** Adds a piece or a stand-in to the snapshot, and returns its run. */
+  readonly addPages = Effect.fnUntraced({ self: this }, function*(this: Reusing, piece: Uint8Array) {
+    const stored = this.awaited.get(piece)
+    const replacement = this.#replacements.get(piece)
+    const name = this.#names.get(piece)
+    if (stored !== undefined && replacement === undefined) {
+      this.awaited.delete(piece)
+      return yield* Effect.as(this.#file.addRun(stored), stored)
+    }
+    const run = yield* stored && replacement ? this.#addChanged(stored, replacement) : this.#file.addPages(piece)
+    this.awaited.delete(piece)
+    stored?.release()
+    if (name !== undefined) this.#known?.set(name, run)
+    return run
+  })
+}
+
+/** Writes head, content and trailer, and completes the file. Without `known`, it reuses no run. */
+export const save = Effect.fnUntraced(function*(
+  file: PartialSnapshot,
+  head: SnapshotFormat.Head,
+  content: Stream.Stream<Uint8Array>,
+  known: KnownRuns | undefined
+) {
+  const encoder = SnapshotFormat.encoder(head)
+  const reusing = new Reusing(file, known)
+  yield* Effect.addFinalizer(() => Effect.sync(() => reusing.awaited.forEach((run) => run.release())))
+  // This notices a file that was deleted or cut, before any of its pages is reused.
+  if (file.store.slots.usedCount > 0) yield* file.openPages
+  yield* file.add(encoder.head)
+  const writing = Stream.runForEach(content, (bytes) => {
+    if (reusing.awaited.has(bytes)) {
+      return file.add(bytes, (piece) => Effect.map(reusing.addPages(piece), (run) => encoder.skip(run.bytes, run.crc)))
+    }
+    encoder.add(bytes)
+    return file.add(bytes, reusing.addPages)
+  })
+  yield* Effect.provideService(writing, SharedPages.ReuseOffer, known && { content, reuse: reusing })
+  if (reusing.awaited.size > 0) return yield* Effect.die(new Error("a piece of a snapshot was lost or copied"))
+  yield* file.add(encoder.trailer())
+  return yield* file.complete(encoder.head.length)
+})
+
+/** The size of one read of plain bytes. */
+const pieceBytes = 1 << 18
+
+/** Writes a snapshot again, and moves the pages at the end of their file into its gaps. */
+export const compact = Effect.fnUntraced(function*(file: PartialSnapshot, source: Source, contentAt: number) {
+  const { runs, slots: { length: limit } } = source.shared
+  for (let i = 0; i <= runs.length; i++) {
+    const { read, sizeBytes } = plainBefore(source, i)
+    for (let at = 0; at < sizeBytes; at += pieceBytes) {
+      yield* file.addPlain(yield* read(at, Math.min(pieceBytes, sizeBytes - at)))
+    }
+    const run = runs[i]?.run
+    if (run === undefined) break
+    if (run.slots.every((slot) => slot < limit)) {
+      run.hold()
+      yield* file.addRun(run)
+    } else {
+      const bytes = yield* pagesIn(source, run.slots, run.padding).read(0, run.bytes)
+      run.moved = yield* file.addPages(bytes, { limit, earlierSlot: (page) => run.slots[page] })
+    }
+  }
+  return yield* file.complete(contentAt)
+})

@@ -1,4 +1,0 @@
-import { SnapshotFailed } from "../RaftErrors.ts"
-
-/** The defect of a snapshot's content if the machine removes the cause by itself. */
-export class SnapshotPostponed extends SnapshotFailed {}

@@ -1,0 +1,216 @@
+/**
+ * Checks the functions of a state machine during tests: states and results must survive encoding
+ * and decoding, no function may modify the state that it gets, and no clock or random number may
+ * decide what `apply` returns. These checks are too slow for production.
+ */
+import * as Equal from "effect/Equal"
+import * as Formatter from "effect/Formatter"
+import * as Result from "effect/Result"
+import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
+import * as Reply from "../encoding/Reply.ts"
+import { areSame } from "../encoding/SchemaNotes.ts"
+import type { Applied } from "../encoding/TypedForms.ts"
+import type { Codec } from "../encoding/ValueCodec.ts"
+import { AmbientValues, type Elsewhere, type Reading } from "./AmbientValues.ts"
+import { digest, type KnownOutcomes } from "./KnownOutcomes.ts"
+
+/** Returns `undefined` if a value is too deep for a recursive function. */
+const withinStack = <A>(recursive: () => A): A | undefined => {
+  try {
+    return recursive()
+  } catch (error) {
+    if (Reply.isLocal(error)) return undefined
+    throw error
+  }
+}
+
+/**
+ * Returns `undefined` if a value is too deep. `Formatter.format` then marks the place where the
+ * stack overflowed, which varies between calls, because optimized code needs less stack.
+ */
+const formatted = (value: unknown): string | undefined => {
+  const text = withinStack(() => Formatter.format(value))
+  return text === undefined || /\[(?:inspection|ownKeys|property access) threw\]/.test(text) ? undefined : text
+}
+
+const shown = (value: unknown): string => {
+  const text = formatted(value) ?? "a value that is too deep to be shown"
+  return text.length > 300 ? `${text.slice(0, 300)}…` : text
+}
+
+/** Returns the difference between a value and its decoded copy, if there is one. */
+export const encodingProblem = <T>(value: T, { decode, encode }: Codec<T>): string | undefined => {
+  try {
+    const bytes = encode(value)
+    const copy = decode(bytes)
+    if (withinStack(() => Equal.equals(copy, value)) === true) return undefined
+    // Some values, such as URLs, are equal only to themselves.
+    const before = formatted(value)
+    const after = formatted(copy)
+    const looksSame = before === undefined || after === undefined || before === after
+    if (looksSame && areSame(encode(copy), bytes)) return undefined
+    return `encoding and decoding changes it: ${shown(value)} becomes ${shown(copy)}`
+  } catch (cause) {
+    return `its schema refuses it (${Reply.describe(cause)}): ${shown(value)}`
+  }
+}
+
+/** The name of the property that these checks guard. */
+export const purity = "the functions of a state machine are pure and match its schemas"
+
+/** Fifty years, and about a third of a year, week, day, hour, minute and second. */
+const farMs = Date.UTC(2020, 4, 2, 8, 20, 20, 333)
+
+/** Each repetition goes a day, an hour and a minute further, so that a rare date is met too. */
+const strideMs = 90_061_001
+
+const elsewheres = (repetition: number): ReadonlyArray<Elsewhere> => {
+  const aheadMs = farMs + repetition % 365 * strideMs
+  return [{ aheadMs, firstRandom: 0 }, { aheadMs: -aheadMs, firstRandom: 1 - 2 ** -40 }]
+}
+
+const advice: Readonly<Record<Reading["kind"], string>> = {
+  clock: "Give the machine usesTime: true and read timeMs from the third argument, or put the time into the command",
+  random: "Let the client put random values into the command"
+}
+
+/** Allows every check of a small state, and fewer checks of a large one. */
+class Budget {
+  #bytes = 100_000
+  #calls = 0
+  #nextCall = 1
+
+  allows(): boolean {
+    this.#bytes += 200
+    if (++this.#calls < this.#nextCall) return this.#bytes > 0
+    this.#nextCall = this.#calls + 1 + Math.floor(this.#calls / 4)
+    return true
+  }
+
+  spend(state: Uint8Array | undefined): void {
+    this.#bytes -= 100 + (state?.length ?? 10_000)
+  }
+}
+
+type Outcome<S, R> = Result.Result<Applied<S, unknown, R>, unknown>
+
+/** One call of `apply`. `again` repeats it with a new copy of the command. */
+interface Call<S, R> {
+  readonly at: EntryId
+  readonly state: S
+  readonly bytes: Uint8Array
+  readonly command: unknown
+  readonly again: () => Applied<S, unknown, R>
+}
+
+/** Checks one machine. */
+export class Audit<S, R> {
+  readonly #state: Codec<S>
+  readonly #result: Codec<R>
+  readonly #report: (problem: string) => void
+  readonly #budgets = { commands: new Budget(), repetitions: new Budget(), queries: new Budget() }
+  readonly #known: KnownOutcomes
+  #repetitions = 0
+  #problem: string | undefined
+
+  constructor(
+    codecs: { readonly state: Codec<S>; readonly result: Codec<R> },
+    report: (problem: string) => void,
+    known: KnownOutcomes
+  ) {
+    this.#known = known
+    this.#state = codecs.state
+    this.#result = codecs.result
+    this.#report = report
+  }
+
+  /** Copies the initial state, so that a machine that modifies it spoils no later test. */
+  copyOf(initial: S): S {
+    const { decode, encode } = this.#state
+    return encodingProblem(initial, this.#state) === undefined ? decode(encode(initial)) : initial
+  }
+
+  /** Runs `apply`, and returns or throws what it does. */
+  applying<A extends Applied<S, unknown, R>>(apply: () => A, call: Call<S, R>): A {
+    const { at: { index }, state } = call
+    const isChecked = this.#budgets.commands.allows()
+    const before = isChecked ? this.#encoded(state, this.#budgets.commands) : undefined
+    const ambient = new AmbientValues()
+    const outcome = ambient.during(() => Result.try(apply))
+    const problem = this.#hasChanged(state, before)
+      ? `apply modified its state argument at entry ${index}. Return a new state instead, because a snapshot may still read the old one, and it stays in force if apply throws`
+      : this.#ambientProblem(ambient, outcome, call)
+        ?? (isChecked ? this.#schemaProblem(outcome, index) : undefined)
+        ?? (before && this.#disagreement(before, outcome, call))
+    if (problem !== undefined) this.#problem = `${problem}\ncommand: ${shown(call.command)}`
+    return Result.getOrThrow(outcome)
+  }
+
+  /** Reports the finding of `applying`. It may throw, which must not count as a failed command. */
+  applied(): void {
+    const problem = this.#problem
+    this.#problem = undefined
+    if (problem !== undefined) this.#report(problem)
+  }
+
+  responding<A>(state: S, respond: () => A): A {
+    const before = this.#budgets.queries.allows() ? this.#encoded(state, this.#budgets.queries) : undefined
+    const answer = respond()
+    if (this.#hasChanged(state, before)) {
+      this.#report(
+        "respond modified the state, on one server only. Work on a copy, such as with toSorted instead of sort"
+      )
+    }
+    return answer
+  }
+
+  #schemaProblem(outcome: Outcome<S, R>, index: LogIndex): string | undefined {
+    const next = Result.getOrUndefined(outcome)
+    if (next === undefined || next === null) return undefined
+    const result = encodingProblem(next.result, this.#result)
+    if (result !== undefined) return `the result of entry ${index} does not reach its caller unchanged: ${result}`
+    const state = encodingProblem(next.state, this.#state)
+    return state && `the state after entry ${index} does not survive a snapshot: ${state}`
+  }
+
+  /** A machine may read the clock for its log or its metrics, so only the outcome decides. */
+  #ambientProblem({ readings }: AmbientValues, outcome: Outcome<S, R>, call: Call<S, R>): string | undefined {
+    if (readings.size === 0 || !this.#budgets.repetitions.allows()) return undefined
+    const here = this.#textOf(outcome)
+    const isSame = (elsewhere: Elsewhere): boolean =>
+      this.#textOf(new AmbientValues(elsewhere).during(() => Result.try(call.again))) === here
+    if (elsewheres(this.#repetitions++).every(isSame)) return undefined
+    const lines = [...readings.values()].map(({ kind, place, source }) =>
+      `It calls ${source}()${place === undefined ? "" : ` at ${place}`}. ${advice[kind]}`
+    )
+    return [`apply would give another outcome for entry ${call.at.index} on another server.`, ...lines].join("\n")
+  }
+
+  #disagreement(before: Uint8Array, outcome: Outcome<S, R>, { at, bytes }: Call<S, R>): string | undefined {
+    const next = Result.getOrUndefined(outcome)
+    const after = next ? this.#encoded(next.state) : undefined
+    const call = [at.index, at.term, Reflect.get(at, "timeMs"), digest(before), digest(bytes)].join()
+    const others = formatted([next?.result, next?.events, next?.timers])
+    if (after === undefined || this.#known.agree(call, `${digest(after)} ${others}`)) return undefined
+    return `apply has returned different outcomes for entry ${at.index}, with the same arguments. `
+      + "Keep all variables in the state, and put times and random values into the command"
+  }
+
+  #textOf(outcome: Outcome<S, R>): string {
+    if (Result.isFailure(outcome)) return Reply.describe(outcome.failure)
+    const { events, result, state, timers } = { ...outcome.success }
+    return `${this.#encoded(state, this.#budgets.repetitions)?.join()} ${formatted([result, events, timers])}`
+  }
+
+  #hasChanged(state: S, before: Uint8Array | undefined): boolean {
+    if (before === undefined) return false
+    const after = this.#encoded(state)
+    return after === undefined || !areSame(after, before)
+  }
+
+  #encoded(state: S, budget?: Budget): Uint8Array | undefined {
+    const bytes = Result.getOrUndefined(Result.try(() => this.#state.encode(state)))
+    budget?.spend(bytes)
+    return bytes
+  }
+}

@@ -1,0 +1,66 @@
+/** Decorates a state machine without changing its requests. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type * as Stream from "effect/Stream"
+import * as KnownOptions from "../../options/KnownOptions.ts"
+import { type Service, StateMachine } from "../interface/Machine.ts"
+import type { Committed } from "../interface/Requests.ts"
+import { completed } from "./InnerMachine.ts"
+
+/**
+ * Functions that run around the members of a state machine. Each must run `next` exactly once, and
+ * return its result.
+ *
+ * @category options
+ * @since 0.3.0
+ */
+export interface Around {
+  /** `commands` includes Titan's own entries, such as those that fire timers. */
+  readonly apply?: (
+    next: Effect.Effect<ReadonlyArray<Uint8Array>>,
+    commands: ReadonlyArray<Committed>
+  ) => Effect.Effect<ReadonlyArray<Uint8Array>>
+  readonly query?: (next: Effect.Effect<Uint8Array>, query: Uint8Array) => Effect.Effect<Uint8Array>
+  /** `next` only captures the state. Its stream runs later. */
+  readonly snapshot?: (next: Effect.Effect<Stream.Stream<Uint8Array>>) => Effect.Effect<Stream.Stream<Uint8Array>>
+  readonly restore?: <E>(next: Effect.Effect<void, E>) => Effect.Effect<void, E>
+}
+
+const decorated = (machine: Service, { apply, query, restore, snapshot }: Around): Service => {
+  const outer: Service = {
+    ...machine,
+    ...(apply && { apply: (commands, store) => apply(Effect.suspend(() => machine.apply(commands, store)), commands) }),
+    ...(query && { query: (bytes) => query(Effect.suspend(() => machine.query(bytes)), bytes) }),
+    ...(snapshot && { snapshot: Effect.suspend(() => snapshot(machine.snapshot)) }),
+    ...(restore && { restore: (content) => restore(Effect.suspend(() => machine.restore(content))) })
+  }
+  const { format } = machine
+  return format?.apply === machine.apply ? { ...outer, format: { ...format, apply: outer.apply } } : outer
+}
+
+/**
+ * Adds tracing, metrics or logging to a state machine, which keeps all its checks and optional
+ * members.
+ *
+ * **Example** (A span for each batch of commands)
+ *
+ * ```ts
+ * import { Effect } from "effect"
+ * import { KeyValueStore, StateMachine } from "titan-raft"
+ *
+ * const Traced = StateMachine.around(KeyValueStore.layer, {
+ *   apply: (next, commands) => Effect.withSpan(next, "apply", { attributes: { commands: commands.length } })
+ * })
+ * ```
+ *
+ * @category layers
+ * @since 0.3.0
+ */
+export const around = <E, R>(
+  layer: Layer.Layer<StateMachine, E, R>,
+  functions: Around
+): Layer.Layer<StateMachine, E, R> => {
+  KnownOptions.check(functions, { apply: true, query: true, snapshot: true, restore: true }, "StateMachine.around")
+  const outer = Effect.map(StateMachine, (machine) => decorated(completed(machine), functions))
+  return Layer.fresh(Layer.provide(Layer.effect(StateMachine, outer), layer))
+}

@@ -1,0 +1,78 @@
+/** Lets a node find a machine with schemas inside a program's wrapper (`WrappedMachine.ts`). */
+import * as Effect from "effect/Effect"
+import { bound } from "../../composition/BoundService.ts"
+import type { Service } from "../interface/Machine.ts"
+import type { Gate } from "../interface/WrapperHooks.ts"
+
+/** Registered, because a program may load two copies of this module. */
+const owner = Symbol.for("titan/InnerMachine")
+
+/** A wrapper that has one of these members of a machine unchanged has that machine's state. */
+const stateMembers = ({ apply, restore, snapshot }: Service): ReadonlyArray<object> => [snapshot, restore, apply]
+
+/** An empty query that collects the machines that it reaches. */
+type Probe = Uint8Array & { readonly [owner]?: Set<Service> }
+
+const hidden =
+  "a wrapper hides this state machine from its server, so it has no checks of schemas, time, timers, subscriptions or "
+  + "comparisons of state: use StateMachine.around, or begin the wrapper with ...machine"
+
+/** Returns the same machine with a gate. */
+export const wrappable = (given: Service): Service => {
+  if (given.format === undefined) return given
+  const gate: Gate = { admit: undefined, isHidden: true }
+  const apply: Service["apply"] = (commands) => {
+    if (gate.admit !== undefined) return Effect.flatMap(gate.admit(commands), given.apply)
+    if (!gate.isHidden) return given.apply(commands)
+    gate.isHidden = false
+    return Effect.andThen(Effect.logWarning(hidden), given.apply(commands))
+  }
+  const machine: Service = {
+    ...given,
+    apply,
+    query: (query: Probe) => {
+      query[owner]?.add(machine)
+      return given.query(query)
+    },
+    // These get a mark, and the given ones may belong to the program.
+    snapshot: Effect.suspend(() => given.snapshot),
+    restore: (content) => given.restore(content),
+    format: { ...given.format, apply, gate }
+  }
+  for (const member of stateMembers(machine)) Object.defineProperty(member, owner, { value: machine })
+  return machine
+}
+
+/** Returns the only machine to which a wrapper passes a query unchanged. The query never runs. */
+const askedBy = (wrapper: Service): Service | undefined => {
+  const reached = new Set<Service>()
+  try {
+    void wrapper.query(Object.defineProperty(new Uint8Array(), owner, { value: reached }))
+  } catch {
+    return undefined
+  }
+  return reached.size === 1 ? [...reached][0] : undefined
+}
+
+/**
+ * Gives a wrapper the optional members that it has not copied. It gets no `levels`, because its log
+ * may have new commands before their level, and these would be refused at the next start.
+ */
+export const completed = (given: Service): Service => {
+  const machine = bound(given)
+  if (machine.format !== undefined) return machine
+  const inner = stateMembers(given)
+    .map((member): Service | undefined => Reflect.get(Object(member), owner))
+    .find((found) => found !== undefined) ?? (machine.levels === undefined ? askedBy(machine) : undefined)
+  if (inner === undefined) return machine
+  // Tests leave out `audit` on purpose.
+  const { audit: _audit, levels: _levels, subscribe, ...inherited } = inner
+  return {
+    ...inherited,
+    // A subscription would show the answers that another `query` hides.
+    ...(subscribe !== undefined && machine.query === inner.query ? { subscribe } : {}),
+    ...machine,
+    // Always counts as replaced, because the log may have commands that no leader has checked.
+    apply: (commands, store) => machine.apply(commands, store)
+  }
+}

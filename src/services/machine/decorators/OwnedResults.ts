@@ -1,0 +1,19 @@
+/**
+ * Copies the results of state machines over bytes at once. Such a machine may return its own memory
+ * and change it with the next request, but the caller and its session keep the result.
+ */
+import * as Effect from "effect/Effect"
+import { bound } from "../../composition/BoundService.ts"
+import { copy } from "../../options/Reads.ts"
+import type { StateMachine } from "../interface/Machine.ts"
+
+/** Returns the same machine, whose results share no memory with anything else. */
+export const owning = (given: StateMachine["Service"]): StateMachine["Service"] => {
+  const machine = bound(given)
+  return {
+    ...machine,
+    apply: (commands, store) => Effect.map(machine.apply(commands, store), (results) => results.map(copy)),
+    // Eager, because an answer that is complete at once needs no fiber (`PromptQueries.ts`).
+    query: (query) => Effect.mapEager(machine.query(query), copy)
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * Runs a machine with schemas whose `apply` a program has replaced. Such a wrapper may change
+ * commands, so the checks concern the bytes that reach the inner `apply`, and not those of the log.
+ */
+import * as Effect from "effect/Effect"
+import { firstLevel } from "../../../domain/Features.ts"
+import * as SchemaNotes from "../encoding/SchemaNotes.ts"
+import * as TimeEntries from "../encoding/TimeEntries.ts"
+import type { Format } from "../interface/Extensions.ts"
+import type { Service } from "../interface/Machine.ts"
+import type { Committed } from "../interface/Requests.ts"
+import type { Gate, Wrapper } from "../interface/WrapperHooks.ts"
+import { completed } from "./InnerMachine.ts"
+import { owning } from "./OwnedResults.ts"
+
+/** Runs `apply` with a function at the gate. */
+const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effect<A>): Effect.Effect<A> =>
+  Effect.suspend(() => {
+    gate.admit = admit
+    return Effect.ensuring(Effect.suspend(apply), Effect.sync(() => void (gate.admit = undefined)))
+  })
+
+/** Voids a time entry that a client has packed into a command. */
+const withoutTime = (committed: Committed): Committed =>
+  TimeEntries.isMarked(committed.command) ? { ...committed, command: TimeEntries.voided } : committed
+
+class CheckedWrapper implements Wrapper {
+  readonly #outer: Service
+  readonly #inner: Format
+  readonly #gate: Gate
+  hasLevel = false
+  check: (commands: ReadonlyArray<Committed>) => void = () => {}
+
+  constructor(outer: Service, inner: Format, gate: Gate) {
+    this.#outer = outer
+    this.#inner = inner
+    this.#gate = gate
+  }
+
+  get snapshot(): Service["snapshot"] {
+    return this.#outer.snapshot
+  }
+
+  /** No client has packed Titan's own entries, so the wrapper must not unpack them. */
+  readonly #isOfTitan = ({ command }: Committed): boolean =>
+    (this.hasLevel && TimeEntries.isMarked(command)) || SchemaNotes.declared(command) !== undefined
+
+  readonly #applyChecked: Service["apply"] = (commands, store) => {
+    let verdict: Effect.Effect<void> = Effect.void
+    const admit: Gate["admit"] = (arrived) => {
+      try {
+        this.check(arrived)
+      } catch (defect) {
+        verdict = Effect.die(defect)
+      }
+      return Effect.as(verdict, arrived.map(withoutTime))
+    }
+    // The node must stop even if the wrapper catches the defect.
+    return Effect.tap(admitting(this.#gate, admit, () => this.#outer.apply(commands, store)), () => verdict)
+  }
+
+  readonly apply: Service["apply"] = (commands, store) =>
+    Effect.suspend(() => {
+      if (!commands.some(this.#isOfTitan)) return this.#applyChecked(commands, store)
+      const runs: Array<{ readonly apply: Service["apply"]; readonly commands: Array<Committed> }> = []
+      for (const committed of commands) {
+        const apply = this.#isOfTitan(committed) ? this.#inner.apply : this.#applyChecked
+        if (runs.at(-1)?.apply !== apply) runs.push({ apply, commands: [] })
+        runs.at(-1)?.commands.push(committed)
+      }
+      return Effect.map(Effect.forEach(runs, (run) => run.apply(run.commands, store)), (results) => results.flat())
+    })
+
+  rehearse(committed: Committed): Effect.Effect<ReadonlyArray<Uint8Array> | undefined> {
+    return Effect.suspend(() => {
+      const passed: Array<Uint8Array> = []
+      const admit: Gate["admit"] = (arrived) => {
+        for (const { command } of arrived) passed.push(new Uint8Array(command))
+        return arrived.length === 0 ? Effect.succeed(arrived) : Effect.interrupt
+      }
+      return Effect.map(
+        Effect.exit(admitting(this.#gate, admit, () => this.#outer.apply([committed]))),
+        ({ _tag }) => _tag === "Failure" && passed.length === 0 ? undefined : passed
+      )
+    })
+  }
+}
+
+/** Returns a program's machine as a node runs it. A second call changes nothing. */
+export const adopted = (given: Service): Service => {
+  const machine = completed(given)
+  const { format, onTitanLevel } = machine
+  if (format?.gate === undefined) return machine
+  format.gate.isHidden = false
+  if (format.apply === machine.apply) return machine
+  const outer = owning(machine)
+  const wrapper = new CheckedWrapper(outer, format, format.gate)
+  const { apply } = wrapper
+  return {
+    ...outer,
+    apply,
+    // A leader can't tell from the bytes of a client whether the inner machine will read them.
+    format: { ...format, apply, wrapper, isReadable: () => true },
+    ...(onTitanLevel === undefined ? {} : {
+      onTitanLevel: (level, index) => {
+        wrapper.hasLevel = level >= firstLevel.ownMachines
+        onTitanLevel(level, index)
+      }
+    })
+  }
+}

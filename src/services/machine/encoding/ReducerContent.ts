@@ -1,0 +1,126 @@
+/**
+ * The snapshot of a machine of `make`: its timers and events, and then its state.
+ *
+ * ```
+ * content = "\0parts 1" · part × … · end · state           from `firstLevel.ownMachines` on
+ *         | state                                          see `StateContent.ts`
+ * part    = name · piece × … · end                         each is a frame; `end` is empty
+ * ```
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import { framed, Incoming } from "../../snapshot-content/ContentFrames.ts"
+import * as SchemaChanges from "./SchemaChanges.ts"
+import type { SchemaLayout } from "./SchemaLayout.ts"
+import { isSame } from "./SchemaNotes.ts"
+import type { Codec } from "./ValueCodec.ts"
+
+/** Something that a machine keeps beside its state. */
+export interface Part {
+  readonly name: string
+  /** Copies quickly. The result encodes the copy piece by piece, and no piece is empty. */
+  capture(): Iterable<Uint8Array>
+  /** Gets no pieces if the snapshot lacks this part. */
+  restore(pieces: ReadonlyArray<Uint8Array>): SlicedWork.Steps<void>
+}
+
+const mark = new TextEncoder().encode("\0parts 1")
+
+/** A piece ends at this size, in which each item counts for a further 128 bytes. */
+const pieceBytes = 64 << 10
+
+/** Divides items into the groups of one piece each. */
+export function* inGroups<A>(items: Iterable<A>, sizeOf: (item: A) => number): Generator<ReadonlyArray<A>> {
+  let group: Array<A> = []
+  let bytes = 0
+  for (const item of items) {
+    group.push(item)
+    bytes += 128 + sizeOf(item)
+    if (bytes < pieceBytes) continue
+    yield group
+    group = []
+    bytes = 0
+  }
+  if (group.length > 0) yield group
+}
+
+/**
+ * Returns a function that copies a stored value, as this program would encode it. The function
+ * throws if the present schema would refuse or change the value.
+ */
+export const rewriter = <A>(
+  stored: SchemaLayout,
+  present: SchemaLayout,
+  { decode, encode }: Codec<A>,
+  what: string
+): (bytes: Uint8Array) => Uint8Array => {
+  if (isSame(stored, present)) return (bytes) => new Uint8Array(bytes)
+  const { lost, misread } = SchemaChanges.between(stored, present, "value")
+  return (bytes) => {
+    if (misread !== undefined) throw new Error(`${what} would be misread: ${misread}`)
+    let again: Uint8Array
+    try {
+      again = encode(decode(bytes))
+    } catch (cause) {
+      throw new Error(`${what} cannot be read: ${String(cause)}`, { cause })
+    }
+    if (lost !== undefined && again.length < bytes.length) {
+      throw new Error(`${what} would be read only in part: ${lost}`)
+    }
+    return again
+  }
+}
+
+function* frames(
+  parts: ReadonlyArray<{ readonly name: string; readonly pieces: Iterable<Uint8Array> }>
+): Generator<Uint8Array> {
+  yield mark.slice()
+  for (const { name, pieces } of parts) {
+    yield framed(new TextEncoder().encode(name))
+    for (const piece of pieces) yield framed(piece)
+    yield framed(new Uint8Array())
+  }
+  yield framed(new Uint8Array())
+}
+
+/** Captures the parts now, and returns the content. */
+export const write = (parts: ReadonlyArray<Part>, state: Stream.Stream<Uint8Array>): Stream.Stream<Uint8Array> =>
+  Stream.fromIterable(frames(parts.map((part) => ({ name: part.name, pieces: part.capture() }))), { chunkSize: 1 })
+    .pipe(
+      Stream.tap(() => Effect.yieldNow),
+      Stream.concat(state)
+    )
+
+/** Returns the pieces of each part, and the content of the state. */
+export const split = Effect.fnUntraced(function*<E>(content: Stream.Stream<Uint8Array, E>) {
+  const incoming = new Incoming<E>(yield* Stream.toPull(content))
+  const parts = new Map<string, ReadonlyArray<Uint8Array>>()
+  const beginning = yield* incoming.peek(mark.length)
+  if (mark.every((byte, i) => beginning[i] === byte)) {
+    yield* incoming.take(mark.length)
+    for (let name = yield* incoming.frame; name.length > 0; name = yield* incoming.frame) {
+      const pieces: Array<Uint8Array> = []
+      for (let piece = yield* incoming.frame; piece.length > 0; piece = yield* incoming.frame) pieces.push(piece)
+      parts.set(new TextDecoder().decode(name), pieces)
+    }
+  }
+  return { parts, state: incoming.rest }
+})
+
+/** Reads the state, and then restores the parts in order. Nothing else runs after the last one. */
+export const read = <S, E>(
+  content: Stream.Stream<Uint8Array, E>,
+  readState: (content: Stream.Stream<Uint8Array, E>) => Effect.Effect<S, E>,
+  parts: ReadonlyArray<Part>,
+  onState: (state: S) => void
+): Effect.Effect<void, E> =>
+  Effect.scoped(Effect.gen(function*() {
+    const stored = yield* split(content)
+    const state = yield* readState(stored.state)
+    function* restoring(): SlicedWork.Steps<void> {
+      for (const part of parts) yield* part.restore(stored.parts.get(part.name) ?? [])
+      onState(state)
+    }
+    yield* SlicedWork.run(restoring())
+  }))

@@ -1,0 +1,202 @@
+/**
+ * Encodes the replies of typed state machines to commands and queries, and turns failed ones into
+ * errors.
+ *
+ * ```
+ * reply = 0 · encoded value | 1 (the request is unreadable) | 2 · message, UTF-8, padded with zeros   (the request failed)
+ *       | "\u0003too new" · JSON of `TooNew`
+ * ```
+ *
+ * Clients that don't know the last two forms treat them as the second, which has the same outcome:
+ * not applied.
+ */
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../../errors/ErrorIdentity.ts"
+import * as ErrorResponse from "../../errors/ErrorResponse.ts"
+import { withoutOutcome } from "../../errors/OutcomePrefix.ts"
+import type { Codec } from "./ValueCodec.ts"
+
+/**
+ * The state machine refused a command or a query, and nothing was changed.
+ *
+ * **Details**
+ *
+ * `reason` says what refused it, if that is known:
+ *
+ * - `Unencodable`: the caller's schema. Nothing was sent.
+ * - `Unreadable`: the servers' schema. They may run another version of the state machine than the
+ *   caller.
+ * - `TooNew`: the leader, because some members don't support the command yet. `servers` names them.
+ *   Upgrade or start them, and send the command again.
+ * - `Failed`: `apply` or `respond` threw, or returned a value that its schema refuses. `message`
+ *   has the error.
+ *
+ * **Example** (Distinguishing a bug in `apply` from a request that the servers can't read)
+ *
+ * ```ts
+ * import type { StateMachine } from "titan-raft"
+ *
+ * const advice = ({ message, reason }: StateMachine.Malformed): string =>
+ *   reason === "Failed" ? `fix the state machine: ${message}` : message
+ * ```
+ *
+ * @category errors
+ * @since 0.1.0
+ */
+export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
+  message: Schema.String,
+  outcome: Schema.tag("not-applied"),
+  reason: Schema.optionalKey(Schema.Literals(["Unencodable", "Unreadable", "TooNew", "Failed"])),
+  servers: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** The position of the invalid item in its batch, from 0. */
+  position: Schema.optionalKey(Schema.Int)
+}) {
+  [ErrorResponse.symbol]() {
+    const { _tag, message, outcome, reason } = this
+    if (reason === "Failed") return Effect.fail(this)
+    return reason === "Unencodable"
+      ? ErrorResponse.respond({ _tag: "BadRequest", message: withoutOutcome(message), outcome })
+      : ErrorResponse.respond({ _tag, message, outcome })
+  }
+}
+
+ErrorIdentity.share({ Malformed })
+
+/** The first byte of the reply to a request that succeeded. */
+export const understood = 0
+
+/** The reply to a request that the state machine cannot read. */
+export const unreadable: Uint8Array = Uint8Array.of(1)
+
+const failed = 2
+
+/** The reply to a request of a limited token that the state does not permit. */
+export const denied: Uint8Array = Uint8Array.of(4)
+
+/** The reply to a command that is still running. Its client repeats it with the same number. */
+export const running: Uint8Array = Uint8Array.of(5)
+
+export const isRunning = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === running[0]
+
+export const isDenied = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === denied[0]
+
+/**
+ * The size of every reply to a failed request. Sessions keep replies in the replicated state and
+ * evict by size, so the size must not depend on the text of an error: versions of Node word the
+ * same error differently.
+ */
+const failureBytes = 512
+
+export const success = (encoded: Uint8Array): Uint8Array => {
+  const bytes = new Uint8Array(encoded.length + 1)
+  bytes[0] = understood
+  bytes.set(encoded, 1)
+  return bytes
+}
+
+export const failure = (message: string): Uint8Array => {
+  const bytes = new Uint8Array(failureBytes)
+  bytes[0] = failed
+  new TextEncoder().encodeInto(message.replaceAll("\0", " "), bytes.subarray(1))
+  return bytes
+}
+
+/** True for the reply to a command at which `apply` threw. */
+export const isFailure = (reply: Uint8Array): boolean => reply[0] === failed && reply.length === failureBytes
+
+const readMessage = (reply: Uint8Array): string => {
+  const end = reply.indexOf(0, 1)
+  return new TextDecoder().decode(reply.subarray(1, end === -1 ? reply.length : end))
+}
+
+const tooNewMark = new TextEncoder().encode("\u0003too new")
+
+const TooNew = Schema.fromJsonString(Schema.Struct({
+  message: Schema.String,
+  /** The members that don't support the command. */
+  servers: Schema.Array(Schema.String)
+}))
+const encodeTooNew = Schema.encodeSync(TooNew)
+const decodeTooNew = Schema.decodeUnknownSync(TooNew)
+
+/** Returns the leader's reply to a command that some members don't support yet. */
+export const tooNew = (problem: typeof TooNew.Type): Uint8Array => {
+  const json = new TextEncoder().encode(encodeTooNew(problem))
+  const bytes = new Uint8Array(tooNewMark.length + json.length)
+  bytes.set(tooNewMark)
+  bytes.set(json, tooNewMark.length)
+  return bytes
+}
+
+export const isTooNew = (reply: Uint8Array): boolean =>
+  reply[0] === tooNewMark[0] && reply.length > tooNewMark.length && tooNewMark.every((byte, i) => reply[i] === byte)
+
+/** Returns the argument of `tooNew`. */
+export const problemIn = (reply: Uint8Array): typeof TooNew.Type =>
+  decodeTooNew(new TextDecoder().decode(reply.subarray(tooNewMark.length)))
+
+const readTooNew = (reply: Uint8Array): Malformed => {
+  const { message, servers } = problemIn(reply)
+  return new Malformed({ message: `not applied: ${message}`, reason: "TooNew", servers })
+}
+
+/**
+ * V8 keeps arrays of up to this length in its own heap. Making a view moves the bytes out of it,
+ * which takes longer than a copy.
+ */
+const shortBytes = 64
+
+/** Decodes a reply to its value or its error. */
+export const read = <V>(
+  reply: Uint8Array,
+  { decode, decodeLong, decodeReply }: Pick<Codec<V>, "decode" | "decodeLong" | "decodeReply">
+): Effect.Effect<V, Malformed> => {
+  switch (reply[0]) {
+    case understood: {
+      // This runs within an effect, which turns an exception into a defect.
+      if (decodeReply !== undefined) return Effect.succeed(decodeReply(reply))
+      const bytes = reply.length > shortBytes ? reply.subarray(1) : reply.slice(1)
+      return decodeLong?.(bytes) ?? Effect.succeed(decode(bytes))
+    }
+    case failed:
+      return Effect.fail(new Malformed({ message: `not applied: ${readMessage(reply)}`, reason: "Failed" }))
+    default:
+      if (isTooNew(reply)) return Effect.suspend(() => Effect.fail(readTooNew(reply)))
+      return Effect.fail(
+        new Malformed({
+          message:
+            "not applied: the servers cannot read this request. They may run another version of the state machine: "
+            + "upgrade all servers before you send new kinds of requests",
+          reason: "Unreadable"
+        })
+      )
+  }
+}
+
+/**
+ * V8's errors for stack and memory limits. Whether they occur depends on the server's version of
+ * Node, flags and load. Other range errors, such as an array length of -1, occur on every server.
+ */
+const resourceLimits =
+  /maximum call stack|out of memory|allocation failed|invalid string length|maximum (?:\w+ )?size exceeded/i
+
+/**
+ * True if this error may not occur on other servers for the same command. This server must then
+ * stop.
+ */
+export const isLocal = (error: unknown): boolean => {
+  for (let cause = error, depth = 0; cause instanceof Error && depth < 10; cause = cause.cause, depth++) {
+    if (cause instanceof RangeError && resourceLimits.test(cause.message)) return true
+  }
+  return false
+}
+
+/** Formats an error without its stack. */
+export const describe = (error: unknown): string => {
+  try {
+    return String(error)
+  } catch {
+    return "an error without a message"
+  }
+}

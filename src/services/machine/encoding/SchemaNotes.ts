@@ -1,0 +1,108 @@
+/**
+ * Records the schemas that the commands of a log were written with, in notes that a node keeps
+ * beside its log and in declarations that leaders write into the log.
+ *
+ * If the command schema has changed since the log began, a new leader writes a *declaration* before
+ * its first command: a description of its own schema. The declaration is a command that starts with
+ * the byte 0. No value in SchemaBinary does, so servers that don't know declarations can't decode
+ * it, and it changes nothing there.
+ */
+import * as Schema from "effect/Schema"
+import type { Entry, LogIndex } from "../../../domain/Entry.ts"
+import * as SchemaLayout from "./SchemaLayout.ts"
+
+const Declaration = Schema.Struct({ command: SchemaLayout.SchemaLayout })
+
+/**
+ * A schema that leaders may have used for entries from index `from` on. If `isAlone`, they used no
+ * other one; otherwise they may also have used those of earlier writers.
+ */
+const Writer = Schema.Struct({ from: Schema.Int, form: SchemaLayout.SchemaLayout, isAlone: Schema.Boolean })
+
+export type Writer = typeof Writer.Type
+
+const Notes = Schema.Struct({
+  /** Sorted by `from`. */
+  writers: Schema.Array(Writer),
+  /** The state schema of the program that last ran here. */
+  state: Schema.optionalKey(SchemaLayout.SchemaLayout),
+  /** The encoded state before the first entry. */
+  initial: Schema.optionalKey(Schema.Uint8ArrayFromBase64),
+  /**
+   * True from when this server joins a cluster until a leader declares its schema. Earlier leaders
+   * may have used another one.
+   */
+  isUnsure: Schema.Boolean,
+  /** Up to this index, a wrapped machine is only assumed to have written the commands. */
+  assumedIndex: Schema.optionalKey(Schema.Int),
+  /** Versions of Titan without this field did not update the notes for a wrapped machine. */
+  coversWrappers: Schema.optionalKey(Schema.Boolean)
+})
+
+export type Notes = typeof Notes.Type
+
+/** Encodes values as JSON in UTF-8. */
+export const jsonBytes = <T>(schema: Schema.Codec<T, unknown>) => {
+  const json = Schema.fromJsonString(schema)
+  const encode = Schema.encodeSync(json)
+  const decode = Schema.decodeUnknownSync(json)
+  return {
+    encode: (value: T): Uint8Array => new TextEncoder().encode(encode(value)),
+    decode: (bytes: Uint8Array): T => decode(new TextDecoder().decode(bytes))
+  }
+}
+
+export const notes = jsonBytes(Notes)
+
+const declarations = jsonBytes(Declaration)
+
+const mark = new TextEncoder().encode("\0titan declares ")
+
+const isMarked = (command: Uint8Array): boolean =>
+  command[0] === 0 && command.length > mark.length && mark.every((byte, i) => command[i] === byte)
+
+export const declare = (command: SchemaLayout.SchemaLayout): Uint8Array => {
+  const content = declarations.encode({ command })
+  const bytes = new Uint8Array(mark.length + content.length)
+  bytes.set(mark)
+  bytes.set(content, mark.length)
+  return bytes
+}
+
+/** Returns the declared schema if a command is a declaration that this version can decode. */
+export const declared = (command: Uint8Array): SchemaLayout.SchemaLayout | undefined => {
+  if (!isMarked(command)) return undefined
+  try {
+    return declarations.decode(command.subarray(mark.length)).command
+  } catch {
+    return undefined
+  }
+}
+
+/** Returns the command of an entry, if it has one. */
+export const commandIn = ({ payload }: Entry): Uint8Array | undefined => "bytes" in payload ? payload.bytes : undefined
+
+/** Returns the schemas that the entry at `index` may have been written with. */
+export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex): ReadonlyArray<Writer> => {
+  const until = writers.filter(({ from }) => from <= index)
+  return until.slice(Math.max(0, until.findLastIndex(({ isAlone }) => isAlone)))
+}
+
+export const areSame = (a: Uint8Array, b: Uint8Array): boolean =>
+  a.length === b.length && a.every((byte, i) => byte === b[i])
+
+export const isSame = (a: SchemaLayout.SchemaLayout, b: SchemaLayout.SchemaLayout): boolean =>
+  JSON.stringify(a) === JSON.stringify(b)
+
+/** Adds a writer, unless it changes nothing. */
+export const withWriter = (writers: ReadonlyArray<Writer>, writer: Writer): ReadonlyArray<Writer> => {
+  const present = writersAt(writers, writer.from)
+  const isKnown = present.some(({ form }) => isSame(form, writer.form)) && (!writer.isAlone || present.length === 1)
+  return isKnown ? writers : [...writers, writer]
+}
+
+/** Removes writers that wrote nothing after `index`. */
+export const since = (writers: ReadonlyArray<Writer>, index: LogIndex): ReadonlyArray<Writer> => {
+  const present = writersAt(writers, index + 1)
+  return [...present, ...writers.filter(({ from }) => from > index + 1)]
+}

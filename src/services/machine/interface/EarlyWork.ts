@@ -1,0 +1,91 @@
+/**
+ * The interfaces of a state machine whose leader runs commands before the log, as a database does.
+ * The log then gets the effect of each command instead of the command itself.
+ */
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type * as Stream from "effect/Stream"
+import type { LogIndex, Term } from "../../../domain/Entry.ts"
+import type { ProposeError, ReadError, SessionExpired } from "../../errors/RaftErrors.ts"
+import type { StorageError } from "../../Storage.ts"
+import type { DiskAccess } from "./DiskUse.ts"
+
+export type Ending = Exit.Exit<Uint8Array, ProposeError | SessionExpired>
+
+/** A client's command. The machine ends it by one call of `append` or `answer`. */
+export interface EarlyCommand {
+  readonly command: Uint8Array
+  /** Tells the node that the client understands `Reply.running`. */
+  readonly allowPolling: () => void
+  /** Returns false if the client has not asked for so long that it has probably given up. */
+  readonly isAwaited: () => boolean
+  /**
+   * Appends `entry` in the place of the command, with its session. The result of the entry is the
+   * client's answer. Entries reach the log in the order of these calls.
+   */
+  readonly append: (entry: Uint8Array, onEnd: () => void) => void
+  /** Answers without the log. The command must have had no effect, because it may arrive again. */
+  readonly answer: (ending: Ending) => void
+}
+
+/** The node asks for the sizes of commands above this length, and gives them less of its memory. */
+export const smallBytesMax = 1 << 20
+
+export interface EarlyWork {
+  /** Returns the feature level that a command needs, or `undefined` if the log gets it as it is. */
+  readonly levelFor: (command: Uint8Array) => number | undefined
+  /** Returns a command for the same machine that no version of it can read. */
+  readonly voided: (command: Uint8Array) => Uint8Array
+  /** Rewords the reply to a command whose level is not in force, for clients that misread it. */
+  readonly tooNew?: (command: Uint8Array, reply: Uint8Array) => Uint8Array
+  /** Returns the limit of a command, and the size of its part that the log gets as it is. */
+  readonly sizesOf?: (command: Uint8Array) => { readonly bytesMax: number; readonly loggedBytes: number } | undefined
+  /** Returns true if a command continues work for which other commands may be waiting. */
+  readonly isContinuation?: (command: Uint8Array) => boolean
+  /** Runs a command that no session has an answer for. */
+  readonly run: (command: EarlyCommand) => void
+  /** Returns the work that prepares the followers for a planned transfer, if they need any. */
+  readonly beforeTransfer: () => Effect.Effect<unknown> | undefined
+  /** Begins no transaction until `resume`. Returns the wait for the open ones, if there are any. */
+  readonly drain: () => Effect.Effect<unknown> | undefined
+  readonly resume: (afterMs: number) => void
+}
+
+/** Runs the given waits at the same time. Returns `undefined` without any wait. */
+export const together = (
+  waits: ReadonlyArray<Effect.Effect<unknown> | undefined>
+): Effect.Effect<unknown> | undefined => {
+  const all = waits.filter((wait) => wait !== undefined)
+  return all.length === 0 ? undefined : Effect.all(all, { concurrency: "unbounded" })
+}
+
+/**
+ * The longest wait for `beforeTransfer` and `drain`, within the default deadline of clients.
+ */
+export const preparationMsMax = 3000
+
+/** The parts of its node that such a machine uses. */
+export interface NodeAccess {
+  readonly disk?: DiskAccess | undefined
+  readonly term: () => Term
+  /** Returns true while this server must answer no reads, because its state differs. */
+  readonly hasDiverged: () => boolean
+  /** Returns the reply that names the members without this feature level, if there are any. */
+  readonly tooNew: (level: number) => Uint8Array | undefined
+  /** Appends a command of the machine itself. It waits while the log is nearly full. */
+  readonly append: (entry: Uint8Array) => Effect.Effect<Uint8Array, ProposeError | SessionExpired>
+  /** Succeeds when a majority has confirmed that this server leads. */
+  readonly confirm: Effect.Effect<unknown, ReadError>
+  /** Asks the key-value store of this server. */
+  readonly askStore: (query: Uint8Array) => Effect.Effect<Uint8Array, unknown>
+  /** Transfers the leadership at once, if another server can take it. */
+  readonly handOver: Effect.Effect<void>
+  /** Takes a snapshot. The node reports a failure itself. */
+  readonly requestSnapshot: Effect.Effect<void>
+  /** Passes the machine's content in the latest snapshot to `read`, if it has any. */
+  readonly readSnapshot: (
+    read: (content: Stream.Stream<Uint8Array, StorageError>) => Effect.Effect<void, StorageError>
+  ) => Effect.Effect<void, StorageError>
+  /** Returns the machine's command in an entry, if the log still has one. */
+  readonly commandAt: (index: LogIndex) => { readonly term: Term; readonly command: Uint8Array } | undefined
+}

@@ -1,0 +1,89 @@
+/** The members of a state machine that only Titan's own machines have. They may change. */
+import type * as Effect from "effect/Effect"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { DiskFull, Forbidden, Overloaded, Role, TooLarge } from "../../errors/RaftErrors.ts"
+import type { MachineClock } from "../encoding/TimeEntries.ts"
+import type { DiskUse } from "./DiskUse.ts"
+import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
+import type { RequestKind } from "./Requests.ts"
+import type { Caller } from "./Rights.ts"
+
+/**
+ * The refusal of a command, or a function that releases its room, or `undefined` if it needs none.
+ * `Overloaded` means that the room is reserved for other commands, and `TooLarge` that the command
+ * can never fit.
+ */
+export type Reservation = DiskFull | Overloaded | TooLarge | (() => void) | undefined
+
+/** The published type has none of these members. */
+export interface NodeHooks {
+  /**
+   * True if every version of the program computes the same state from the same log.
+   *
+   * @internal
+   */
+  readonly hasFixedRules?: boolean
+  /**
+   * Tells a machine of `make` Titan's feature level, alone and beside the store. Called like
+   * `Levels.onLevel`.
+   *
+   * @internal
+   */
+  readonly onTitanLevel?: (level: number, index: LogIndex) => void
+  /**
+   * One clock for each machine that uses time or has events.
+   *
+   * @internal
+   */
+  readonly clocks?: ReadonlyArray<MachineClock>
+  /**
+   * Reserves room within the quotas for a command that the leader is about to accept.
+   *
+   * @internal
+   */
+  readonly reserveQuota?: (command: Uint8Array) => Reservation
+  /**
+   * Decides about a request of a limited token, which needs the role `needed`. Returns the bytes
+   * that the machine gets instead, or the refusal. Without it, all such requests are refused.
+   *
+   * @internal
+   */
+  readonly permit?: (kind: RequestKind, request: Uint8Array, caller: Caller, needed: Role) => Uint8Array | Forbidden
+  /**
+   * Returns a command with another command of the store in place of `storeCommandOf(command)`.
+   *
+   * @internal
+   */
+  readonly withStoreCommand?: (command: Uint8Array, storeCommand: Uint8Array) => Uint8Array
+  /**
+   * Lets the node keep room on the disk for the machine's snapshots and deletes.
+   *
+   * @internal
+   */
+  readonly disk?: DiskUse
+  /**
+   * For a machine whose leader runs commands before the log.
+   *
+   * @internal
+   */
+  readonly early?: EarlyWork
+  /**
+   * Called when the node has restored the state and begins to run. A replay of restored entries
+   * calls it before that, with a stand-in (`Replay.ts`).
+   *
+   * @internal
+   */
+  readonly attach?: (node: NodeAccess) => void
+  /**
+   * Waits while the machine can't take a snapshot. The node goes on applying commands meanwhile.
+   *
+   * @internal
+   */
+  readonly canSnapshot?: Effect.Effect<void>
+  /**
+   * The change log of the key-value store, for metrics.
+   *
+   * @internal
+   */
+  readonly changes?: unknown
+}

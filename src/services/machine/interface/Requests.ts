@@ -1,0 +1,92 @@
+/** The commands and queries that a node passes to its state machine. */
+import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+import type { LogIndex, Term } from "../../../domain/Entry.ts"
+
+/**
+ * A committed command of the log.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Committed {
+  readonly index: LogIndex
+  readonly term: Term
+  readonly command: Uint8Array
+}
+
+/**
+ * Applies a command to the key-value store, and returns the store's reply.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type ApplyToStore = (command: Committed) => Effect.Effect<Uint8Array>
+
+/**
+ * The ways in which a client reaches a state machine.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type RequestKind = "command" | "query" | "subscription"
+
+/**
+ * Describes how a node got a query.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface ReadContext {
+  /**
+   * The arrival of the query, in monotonic milliseconds as in `Leader.now`. Queries that were
+   * confirmed together have the time of the last one.
+   */
+  readonly arrivedMs: number
+  /**
+   * True if the answer is linearizable: a majority has confirmed the leader after the query
+   * arrived. False for `RaftNode.readStale`.
+   */
+  readonly isConfirmed: boolean
+  /**
+   * Lets the node apply commands while a long query goes on. Otherwise, all writes wait for its
+   * answer. The node calls `copy` between two batches of commands, at once or when earlier long
+   * queries have ended. Afterwards the query must not use the state, but only what `copy` has taken
+   * from it. If the caller gives up, the query is interrupted. Call it from the fiber of the query.
+   *
+   * Only a few queries go on at the same time. Those that say `isBrief` don't wait for the others,
+   * and should take at most about 100 ms. One that turns out to take longer calls `detach` again
+   * without it, and must then give up its first copy.
+   */
+  readonly detach?: (copy: () => void, isBrief?: boolean) => Effect.Effect<void>
+  /**
+   * Does the same for a query that needs no copy, because it may see a later state. Any number of
+   * them go on at the same time.
+   */
+  readonly leave?: Effect.Effect<void>
+}
+
+/**
+ * Tells `query` of a state machine how the node got the query. It is `undefined` outside of a node.
+ *
+ * **When to use**
+ *
+ * Use it for answers that depend on it, such as those that only the leader may give. Most machines
+ * don't need it.
+ *
+ * **Example** (An answer that tells whether it may be old)
+ *
+ * ```ts
+ * import { Effect } from "effect"
+ * import { StateMachine } from "titan-raft"
+ *
+ * const query = () =>
+ *   Effect.map(StateMachine.CurrentRead, (read) => Uint8Array.of(read?.isConfirmed === true ? 1 : 0))
+ * ```
+ *
+ * @category services
+ * @since 0.2.0
+ */
+export const CurrentRead = Context.Reference<ReadContext | undefined>("titan/CurrentRead", {
+  defaultValue: () => undefined
+})

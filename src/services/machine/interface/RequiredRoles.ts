@@ -1,0 +1,44 @@
+/** Decides which role a client's token needs for a request to the state machine. */
+import { type Role, roles } from "../../errors/RaftErrors.ts"
+import { requestIn } from "../encoding/SubscriptionMessages.ts"
+import type { StateMachine } from "./Machine.ts"
+import type { RequestKind } from "./Requests.ts"
+
+/** The roles for requests about which the machine says nothing. */
+const usual: Readonly<Record<RequestKind, Role>> = { command: "write", query: "read", subscription: "read" }
+
+/** Returns the role that a request needs. */
+export type RoleFor = (kind: RequestKind, request: Uint8Array) => Role
+
+type Machine = Pick<StateMachine["Service"], "roleFor">
+
+const higher = (a: Role | undefined, b: Role): Role => a !== undefined && roles.indexOf(a) > roles.indexOf(b) ? a : b
+
+/** Returns the role that the machine names. A watch also needs the role of its query. */
+export const namedRole = (machine: Machine, kind: RequestKind, request: Uint8Array): Role | undefined => {
+  const named = machine.roleFor?.(kind, request)
+  const watch = kind === "subscription" ? requestIn(request) : undefined
+  return watch?._tag === "Watch" ? higher(named, machine.roleFor?.("query", watch.query) ?? usual.query) : named
+}
+
+/** A machine can require a higher role than usual, but no lower one. */
+export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
+  higher(namedRole(machine, kind, request), usual[kind])
+
+/**
+ * Returns the members of a node with which front ends decide about a token's requests.
+ *
+ * @internal
+ */
+export const accessRules = (
+  machine: Pick<StateMachine["Service"], "permit" | "roleFor">,
+  counts: { readonly refused: { Forbidden: number } }
+): {
+  readonly roleFor: RoleFor
+  readonly permit: StateMachine["Service"]["permit"]
+  readonly countForbidden: () => void
+} => ({
+  roleFor: roleFor(machine),
+  permit: machine.permit,
+  countForbidden: () => void counts.refused.Forbidden++
+})

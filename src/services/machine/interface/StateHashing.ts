@@ -1,0 +1,52 @@
+/** The part of a state machine that lets servers compare their states. */
+import type * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
+import { unnamed } from "../../status/StateComparison.ts"
+
+/**
+ * Gives the node the bytes that it hashes, and compares with those of the other servers.
+ *
+ * **Gotchas**
+ *
+ * Equal states must give equal bytes, also after a restart from a snapshot. Otherwise a healthy
+ * server stops serving. So leave out caches and local settings.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface StateHashing {
+  /** Only servers with the same version are compared. Change it when the encoding changes. */
+  readonly version: string
+  /** Has the rules of `snapshot`, and may be the same effect. The sizes of chunks don't count. */
+  readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
+  /**
+   * Like `capture`, but ignores the order that snapshots of earlier versions have changed.
+   *
+   * @internal
+   */
+  readonly captureSorted?: Effect.Effect<Stream.Stream<Uint8Array>>
+  /**
+   * Returns false below the feature level from which states are compared.
+   *
+   * @internal
+   */
+  readonly isReady?: () => boolean
+  /**
+   * The name of the machine in reports.
+   *
+   * @internal
+   */
+  readonly name?: string
+  /**
+   * Returns the machines beside this one, with their names.
+   *
+   * @internal
+   */
+  readonly others?: () => ReadonlyMap<string, StateHashing>
+}
+
+/** Returns the machines that can be compared now, by name. */
+export const comparable = (hashing: StateHashing | undefined): ReadonlyMap<string, StateHashing> =>
+  hashing === undefined || hashing.isReady?.() === false
+    ? new Map()
+    : new Map([[hashing.name ?? unnamed, hashing], ...hashing.others?.() ?? []])

@@ -1,0 +1,41 @@
+/** The place of one subscriber in the events of a machine. */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { Emitted, Message } from "../encoding/SubscriptionMessages.ts"
+import { unreadBytesMax } from "../Limits.ts"
+import { type EventHistory, firstMessage, sizeOf } from "./EventHistory.ts"
+
+export class EventCursor {
+  readonly #history: EventHistory
+  /** Events that have left the history unread. One batch can emit more than the history holds. */
+  #unread: Array<Emitted> = []
+  #unreadBytes = 0
+  /** The subscriber has got all events up to this index. */
+  position: LogIndex
+
+  constructor(history: EventHistory, after: LogIndex) {
+    this.#history = history
+    this.position = after
+  }
+
+  /** Keeps an entry that the history is about to drop. Cursors share its memory. */
+  readonly keep = (oldest: Emitted): void => {
+    const kept = this.#unread.at(-1)?.index ?? this.position
+    if (oldest.index <= kept || this.#history.lostUpTo(kept) !== undefined) return
+    this.#unread.push(oldest)
+    this.#unreadBytes += sizeOf(oldest)
+    if (this.#unreadBytes <= unreadBytesMax) return
+    this.#unread = []
+    this.#unreadBytes = 0
+  }
+
+  /** Returns `undefined` if the subscriber has all events. */
+  readonly next = (): Message | undefined => {
+    const unread = this.#unread.splice(0, firstMessage(this.#unread, 0).length)
+    for (const one of unread) this.#unreadBytes -= sizeOf(one)
+    const lost = unread.length > 0 ? undefined : this.#history.lostUpTo(this.position)
+    if (lost !== undefined) return { _tag: "Compacted", index: lost }
+    const all = unread.length > 0 ? unread : this.#history.after(this.position)
+    this.position = all.at(-1)?.index ?? Math.max(this.position, this.#history.index)
+    return all.length === 0 ? undefined : { _tag: "Events", all }
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * The position of a machine in the log, and its latest events. Both begin at
+ * `firstLevel.ownMachines`.
+ */
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { lostIndicesMax, renumbered, type Renumbering } from "../../../domain/Numbering.ts"
+import type { Steps } from "../../scheduling/SlicedWork.ts"
+import { inGroups, type Part, rewriter } from "../encoding/ReducerContent.ts"
+import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
+import { jsonBytes } from "../encoding/SchemaNotes.ts"
+import { type Emitted, emitted } from "../encoding/SubscriptionMessages.ts"
+import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
+import { commandEventBytesMax, eventOverheadBytes, historyBytesMax } from "../Limits.ts"
+
+const Head = Schema.Struct({
+  index: Schema.Int,
+  floor: Schema.Int,
+  gaps: Schema.Array(Schema.Struct({ after: Schema.Int, before: Schema.Int })),
+  event: Schema.optionalKey(SchemaLayout)
+})
+type Head = typeof Head.Type
+
+export const sizeOf = ({ events }: Pick<Emitted, "events">): number =>
+  events.reduce((sum, { length }) => sum + length + eventOverheadBytes, 0)
+
+/** Returns as many entries as belong into one message. */
+export const firstMessage = (all: ReadonlyArray<Emitted>, from: number): ReadonlyArray<Emitted> => {
+  const [group = []] = inGroups(all.slice(from, from + 500), sizeOf)
+  return group
+}
+
+function* encoded(head: Head, all: ReadonlyArray<Emitted>): Generator<Uint8Array> {
+  yield jsonBytes(Head).encode(head)
+  for (const group of inGroups(all, sizeOf)) yield emitted.encode(group)
+}
+
+export class EventHistory implements Part {
+  readonly name = "events"
+  readonly #event: { readonly codec: Codec<unknown>; readonly layout: SchemaLayout } | undefined
+  readonly #waiting = new Set<() => void>()
+  /** These functions get each entry that leaves the history. */
+  readonly beforeDrop = new Set<(oldest: Emitted) => void>()
+  #all: Array<Emitted> = []
+  #bytes = 0
+  /** The history is complete after this index. */
+  #floor = 0
+  /**
+   * The indices that a new, restored or recovered cluster has skipped. Another one may have used
+   * them.
+   */
+  #gaps: Head["gaps"] = []
+  /** The machine's last entry. */
+  index: LogIndex = 0
+
+  constructor(event: Schema.Codec<unknown, unknown> | undefined) {
+    this.#event = event && { codec: codec(event), layout: describe(event) }
+  }
+
+  get hasEvents(): boolean {
+    return this.#event !== undefined
+  }
+
+  /**
+   * Encodes the events of a command, or throws. Returns none if the machine has no schema for them.
+   */
+  encode(given: ReadonlyArray<unknown>): ReadonlyArray<Uint8Array> {
+    const event = this.#event
+    if (event === undefined) return []
+    if (!Array.isArray(given)) throw new Error("events must be an array")
+    const events = Array.from(given, (one) => {
+      const bytes = event.codec.encode(one)
+      const problem = textProblem(one, bytes)
+      if (problem !== undefined) throw new Error(`an event is invalid: ${problem}`)
+      return bytes
+    })
+    if (sizeOf({ events }) <= commandEventBytesMax) return events
+    throw new Error(
+      `the events of a command have at most ${commandEventBytesMax} bytes, with ${eventOverheadBytes} more for each`
+    )
+  }
+
+  /** Called before each entry of the machine. */
+  advance(index: LogIndex): void {
+    if (index - this.index >= lostIndicesMax) this.#gaps = [...this.#gaps, { after: this.index, before: index }]
+    if (index > this.index) this.index = index
+  }
+
+  /** Adds events to the present entry, which may fire several timers. */
+  add(events: ReadonlyArray<Uint8Array>): void {
+    const { index } = this
+    if (events.length === 0 || index <= this.#floor) return
+    const earlier = this.#all.at(-1)?.index === index ? this.#all.pop() : undefined
+    this.#all.push({ index, events: earlier?.events.concat(events) ?? events })
+    this.#bytes += sizeOf({ events })
+    // Trims seldom, because it moves the whole array.
+    if (this.#bytes > 1.125 * historyBytesMax) this.#trim()
+  }
+
+  #trim(): void {
+    let count = 0
+    for (const oldest of this.#all) {
+      // No subscriber has had a chance to read the present entry.
+      if (this.#bytes <= historyBytesMax || oldest.index === this.index) break
+      for (const keep of this.beforeDrop) keep(oldest)
+      this.#bytes -= sizeOf(oldest)
+      this.#floor = oldest.index
+      count++
+    }
+    this.#all.splice(0, count)
+    this.#gaps = this.#gaps.filter(({ before }) => before > this.#floor)
+  }
+
+  /** Returns the index up to which a subscriber at `position` has lost events, if it has. */
+  lostUpTo(position: LogIndex): LogIndex | undefined {
+    if (position < this.#floor) return this.#floor
+    return this.#gaps.find(({ after, before }) => position > after && position < before)?.before
+  }
+
+  /** Returns the next events, as many as belong into one message. */
+  after(position: LogIndex): ReadonlyArray<Emitted> {
+    let low = 0
+    for (let high = this.#all.length; low < high;) {
+      const middle = (low + high) >> 1
+      if ((this.#all[middle]?.index ?? Infinity) <= position) low = middle + 1
+      else high = middle
+    }
+    return firstMessage(this.#all, low)
+  }
+
+  /** Waits until the machine has an entry after `position`. */
+  passed(position: LogIndex): Effect.Effect<void> {
+    return Effect.callback((resume) => {
+      if (this.index > position) return resume(Effect.void)
+      // The subscriber must not run within `apply`.
+      const wake = (): void => resume(Effect.andThen(Effect.yieldNow, this.passed(position)))
+      this.#waiting.add(wake)
+      return Effect.sync(() => void this.#waiting.delete(wake))
+    })
+  }
+
+  /** Wakes the subscribers after a change. */
+  publish(): void {
+    if (this.#waiting.size === 0) return
+    const waiting = [...this.#waiting]
+    this.#waiting.clear()
+    for (const wake of waiting) wake()
+  }
+
+  /** See `StateMachine.renumber`. */
+  renumber(renumbering: Renumbering): void {
+    const { after, by } = renumbering
+    this.#all = this.#all.map(({ events, index }) => ({ index: renumbered(renumbering, index), events }))
+    this.#gaps = [...this.#gaps, { after, before: after + by }]
+    this.#floor = renumbered(renumbering, this.#floor)
+    this.index = renumbered(renumbering, this.index)
+    this.publish()
+  }
+
+  capture(): Iterable<Uint8Array> {
+    const head = { index: this.index, floor: this.#floor, gaps: this.#gaps }
+    return encoded(this.#event === undefined ? head : { ...head, event: this.#event.layout }, [...this.#all])
+  }
+
+  /** Returns `undefined` if the events were not kept, or the present schema can't read them. */
+  *#decoded(stored: SchemaLayout | undefined, pieces: ReadonlyArray<Uint8Array>): Steps<Array<Emitted> | undefined> {
+    if (stored === undefined || this.#event === undefined) return undefined
+    const rewrite = rewriter(stored, this.#event.layout, this.#event.codec, "an event")
+    const all: Array<Emitted> = []
+    for (const piece of pieces) {
+      try {
+        for (const { events, index } of emitted.decode(piece)) all.push({ index, events: events.map(rewrite) })
+      } catch {
+        return undefined
+      }
+      yield
+    }
+    return all
+  }
+
+  *restore([first, ...pieces]: ReadonlyArray<Uint8Array>): Steps<void> {
+    const head: Head = first === undefined ? { index: 0, floor: 0, gaps: [] } : jsonBytes(Head).decode(first)
+    const all = yield* this.#decoded(head.event, pieces)
+    this.#all = all ?? []
+    this.#bytes = this.#all.reduce((sum, one) => sum + sizeOf(one), 0)
+    this.#floor = all === undefined ? head.index : head.floor
+    this.#gaps = head.gaps
+    this.index = head.index
+    this.publish()
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * Serves the subscriptions to a machine of `make`. Each reads the state when its client has taken
+ * the last message, so a slow client delays nobody.
+ */
+import * as Effect from "effect/Effect"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import { areSame } from "../encoding/SchemaNotes.ts"
+import { type Message, messages, type Request, requestIn } from "../encoding/SubscriptionMessages.ts"
+import type { SubscriptionContext } from "../interface/Extensions.ts"
+import type { Service } from "../interface/Machine.ts"
+import { EventCursor } from "./EventCursor.ts"
+import type { EventHistory } from "./EventHistory.ts"
+
+/** The most subscriptions that work in one turn of the event loop. */
+const workingMax = 8
+
+interface Parts {
+  readonly history: EventHistory
+  readonly query: Service["query"]
+  readonly inTurn: <A>(work: () => Effect.Effect<A>) => Effect.Effect<A>
+}
+
+const opened = (later: Stream.Stream<Message>): Stream.Stream<Message> =>
+  Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), later)
+
+const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Message> => {
+  const cursor = new EventCursor(history, after)
+  const next = Effect.gen(function*() {
+    for (;;) {
+      const message = yield* inTurn(() => Effect.sync(cursor.next))
+      if (message !== undefined) return message
+      yield* history.passed(cursor.position)
+    }
+  })
+  return Stream.fromEffectRepeat(next).pipe(
+    Stream.takeUntil(({ _tag }) => _tag === "Compacted"),
+    opened,
+    Stream.onStart(Effect.sync(() => history.beforeDrop.add(cursor.keep))),
+    Stream.ensuring(Effect.sync(() => history.beforeDrop.delete(cursor.keep)))
+  )
+}
+
+const answers = (
+  { history, inTurn, query: own }: Parts,
+  request: Extract<Request, { readonly _tag: "Watch" }>,
+  { query = own }: SubscriptionContext
+): Stream.Stream<Message> => {
+  const asked = new Uint8Array(request.query)
+  let position = request.from - 1
+  let sent: Uint8Array | undefined
+  const look = (): Effect.Effect<Uint8Array> => {
+    position = history.index
+    return query(asked)
+  }
+  return Stream.fromEffectRepeat(Effect.gen(function*() {
+    for (;;) {
+      yield* history.passed(position)
+      const reply = yield* inTurn(look)
+      // A decorated query can take so long that it sees a later state.
+      if (request.isExact && history.index !== position) continue
+      if (sent !== undefined && areSame(sent, reply)) continue
+      sent = reply
+      return { _tag: "Answer", reply, index: position } satisfies Message
+    }
+  }))
+}
+
+const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
+  Stream.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
+
+export const make = (history: EventHistory, query: Service["query"]): NonNullable<Service["subscribe"]> => {
+  const turns = Semaphore.makeUnsafe(workingMax)
+  const parts: Parts = { history, query, inTurn: (work) => turns.withPermit(Effect.andThen(Effect.yieldNow, work)) }
+  return (bytes, context) =>
+    Stream.suspend(() => {
+      const request = requestIn(bytes)
+      if (request === undefined) return refuse("this state machine has no subscriptions but watch and events")
+      if (request._tag === "Events" && !history.hasEvents) {
+        return refuse(
+          "this server's state machine has no events; give it the schema event, or usesEvents, on all servers"
+        )
+      }
+      const all = request._tag === "Events" ? events(parts, request.after) : opened(answers(parts, request, context))
+      return Stream.map(all, messages.encode)
+    })
+}

@@ -1,0 +1,143 @@
+/**
+ * Applies commands to a machine of `make`, and holds its state. A reducer that throws
+ * has changed nothing, and throws the same on every server. So only its command fails.
+ */
+import * as Effect from "effect/Effect"
+import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
+import type { Audit } from "../audit/StateAudit.ts"
+import * as Reply from "../encoding/Reply.ts"
+import * as TimeEntries from "../encoding/TimeEntries.ts"
+import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
+import type { Change } from "../interface/Extensions.ts"
+import type { Committed } from "../interface/Requests.ts"
+import type { EventHistory } from "../subscriptions/EventHistory.ts"
+import type { Timers } from "./Timers.ts"
+import { decoded, shortOfResources } from "./TypedMachine.ts"
+
+interface Failure {
+  readonly index: LogIndex
+  readonly message: string
+  readonly cause: unknown
+}
+
+/**
+ * Returns the place where an error was thrown. Only the log gets it, because the reply to a command
+ * must be the same on all servers.
+ */
+const placeOf = (cause: unknown): { readonly at?: string } => {
+  try {
+    const at = cause instanceof Error ? /^ +at (.+)$/m.exec(cause.stack ?? "")?.[1] : undefined
+    return at === undefined ? {} : { at }
+  } catch {
+    return {}
+  }
+}
+
+/** Logs one line per batch, because a client may repeat a failing command many times. */
+const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void> =>
+  first === undefined ? Effect.void : Effect.annotateLogs(
+    Effect.logWarning(
+      "A command failed in the state machine and changed nothing; this server continues"
+    ),
+    {
+      index: first.index,
+      problem: first.message,
+      ...placeOf(first.cause),
+      ...(others.length === 0 ? {} : { more: others.length, lastIndex: others.at(-1)?.index })
+    }
+  )
+
+const done = Reply.success(new Uint8Array())
+
+/** Released programs may return fields of these names for themselves, so they are no errors. */
+const warnings = {
+  timers: "the state machine sets timers, which never fire: give it usesTime: true",
+  events: "the state machine returns events, which reach no subscriber: give it the schema event"
+}
+
+interface Parts<S, C, R> extends Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
+  readonly codecs: Pick<Codecs<C, R, never, never>, "command" | "result">
+  readonly usesTime: boolean
+  readonly timers: Timers<C>
+  readonly history: EventHistory
+}
+
+export class ReducerState<S, C, R> {
+  readonly #parts: Parts<S, C, R>
+  readonly #warnings = new Set<string>()
+  #loggedWarnings = 0
+  state: S
+  /** True from `firstLevel.ownMachines` on. */
+  hasLevel = false
+  /** The checks that a test has turned on. */
+  audit: Audit<S, R> | undefined
+  observe: ((state: S, change: Change) => void) | undefined
+
+  constructor(parts: Parts<S, C, R>) {
+    this.#parts = parts
+    this.state = parts.initial
+  }
+
+  #execute(bytes: Uint8Array, at: EntryId, failures: Array<Failure>): Uint8Array {
+    const { apply, codecs, history, timers, usesTime } = this.#parts
+    const { index, term } = at
+    const command = decoded(codecs.command, bytes, `the command of entry ${index}`)
+    if (command === undefined) return Reply.unreadable
+    const before = this.state
+    const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
+    try {
+      const next: Applied<S, C, R> = this.audit === undefined
+        ? apply(before, command.value, place)
+        : this.audit.applying(() => apply(before, command.value, place), {
+          at: place,
+          state: before,
+          bytes,
+          command: command.value,
+          again: () => apply(before, codecs.command.decode(bytes), place)
+        })
+      const reply = Reply.success(codecs.result.encode(next.result))
+      const events = next.events === undefined || !this.hasLevel ? undefined : history.encode(next.events)
+      if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
+      if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
+      // This is the last step that may throw, and it then changes nothing.
+      if (next.timers !== undefined && usesTime) timers.change(next.timers)
+      if (events !== undefined) history.add(events)
+      this.state = next.state
+      this.observe?.(next.state, { before, command: command.value, result: next.result, index })
+      return reply
+    } catch (cause) {
+      if (Reply.isLocal(cause)) throw shortOfResources(`apply at entry ${index}`, cause)
+      const message = Reply.describe(cause)
+      failures.push({ index, message, cause })
+      return Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
+    } finally {
+      this.audit?.applied()
+    }
+  }
+
+  #applyOne(committed: Committed, failures: Array<Failure>): Uint8Array {
+    if (!this.hasLevel) return this.#execute(committed.command, committed, failures)
+    this.#parts.history.advance(committed.index)
+    const timeMs = TimeEntries.decode(committed.command)
+    if (timeMs === undefined) return this.#execute(committed.command, committed, failures)
+    let reply = done
+    for (const command of this.#parts.timers.advance(timeMs)) {
+      const result = this.#execute(command, committed, failures)
+      // The node takes a snapshot after a failure (`FailedCommands.ts`).
+      if (Reply.isFailure(result)) reply = result
+    }
+    return reply
+  }
+
+  readonly apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
+    Effect.suspend(() => {
+      const failures: Array<Failure> = []
+      const results = commands.map((committed) => this.#applyOne(committed, failures))
+      this.#parts.history.publish()
+      const applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
+      if (this.#loggedWarnings === this.#warnings.size) return applied
+      const lines = [...this.#warnings].slice(this.#loggedWarnings)
+      this.#loggedWarnings = this.#warnings.size
+      return Effect.andThen(Effect.forEach(lines, (line) => Effect.logWarning(line)), applied)
+    })
+}

@@ -1,0 +1,156 @@
+/** The replicated time of a machine, and its timers. */
+import * as Schema from "effect/Schema"
+import { Heap } from "../../../support/Heap.ts"
+import type { Steps } from "../../scheduling/SlicedWork.ts"
+import type { Limit } from "../../status/LimitAdvice.ts"
+import { inGroups, type Part, rewriter } from "../encoding/ReducerContent.ts"
+import { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import { jsonBytes } from "../encoding/SchemaNotes.ts"
+import type { Applied, TimerChanges } from "../encoding/TypedForms.ts"
+import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
+import { firedTimersMax, timerBytesMax, timersMax } from "../Limits.ts"
+
+const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Finite, command: Schema.Uint8Array })
+type Timer = typeof Timer.Type
+
+interface Waiting extends Timer {
+  /** Timers of the same time fire in the order in which they were set. */
+  readonly serial: number
+  place: number
+}
+
+const Head = Schema.Struct({ timeMs: Schema.Int, command: SchemaLayout })
+
+const sizeOf = (timer: Timer | undefined): number => timer === undefined ? 0 : timer.name.length + timer.command.length
+
+const bytesOf = (timers: ReadonlyArray<Timer>): number => timers.reduce((sum, timer) => sum + sizeOf(timer), 0)
+
+const isBefore = (a: Waiting, b: Waiting): boolean => a.atMs === b.atMs ? a.serial < b.serial : a.atMs < b.atMs
+
+function* encoded(head: typeof Head.Type, timers: ReadonlyArray<Timer>): Generator<Uint8Array> {
+  const { encode } = codec(Schema.Array(Timer))
+  yield jsonBytes(Head).encode(head)
+  for (const group of inGroups(timers, sizeOf)) yield encode(group)
+}
+
+type Changes<C> = NonNullable<Applied<unknown, C, unknown>["timers"]>
+
+export const entriesOf = <C>(changes: Changes<C>): ReadonlyArray<readonly [string, TimerChanges<C>[string]]> => {
+  const isMap = changes instanceof Map && [...changes.keys()].every((name) => typeof name === "string")
+  if (typeof changes !== "object" || changes === null || (Symbol.iterator in changes && !isMap)) {
+    throw new Error("timers must be a plain object, such as { name: { atMs, command } }, or a Map with text as keys")
+  }
+  return (Symbol.iterator in changes ? [...changes] : Object.entries(changes)).filter(([, one]) => one !== undefined)
+}
+
+export class Timers<C> implements Part {
+  readonly name = "timers"
+  readonly #codec: Codec<C>
+  readonly #layout: SchemaLayout
+  /** In the order of their serials, which a snapshot keeps. */
+  readonly #byName = new Map<string, Waiting>()
+  #heap = new Heap(isBefore)
+  #serial = 0
+  #bytes = 0
+  /** A timer that sets itself in the past would otherwise keep all others from firing. */
+  #earliestMs = 0
+  /** Is `undefined` until the log has a time. */
+  timeMs: number | undefined
+
+  constructor(commands: Codec<C>, layout: SchemaLayout) {
+    this.#codec = commands
+    this.#layout = layout
+  }
+
+  get size(): number {
+    return this.#byName.size
+  }
+
+  get dueMs(): number {
+    return this.#heap.first?.atMs ?? Infinity
+  }
+
+  limits(): ReadonlyArray<Limit> {
+    return [{ name: "timers", used: this.size, max: timersMax }, {
+      name: "timer-bytes",
+      used: this.#bytes,
+      max: timerBytesMax
+    }]
+  }
+
+  #delete(name: string): void {
+    const timer = this.#byName.get(name)
+    if (timer === undefined) return
+    this.#byName.delete(name)
+    this.#heap.delete(timer)
+    this.#bytes -= sizeOf(timer)
+  }
+
+  #add({ atMs, command, name }: Timer): void {
+    const timer: Waiting = { name, atMs, command, serial: this.#serial++, place: this.#heap.size }
+    this.#byName.set(name, timer)
+    this.#heap.settle(timer)
+    this.#bytes += sizeOf(timer)
+  }
+
+  #checked(name: string, given: NonNullable<TimerChanges<C>[string]>): Timer {
+    const refused = (problem: string): Error => new Error(`the timer ${JSON.stringify(name.slice(0, 100))} ${problem}`)
+    if (!name.isWellFormed()) throw refused("has half of a surrogate pair in its name")
+    if (!Number.isFinite(given.atMs)) throw refused("needs a finite number as atMs, such as timeMs + 1000")
+    const command = this.#codec.encode(given.command)
+    const problem = textProblem(given.command, command)
+    if (problem !== undefined) throw refused(`has an invalid command: ${problem}`)
+    return { name, atMs: Math.max(this.#earliestMs, Math.ceil(given.atMs)), command }
+  }
+
+  /** Makes all changes, or throws and makes none. */
+  change(changes: Changes<C>): void {
+    // The command is older than `usesTime`, so servers with a later snapshot lack its timers.
+    if (this.timeMs === undefined) return
+    const given = entriesOf(changes)
+    const added = given.flatMap(([name, timer]) => timer ? this.#checked(name, timer) : [])
+    const removed = given.flatMap(([name]) => this.#byName.get(name) ?? [])
+    const growthBytes = bytesOf(added) - bytesOf(removed)
+    if (
+      this.size + added.length - removed.length > timersMax ||
+      (growthBytes > 0 && this.#bytes + growthBytes > timerBytesMax)
+    ) {
+      throw new Error(`a machine has at most ${timersMax} timers with ${timerBytesMax} bytes; cancel some first`)
+    }
+    for (const { name } of removed) this.#delete(name)
+    for (const timer of added) this.#add(timer)
+  }
+
+  /** Moves the time. Removes due timers one by one, because each command may cancel the next. */
+  *advance(timeMs: number): Generator<Uint8Array> {
+    this.timeMs = Math.max(this.timeMs ?? 0, timeMs)
+    this.#earliestMs = this.timeMs + 1
+    for (let fired = 0; fired < firedTimersMax; fired++) {
+      const timer = this.#heap.first
+      if (timer === undefined || timer.atMs > this.timeMs) break
+      this.#delete(timer.name)
+      yield timer.command
+    }
+    this.#earliestMs = 0
+  }
+
+  capture(): Iterable<Uint8Array> {
+    const { timeMs } = this
+    return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, [...this.#byName.values()])
+  }
+
+  *restore([first, ...pieces]: ReadonlyArray<Uint8Array>): Steps<void> {
+    const head = first && jsonBytes(Head).decode(first)
+    this.#byName.clear()
+    this.#heap = new Heap(isBefore)
+    this.#bytes = 0
+    this.timeMs = head?.timeMs
+    if (head === undefined) return
+    const { decode } = codec(Schema.Array(Timer))
+    const rewrite = rewriter(head.command, this.#layout, this.#codec, "the command of a timer")
+    for (const piece of pieces) {
+      for (const timer of decode(piece)) this.#add({ ...timer, command: rewrite(timer.command) })
+      yield
+    }
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Runs typed state machines over bytes. Handles requests that can't be decoded and functions that
+ * throw.
+ *
+ * A machine that manages its own state may have changed part of it when it throws, or met an error
+ * that other servers don't, so the node must stop.
+ */
+import * as Effect from "effect/Effect"
+import { encodingProblem } from "../audit/StateAudit.ts"
+import * as Reply from "../encoding/Reply.ts"
+import type { Codecs, Typed } from "../encoding/TypedForms.ts"
+import { type Codec, textProblem } from "../encoding/ValueCodec.ts"
+import type { StateMachine } from "../interface/Machine.ts"
+import type { Committed } from "../interface/Requests.ts"
+
+/**
+ * Returns the defect that stops the node, because other servers may be able to apply this command.
+ */
+export const shortOfResources = (what: string, cause: unknown): Error =>
+  new Error(
+    `${what} ran out of stack or memory (${
+      Reply.describe(cause)
+    }). Other servers may have had enough, so this server must stop instead of skipping the work. Nothing `
+      + "is lost: start it with higher limits (node --stack-size=4000 --max-old-space-size=… PROGRAM), or with a state machine that needs less",
+    { cause }
+  )
+
+/** Decodes a request. Returns `undefined` if its schema refuses the bytes. */
+export const decoded = <T>(
+  { decode }: Codec<T>,
+  bytes: Uint8Array,
+  what: string
+): { readonly value: T } | undefined => {
+  try {
+    return { value: decode(bytes) }
+  } catch (cause) {
+    if (Reply.isLocal(cause)) throw shortOfResources(`reading ${what}`, cause)
+    return undefined
+  }
+}
+
+type QueryCodecs<Q, A> = Pick<Codecs<never, never, Q, A>, "answer" | "query">
+
+/** Returns the function that answers encoded queries. */
+export const responding =
+  <Q, A>({ answer, query }: QueryCodecs<Q, A>, respond: (query: Q) => A) => (bytes: Uint8Array): Uint8Array => {
+    const asked = decoded(query, bytes, "the query")
+    if (asked === undefined) return Reply.unreadable
+    try {
+      const value = respond(asked.value)
+      const reply = answer.encodeReply?.(value)
+      if (reply !== undefined) return reply
+      const bytes = answer.encode(value)
+      const problem = textProblem(value, bytes)
+      return problem === undefined
+        ? Reply.success(bytes)
+        : Reply.failure(`the answer to this query is damaged: ${problem}`)
+    } catch (cause) {
+      // A query changes nothing, so it may also fail on this server alone.
+      return Reply.failure(`the state machine cannot answer this query: ${Reply.describe(cause)}`)
+    }
+  }
+
+export const answering = <Q, A>(
+  codecs: QueryCodecs<Q, A>,
+  respond: (query: Q) => A
+): StateMachine["Service"]["query"] => {
+  const answer = responding(codecs, respond)
+  return (bytes) => Effect.sync(() => answer(bytes))
+}
+
+/** Serves a machine that manages its own state. */
+export const typed = <C, R, Q, A>(codecs: Codecs<C, R, Q, A>, machine: Typed<C, R, Q, A>): StateMachine["Service"] => {
+  let report: ((problem: string) => void) | undefined
+  const apply = (committed: Committed): Uint8Array => {
+    const command = decoded(codecs.command, committed.command, `the command of entry ${committed.index}`)
+    if (command === undefined) return Reply.unreadable
+    try {
+      const result = machine.apply(command.value, committed)
+      const problem = report === undefined ? undefined : encodingProblem(result, codecs.result)
+      if (problem !== undefined) {
+        report?.(`the result of entry ${committed.index} does not reach its caller unchanged: ${problem}`)
+      }
+      return codecs.result.encodeReply?.(result) ?? Reply.success(codecs.result.encode(result))
+    } catch (cause) {
+      throw new Error(
+        `the state machine threw at entry ${committed.index} (${
+          Reply.describe(cause)
+        }). It manages its own state, which may be partly changed, so this `
+          + "server has stopped. The command is committed: fix the cause or the state machine, then start the server again",
+        { cause }
+      )
+    }
+  }
+  return {
+    apply: (commands) => Effect.sync(() => commands.map(apply)),
+    query: answering(codecs, machine.respond),
+    snapshot: machine.snapshot,
+    restore: machine.restore,
+    audit: (reporting) => {
+      report = reporting
+    }
+  }
+}

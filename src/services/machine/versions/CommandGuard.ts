@@ -1,0 +1,232 @@
+/**
+ * Checks committed commands before the state machine applies them. If another version of the
+ * program wrote a command that this version would lose or misread, the node stops before it.
+ */
+import * as Effect from "effect/Effect"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { StorageError } from "../../Storage.ts"
+import * as SchemaChanges from "../encoding/SchemaChanges.ts"
+import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import * as SchemaNotes from "../encoding/SchemaNotes.ts"
+import { isFramed } from "../encoding/ValueCodec.ts"
+import type { Format } from "../interface/Extensions.ts"
+import type { StateMachine } from "../interface/Machine.ts"
+import type { Committed } from "../interface/Requests.ts"
+import * as CommandLevels from "./CommandLevels.ts"
+import { isUnambiguous } from "./ConvertedCommands.ts"
+
+/** Advice for commands that a new version of the program can't read. */
+export const replaceCommands =
+  "replace the commands with a snapshot: start all servers with the version that ran here last, stop sending commands, take a snapshot on every server "
+  + "(titan snapshot take, or takeSnapshots of a RaftClient), stop all servers, and start them with this version"
+
+/** Stops a node before a command that it would lose or misread. */
+export class CommandUnreadable extends Error {
+  readonly #problem: string
+
+  constructor(problem: string) {
+    super(
+      `${problem}. Another version of the program wrote it, so this server stopped before applying it. Start it with that `
+        + `version. To run this version on all servers, ${replaceCommands}`
+    )
+    this.#problem = problem
+  }
+
+  /** The message without the advice. */
+  get problem(): string {
+    return this.#problem
+  }
+}
+
+export const stoppedAt = (index: LogIndex, problem: string): Error =>
+  new CommandUnreadable(`the command of entry ${index} ${problem}`)
+
+type Writers = ReadonlyArray<SchemaNotes.Writer>
+
+/** Checks commands against the schemas of the programs that may have written them. */
+export class Reader {
+  readonly #format: Format
+  readonly #levelMax: number
+  readonly #changes = new Map<SchemaLayout, SchemaChanges.Changes>()
+
+  /** `levelMax` is the feature level that this program supports. */
+  constructor(format: Format, levelMax: number) {
+    this.#format = format
+    this.#levelMax = levelMax
+  }
+
+  readonly #changesFrom = ({ form }: SchemaNotes.Writer): SchemaChanges.Changes => {
+    const known = this.#changes.get(form)
+    if (known !== undefined) return known
+    const changes = SchemaChanges.between(form, this.#format.command, "command")
+    this.#changes.set(form, changes)
+    return changes
+  }
+
+  /** True if this program reads every command of these writers correctly. */
+  isSafe(writers: Writers): boolean {
+    return writers.every((writer) => SchemaChanges.areNone(this.#changesFrom(writer)))
+  }
+
+  /** True if this program may silently decode a command of these writers to a different command. */
+  mayMisread(writers: Writers): boolean {
+    return writers.some((writer) => this.#changesFrom(writer).misread !== undefined)
+  }
+
+  /** True if a wrapper passes on a valid command that no writer can have meant otherwise. */
+  #isConverted(command: Uint8Array, writers: Writers): boolean {
+    const { command: present, reread, wrapper } = this.#format
+    const again = wrapper === undefined ? undefined : reread(command)
+    const { content } = CommandLevels.read(command)
+    return again !== undefined && SchemaNotes.areSame(again, command)
+      && writers.every((writer) => !this.mayMisread([writer]) || isUnambiguous(content, writer.form, present))
+  }
+
+  /**
+   * Returns the reason why this program must not apply a command, if there is one. If no writer is
+   * known, it only tries to decode the command. Bytes that no schema can have produced are a
+   * client's mistake: every version refuses them and changes nothing. The same holds for commands
+   * of a feature level that this program does not support, because they are in the log only if the
+   * cluster has refused them.
+   */
+  problem(command: Uint8Array, writers: Writers): string | undefined {
+    const { content, level } = CommandLevels.read(command)
+    if (level > this.#levelMax || !isFramed(content)) return undefined
+    const changes = writers.map(this.#changesFrom)
+    const first = (kind: keyof SchemaChanges.Changes) =>
+      changes.map((one) => one[kind]).find((change) => change !== undefined)
+    const misread = first("misread")
+    if (misread !== undefined) {
+      return this.#isConverted(command, writers) ? undefined : `would be read as a different command: ${misread}`
+    }
+    if (writers.length > 0 && changes.every(SchemaChanges.areNone)) return undefined
+    const again = this.#format.reread(command)
+    const lost = first("lost")
+    if (again === undefined) return `cannot be read: ${first("refused") ?? lost ?? "its schema refuses it"}`
+    return lost === undefined || SchemaNotes.areSame(again, command) ? undefined : `would be read only in part: ${lost}`
+  }
+}
+
+interface Options {
+  readonly machine: StateMachine["Service"]
+  readonly format: Format
+  readonly reader: Reader
+  readonly notes: SchemaNotes.Notes
+  /** The encoded notes that the storage already has. */
+  readonly stored: Uint8Array | undefined
+  readonly save: ((notes: Uint8Array) => Effect.Effect<void, StorageError>) | undefined
+}
+
+export class CommandGuard {
+  readonly #options: Options
+  #notes: SchemaNotes.Notes
+  #stored: Uint8Array | undefined
+  #hasOtherWriters = false
+
+  constructor(options: Options) {
+    this.#options = options
+    this.#notes = options.notes
+    this.#stored = options.stored
+    this.#note(options.notes)
+    const { wrapper } = options.format
+    if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
+  }
+
+  readonly save = Effect.suspend((): Effect.Effect<void, StorageError> => {
+    const { save } = this.#options
+    const notes = SchemaNotes.notes.encode(this.#notes)
+    if (save === undefined || (this.#stored !== undefined && SchemaNotes.areSame(notes, this.#stored))) {
+      return Effect.void
+    }
+    return Effect.andThen(save(notes), Effect.sync(() => void (this.#stored = notes)))
+  })
+
+  /** A command that declares the schema of this program. */
+  get declaration(): Uint8Array {
+    return SchemaNotes.declare(this.#options.format.command)
+  }
+
+  /**
+   * True if leaders may have used another schema than this program's. A new leader must then
+   * declare its own before its first command.
+   */
+  get isUnsure(): boolean {
+    // Servers below that level pass a declaration to the wrapper, which may fail at it.
+    return this.#hasOtherWriters || (this.#notes.isUnsure && this.#options.format.wrapper?.hasLevel !== false)
+  }
+
+  #note(notes: SchemaNotes.Notes): void {
+    const { command } = this.#options.format
+    const writers = SchemaNotes.writersAt(notes.writers, Infinity)
+    this.#notes = notes
+    this.#hasOtherWriters = !writers.every(({ form }) => SchemaNotes.isSame(form, command))
+  }
+
+  /** The machine with these checks. */
+  get machine(): StateMachine["Service"] {
+    return { ...this.#options.machine, apply: this.#apply }
+  }
+
+  readonly #apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
+    Effect.suspend(() => {
+      const { format, machine } = this.#options
+      const at = commands.findIndex(({ command }) => SchemaNotes.declared(command) !== undefined)
+      if (at === -1) {
+        if (format.wrapper === undefined) this.#check(commands)
+        return machine.apply(commands)
+      }
+      const before = commands.slice(0, at)
+      const declaration = commands.slice(at, at + 1)
+      const after = commands.slice(at + 1)
+      return Effect.gen({ self: this }, function*() {
+        const first = before.length === 0 ? [] : yield* this.#apply(before)
+        for (const one of declaration) yield* this.#follow(one)
+        // The machine refuses the declaration, but every command needs a result.
+        const second = yield* machine.apply(declaration)
+        return [...first, ...second, ...(after.length === 0 ? [] : yield* this.#apply(after))]
+      })
+    })
+
+  #check(commands: ReadonlyArray<Committed>): void {
+    const { reader } = this.#options
+    const { assumedIndex = 0, writers } = this.#notes
+    const first = commands[0]?.index ?? 0
+    const last = commands.at(-1)?.index ?? 0
+    const present = SchemaNotes.writersAt(writers, first)
+    const isSafe = reader.isSafe(present) && writers.every(({ from }) => from <= first || from > last)
+    if (isSafe && first > assumedIndex) return
+    for (const { command, index } of commands) {
+      const problem = reader.problem(command, SchemaNotes.writersAt(writers, index))
+        ?? (index <= assumedIndex ? reader.problem(command, []) : undefined)
+      if (problem === undefined) continue
+      throw stoppedAt(index, problem)
+    }
+  }
+
+  readonly #follow = ({ command, index }: Committed): Effect.Effect<void> =>
+    Effect.suspend(() => {
+      const form = SchemaNotes.declared(command)
+      if (form === undefined) return Effect.void
+      const writers = SchemaNotes.withWriter(this.#notes.writers, { from: index + 1, form, isAlone: true })
+      this.#note({ ...this.#notes, writers, isUnsure: false })
+      return this.#trySave
+    })
+
+  readonly #trySave = Effect.catch(
+    this.save,
+    ({ message }) => Effect.logWarning(`cannot save the schema notes of the state machine yet: ${message}`)
+  )
+
+  /** Records that this server joins a cluster whose leaders may have used another schema. */
+  readonly onJoining = Effect.suspend((): Effect.Effect<void> => {
+    this.#note({ ...this.#notes, isUnsure: true })
+    return this.#trySave
+  })
+}
+
+/** Creates the guard of a machine, and returns once its notes are durable. */
+export const make = Effect.fnUntraced(function*(options: Options) {
+  const guard = new CommandGuard(options)
+  yield* guard.save
+  return guard
+})

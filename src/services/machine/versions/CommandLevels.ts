@@ -1,0 +1,71 @@
+/**
+ * Marks the commands that later versions of a program have added to its state machine
+ * (`AddedCommands`):
+ *
+ * ```
+ * marked command = 0 · 1 · level u16 · the encoded command                       (integers are big-endian)
+ * ```
+ *
+ * A version that does not support the level can't decode a marked command, so the command changes
+ * nothing there. Without the mark, that version would ignore new fields, and would reach another
+ * state than the servers that know them.
+ *
+ * No value in SchemaBinary begins with the byte 0, and declarations (`SchemaNotes.ts`) don't
+ * continue with the byte 1.
+ */
+import { ofMachine, type Raised } from "../../../domain/Levels.ts"
+import type { AddedCommands } from "../encoding/TypedForms.ts"
+import type { Codec } from "../encoding/ValueCodec.ts"
+import type { StateMachine } from "../interface/Machine.ts"
+
+const markBytes = 4
+
+/** Returns the feature level that a command needs, and the command without its mark. */
+export const read = (command: Uint8Array): { readonly level: number; readonly content: Uint8Array } => {
+  const level = command[0] === 0 && command[1] === 1 ? 256 * (command[2] ?? 0) + (command[3] ?? 0) : 0
+  return { level, content: level === 0 ? command : command.subarray(markBytes) }
+}
+
+const marked = (content: Uint8Array, level: number): Uint8Array => {
+  const bytes = new Uint8Array(markBytes + content.length)
+  bytes.set([0, 1, level >> 8, level & 0xff])
+  bytes.set(content, markBytes)
+  return bytes
+}
+
+/**
+ * Returns a codec that marks the commands that `levels` names, and refuses those of higher levels.
+ */
+export const marking = <C>(codec: Codec<C>, { levels = [] }: AddedCommands<C>): Codec<C> =>
+  levels.length === 0 ? codec : {
+    encode: (command) => {
+      const content = codec.encode(command)
+      const level = 1 + levels.findLastIndex((isAdded) => isAdded(command))
+      return level === 0 ? content : marked(content, level)
+    },
+    decode: (bytes) => {
+      const { content, level } = read(bytes)
+      if (level > levels.length) throw new Error(`this program supports feature level ${levels.length}, not ${level}`)
+      return codec.decode(content)
+    }
+  }
+
+/** Returns the feature levels of a machine whose codec marks the added commands. */
+export const of = <C>({ levels = [] }: AddedCommands<C>): Pick<StateMachine["Service"], "levels"> =>
+  levels.length === 0 ? {} : {
+    levels: { supported: levels.length, neededFor: (command) => read(command).level }
+  }
+
+const never = (): boolean => false
+
+/** Returns a function that tells whether a command needs a higher level than `level`. */
+export const isTooNew = (
+  { levels }: StateMachine["Service"],
+  level: Raised | undefined
+): (command: Uint8Array) => boolean => {
+  const inForce = ofMachine(level?.level)
+  // No command that this program knows needs more than it supports.
+  return levels === undefined || levels.supported <= inForce
+    ? never
+    : (command) => levels.neededFor(command) > inForce
+}

@@ -1,0 +1,60 @@
+/**
+ * Checks the stored commands of a wrapped machine at the start of a node. Only the wrapper knows
+ * what it makes of a command, so it is asked about those that a change of the schema puts in doubt.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { areSame, type Writer } from "../encoding/SchemaNotes.ts"
+import * as TimeEntries from "../encoding/TimeEntries.ts"
+import { isFramed } from "../encoding/ValueCodec.ts"
+import type { Committed } from "../interface/Requests.ts"
+import type { Wrapper } from "../interface/WrapperHooks.ts"
+import type { Reader } from "./CommandGuard.ts"
+import * as CommandLevels from "./CommandLevels.ts"
+
+/** A command of the log, and the schemas that it may have been written with. */
+export interface Stored {
+  readonly committed: Committed
+  readonly writers: ReadonlyArray<Writer>
+}
+
+/**
+ * A packed command without a known schema is checked only when it is applied. Nothing suggests a
+ * change there, and a rehearsal would refuse every wrapper that keeps a state.
+ */
+const isInDoubt = (reader: Reader, { committed: { command }, writers }: Stored): boolean =>
+  isFramed(CommandLevels.read(command).content)
+    ? reader.problem(command, writers) !== undefined
+    : !reader.isSafe(writers) && !TimeEntries.isMarked(command)
+
+const stateful = "has an earlier schema, and cannot be checked because the wrapper of apply keeps a state"
+
+const problemOf = Effect.fnUntraced(function*(wrapper: Wrapper, reader: Reader, { committed, writers }: Stored) {
+  const passed = yield* wrapper.rehearse(committed)
+  if (passed === undefined) return "has an earlier schema, and the wrapper of apply fails at it"
+  const problem = passed.map((command) => reader.problem(command, writers)).find((found) => found !== undefined)
+  if (problem !== undefined) return problem
+  // A wrapper that drops repeated commands would now drop the real one.
+  const again = yield* wrapper.rehearse(committed)
+  const isRepeated = again?.length === passed.length
+    && again.every((command, i) => areSame(command, passed[i] ?? command))
+  return isRepeated ? undefined : stateful
+})
+
+/** Returns the reason why this program must not apply the commands, if there is one. */
+export const problem = Effect.fnUntraced(function*(
+  wrapper: Wrapper,
+  reader: Reader,
+  commands: ReadonlyArray<Stored>
+): Effect.fn.Return<string | undefined> {
+  const doubtful = commands.filter((stored) => isInDoubt(reader, stored))
+  const [first] = doubtful
+  if (first === undefined) return undefined
+  const state = Effect.flatMap(wrapper.snapshot, Stream.mkUint8Array)
+  const before = yield* state
+  for (const stored of doubtful) {
+    const found = yield* problemOf(wrapper, reader, stored)
+    if (found !== undefined) return `the command of entry ${stored.committed.index} ${found}`
+  }
+  return areSame(before, yield* state) ? undefined : `the command of entry ${first.committed.index} ${stateful}`
+})

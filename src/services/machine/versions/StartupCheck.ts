@@ -1,0 +1,278 @@
+/**
+ * Checks at the start of a node that its program can correctly read every command of the log. Also
+ * gives the state machine the initial state that the log began with, even if the program now has
+ * another one.
+ *
+ * If a schema has changed since the log was written, commands may be refused, or silently read as
+ * other values, and acknowledged writes would be lost. The node then refuses to start.
+ * `CommandGuard.ts` does the same for commands that are committed later, and `SchemaNotes.ts` has
+ * the records that both use.
+ */
+import * as Effect from "effect/Effect"
+import * as Configuration from "../../../domain/Configuration.ts"
+import * as Levels from "../../../domain/Levels.ts"
+import { type Recovered, type Storage, StorageError } from "../../Storage.ts"
+import { owning } from "../decorators/OwnedResults.ts"
+import * as Reply from "../encoding/Reply.ts"
+import * as SchemaChanges from "../encoding/SchemaChanges.ts"
+import * as SchemaNotes from "../encoding/SchemaNotes.ts"
+import type { Format } from "../interface/Extensions.ts"
+import type { StateMachine } from "../interface/Machine.ts"
+import * as CommandGuard from "./CommandGuard.ts"
+import * as CommandLevels from "./CommandLevels.ts"
+import { isTooNew } from "./CommandLevels.ts"
+import * as Rehearsal from "./Rehearsal.ts"
+import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
+
+const keepCommands =
+  `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or ${CommandGuard.replaceCommands}`
+
+/** Lists the commands of clients that follow the snapshot and can be checked. */
+function* unappliedIn(
+  { entries, snapshot }: Recovered,
+  known: ReadonlyArray<SchemaNotes.Writer>,
+  hasNotes: boolean
+): Generator<Rehearsal.Stored> {
+  let writers = known
+  for (const entry of entries) {
+    const { index, term } = entry
+    const command = SchemaNotes.commandIn(entry)
+    if (command === undefined || index <= snapshot.last.index) continue
+    const form = SchemaNotes.declared(command)
+    if (form !== undefined) writers = SchemaNotes.withWriter(writers, { from: index + 1, form, isAlone: true })
+    else if (hasNotes || writers.length > 0) {
+      yield { committed: { index, term, command }, writers: SchemaNotes.writersAt(writers, index) }
+    }
+  }
+}
+
+/** Returns the reason why this program must not apply these commands, if there is one. */
+const unappliedProblem = Effect.fnUntraced(function*(
+  reader: CommandGuard.Reader,
+  unapplied: Iterable<Rehearsal.Stored>
+) {
+  for (const { committed: { command, index }, writers } of unapplied) {
+    if (index % 1000 === 999) yield* Effect.yieldNow
+    const problem = reader.problem(command, writers)
+    if (problem !== undefined) return `the command of entry ${index} ${problem}`
+  }
+  return undefined
+})
+
+const requireFit = (problem: string | undefined): Effect.Effect<void, StorageError> =>
+  problem === undefined
+    ? Effect.void
+    : Effect.fail(refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands))
+
+/** Sets the machine to the state that this log began with, and returns that state. */
+const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array | undefined => {
+  if (initial === undefined) return undefined
+  const own = initial.encoded()
+  if (noted === undefined || (own !== undefined && SchemaNotes.areSame(noted, own))) return own
+  initial.replace(noted)
+  return noted
+}
+
+/** Runs `begin`, and returns the state to note. It is only needed without a snapshot. */
+const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Array | undefined, isNeeded: boolean) {
+  const begun = yield* Effect.result(Effect.try({
+    try: () => begin(format, noted),
+    catch: (cause) =>
+      refused(`this program cannot read the state that the log began with (${Reply.describe(cause)})`, keepState)
+  }))
+  if (begun._tag === "Failure" && isNeeded) return yield* begun.failure
+  return isNeeded && begun._tag === "Success" ? begun.success : noted
+})
+
+/**
+ * Turns a defect that is a `StorageError` into a failure. State machines have no typed errors, and
+ * die with it if they can't go on.
+ */
+export const refusing = <A>(restored: Effect.Effect<A, StorageError>): Effect.Effect<A, StorageError> =>
+  Effect.catchDefect(
+    restored,
+    (defect) => defect instanceof StorageError ? Effect.fail(defect) : Effect.die(defect)
+  )
+
+/**
+ * Removes the entries that the snapshot covers if this program would misread them. Followers with
+ * the same version then get the snapshot instead.
+ */
+const withoutTail = Effect.fnUntraced(function*(
+  storage: Storage["Service"],
+  recovered: Recovered,
+  isReadable: (writers: ReadonlyArray<SchemaNotes.Writer>) => boolean,
+  known: ReadonlyArray<SchemaNotes.Writer>
+) {
+  const { entries, prev, snapshot: { configuration, last } } = recovered
+  const present = SchemaNotes.writersAt(known, last.index + 1)
+  if (isReadable(present) || last.index <= prev.index) return recovered
+  const start = { prev: last, configuration }
+  yield* storage.compact(start)
+  return { ...recovered, ...start, entries: entries.filter(({ index }) => index > last.index) }
+})
+
+/** See `StateMachine.reopen`. */
+export const reopen = (
+  machine: StateMachine["Service"],
+  { entries, prev }: Recovered
+): Effect.Effect<number, StorageError> =>
+  refusing(machine.reopen?.(({ index, term }) => entries[index - prev.index - 1]?.term === term) ?? Effect.succeed(0))
+
+/** Restores a machine without a schema, and checks those that share its log (`NamedMachines`). */
+const openNamed = Effect.fnUntraced(function*<A>(
+  machine: StateMachine["Service"],
+  storage: Storage["Service"],
+  recovered: Recovered,
+  restore: Restore<A>
+): Effect.fn.Return<Pick<Opened<A>, "recovered" | "restored">, StorageError> {
+  const { machines } = machine
+  const restored = yield* refusing(restore(machine))
+  if (machines === undefined) return { recovered, restored }
+  const { entries, snapshot: { last, level } } = recovered
+  const levels = Levels.appended(level === undefined ? [] : [level], entries)
+  const unapplied = entries.flatMap((entry) => {
+    const { index, term } = entry
+    const command = index > last.index ? SchemaNotes.commandIn(entry) : undefined
+    return command === undefined || isTooNew(machine, Levels.at(levels, index))(command)
+      ? []
+      : [{ index, term, command }]
+  })
+  const problem = (yield* refusing(Effect.sync(() => machines.problemWith(unapplied))))
+    ?? (yield* machines.rehearse?.(unapplied) ?? Effect.undefined)
+  if (problem !== undefined) return yield* refused(problem, keepCommands)
+  return { recovered: yield* withoutTail(storage, recovered, () => !machines.mayMisread(), []), restored }
+})
+
+interface Opened<A> {
+  readonly machine: StateMachine["Service"]
+  readonly recovered: Recovered
+  readonly restored: A
+  readonly schemas: Schemas
+}
+
+/** The checks of schemas that go on while the node runs. */
+export interface Schemas {
+  /** Is `undefined` for a machine without a schema. */
+  readonly guard: Pick<CommandGuard.CommandGuard, "declaration" | "isUnsure"> | undefined
+  /** Must run before this new server takes part in an existing cluster. */
+  readonly onJoining: Effect.Effect<void>
+  /**
+   * Returns the reply to a command that this program can't read, and `undefined` for others. Such a
+   * command must not get into the log, because a later version of the program might be able to read
+   * it, and would apply what other servers have refused. A command that is marked as new may
+   * (`CommandLevels.ts`): no server applies it there.
+   */
+  readonly refusalOf: (command: Uint8Array) => Uint8Array | undefined
+}
+
+const supportedLevel = ({ levels }: StateMachine["Service"]): number => levels?.supported ?? 0
+
+/** Returns `Schemas.refusalOf`. */
+const refusalsOf = ({ isReadable }: Format, levelMax: number) => (command: Uint8Array): Uint8Array | undefined =>
+  isReadable(command) || CommandLevels.read(command).level > levelMax ? undefined : Reply.unreadable
+
+const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service"], { wrapper }: Format) {
+  const stored = machineNotes === undefined ? undefined : yield* machineNotes.read
+  const noted = stored === undefined ? undefined : yield* Effect.try({
+    try: () => SchemaNotes.notes.decode(stored),
+    catch: (cause) =>
+      refused(
+        `the notes on the state machine cannot be read (${Reply.describe(cause)})`,
+        "Start this server with the version of Titan that wrote them, or a later one"
+      )
+  })
+  if (noted === undefined || wrapper === undefined || noted.coversWrappers === true) return { stored, noted }
+  // The schemas may have changed since these notes were written.
+  const unknown: SchemaNotes.Notes = { writers: [], isUnsure: noted.isUnsure }
+  return { stored, noted: unknown }
+})
+
+/**
+ * Returns the changes in the schema of the state. Fails if this program would misread a stored
+ * state.
+ */
+export const stateChangesSince = (
+  noted: Pick<SchemaNotes.Notes, "state"> | undefined,
+  { state }: Format
+): Effect.Effect<SchemaChanges.Changes | undefined, StorageError> => {
+  const changes = noted?.state === undefined || state === undefined
+    ? undefined
+    : SchemaChanges.between(noted.state, state, "state")
+  return changes?.misread === undefined
+    ? Effect.succeed(changes)
+    : Effect.fail(
+      refused(`this program's schema of the state does not fit the stored one: ${changes.misread}`, keepState)
+    )
+}
+
+/**
+ * Prepares the machine to continue the log in `storage`. Fails if this program can't. `restore`
+ * puts the state of the latest snapshot, if there is one, into the machine.
+ */
+export const open = Effect.fnUntraced(function*<A>(
+  machine: StateMachine["Service"],
+  format: Format | undefined,
+  storage: Storage["Service"],
+  recovered: Recovered,
+  restore: Restore<A>
+): Effect.fn.Return<Opened<A>, StorageError> {
+  if (format === undefined) {
+    return {
+      // `Combined.ts` does the same for the machines beside the store.
+      machine: machine.machines === undefined ? owning(machine) : machine,
+      ...yield* openNamed(machine, storage, recovered, restore),
+      schemas: {
+        guard: undefined,
+        onJoining: Effect.void,
+        refusalOf: (command) => machine.machines?.refusalOf(command)
+      }
+    }
+  }
+  const { machineNotes } = storage
+  const { noted, stored } = yield* readNotes(storage, format)
+  const known = noted?.writers ?? []
+  const reader = new CommandGuard.Reader(format, supportedLevel(machine))
+  const { wrapper } = format
+  const unapplied = unappliedIn(recovered, known, machineNotes !== undefined)
+  if (wrapper === undefined) yield* requireFit(yield* unappliedProblem(reader, unapplied))
+  const { last } = recovered.snapshot
+  const stateChanges = yield* stateChangesSince(noted, format)
+  const initial = yield* beginChecked(format, noted?.initial, last.index === 0)
+  // Restores before anything is written, because on failure the notes must keep the schema of the
+  // stored state.
+  const restored = yield* refusing(restoring(machine, format, restore, stateChanges?.lost))
+  // A wrapper may need the restored state.
+  if (wrapper !== undefined) yield* requireFit(yield* Rehearsal.problem(wrapper, reader, [...unapplied]))
+  const log = yield* withoutTail(storage, recovered, (writers) => !reader.mayMisread(writers), known)
+  const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)
+  // Without notes, this program has read every command by now, except for packed ones.
+  const next = (known.length === 0 ? last.index : lastIndex) + 1
+  const isAssumed = known.length === 0 && wrapper !== undefined && machineNotes !== undefined
+  const assumedIndex = isAssumed ? lastIndex : noted?.assumedIndex ?? 0
+  const guard = yield* CommandGuard.make({
+    machine,
+    format,
+    reader,
+    stored,
+    save: machineNotes?.write,
+    notes: {
+      writers: SchemaNotes.withWriter(SchemaNotes.since(known, last.index), {
+        from: next,
+        form: format.command,
+        isAlone: false
+      }),
+      ...(format.state === undefined ? {} : { state: format.state }),
+      ...(initial === undefined ? {} : { initial }),
+      ...(assumedIndex > last.index && { assumedIndex }),
+      coversWrappers: true,
+      isUnsure: noted?.isUnsure ?? Configuration.isSame(recovered.configuration, Configuration.unknown)
+    }
+  })
+  return {
+    machine: guard.machine,
+    recovered: log,
+    restored,
+    schemas: { guard, onJoining: guard.onJoining, refusalOf: refusalsOf(format, supportedLevel(machine)) }
+  }
+})

@@ -1,0 +1,44 @@
+/** Refuses a stored state that this program's schema can't read completely. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { StorageError } from "../../Storage.ts"
+import * as Reply from "../encoding/Reply.ts"
+import type { Format } from "../interface/Extensions.ts"
+import type { StateMachine } from "../interface/Machine.ts"
+
+/**
+ * Names a part of the stored schema that the present one lacks. `StateContent.read` then refuses a
+ * state that has such a part. As a reference, it also passes the wrappers of a machine.
+ */
+export const LostPart = Context.Reference<string | undefined>("titan/LostPart", { defaultValue: () => undefined })
+
+export const refused = (problem: string, advice: string): StorageError =>
+  new StorageError({
+    reason: "Unsupported",
+    path: "state machine",
+    message: `${problem}. Nothing was changed. ${advice}`,
+    problem
+  })
+
+export const keepState =
+  "Keep the old types: add an optional field instead, or convert the old form with Schema.decodeTo. Until then, start the version that last ran "
+  + "here, which can read this state"
+
+export type Restore<A, E = StorageError> = (machine: StateMachine["Service"]) => Effect.Effect<A, E>
+
+/**
+ * Runs `restore`, which puts the stored state into the machine. Dies with a `StorageError` if the
+ * machine's schema refuses the state, or drops the part that `lost` names.
+ */
+export const restoring = <A, E>(
+  machine: StateMachine["Service"],
+  { initial }: Format,
+  restore: Restore<A, E>,
+  lost: string | undefined
+): Effect.Effect<A, E> => {
+  if (initial === undefined) return restore(machine)
+  return Effect.catchDefect(
+    Effect.provideService(restore(machine), LostPart, lost),
+    (cause) => Effect.die(refused(`this program cannot read the stored state (${Reply.describe(cause)})`, keepState))
+  )
+}

@@ -1,0 +1,173 @@
+/**
+ * Records what has happened at a server since it started, so that operators can see why the leader
+ * has changed. Compares successive statuses, so the node itself does no further work.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Status } from "../status/NodeStatus.ts"
+import type { ServerEvent } from "../status/ServerEvent.ts"
+import { listMembers, type Member } from "../status/ServerStatus.ts"
+import type { RaftNode } from "./NodeService.ts"
+
+/** An event before it is recorded, and how many milliseconds ago it happened. */
+export interface Found extends Pick<ServerEvent, "kind" | "text" | "about" | "index"> {
+  readonly agoMs?: number | undefined
+}
+
+/**
+ * Compares the counters of elections this often, in milliseconds. That costs much less than a
+ * status, and is shorter than any election with the default timeouts.
+ */
+const checkEveryMs = 100
+
+/** Compares the whole status after so many checks without an election. */
+const checksMax = 5
+
+/** The events of each kind that are kept, so that snapshots never displace elections. */
+const keptOfKind = 64
+
+const findLeader = (before: Status, now: Status): ReadonlyArray<Found> => {
+  const { id, leaderId, leaderless, role, term } = now
+  const agoMs = leaderless?.forMs
+  const isNewTerm = term !== before.term
+  if (leaderId !== undefined && (leaderId !== before.leaderId || isNewTerm)) {
+    return leaderId === id
+      ? [{ kind: "Leader", text: `${id} was elected and leads` }]
+      : [{ kind: "Leader", about: leaderId, text: `${id} follows ${leaderId}` }]
+  }
+  const lost = leaderId === undefined && before.leaderId !== undefined
+    ? before.leaderId === id
+      ? [{ kind: "LeaderLost" as const, agoMs, text: `${id} leads no more` }]
+      : [{
+        kind: "LeaderLost" as const,
+        agoMs,
+        about: before.leaderId,
+        text: `${id} hears nothing from its leader ${before.leaderId}`
+      }]
+    : []
+  return role === "Candidate" && (before.role !== role || isNewTerm)
+    ? [...lost, { kind: "Election", text: `${id} asks the others for their votes` }]
+    : lost
+}
+
+/**
+ * Finds members that cease to answer, or answer again. `silent` has those that have ceased to. A
+ * member that has never answered may not have started yet.
+ */
+const findContacts = ({ id, leaderId, peers }: Status, before: Status, silent: Set<string>): ReadonlyArray<Found> =>
+  peers.flatMap((peer): ReadonlyArray<Found> => {
+    const { ageMs, id: about, problem } = peer
+    if (problem === undefined) {
+      return silent.delete(about) ? [{ kind: "Reachable", about, text: `${about} answers ${id} again` }] : []
+    }
+    if (ageMs === undefined || silent.has(about)) return []
+    silent.add(about)
+    const who = about === (before.leaderId ?? leaderId) ? `${about}, the leader,` : about
+    return [{ kind: "Unreachable", about, agoMs: ageMs, text: `${who} stopped answering` }]
+  })
+
+const changeOf = (id: string, before: Member["role"] | undefined, now: Member["role"] | undefined): string => {
+  if (now === undefined) return `${id} was removed from the cluster`
+  if (now === "voter") return before === undefined ? `${id} joined as a voter` : `${id} votes now`
+  return now === "leaving" ? `${id} is being removed` : before === "voter" || before === "leaving"
+    ? `${id} no longer votes`
+    : `${id} joined, and does not vote yet`
+}
+
+const findMembers = (before: Status, now: Status): ReadonlyArray<Found> => {
+  const { configurationIndex: index } = now
+  if (index === before.configurationIndex) return []
+  const [earlier, later] = [before, now].map(({ configuration }) =>
+    new Map(listMembers(configuration, () => undefined).map(({ id, role }) => [id, role]))
+  )
+  if (earlier === undefined || later === undefined || earlier.size === 0) return []
+  return [...new Set([...earlier.keys(), ...later.keys()])]
+    .filter((id) => earlier.get(id) !== later.get(id))
+    .map((id) => ({ kind: "Members", index, text: changeOf(id, earlier.get(id), later.get(id)) }))
+}
+
+const findSnapshot = (before: Status, { id, snapshot: { last: { index } } }: Status): ReadonlyArray<Found> => {
+  if (index <= before.snapshot.last.index) return []
+  const from = before.receiving?.from
+  return [{
+    kind: "Snapshot",
+    index,
+    text: from === undefined ? `${id} took a snapshot` : `${id} received a snapshot from ${from}`
+  }]
+}
+
+/** Returns what has happened between two statuses of a server. */
+export const compare = (before: Status, now: Status, silent: Set<string>): ReadonlyArray<Found> => [
+  ...findContacts(now, before, silent),
+  ...findLeader(before, now),
+  ...findMembers(before, now),
+  ...findSnapshot(before, now)
+]
+
+/** The recent events of this server. A server that doesn't record them has none. */
+export const RecentEvents = Context.Reference<Effect.Effect<ReadonlyArray<ServerEvent>>>(
+  "titan/services/RecentEvents",
+  { defaultValue: () => Effect.succeed([]) }
+)
+
+interface Recorded {
+  readonly node: RaftNode["Service"]
+  readonly events: Effect.Effect<ReadonlyArray<ServerEvent>>
+}
+
+class Recorder {
+  #events: ReadonlyArray<ServerEvent> = []
+  #count = 0
+  readonly #startedMs: number
+
+  constructor(startedMs: number) {
+    this.#startedMs = startedMs
+  }
+
+  get events(): ReadonlyArray<ServerEvent> {
+    return this.#events
+  }
+
+  add({ id: server, term, timeMs: nowMs }: Status, { agoMs = 0, ...found }: Found): void {
+    const id = `${server}-${this.#startedMs}-${++this.#count}`
+    const event: ServerEvent = { id, server, timeMs: nowMs - Math.round(agoMs), term, ...found }
+    const same = this.#events.filter(({ kind }) => kind === found.kind)
+    const oldest = same.length < keptOfKind ? undefined : same[0]
+    this.#events = [...this.#events.filter((one) => one !== oldest), event]
+  }
+}
+
+/**
+ * Records the events of a node until the scope closes. Returns them, and the node with the latest
+ * one in its status.
+ */
+export const record = Effect.fnUntraced(
+  function*(node: RaftNode["Service"]): Effect.fn.Return<Recorded, never, Scope.Scope> {
+    const recorder = new Recorder(yield* Clock.currentTimeMillis)
+    const silent = new Set<string>()
+    let before = yield* node.status
+    recorder.add(before, { kind: "Started", text: `${before.id} started` })
+    const look = Effect.map(node.status, (now) => {
+      if (!now.isStopped) { for (const found of compare(before, now, silent)) recorder.add(now, found) }
+      before = now
+    })
+    const { counts } = yield* node.measures
+    let seen = 0
+    let checks = 0
+    const check = Effect.suspend(() => {
+      const changes = counts.elections + counts.leaderChanges
+      if (changes === seen && ++checks < checksMax) return Effect.void
+      seen = changes
+      checks = 0
+      return look
+    })
+    yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(checkEveryMs), check)))
+    const status = Effect.map(node.status, (status) => {
+      const lastEvent = recorder.events.at(-1)?.id
+      return lastEvent === undefined ? status : { ...status, lastEvent }
+    })
+    return { node: { ...node, status }, events: Effect.sync(() => recorder.events) }
+  }
+)

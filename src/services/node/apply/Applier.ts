@@ -1,0 +1,316 @@
+/**
+ * The apply loop, which alone uses the state machine. It applies committed entries in order, each
+ * exactly once, then answers their callers and the reads that are now due. Between batches of
+ * entries it copies the state for a snapshot, or replaces the state with a received one.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
+import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
+import type { RequestId } from "../../../domain/Event.ts"
+import type { Raised } from "../../../domain/Levels.ts"
+import * as Log from "../../../domain/Log.ts"
+import type * as Numbering from "../../../domain/Numbering.ts"
+import { type Saved, Sessions } from "../../../domain/Session.ts"
+import type { Snapshot } from "../../../domain/Snapshot.ts"
+import { isFailure } from "../../machine/encoding/Reply.ts"
+import * as CommandLevels from "../../machine/versions/CommandLevels.ts"
+import { refusing } from "../../machine/versions/StartupCheck.ts"
+import * as Eager from "../../scheduling/Eager.ts"
+import type { Handoffs } from "../../scheduling/Handoffs.ts"
+import { inSlices } from "../../scheduling/Slices.ts"
+import * as SessionContent from "../../snapshot-content/SessionContent.ts"
+import type { StateMachine } from "../../StateMachine.ts"
+import type { Storage, StorageError } from "../../Storage.ts"
+import * as FeatureLevels from "../cluster/FeatureLevels.ts"
+import { FairReads } from "../reads/FairReads.ts"
+import { LongQueries } from "../reads/LongQueries.ts"
+import { answerReads, type Parts as ReadParts } from "../reads/ReadAnswers.ts"
+import { type Read, WaitingReads } from "../reads/WaitingReads.ts"
+import { ApplyStop } from "./ApplyStop.ts"
+import { Batch, entriesMaxAfter, untilLevel } from "./EntryBatch.ts"
+import * as Renumbering from "./Renumbering.ts"
+
+const toRead = (requestIds: ReadonlyArray<RequestId>, index: LogIndex, isConfirmed = true): Read => ({
+  _tag: "Read",
+  requestIds,
+  index,
+  isConfirmed
+})
+
+/** A copy of the state after entry `last` was applied. */
+export interface Captured {
+  readonly last: EntryId
+  /** The feature level in force at `last`; absent if it is 0. */
+  readonly level?: Raised | undefined
+  readonly content: Stream.Stream<Uint8Array>
+}
+
+type Task =
+  | { readonly _tag: "Apply"; readonly to: LogIndex }
+  | { readonly _tag: "Restore"; readonly last: EntryId }
+  | { readonly _tag: "Capture"; readonly captured: Deferred.Deferred<Captured> }
+  | { readonly _tag: "Renumber"; readonly renumbering: Numbering.Renumbering; readonly done: Deferred.Deferred<void> }
+  /** Starts the next long query, the next round of the reads of teams, or a due visit. */
+  | { readonly _tag: "Query" }
+  | Read
+
+/**
+ * The maximum work between two yields: large enough to amortize the calls, small enough not to
+ * delay a heartbeat.
+ */
+const batchBytesMax = 1 << 20
+
+export interface Applier {
+  /** Applies everything up to `to`. */
+  readonly apply: (to: LogIndex) => void
+  /** Replaces the state with the latest snapshot, which ends at `last`. */
+  readonly restore: (last: EntryId) => void
+  /**
+   * Answers the reads once `index` has been applied. `isConfirmed` is false for reads that no
+   * majority has confirmed; the default is true.
+   */
+  readonly serve: (requestIds: ReadonlyArray<RequestId>, index: LogIndex, isConfirmed?: boolean) => void
+  readonly capture: Effect.Effect<Captured>
+  readonly visit: ApplyStop["set"]
+  /**
+   * Gives the last entries of a recovered log other numbers in the state, and drops the sessions
+   * that these entries opened. Further calls do nothing.
+   */
+  readonly renumber: (renumbering: Numbering.Renumbering) => Effect.Effect<void>
+  readonly lastApplied: () => LogIndex
+  /** See `StateMachine.onSnapshotFailed`. */
+  readonly onSnapshotFailed: Effect.Effect<void>
+  readonly sessions: () => Pick<Sessions, "size" | "active" | "hasRoom" | "hasRoomFor" | "isNew" | "ownerOf">
+  readonly run: Effect.Effect<never, StorageError>
+}
+
+interface Parts extends ReadParts {
+  readonly log: () => Log.Log
+  readonly openSnapshot: Storage["Service"]["openSnapshot"]
+  readonly sessions: () => Sessions
+  readonly onApplied: (index: LogIndex, logTimeMs: number) => void
+  /**
+   * Called after a command has failed in the state machine, at entry `index` or shortly before it.
+   */
+  readonly onFailed: (index: LogIndex) => void
+  /** Monotonic milliseconds. */
+  readonly now: () => number
+}
+
+/**
+ * Applies some of the entries after `last`, up to `to`. Returns the last one, or `undefined` if a
+ * snapshot has replaced them.
+ */
+const applyBatch = Effect.fnUntracedEager(function*(
+  parts: Parts,
+  last: EntryId,
+  to: LogIndex,
+  level: Raised | undefined
+) {
+  const { requests, stateMachine } = parts
+  const from = last.index + 1
+  const sessions = parts.sessions()
+  const entriesMax = Math.min(to - last.index, entriesMaxAfter(last.index))
+  const log = parts.log()
+  // An installed snapshot has replaced the log. Its `Restore` task is queued behind this one.
+  if (from <= log.prev.index) return undefined
+  const entries = untilLevel(Log.entriesFrom(log, from, { entriesMax, bytesMax: batchBytesMax }))
+  const end = entries[entries.length - 1]
+  if (end === undefined) return yield* Effect.die(new Error(`the log lacks entry ${from}, which is committed`))
+  const batch = new Batch(entries, sessions, CommandLevels.isTooNew(stateMachine, level))
+  const { commands } = batch
+  const results = commands.length === 0
+    ? []
+    : yield* parts.watch.begin({ work: "Apply", from, to: end.index }, () => stateMachine.applyNow(commands))
+  batch.executed(results)
+  // Read once for the whole batch, because reading the clock takes longer than answering a request.
+  const nowMs = parts.now()
+  batch.answer(requests, nowMs)
+  return {
+    last: { term: end.term, index: end.index },
+    level: FeatureLevels.raisedBy(stateMachine, level, end),
+    hasFailed: stateMachine.hasReplies && results.some(isFailure)
+  }
+})
+
+export interface Restored {
+  readonly last: EntryId
+  readonly sessions: Sessions
+  /** The feature level of the snapshot; absent if it is 0. */
+  readonly level?: Raised
+  /** True if the snapshot contains no state and stands for the initial one. */
+  readonly isInitial: boolean
+  /** True if the machine is unchanged, because the snapshot is one for `Replay.ts`. */
+  readonly needsReplay?: true
+  /** The snapshot that a replay has saved. */
+  readonly snapshot?: Snapshot
+}
+
+/** The sessions that are restored between two yields. */
+const sessionsMax = 1000
+
+const decodeSessions = Effect.fnUntraced(function*(saved: Saved) {
+  const sessions = new Sessions({ ...saved, sessions: [] })
+  for (const [i, session] of saved.sessions.entries()) {
+    sessions.restore(session)
+    if (i % sessionsMax === sessionsMax - 1) yield* Effect.yieldNow
+  }
+  return sessions
+})
+
+/**
+ * Replaces the state with the content of a snapshot. Fails if that has a higher feature level than
+ * the state machine supports.
+ */
+export const restoreContent = Effect.fnUntraced(function*(
+  stateMachine: StateMachine["Service"],
+  content: Stream.Stream<Uint8Array, StorageError>
+): Effect.fn.Return<Omit<Restored, "last">, StorageError> {
+  const { isInitial = false, level, needsReplay, ...saved } = yield* SessionContent.read(
+    content,
+    (state, level) => FeatureLevels.restore(stateMachine, state, level)
+  )
+  return {
+    sessions: yield* decodeSessions(saved),
+    isInitial,
+    ...(level && { level }),
+    ...(needsReplay && { needsReplay })
+  }
+})
+
+/** Replaces the state with the latest snapshot. */
+export const restoreLatest = (
+  parts: Pick<Parts, "openSnapshot"> & { readonly stateMachine: StateMachine["Service"] }
+): Effect.Effect<Restored, StorageError> =>
+  Effect.scoped(Effect.gen(function*() {
+    const reader = yield* parts.openSnapshot
+    if (reader === undefined) return yield* Effect.die(new Error("the snapshot to restore is missing"))
+    return { last: reader.snapshot.last, ...yield* restoreContent(parts.stateMachine, reader.content) }
+  }))
+
+/** Copies the state after entry `last`, in which feature level `level` is in force. */
+const capture = Effect.fnUntraced(function*(
+  parts: Parts,
+  last: EntryId,
+  level: Raised | undefined,
+  captured: Deferred.Deferred<Captured>
+) {
+  const sessions = parts.sessions()
+  const work = { work: "Copy", from: last.index, to: last.index } as const
+  const copying = parts.watch.during(work, parts.stateMachine.snapshot)
+  const content = SessionContent.write(sessions.capture(), yield* copying, level)
+  Deferred.doneUnsafe(captured, Effect.succeed({ last, level, content }))
+})
+
+/** Offers a task and waits until it is done. */
+const asked = <A>(offer: (done: Deferred.Deferred<A>) => void): Effect.Effect<A> =>
+  Effect.suspend(() => {
+    const done = Deferred.makeUnsafe<A>()
+    offer(done)
+    return Deferred.await(done)
+  })
+
+/** The tasks between two yields. Eager work never yields by itself, as a fiber does. */
+const tasksMax = 64
+
+/** Performs the tasks in order, and lets the reads among them wait. Eager. */
+const performAll = (
+  tasks: ReadonlyArray<Task>,
+  waiting: WaitingReads,
+  perform: (task: Exclude<Task, Read>) => Effect.Effect<void, StorageError>
+): Effect.Effect<void, StorageError> => {
+  let count = 0
+  return Eager.forEach(tasks.values(), (task) => {
+    if (task._tag === "Read") waiting.add(task)
+    const begun = task._tag === "Read" ? Effect.void : perform(task)
+    return ++count % tasksMax === 0 ? Effect.andThen(begun, Effect.yieldNow) : begun
+  })
+}
+
+/** Returns the members of an applier that need none of its state. */
+const offering = (
+  tasks: { readonly offer: (task: Task) => void },
+  { canSnapshot, onSnapshotFailed }: Parts["stateMachine"]
+): Omit<Applier, "visit" | "lastApplied" | "sessions" | "run"> => ({
+  apply: (to) => tasks.offer({ _tag: "Apply", to }),
+  restore: (to) => tasks.offer({ _tag: "Restore", last: to }),
+  serve: (...read) => tasks.offer(toRead(...read)),
+  onSnapshotFailed,
+  capture: Effect.andThen(canSnapshot, asked<Captured>((captured) => tasks.offer({ _tag: "Capture", captured }))),
+  renumber: (renumbering) => asked((done) => tasks.offer({ _tag: "Renumber", renumbering, done }))
+})
+
+type Given = Omit<Parts, "sessions" | "long" | "turns"> & {
+  readonly restored: Restored
+  readonly handoffs: Handoffs
+}
+
+export const make = (given: Given): Applier => {
+  const tasks = given.handoffs.mailbox<Task>()
+  let { last, level, sessions } = given.restored
+  const long = new LongQueries(() => tasks.offer({ _tag: "Query" }))
+  const turns = new FairReads(given.now)
+  const parts: Parts = { ...given, long, turns, sessions: () => sessions }
+  const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
+  const renumber = Renumbering.make(parts)
+  const stop = new ApplyStop(given.watch, () => tasks.offer({ _tag: "Query" }))
+
+  const applyUpTo = Effect.fnUntracedEager(function*(committed: LogIndex) {
+    while (last.index < committed) {
+      while (stop.index <= last.index) yield* stop.visit(last.index)
+      const to = Math.min(committed, stop.index)
+      const applied = yield* applyBatch(parts, last, to, level)
+      if (applied === undefined) return
+      ;({ last, level } = applied)
+      parts.onApplied(last.index, sessions.timeMs)
+      if (applied.hasFailed) parts.onFailed(last.index)
+      // A restart may apply a whole log, during which the node must answer its leader.
+      if (last.index < committed) yield* Effect.yieldNow
+    }
+  })
+
+  const restore = Effect.fnUntraced(function*(to: EntryId) {
+    // An earlier restore may already have loaded a later snapshot than the one that it was for.
+    if (to.index <= last.index) return
+    // Long queries can still copy the state that they have begun with.
+    long.start(last.index, Infinity)
+    const restored = yield* restoreLatest(parts)
+    ;({ last, level, sessions } = restored)
+    yield* inSlices(() => parts.requests.restored(last.index))
+    parts.onApplied(last.index, sessions.timeMs)
+  })
+
+  const perform = (task: Exclude<Task, Read>): Effect.Effect<void, StorageError> => {
+    switch (task._tag) {
+      case "Apply":
+        return applyUpTo(task.to)
+      case "Restore":
+        return restore(task.last)
+      case "Capture":
+        return capture(parts, last, level, task.captured)
+      case "Renumber":
+        return Effect.andThen(renumber(task.renumbering, last.index), Deferred.succeed(task.done, undefined))
+      case "Query":
+        return Effect.void
+    }
+  }
+
+  const round = Effect.fnUntracedEager(function*(taken: ReadonlyArray<Task>) {
+    const beganMs = parts.now()
+    yield* performAll(taken, waiting, perform)
+    if (stop.index <= last.index) yield* stop.visit(last.index)
+    const ready = waiting.takeReady(last.index)
+    if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index, beganMs)
+    if (!turns.isEmpty) tasks.offer({ _tag: "Query" })
+    long.start(last.index)
+  })
+
+  return {
+    ...offering(tasks, parts.stateMachine),
+    visit: stop.set,
+    lastApplied: () => last.index,
+    sessions: () => sessions,
+    run: refusing(tasks.run(round))
+  }
+}

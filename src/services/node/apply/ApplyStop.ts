@@ -1,0 +1,32 @@
+/** An index at which the apply loop ends a batch, so that a visitor can copy the state there. */
+import * as Effect from "effect/Effect"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
+
+/** `isExact` is false if the state is already past the index. */
+type Visitor = (isExact: boolean) => Effect.Effect<void>
+
+export class ApplyStop {
+  readonly #watch: ApplyMonitor
+  readonly #wake: () => void
+  #visitor: Visitor = () => Effect.void
+  index: LogIndex = Infinity
+
+  constructor(watch: ApplyMonitor, wake: () => void) {
+    this.#watch = watch
+    this.#wake = wake
+  }
+
+  /** Runs `visitor` in the apply loop once `index` is applied. Replaces a visitor that waits. */
+  readonly set = (index: LogIndex, visitor: Visitor): void => {
+    this.index = index
+    this.#visitor = visitor
+    this.#wake()
+  }
+
+  visit(applied: LogIndex): Effect.Effect<void> {
+    const isExact = applied === this.index
+    this.index = Infinity
+    return this.#watch.during({ work: "Copy", from: applied, to: applied }, this.#visitor(isExact))
+  }
+}

@@ -1,0 +1,106 @@
+/** Passes committed entries through the table of sessions, for the apply loop and for a replay. */
+import type { Entry, LogIndex } from "../../../domain/Entry.ts"
+import { type Admitted, type Answer, type Sessions, trimEvery } from "../../../domain/Session.ts"
+import { unreadable } from "../../machine/encoding/Reply.ts"
+import type { Committed } from "../../StateMachine.ts"
+import type { Outcome, PendingRequests } from "../waiting/PendingRequests.ts"
+
+const noBytes = new Uint8Array(0)
+
+/**
+ * The result of one entry: the position of its command in the batch, the answer of its session, or
+ * `undefined` if it has none.
+ */
+type Result = number | Admitted | undefined
+
+/** The position of a command that needs a higher feature level than the one in force. */
+const tooNew = -1
+
+/**
+ * Collects the commands of a batch that must be executed, and the result of each entry. A retry
+ * isn't executed again (rule R4). Neither is a command that needs a higher feature level than the
+ * one in force: it gets the answer that servers without that level give.
+ */
+export class Batch {
+  readonly commands: Array<Committed> = []
+  readonly #entries: ReadonlyArray<Entry>
+  readonly #sessions: Sessions
+  readonly #isTooNew: (command: Uint8Array) => boolean
+  readonly #results: Array<Result> = []
+  readonly #answers: Array<{ readonly position: number; readonly answer: Answer }> = []
+  #executed: ReadonlyArray<Uint8Array> = []
+
+  constructor(entries: ReadonlyArray<Entry>, sessions: Sessions, isTooNew: (command: Uint8Array) => boolean) {
+    this.#entries = entries
+    this.#sessions = sessions
+    this.#isTooNew = isTooNew
+    for (const entry of entries) this.#results.push(this.#admit(entry))
+  }
+
+  #admit(entry: Entry): Result {
+    const { payload } = entry
+    switch (payload._tag) {
+      case "Command":
+        return this.#execute(entry, payload.bytes)
+      case "SessionCommand": {
+        const admitted = this.#sessions.admit(payload.sequenced, payload.timeMs)
+        if (admitted._tag === "Execute") {
+          this.#answers.push({ position: this.#execute(entry, payload.bytes), answer: admitted.answer })
+        }
+        return admitted
+      }
+      case "OpenSession":
+        this.#sessions.open(entry.index, payload)
+        return undefined
+      case "Noop":
+      case "Configuration":
+      case "Level":
+        return undefined
+      default:
+        return payload satisfies never
+    }
+  }
+
+  #execute({ index, term }: Entry, command: Uint8Array): number {
+    return this.#isTooNew(command) ? tooNew : this.commands.push({ index, term, command }) - 1
+  }
+
+  #resultAt(position: number): Uint8Array {
+    return position === tooNew ? unreadable : this.#executed[position] ?? noBytes
+  }
+
+  /** Records the results of the executed commands, which have memory of their own. */
+  executed(results: ReadonlyArray<Uint8Array>): void {
+    if (results.length !== this.commands.length) {
+      throw new Error(`StateMachine.apply returned ${results.length} results for ${this.commands.length} commands`)
+    }
+    this.#executed = results
+    for (const { answer, position } of this.#answers) {
+      const result = this.#resultAt(position)
+      this.#sessions.keep(answer, result)
+    }
+    if ((this.#entries[this.#entries.length - 1] as Entry).index % trimEvery === 0) this.#sessions.trim()
+  }
+
+  /** Answers the callers of the entries. */
+  answer(requests: PendingRequests, nowMs: number): void {
+    let i = 0
+    for (const entry of this.#entries) requests.applied(entry, this.#outcome(i++), nowMs)
+  }
+
+  #outcome(i: number): Outcome {
+    const result = this.#results[i]
+    if (result === undefined) return undefined
+    if (typeof result === "number") return this.#resultAt(result)
+    return result._tag === "Expired" ? "SessionExpired" : result.answer.result
+  }
+}
+
+/** Returns the entries before the first one that raises the feature level, or that one alone. */
+export const untilLevel = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> => {
+  const at = entries.findIndex(({ payload }) => payload._tag === "Level")
+  return at === -1 ? entries : entries.slice(0, Math.max(at, 1))
+}
+
+/** Returns the most entries of a batch, so that all servers trim their sessions alike. */
+export const entriesMaxAfter = (index: LogIndex): number => trimEvery - index % trimEvery

@@ -1,0 +1,26 @@
+/** Gives the last entries of a recovered log other numbers in the state (`domain/Bootstrap.ts`). */
+import * as Effect from "effect/Effect"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { Renumbering } from "../../../domain/Numbering.ts"
+import type { Sessions } from "../../../domain/Session.ts"
+import type { NodeMachine } from "../../adapters/NodeMachine.ts"
+import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
+
+interface Parts {
+  readonly stateMachine: NodeMachine
+  readonly sessions: () => Sessions
+  readonly watch: ApplyMonitor
+}
+
+/** Returns an effect for the state after entry `lastApplied`. It changes the state only once. */
+export const make = ({ sessions, stateMachine, watch }: Parts) => {
+  let isDone = false
+  return (renumbering: Renumbering, lastApplied: LogIndex): Effect.Effect<void> =>
+    Effect.suspend(() => {
+      if (isDone) return Effect.void
+      isDone = true
+      sessions().dropAfter(renumbering.after)
+      const renumbered = stateMachine.renumber(renumbering)
+      return watch.during({ work: "Apply", from: lastApplied, to: lastApplied }, renumbered)
+    })
+}

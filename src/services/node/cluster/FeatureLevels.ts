@@ -1,0 +1,239 @@
+/**
+ * The feature levels of a node: what its state machine supports, what the other servers support,
+ * and what is in force. `domain/LevelChange.ts` raises the level.
+ */
+import * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
+import type { Entry } from "../../../domain/Entry.ts"
+import type { Event } from "../../../domain/Event.ts"
+import { levelMax } from "../../../domain/Features.ts"
+import * as LevelChange from "../../../domain/LevelChange.ts"
+import * as Levels from "../../../domain/Levels.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { NodeState } from "../../../domain/NodeState.ts"
+import { phrases } from "../../errors/ReleasedTexts.ts"
+import * as Reply from "../../machine/encoding/Reply.ts"
+import type { StateMachine } from "../../StateMachine.ts"
+import type { Status } from "../../status/NodeStatus.ts"
+import { StorageError } from "../../Storage.ts"
+import type { Announcing } from "./LevelExchange.ts"
+
+type Machine = StateMachine["Service"]
+
+const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
+
+/** Servers announce Titan's level among their machines, under a name that no machine can have. */
+const titanName = "titan/level"
+
+/** Tells the machine the level that is in force. */
+export const tell = (machine: Machine, { index, level }: Levels.Raised): void => {
+  // The published declarations would show this pattern, but have no internal members.
+  const { levels, onTitanLevel } = machine
+  if (Levels.ofMachine(level) > 0) levels?.onLevel?.(Levels.ofMachine(level), index)
+  if (Levels.ofTitan(level) > 0) onTitanLevel?.(Levels.ofTitan(level), index)
+}
+
+/**
+ * Returns the level after `entry` was applied. If the entry raises the level, tells the machine.
+ */
+export const raisedBy = (
+  machine: Machine,
+  before: Levels.Raised | undefined,
+  { index, payload }: Entry
+): Levels.Raised | undefined => {
+  if (payload._tag !== "Level" || payload.level <= (before?.level ?? 0)) return before
+  const raised = { level: payload.level, index }
+  tell(machine, raised)
+  return raised
+}
+
+const levelProblem = (machine: Machine, { index, level }: Levels.Raised): string | undefined =>
+  Levels.ofMachine(level) <= supportedBy(machine) && Levels.ofTitan(level) <= levelMax
+    ? undefined
+    : `the cluster has used feature level ${
+      Levels.describe(level)
+    } since entry ${index}, and this program supports only level ${supportedBy(machine)}`
+
+const withAdvice = (problem: string): string =>
+  `${problem}. Start this server with the version of the program that the other servers run`
+
+const unsupported = (problem: string): StorageError =>
+  new StorageError({ reason: "Unsupported", path: "state machine", message: withAdvice(problem), problem })
+
+/** Restores the machine from the state of a snapshot, and tells it the level of the snapshot. */
+export const restore = <E>(
+  machine: Machine,
+  content: Stream.Stream<Uint8Array, E>,
+  level: Levels.Raised | undefined
+): Effect.Effect<void, E | StorageError> => {
+  if (level === undefined) return machine.restore(content)
+  const problem = levelProblem(machine, level)
+  return problem === undefined
+    ? Effect.tap(machine.restore(content), () => Effect.sync(() => tell(machine, level)))
+    : Effect.fail(unsupported(problem))
+}
+
+/** Fails if the log raises the level above what the machine supports. */
+export const check = (machine: Machine, entries: ReadonlyArray<Entry>): Effect.Effect<void, StorageError> => {
+  const raised = Levels.appended([], entries).at(-1)
+  const problem = raised === undefined ? undefined : levelProblem(machine, raised)
+  return problem === undefined ? Effect.void : Effect.fail(unsupported(problem))
+}
+
+/** Returns the servers that have not announced that they support `level`. */
+export const lacking = (
+  servers: Iterable<NodeId>,
+  announced: ReadonlyMap<NodeId, number>,
+  level: number
+): ReadonlyArray<NodeId> => [...servers].filter((id) => (announced.get(id) ?? 0) < level)
+
+const withoutNotes = "from which messages arrive but no feature level (a Transport without supportedLevels and " +
+  "supportedMachines must deliver the field note of messages)"
+
+/**
+ * Returns the advice for members that don't support something yet. `announced` has the connected
+ * ones.
+ */
+export const listToUpgrade = (
+  servers: ReadonlyArray<NodeId>,
+  announced: ReadonlyMap<NodeId, unknown>,
+  { exchange }: Announcing
+): string => {
+  const absent = servers.filter((id) => !announced.has(id))
+  const silent = servers.filter((id) => exchange?.isSilent(id) === true)
+  const earlier = servers.filter((id) => announced.has(id) && !silent.includes(id))
+  return [
+    ...(earlier.length === 0 ? [] : [`upgrade ${earlier.join(" ")}`]),
+    ...(silent.length === 0 ? [] : [`upgrade ${silent.join(" ")}, ${withoutNotes}`]),
+    ...(absent.length === 0 ? [] : [`connect ${absent.join(" ")}, which this leader can't reach`])
+  ].join(", and ")
+}
+
+/**
+ * Tells the transport the level in force, and raises the level when all members support a higher
+ * one.
+ */
+export class FeatureLevels {
+  readonly #id: NodeId
+  readonly #machine: Machine
+  readonly #transport: Announcing
+  readonly #offer: (event: Event) => void
+  #known: Levels.Levels | undefined
+
+  constructor(id: NodeId, machine: Machine, transport: Announcing, offer: (event: Event) => void) {
+    this.#id = id
+    this.#machine = machine
+    this.#transport = transport
+    this.#offer = offer
+  }
+
+  /** The levels that this server and the members that it is connected to support. */
+  get announced(): ReadonlyMap<NodeId, number> {
+    return new Map(this.#transport.supportedLevels()).set(this.#id, supportedBy(this.#machine))
+  }
+
+  /**
+   * Called before the transport connects, and after each turn. Throws if the level in force is
+   * higher than this server supports.
+   */
+  observe(state: NodeState): void {
+    const { levels } = state
+    if (levels !== this.#known) this.#use(levels)
+    if (state.role._tag !== "Leader") return
+    const titanInForce = Levels.ofTitan(Levels.logged(levels))
+    // This costs nothing unless the program is newer than what the cluster uses.
+    if (supportedBy(this.#machine) <= Levels.latest(levels) && this.#titanSupported <= titanInForce) return
+    const ofTitan = this.#announcedOfTitan
+    const titan = Math.max(
+      titanInForce,
+      Math.min(...Array.from(state.role.progress.keys(), (id) => ofTitan.get(id) ?? 0))
+    )
+    // A rise of one level must not lower the other.
+    const both = (level: number): number => Levels.combined(Math.max(level, Levels.latest(levels)), titan)
+    const announced = new Map(Array.from(this.announced, ([id, level]) => [id, both(level)]))
+    if (LevelChange.next(state, announced) === undefined) return
+    if (this.#transport.exchange?.confirm(state.role.progress.keys()) === false) return
+    this.#offer({ _tag: "RaiseLevel", announced })
+  }
+
+  /** Returns the advice for members that lack a level. */
+  adviceFor(servers: ReadonlyArray<NodeId>): string {
+    return listToUpgrade(servers, this.announced, this.#transport)
+  }
+
+  /** Is 0 unless a user's machine runs alone and needs Titan's level. */
+  get #titanSupported(): number {
+    return this.#machine.onTitanLevel === undefined ? 0 : levelMax
+  }
+
+  get #announcedOfTitan(): ReadonlyMap<NodeId, number> {
+    const peers = Array.from(this.#transport.supportedMachines())
+    return new Map(peers.map(([id, machines]) => [id, machines[titanName] ?? 0])).set(this.#id, this.#titanSupported)
+  }
+
+  /** Returns Titan's level at the end of the log. */
+  titanLevel({ levels }: NodeState): number {
+    return this.#titanSupported === 0 ? Levels.latest(levels) : Levels.ofTitan(Levels.logged(levels))
+  }
+
+  /** Returns the fields of the status that only a user's machine that runs alone has. */
+  reportTitan(state: NodeState): Pick<Status, "supportedTitanLevels" | "titanLevel"> {
+    if (this.#titanSupported === 0) return {}
+    return { titanLevel: this.titanLevel(state), supportedTitanLevels: this.#announcedOfTitan }
+  }
+
+  /** Does what `refusalOfLevel` does, for Titan's level. */
+  refusalOfTitanLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
+    if (this.#titanSupported === 0) return this.refusalOfLevel(state, needed)
+    return this.#refusal(state, needed, this.titanLevel(state), () => this.#announcedOfTitan)
+  }
+
+  /**
+   * Refuses a command that some members don't support yet. Returns `undefined` if the command can
+   * be appended, "Soon" if the level is about to rise, and otherwise the reply that names those
+   * members.
+   */
+  refusalOf(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
+    const { early, levels } = this.#machine
+    if (levels === undefined || levels.supported <= Levels.latest(state.levels)) return undefined
+    const earlyLevel = early?.levelFor(command)
+    const refusal = this.refusalOfLevel(state, Math.max(levels.neededFor(command), earlyLevel ?? 0))
+    if (refusal === undefined || refusal === "Soon" || earlyLevel === undefined) return refusal
+    return early?.tooNew?.(command, refusal) ?? refusal
+  }
+
+  /** Does the same for anything that needs this level. */
+  refusalOfLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
+    return this.#refusal(state, needed, Levels.latest(state.levels), () => this.announced)
+  }
+
+  #refusal(
+    state: NodeState,
+    needed: number,
+    inForce: number,
+    supported: () => ReadonlyMap<NodeId, number>
+  ): Uint8Array | "Soon" | undefined {
+    if (needed <= inForce || state.role._tag !== "Leader") return undefined
+    const announced = supported()
+    const servers = lacking(state.role.progress.keys(), announced, needed)
+    if (servers.length === 0) return "Soon"
+    const message =
+      `this command ${phrases.levelTooLow} ${needed}, and the cluster uses level ${inForce} until all members ` +
+      `support a higher one: ${listToUpgrade(servers, announced, this.#transport)}`
+    return Reply.tooNew({ message, servers })
+  }
+
+  #use(levels: Levels.Levels): void {
+    this.#known = levels
+    const raised = levels.at(-1)
+    const problem = raised === undefined ? undefined : levelProblem(this.#machine, raised)
+    if (problem !== undefined) throw new Error(withAdvice(problem))
+    this.#transport.useLevels({
+      supported: supportedBy(this.#machine),
+      inForce: Levels.latest(levels),
+      machines: this.#titanSupported === 0
+        ? this.#machine.machines?.supported ?? {}
+        : { [titanName]: this.#titanSupported }
+    })
+  }
+}

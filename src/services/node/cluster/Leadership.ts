@@ -1,0 +1,100 @@
+/**
+ * Runs work on the leader only. The work starts when this server begins to lead and is interrupted
+ * when it stops leading.
+ */
+import * as Effect from "effect/Effect"
+import type { Term } from "../../../domain/Entry.ts"
+import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
+import type { Leader } from "../../machine/interface/Extensions.ts"
+import type { StateMachine } from "../../machine/interface/Machine.ts"
+import { refusing } from "../../machine/versions/StartupCheck.ts"
+import type { StorageError } from "../../Storage.ts"
+
+/**
+ * Returns whether this server leads and has applied everything that earlier leaders committed (rule
+ * R1).
+ */
+export const isSettled = (state: NodeState): boolean =>
+  isLeader(state) && state.lastApplied >= state.role.termStartIndex
+
+export class Leadership {
+  /** The term in which this server leads and is settled. */
+  #term: Term | undefined
+  #isClosed = false
+  readonly #waiting = new Set<() => void>()
+
+  /** Called after each turn. */
+  observe(state: NodeState): void {
+    // The turn in which the server stopped ends here, too, and nothing would interrupt work that
+    // began now.
+    if (this.#isClosed) return
+    this.#become(isSettled(state) ? state.term : undefined)
+  }
+
+  /** Called when the server stops. It leads nobody any more. */
+  close(): void {
+    this.#isClosed = true
+    this.#become(undefined)
+  }
+
+  #become(term: Term | undefined): void {
+    if (term === this.#term) return
+    this.#term = term
+    for (const look of this.#waiting) look()
+  }
+
+  /** Resolves as soon as `find` returns a value: at once, or after a change. */
+  #found<A>(find: (term: Term | undefined) => A | undefined): Effect.Effect<A> {
+    return Effect.callback((resume) => {
+      const look = (): void => {
+        const found = find(this.#term)
+        if (found === undefined) return
+        this.#waiting.delete(look)
+        resume(Effect.succeed(found))
+      }
+      this.#waiting.add(look)
+      look()
+      return Effect.sync(() => void this.#waiting.delete(look))
+    })
+  }
+
+  /** See `RaftNode.Service.whileLeading`. */
+  readonly whileLeading = <A, E, R>(work: (term: Term) => Effect.Effect<A, E, R>): Effect.Effect<never, E, R> =>
+    this.#found((term) => term).pipe(
+      Effect.flatMap((term) =>
+        Effect.raceFirst(
+          Effect.andThen(work(term), Effect.never),
+          this.#found((now) => now === term ? undefined : true)
+        )
+      ),
+      Effect.forever
+    )
+}
+
+/** The pause before work that has failed starts again, in milliseconds. */
+const restartMs = 1000
+
+/** Starts `work` again whenever it ends or dies. */
+export const restarting = (work: () => Effect.Effect<never>): Effect.Effect<never> => {
+  const text = "the work that the state machine does on the leader has failed, and starts again"
+  return Effect.suspend(work).pipe(
+    Effect.catchCause((cause) => Effect.logError(text, cause)),
+    Effect.andThen(Effect.sleep(restartMs)),
+    Effect.forever
+  )
+}
+
+/**
+ * Runs the work that a state machine does as leader. A defect in it does not stop the node, because
+ * the next leader would probably stop for the same reason, and then the next one. Instead, the work
+ * starts again. Only the machine's `halted` ends this loop.
+ */
+export const runMachineWork = (
+  { halted, whileLeading }: StateMachine["Service"],
+  leadership: Leadership,
+  leader: Leader
+): Effect.Effect<never, StorageError> => {
+  const work = whileLeading && restarting(() => whileLeading(leader))
+  const leading = work === undefined ? Effect.never : leadership.whileLeading(() => work)
+  return halted === undefined ? leading : Effect.raceFirst(refusing(halted), leading)
+}

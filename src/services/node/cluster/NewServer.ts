@@ -1,0 +1,87 @@
+/**
+ * Starts a server whose log is empty. Such a server has neither voted nor stored anything, so the
+ * list of voters that it is given now counts, and starting it again corrects a mistake in an
+ * earlier list. If the transport may still find an existing cluster (`Transport.isNew`), the server
+ * waits for that.
+ */
+import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
+import * as Configuration from "../../../domain/Configuration.ts"
+import type { Event } from "../../../domain/Event.ts"
+import * as NodeState from "../../../domain/NodeState.ts"
+import * as Snapshot from "../../../domain/Snapshot.ts"
+import type { NodeTransport } from "../../adapters/NodeTransport.ts"
+import type { Recovered, Storage, StorageError } from "../../Storage.ts"
+
+/** Returns whether this server has neither voted nor stored anything. */
+export const isPristine = ({ entries, hardState, prev, snapshot }: Recovered): boolean =>
+  hardState.term === 0 && hardState.votedFor === undefined && entries.length === 0 && prev.index === 0 &&
+  snapshot.last.index === 0
+
+/**
+ * Returns `recovered` with the configuration that counts. For a pristine server, that is the
+ * `given` one instead of the stored one.
+ */
+export const corrected = (
+  { begin }: Pick<Storage["Service"], "begin">,
+  recovered: Recovered,
+  given: Configuration.Configuration
+): Recovered =>
+  begin === undefined || !isPristine(recovered)
+    ? recovered
+    : { ...recovered, configuration: given, snapshot: Snapshot.none(given) }
+
+export interface Beginnings {
+  /** Starts the server with `configuration`. Offers `Begins` once the configuration is durable. */
+  readonly begins: (configuration: Configuration.Configuration) => void
+  readonly run: Effect.Effect<never, StorageError>
+}
+
+/**
+ * `stored` is the first configuration in the storage. `onAmongOthers` runs before this server takes
+ * part in a cluster with others, because they may run another version of the program.
+ */
+export const make = Effect.fnUntraced(function*(
+  storage: Pick<Storage["Service"], "begin">,
+  stored: Configuration.Configuration,
+  onAmongOthers: Effect.Effect<void>,
+  offer: (event: Event) => void
+) {
+  const found = yield* Queue.unbounded<Configuration.Configuration>()
+  let durable = stored
+  const next = Effect.gen(function*() {
+    const configuration = yield* Queue.take(found)
+    yield* onAmongOthers
+    if (storage.begin !== undefined && !Configuration.isSame(durable, configuration)) {
+      yield* storage.begin(configuration)
+      durable = configuration
+    }
+    offer({ _tag: "Begins", configuration })
+  })
+  return {
+    begins: (configuration) => void Queue.offerUnsafe(found, configuration),
+    run: Effect.forever(next, { disableYield: true })
+  } satisfies Beginnings
+})
+
+/**
+ * Tells the transport who the members are. A new server may first have to find out which cluster it
+ * belongs to.
+ */
+export const introduce = Effect.fnUntraced(function*(
+  storage: Pick<Storage["Service"], "begin">,
+  transport: Pick<NodeTransport, "isNew" | "reconfigure">,
+  state: NodeState.NodeState,
+  first: Configuration.Configuration,
+  offer: (event: Event) => void
+): Effect.fn.Return<void, StorageError> {
+  const { latest } = state.configuration
+  const empty = state.log.lastIndex === 0 && !Configuration.isUnknown(latest)
+    ? { hasWaited: Configuration.isUnknown(first) }
+    : undefined
+  yield* transport.reconfigure(latest, NodeState.committedConfiguration(state).configuration, [], empty)
+  if (transport.isNew()) offer({ _tag: "AwaitBeginning" })
+  else if (state.log.lastIndex === 0 && !Configuration.isSame(latest, first)) {
+    yield* storage.begin?.(latest) ?? Effect.void
+  }
+})

@@ -1,0 +1,84 @@
+/** Decides when a server begins a comparison (`Comparisons.ts`), or asks its leader for one. */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { knownLeader, type NodeState } from "../../../domain/NodeState.ts"
+import * as Timer from "../../time/Timer.ts"
+
+/** The pause for each millisecond of hashing, which therefore takes 0.5 % of one core. */
+const restPerMs = 200
+
+/** A follower asks so often for one state, because its leader may have comparisons turned off. */
+const asksMax = 5
+
+/** Only a follower's request starts a round for a state that is "Compared". */
+export type Need = "NothingToCompare" | "Compared" | "Uncompared"
+
+interface Parts {
+  readonly now: () => number
+  readonly state: () => NodeState
+  readonly need: () => Need
+  readonly isBusy: () => boolean
+  readonly ask: (leaderId: NodeId) => void
+}
+
+export class ComparisonSchedule {
+  readonly #parts: Parts
+  /** The latest state and leader, and how often this server has asked that leader about it. */
+  readonly #seen: { index: LogIndex; leaderId?: NodeId | undefined; asks: number } = { index: -1, asks: 0 }
+  #isArmed = false
+  #isWanted = false
+  #restUntilMs = -Infinity
+  readonly timer: Timer.Timer
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.timer = Timer.make(parts.now, () => this.#onDue())
+  }
+
+  observe(state: NodeState): void {
+    const seen = this.#seen
+    const leaderId = knownLeader(state)
+    if (state.lastApplied === seen.index && leaderId === seen.leaderId) return
+    seen.index = state.lastApplied
+    seen.leaderId = leaderId
+    seen.asks = 0
+    if (!this.#isArmed) this.#arm(state.settings.compareIntervalMs)
+  }
+
+  /** Notes a follower's request. An urgent one ends the pause. */
+  onWanted(isUrgent: boolean): void {
+    this.#isWanted = true
+    this.#seen.asks = 0
+    if (isUrgent) this.#restUntilMs = -Infinity
+    if (isUrgent || !this.#isArmed) this.#arm(1)
+  }
+
+  onHashed(costMs: number): void {
+    this.#restUntilMs = Math.max(this.#restUntilMs, this.#parts.now()) + restPerMs * costMs
+  }
+
+  /** The slowest server sets the pace. */
+  onEnded(costsMs: ReadonlyArray<number>): void {
+    this.#restUntilMs = Math.max(this.#restUntilMs, this.#parts.now() + restPerMs * Math.max(...costsMs))
+  }
+
+  #arm(delayMs: number): void {
+    this.#isArmed = true
+    this.timer.arm(Math.max(this.#parts.now() + delayMs, this.#restUntilMs))
+  }
+
+  #onDue(): void {
+    const state = this.#parts.state()
+    const leaderId = knownLeader(state)
+    const need = this.#parts.need()
+    this.#isArmed = false
+    if (leaderId === undefined || need === "NothingToCompare" || (need === "Compared" && !this.#isWanted)) return
+    if (this.#parts.now() < this.#restUntilMs) return this.#arm(1)
+    const isBusy = this.#parts.isBusy()
+    if (!isBusy && this.#seen.asks++ >= asksMax) return
+    this.#arm(state.settings.compareIntervalMs)
+    if (isBusy) return
+    this.#isWanted = false
+    this.#parts.ask(leaderId)
+  }
+}

@@ -1,0 +1,85 @@
+/** Decides from the servers' hashes at one index which servers differ. */
+import * as Schema from "effect/Schema"
+import type { Configuration } from "../../../domain/Configuration.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import * as Quorum from "../../../domain/Quorum.ts"
+import { Difference, type StateComparison } from "../../status/StateComparison.ts"
+
+const MachineHash = Schema.Struct({
+  machine: Schema.String,
+  /** Hashes of different versions say nothing about each other. */
+  version: Schema.String,
+  exact: Schema.String,
+  /** Ignores order in a thorough round, and equals `exact` in any other. */
+  content: Schema.String
+})
+export type MachineHash = typeof MachineHash.Type
+
+export const Report = Schema.Struct({
+  id: Schema.String,
+  hashes: Schema.Array(MachineHash),
+  costMs: Schema.Finite,
+  /** The server's earlier findings. Each holds until the server agrees with a majority again. */
+  diverged: Schema.Array(Difference),
+  /** True if the server would take the leader's snapshot to get the same order. */
+  mayReplace: Schema.Boolean
+})
+export type Report = typeof Report.Type
+
+type Reports = ReadonlyArray<Report>
+
+const counterpart = ({ hashes }: Report, { machine, version }: MachineHash): MachineHash | undefined =>
+  hashes.find((other) => other.machine === machine && other.version === version)
+
+const counterparts = (reports: Reports, hash: MachineHash): ReadonlyArray<MachineHash> =>
+  reports.flatMap((report) => counterpart(report, hash) ?? [])
+
+/** Returns true if any two comparable hashes differ, if only in order. */
+export const hasMismatch = (reports: Reports): boolean =>
+  reports.some(({ hashes }) =>
+    hashes.some((hash) => counterparts(reports, hash).some(({ exact }) => exact !== hash.exact))
+  )
+
+/** Returns the result for each server that has reported. */
+export const judge = (
+  configuration: Configuration,
+  index: LogIndex,
+  reports: Reports
+): ReadonlyMap<NodeId, StateComparison> => {
+  const isMajority = (some: Reports): boolean =>
+    Quorum.tally(configuration, new Map(some.map(({ id }) => [id, true]))) === "won"
+  const agreed = new Set(
+    reports.flatMap(({ hashes }) => hashes).filter((hash) =>
+      isMajority(reports.filter((report) => counterpart(report, hash)?.content === hash.content))
+    )
+  )
+  const found = ({ machine }: MachineHash): Difference => ({ machine, index })
+  const earlier = ({ diverged, hashes }: Report): ReadonlyArray<Difference> =>
+    diverged.filter(({ machine }) => !hashes.some((hash) => hash.machine === machine && agreed.has(hash)))
+  const undecided = ({ diverged, hashes }: Report): ReadonlyArray<MachineHash> =>
+    hashes.filter((hash) => !agreed.has(hash) && !diverged.some(({ machine }) => machine === hash.machine))
+  const outvoted = (report: Report): ReadonlyArray<MachineHash> =>
+    undecided(report).filter((hash) => counterparts(reports, hash).some((other) => agreed.has(other)))
+  const trusted = reports.filter((report) => earlier(report).length === 0)
+  // Each server may be outvoted in another machine, and a majority must go on serving.
+  const isDecisive = isMajority(trusted.filter((report) => outvoted(report).length === 0))
+  return new Map(reports.map((report) => {
+    const lost = isDecisive ? outvoted(report) : []
+    const disputed = undecided(report).filter((hash) =>
+      !lost.includes(hash) && counterparts(trusted, hash).some(({ content }) => content !== hash.content)
+    )
+    return [report.id, { index, diverged: [...earlier(report), ...lost.map(found)], disputed: disputed.map(found) }]
+  }))
+}
+
+/** Returns the servers that have the leader's content in every machine, but in another order. */
+export const findReordered = (leaderId: NodeId, reports: Reports): ReadonlyArray<NodeId> => {
+  const { diverged = [], hashes = [] } = reports.find(({ id }) => id === leaderId) ?? {}
+  if (diverged.length > 0) return []
+  return reports
+    .filter((report) => report.mayReplace && report.hashes.length === hashes.length)
+    .filter((report) => hashes.every((hash) => counterpart(report, hash)?.content === hash.content))
+    .filter((report) => hashes.some((hash) => counterpart(report, hash)?.exact !== hash.exact))
+    .map(({ id }) => id)
+}

@@ -1,0 +1,240 @@
+/**
+ * Compares this server's state with those of the others.
+ *
+ * After changes, the leader names an index (`ComparisonRounds.ts`). Each server copies its state
+ * exactly there or abstains, and reports its hashes. The leader sends all reports to all servers,
+ * which judge them (`ComparisonVerdict.ts`) and tell their cores (`domain/Divergence.ts`).
+ *
+ * All of this travels in notes. Entries would shift revisions, and be hashed again at each restart.
+ */
+import * as Effect from "effect/Effect"
+import * as Equal from "effect/Equal"
+import * as FiberSet from "effect/FiberSet"
+import { isReplacing } from "../../../domain/Divergence.ts"
+import type { Event } from "../../../domain/Event.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { hasDiverged, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import type { NodeTransport, Note as EncodedNote } from "../../adapters/NodeTransport.ts"
+import { comparable, type StateHashing } from "../../machine/interface/StateHashing.ts"
+import { divergedText, type StateComparison } from "../../status/StateComparison.ts"
+import { type Storage, StorageError } from "../../Storage.ts"
+import type { Applier } from "../apply/Applier.ts"
+import * as PeerNotes from "../cluster/PeerNotes.ts"
+import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts"
+import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
+import { findReordered, judge, type Report } from "./ComparisonVerdict.ts"
+import { DivergedLeader } from "./DivergedLeader.ts"
+import type { OwnVerdict } from "./OwnVerdict.ts"
+import { type Hashed, StateHashes } from "./StateHashes.ts"
+
+/** Another hash function, or another meaning of the notes, needs another name. */
+export const topic = PeerNotes.topic("hashes", Note)
+
+/** The most rounds whose copies are hashed at a time. A thorough round follows another at once. */
+const hashingMax = 2
+
+/**
+ * The time for which a follower waits for its leader's snapshot, by attempt. The attempts are few,
+ * because a machine may bring about another order again and again.
+ */
+const replacementsMs = [30_000, 120_000, 600_000]
+
+const abstention: Hashed = { hashes: [], costMs: 0 }
+
+interface Reported {
+  readonly _tag: "Reported"
+  readonly round: Round
+  readonly report: Report
+  /** The number of reports that this server has judged in the round. */
+  judged: number
+}
+
+/** This server's part in the latest round. */
+type Phase =
+  | { readonly _tag: "Idle"; readonly round?: undefined }
+  /** The end of the previous round may still arrive. */
+  | { readonly _tag: "Begun"; readonly round: Round; readonly previous: Reported | undefined }
+  | Reported
+
+const lastReported = (phase: Phase): Reported | undefined => {
+  if (phase._tag === "Idle") return undefined
+  return phase._tag === "Begun" ? phase.previous : phase
+}
+
+interface Parts {
+  readonly now: () => number
+  readonly state: () => NodeState
+  readonly offer: (event: Event) => void
+  readonly hashing: StateHashing | undefined
+  readonly verdict: OwnVerdict
+  readonly transport: Pick<NodeTransport, "sendNote">
+}
+
+export class Comparisons {
+  readonly #parts: Parts
+  readonly #rounds: ComparisonRounds
+  readonly #hashes: StateHashes
+  readonly #schedule: ComparisonSchedule
+  readonly #leader = new DivergedLeader()
+  /** The servers that have diverged, until they restart. */
+  readonly #suspects = new Set<NodeId>()
+  #running: { readonly fork: (work: Effect.Effect<void>) => void; readonly visit: Applier["visit"] } | undefined
+  #phase: Phase = { _tag: "Idle" }
+  /** True if the core has heard of a difference, and must hear of its end. */
+  #hadNews: boolean
+  #hashing = 0
+  #replacements = 0
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#rounds = new ComparisonRounds({ ...parts, send: (to, note) => this.#send(to, note) })
+    this.#hashes = new StateHashes(parts.now)
+    this.#schedule = new ComparisonSchedule({
+      ...parts,
+      need: () => this.#need(),
+      isBusy: () => this.#rounds.isRunning || this.#hashing > 0,
+      ask: (leaderId) => this.#ask(leaderId)
+    })
+    this.#hadNews = !parts.verdict.isClean
+  }
+
+  get status(): StateComparison | undefined {
+    return this.#parts.verdict.result
+  }
+
+  get hashingSeconds(): number {
+    return this.#hashes.spentMs / 1000
+  }
+
+  run({ visit }: Pick<Applier, "visit">): Effect.Effect<never> {
+    const { id, settings } = this.#parts.state()
+    if (this.#parts.hashing === undefined || settings.compareIntervalMs === 0) return Effect.never
+    return Effect.gen({ self: this }, function*() {
+      this.#running = { fork: yield* FiberSet.makeRuntime(), visit }
+      yield* Effect.forkScoped(this.#rounds.timer.run)
+      return yield* this.#schedule.timer.run
+    }).pipe(Effect.scoped, Effect.annotateLogs({ node: id }))
+  }
+
+  /** Called after each turn. */
+  observe(state: NodeState): void {
+    const { now, offer, verdict } = this.#parts
+    const transfer = hasDiverged(state) ? this.#leader.transfer(state, now(), verdict.isCompared) : undefined
+    if (transfer !== undefined) offer(transfer)
+    this.#schedule.observe(state)
+  }
+
+  receive(from: NodeId, encoded: EncodedNote): void {
+    const note = this.#running === undefined ? undefined : topic.decode(encoded)
+    if (note !== undefined && listPeers(this.#parts.state()).includes(from)) this.#onNote(from, note)
+  }
+
+  /** Refuses to open the snapshot of a diverged server, so that it becomes no backup. */
+  guarding(open: Storage["Service"]["openSnapshot"]): Storage["Service"]["openSnapshot"] {
+    return Effect.suspend(() => {
+      const state = this.#parts.state()
+      const message = `${divergedText}: ask another server`
+      return hasDiverged(state) ? Effect.fail(new StorageError({ reason: "Corrupt", path: state.id, message })) : open
+    })
+  }
+
+  #need(): Need {
+    const { hashing, verdict } = this.#parts
+    const state = this.#parts.state()
+    const isAlone = listPeers(state).length === 0 && verdict.isClean
+    if (isAlone || mustMove(state) || comparable(hashing).size === 0) return "NothingToCompare"
+    return verdict.result?.index === state.lastApplied ? "Compared" : "Uncompared"
+  }
+
+  #ask(leaderId: NodeId): void {
+    if (leaderId === this.#parts.state().id) this.#rounds.begin()
+    else this.#send(leaderId, { _tag: "Wanted", isFirst: !this.#parts.verdict.isCompared })
+  }
+
+  #send(to: NodeId, note: Note): void {
+    if (to === this.#parts.state().id) this.#onNote(to, note)
+    else this.#running?.fork(this.#parts.transport.sendNote(to, topic.encode(note)))
+  }
+
+  #onNote(from: NodeId, note: Note): void {
+    switch (note._tag) {
+      case "Wanted":
+        return this.#onWanted(from, note.isFirst)
+      case "Begun":
+        return this.#onBegun(from, note.round)
+      case "Hashed":
+        return this.#rounds.onReport(note.round, note.report)
+      case "Ended":
+        return this.#onEnded(from, note.round, note.reports)
+    }
+  }
+
+  #onWanted(from: NodeId, isFirst: boolean): void {
+    if (this.#rounds.isRunning) return
+    // A diverged server has restarted, perhaps after its repair.
+    this.#schedule.onWanted(isFirst && this.#suspects.delete(from))
+  }
+
+  #onBegun(leaderId: NodeId, round: Round): void {
+    if (round.term !== this.#parts.state().term || order(round, this.#phase.round) <= 0) return
+    this.#phase = { _tag: "Begun", round, previous: lastReported(this.#phase) }
+    this.#running?.visit(round.index, (isExact) => {
+      const state = this.#parts.state()
+      // The files of a machine may be ahead of the log, and a log that moves changes its indices.
+      const isFit = isExact && round.index >= state.aheadIndex && !mustMove(state) && this.#hashing < hashingMax
+      if (!isFit) return Effect.sync(() => this.#report(leaderId, round, abstention))
+      this.#hashing++
+      return Effect.map(this.#hashes.capture(this.#parts.hashing, round.isThorough), (copies) => {
+        this.#running?.fork(Effect.map(this.#hashes.hash(copies), (hashed) => {
+          this.#hashing--
+          this.#report(leaderId, round, hashed)
+        }))
+      })
+    })
+  }
+
+  #report(leaderId: NodeId, round: Round, hashed: Hashed): void {
+    const state = this.#parts.state()
+    const nowMs = this.#parts.now()
+    this.#schedule.onHashed(hashed.costMs)
+    if (round !== this.#phase.round) return
+    const mayReplace = this.#replacements < replacementsMs.length && !isReplacing(state, nowMs)
+    // A remembered verdict may name a machine that this program no longer compares.
+    const machines = comparable(this.#parts.hashing)
+    const diverged = (this.status?.diverged ?? []).filter(({ machine }) =>
+      hashed.hashes.length === 0 || machines.has(machine)
+    )
+    const report: Report = { ...hashed, id: state.id, diverged, mayReplace }
+    this.#phase = { _tag: "Reported", round, report, judged: 0 }
+    this.#send(leaderId, { _tag: "Hashed", round, report })
+  }
+
+  #onEnded(leaderId: NodeId, round: Round, reports: ReadonlyArray<Report>): void {
+    const state = this.#parts.state()
+    const nowMs = this.#parts.now()
+    const reported = lastReported(this.#phase)
+    if (reported === undefined || order(round, reported.round) !== 0 || reports.length <= reported.judged) return
+    // The round may have ended without this server, or with the report of its previous process.
+    if (reported.report.hashes.length === 0 || !reports.some((one) => Equal.equals(one, reported.report))) return
+    reported.judged = reports.length
+    this.#schedule.onEnded(reports.map(({ costMs }) => costMs))
+    const { index, term } = round
+    const results = judge(state.configuration.latest, index, reports)
+    const own = results.get(state.id)
+    if (own !== undefined) this.#running?.fork(this.#parts.verdict.accept(own))
+    const diverged = [...results].filter(([, result]) => result.diverged.length > 0).map(([id]) => id)
+    for (const id of diverged) this.#suspects.add(id)
+    const differences = [...results.values()].flatMap((result) => result.diverged.concat(result.disputed))
+    const machines = [...new Set(differences.map(({ machine }) => machine))]
+    const reordered = isReplacing(state, nowMs) ? [] : findReordered(leaderId, reports)
+    const isReordered = reordered.includes(state.id)
+    if (isReordered) this.#running?.fork(Effect.annotateLogs(takesOrder, { index }))
+    const patienceMs = isReordered ? replacementsMs[this.#replacements++] ?? 0 : 0
+    const event: Event = { _tag: "Compared", term, index, machines, diverged, reordered, patienceMs }
+    const hasNews = machines.length > 0 || reordered.length > 0
+    if (hasNews || this.#hadNews) this.#parts.offer(event)
+    this.#hadNews = hasNews
+  }
+}
+
+const takesOrder = Effect.logInfo("takes the leader's snapshot, which has the same state in another order")

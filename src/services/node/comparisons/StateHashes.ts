@@ -1,0 +1,125 @@
+/** Hashes copies of the machines' states in slices, and accounts for the time that this takes. */
+import * as Effect from "effect/Effect"
+import * as Scheduler from "effect/Scheduler"
+import * as Stream from "effect/Stream"
+import { comparable, type StateHashing } from "../../machine/interface/StateHashing.ts"
+import type { MachineHash } from "./ComparisonVerdict.ts"
+
+export interface Hashed {
+  readonly hashes: ReadonlyArray<MachineHash>
+  /** The work, by which the next comparison is paced. */
+  readonly costMs: number
+}
+
+interface Copy {
+  readonly machine: string
+  readonly version: string
+  readonly exact: Stream.Stream<Uint8Array>
+  readonly sorted: Stream.Stream<Uint8Array> | undefined
+}
+
+const sliceBytes = 256 << 10
+
+/** Work is counted, so that simulated time paces it too. The store is about this fast. */
+const bytesPerMs = 200_000
+
+/**
+ * The measured time counts if it is longer, as for a slow schema. This limit keeps a paused process
+ * from postponing comparisons for hours.
+ */
+const slownessMax = 100
+
+/** Services import no module of Node, so that bundles for other platforms can contain them. */
+const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256")
+
+/** Returns a scheduler that reports the time of each task. Other work runs between the tasks. */
+const timed = (inner: Scheduler.Scheduler, now: () => number, onTask: (ms: number) => void): Scheduler.Scheduler => ({
+  executionMode: inner.executionMode,
+  shouldYield: (fiber) => inner.shouldYield(fiber),
+  makeDispatcher: () => {
+    const dispatcher = inner.makeDispatcher()
+    return {
+      flush: () => dispatcher.flush(),
+      scheduleTask: (task, priority) =>
+        dispatcher.scheduleTask(() => {
+          const beganMs = now()
+          task()
+          onTask(now() - beganMs)
+        }, priority)
+    }
+  }
+})
+
+export class StateHashes {
+  readonly #now: () => number
+  readonly #failing = new Set<string>()
+  #bytes = 0
+  /** The measured time of all hashing. */
+  spentMs = 0
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** Copies the states. Must run in the apply loop. */
+  capture(hashing: StateHashing | undefined, isThorough: boolean): Effect.Effect<ReadonlyArray<Copy>> {
+    return Effect.gen({ self: this }, function*() {
+      const beganMs = this.#now()
+      const copies: Array<Copy> = []
+      const safely = Effect.catchDefect((defect) => Effect.succeed(Stream.die(defect)))
+      for (const [machine, { capture, captureSorted, version }] of comparable(hashing)) {
+        const sorted = isThorough && captureSorted !== undefined ? yield* safely(captureSorted) : undefined
+        copies.push({ machine, version, exact: yield* safely(capture), sorted })
+      }
+      this.spentMs += this.#now() - beganMs
+      return copies
+    })
+  }
+
+  /** Leaves out a machine that can't write its state. */
+  hash(copies: ReadonlyArray<Copy>): Effect.Effect<Hashed> {
+    return Effect.gen({ self: this }, function*() {
+      const bytesBefore = this.#bytes
+      const msBefore = this.spentMs
+      const scheduler = timed(yield* Scheduler.Scheduler, this.#now, (ms) => this.spentMs += ms)
+      const hashes = yield* Effect.yieldNow.pipe(
+        Effect.andThen(Effect.forEach(copies, (copy) => this.#hashCopy(copy))),
+        // A slice is counted when its task ends.
+        Effect.tap(Effect.yieldNow),
+        Effect.provideService(Scheduler.Scheduler, scheduler)
+      )
+      const countedMs = (this.#bytes - bytesBefore) / bytesPerMs
+      const costMs = Math.max(countedMs, Math.min(this.spentMs - msBefore, slownessMax * countedMs))
+      return { hashes: hashes.flat(), costMs }
+    })
+  }
+
+  #hashCopy({ exact, machine, sorted, version }: Copy): Effect.Effect<ReadonlyArray<MachineHash>> {
+    return Effect.gen({ self: this }, function*() {
+      const hash = yield* this.#digest(exact)
+      const content = sorted === undefined ? hash : yield* this.#digest(sorted)
+      this.#failing.delete(machine)
+      return [{ machine, version: newHash().update(version).digest("base64url"), exact: hash, content }]
+    }).pipe(Effect.catchDefect((defect) => {
+      if (this.#failing.has(machine)) return Effect.succeed([])
+      this.#failing.add(machine)
+      const line = Effect.logWarning("a state machine cannot write its state, so it is not compared with other servers")
+      return Effect.as(Effect.annotateLogs(line, { machine, problem: String(defect) }), [])
+    }))
+  }
+
+  #digest(content: Stream.Stream<Uint8Array>): Effect.Effect<string> {
+    const hash = newHash()
+    let unyieldedBytes = 0
+    const add = (bytes: Uint8Array): Effect.Effect<void> => {
+      const slice = bytes.subarray(0, sliceBytes - unyieldedBytes)
+      hash.update(slice)
+      this.#bytes += slice.length
+      unyieldedBytes += slice.length
+      if (unyieldedBytes < sliceBytes) return Effect.void
+      unyieldedBytes = 0
+      return Effect.flatMap(Effect.yieldNow, () => add(bytes.subarray(slice.length)))
+    }
+    return Effect.map(Stream.runForEach(content, add), () => hash.digest("base64url"))
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * Keeps the room that leads out of a full disk (`DiskPlan.ts`). It measures the free space, makes
+ * room when `DiskStep.ts` says so, and tells the leader which commands to refuse.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { Budget, DiskAccess, DiskUse, DiskUser, Footprint } from "../../machine/interface/DiskUse.ts"
+import type { PageStorage } from "../../snapshot-content/SharedPages.ts"
+import type { Space } from "../../Storage.ts"
+import * as DiskPlan from "./DiskPlan.ts"
+import * as DiskStep from "./DiskStep.ts"
+
+export interface Parts {
+  readonly id: NodeId
+  readonly space: Effect.Effect<Space | undefined>
+  readonly use: DiskUse | undefined
+  readonly now: () => number
+  readonly lastApplied: () => number
+  /** The size of the latest snapshot. */
+  readonly latestBytes: () => number
+  readonly pages?: Pick<PageStorage, "isInUse" | "spareBytes" | "shrink"> | undefined
+  /** The size of the requests that are accepted, but not applied yet. */
+  readonly waitingBytes: () => number
+  /** Takes a snapshot, and deletes the log before it except for a tail. */
+  readonly trimLog: (tailBytesMax: number) => Effect.Effect<void>
+}
+
+/** The pause between two measurements is the time in which fast writes would use up the room. */
+const bytesPerMs = 500_000
+const pauseMsMin = 50
+const pauseMsMax = 1000
+
+/** A command gets into the log and into two snapshots, each time with some bytes of its own. */
+const copies = 3
+const overheadBytes = 128
+
+const shortOfRoom = "the disk is nearly full: this server refuses writes that add data; delete data, or free space"
+
+const vacating =
+  "a snapshot from the leader needs the room of this server's database files: it deletes them, and builds them again afterwards"
+
+export class DiskKeeper implements DiskAccess {
+  readonly #parts: Parts
+  readonly #woken = Latch.makeUnsafe()
+  #state = DiskStep.initial
+  #measured: DiskStep.Measurement | undefined
+  /** The size of the log's tail, and of all history for watches, when room is short. */
+  #keptBytes = Infinity
+  /** The room of the plan that later commands have not taken. */
+  #leftBytes = Infinity
+  /** The part of a snapshot that no machine reports, such as the sessions. */
+  #otherBytes = 0
+  #requested: Deferred.Deferred<void> | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.onCapture()(parts.latestBytes())
+  }
+
+  /** True while growth is refused for lack of room. */
+  get isFull(): boolean {
+    return DiskStep.conditions[this.#state.condition].isFull || this.#state.refused !== undefined
+  }
+
+  /** Call it when the state is copied, and its result with the size of that snapshot. */
+  readonly onCapture = (): (sizeBytes: number) => void => {
+    const reportedBytes = this.footprint().snapshotBytes - this.#otherBytes
+    return (sizeBytes) => void (this.#otherBytes = Math.max(0, sizeBytes - reportedBytes))
+  }
+
+  #historyBytes(): number {
+    return this.#keptBytes / (this.#parts.use?.users.length ?? 1)
+  }
+
+  footprint(): Footprint {
+    const historyBytes = this.#historyBytes()
+    let sum: Footprint = { snapshotBytes: this.#otherBytes, reserveBytes: 0, looseBytes: 0, isChanging: false }
+    for (const user of this.#parts.use?.users ?? []) sum = DiskPlan.add(sum, user.footprint(historyBytes))
+    return this.sharesPages() ? sum : { ...sum, sharedBytes: 0 }
+  }
+
+  readonly sharesPages = (): boolean => this.#parts.pages?.isInUse() === true
+
+  readonly shrinkPages = (): Effect.Effect<void> => this.#parts.pages?.shrink ?? Effect.void
+
+  /** Returns the part of the status that says how much of a snapshot needs no new room. */
+  sharing(): { readonly sharedBytes?: number } {
+    const sharedBytes = this.sharesPages() ? this.footprint().sharedBytes ?? 0 : 0
+    return sharedBytes > 0 ? { sharedBytes } : {}
+  }
+
+  /** Takes room for a command. With `Later`, the node may still make some. */
+  admit(command: Uint8Array): "Fits" | "Later" | "Full" {
+    const plan = this.#measured?.plan
+    if (plan === undefined) return "Fits"
+    const costBytes = copies * (command.length + overheadBytes)
+    const { isFull } = DiskStep.conditions[this.#state.condition]
+    if (isFull || costBytes > this.#leftBytes) {
+      const demand = this.#parts.use?.demandOf(command) ?? "None"
+      // The other half of the reserve stays for deletes.
+      const fits = demand === "None" || (demand === "Reserve" && costBytes <= this.#leftBytes + plan.reserveBytes / 2)
+      if (!fits) return isFull ? "Full" : this.#refuse(plan, costBytes)
+    }
+    this.#leftBytes -= costBytes
+    return "Fits"
+  }
+
+  #refuse(plan: DiskPlan.Plan, costBytes: number): "Later" | "Full" {
+    this.#woken.openUnsafe()
+    if (costBytes <= plan.roomBytes) return "Later"
+    this.#requested ??= Deferred.makeUnsafe()
+    if (costBytes <= plan.roomBytes + plan.gainBytes + this.footprint().looseBytes) return "Later"
+    this.onRefused()
+    return "Full"
+  }
+
+  readonly budget = (): Budget | undefined => {
+    if (this.#measured === undefined) return undefined
+    const { latestBytes, space } = this.#measured
+    const { heldBytes, reserveBytes } = DiskPlan.make(space, this.footprint(), latestBytes)
+    const condition = DiskStep.conditions[this.#state.condition]
+    return { heldBytes: heldBytes + this.#parts.waitingBytes(), reserveBytes, ...condition }
+  }
+
+  readonly reclaim: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.#measured === undefined) return Effect.void
+    const requested = this.#requested ??= Deferred.makeUnsafe()
+    this.#woken.openUnsafe()
+    return Deferred.await(requested)
+  })
+
+  /**
+   * Makes room for a leader's snapshot of `sizeBytes`, if that needs the room of databases. The
+   * plan holds none for the pages that they share, and all of those may have changed.
+   */
+  readonly makeRoomFor = Effect.fnUntraced(
+    { self: this },
+    function*(this: DiskKeeper, sizeBytes: number, until: Effect.Effect<void>) {
+      const { id, pages, space, use } = this.#parts
+      const measured = this.sharesPages() ? yield* space : undefined
+      if (measured === undefined) return
+      const footprintOf = (user: DiskUser): Footprint => user.footprint(this.#historyBytes())
+      const users = use?.users.filter((user) => (footprintOf(user).replaceableBytes ?? 0) > 0) ?? []
+      const transfer = { sizeBytes, spareBytes: pages?.spareBytes() ?? 0, stateBytes: this.footprint().snapshotBytes }
+      if (!DiskPlan.needsRoomOf(users.map(footprintOf), measured, transfer)) return
+      yield* Effect.annotateLogs(Effect.logWarning(vacating), { node: id, freeBytes: measured.freeBytes })
+      for (const user of users) yield* user.vacate?.(until) ?? Effect.void
+    }
+  )
+
+  readonly onRefused = (): void => {
+    if (this.#measured !== undefined) this.#state = DiskStep.onRefused(this.#state, this.#measured, this.#parts.now())
+  }
+
+  /** Keeps the previous measurement if the storage can't tell its space. */
+  readonly #measure: Effect.Effect<void> = Effect.suspend(() =>
+    Effect.map(this.#parts.space, (space) => {
+      if (space === undefined) return
+      const latestBytes = this.#parts.latestBytes() + (this.#parts.pages?.spareBytes() ?? 0)
+      this.#keptBytes = DiskPlan.keptBytesOf(space, latestBytes)
+      const plan = DiskPlan.make(space, this.footprint(), latestBytes)
+      this.#measured = { space, latestBytes, plan }
+      this.#leftBytes = plan.roomBytes - copies * this.#parts.waitingBytes()
+    })
+  )
+
+  #step(event: DiskStep.Event, isRequested: boolean): DiskStep.Step["action"] {
+    if (this.#measured === undefined) return "Pause"
+    const { action, state } = DiskStep.step(this.#state, event, {
+      ...this.#measured,
+      now: { atMs: this.#parts.now(), index: this.#parts.lastApplied() },
+      footprint: this.footprint(),
+      otherBytes: this.#otherBytes,
+      isRequested
+    })
+    this.#state = state
+    return action
+  }
+
+  readonly #makeRoom = Effect.fnUntraced(function*(this: DiskKeeper, isRequested: boolean) {
+    const { trimLog, use } = this.#parts
+    for (const user of use?.users ?? []) yield* user.release(this.#historyBytes())
+    yield* this.#measure
+    if (this.#step("Released", isRequested) !== "Trim") return
+    // Writes go on during a snapshot, and need fresh figures.
+    const measuring = Effect.forever(Effect.delay(this.#measure, pauseMsMin))
+    yield* Effect.raceFirst(trimLog(this.#keptBytes), measuring)
+    yield* this.#measure
+    this.#step("Trimmed", isRequested)
+  })
+
+  #logChange(before: DiskStep.Condition): Effect.Effect<void> {
+    const { isFull } = DiskStep.conditions[this.#state.condition]
+    if (isFull === DiskStep.conditions[before].isFull) return Effect.void
+    const line = isFull ? Effect.logWarning(shortOfRoom) : Effect.logInfo("the disk has room for more data again")
+    return Effect.annotateLogs(line, { node: this.#parts.id, freeBytes: this.#measured?.space.freeBytes })
+  }
+
+  readonly run: Effect.Effect<never> = Effect.gen({ self: this }, function*() {
+    while (true) {
+      this.#woken.closeUnsafe()
+      const requested = this.#requested
+      this.#requested = undefined
+      const isRequested = requested !== undefined
+      const before = this.#state.condition
+      yield* this.#measure
+      if (this.#step("Measured", isRequested) === "Release") yield* this.#makeRoom(isRequested)
+      yield* this.#logChange(before)
+      if (isRequested) yield* Deferred.succeed(requested, undefined)
+      const pauseMs = Math.min(Math.max(this.#leftBytes / bytesPerMs, pauseMsMin), pauseMsMax)
+      yield* Effect.timeoutOption(this.#woken.await, Math.ceil(pauseMs))
+    }
+  })
+}

@@ -1,0 +1,86 @@
+/**
+ * Divides the free space of a disk. The first part is held for snapshots and the log, the second
+ * is the reserve for deletes, and only the rest is room for growth.
+ */
+import type { Footprint } from "../../machine/interface/DiskUse.ts"
+import type { Space } from "../../Storage.ts"
+
+export interface Plan {
+  readonly heldBytes: number
+  readonly reserveBytes: number
+  /** The free space beyond both. It may be negative. */
+  readonly roomBytes: number
+  /** The allowance for errors of the estimates. A disk with less room counts as full. */
+  readonly marginBytes: number
+  /** The room that a snapshot would make, or 0 if that is not worth its work. */
+  readonly gainBytes: number
+}
+
+const marginBytesMin = 2 << 20
+const marginBytesMax = 8 << 20
+
+/** When room is short, the tail of the log and the history each get this share of the capacity. */
+const keptShare = 1 / 64
+const keptBytesMin = 512 << 10
+
+/** Returns the space that this server has or could get by deleting its own files. */
+export const capacityOf = ({ freeBytes, oldLogBytes }: Space, snapshotBytes: number): number =>
+  freeBytes + oldLogBytes + 2 * snapshotBytes
+
+/** Returns the size of the log's tail, and of all history for watches, when room is short. */
+export const keptBytesOf = (space: Space, snapshotBytes: number): number =>
+  Math.max(keptBytesMin, Math.floor(keptShare * capacityOf(space, snapshotBytes)))
+
+export const add = (a: Footprint, b: Footprint): Footprint => ({
+  snapshotBytes: a.snapshotBytes + b.snapshotBytes,
+  sharedBytes: (a.sharedBytes ?? 0) + (b.sharedBytes ?? 0),
+  reserveBytes: a.reserveBytes + b.reserveBytes,
+  looseBytes: a.looseBytes + b.looseBytes,
+  isChanging: a.isChanging || b.isChanging
+})
+
+/** Returns the new room that the next snapshot takes. */
+export const writtenBytesOf = ({ sharedBytes = 0, snapshotBytes }: Footprint): number => snapshotBytes - sharedBytes
+
+/** `latestBytes` is the room that the snapshot takes on the disk. */
+export const make = (space: Space, footprint: Footprint, latestBytes: number): Plan => {
+  const { freeBytes, hasNextSegment, oldLogBytes, segmentBytes } = space
+  const { snapshotBytes } = footprint
+  const writtenBytes = writtenBytesOf(footprint)
+  const marginBytes = Math.min(Math.max(segmentBytes, marginBytesMin), marginBytesMax)
+  // The tail keeps the whole segment in which it begins.
+  const trimmedBytes = Math.max(0, oldLogBytes - keptBytesOf(space, latestBytes) - segmentBytes)
+  const freedBytes = latestBytes + trimmedBytes - snapshotBytes
+  // If the next snapshot takes more than it frees, the one after it must still fit.
+  const heldBytes = writtenBytes + Math.max(0, -freedBytes) + (hasNextSegment ? 0 : segmentBytes) + marginBytes
+  const reserveBytes = footprint.reserveBytes + segmentBytes + marginBytes
+  const isWorthIt = freedBytes >= Math.max(marginBytes / 4, Math.min(writtenBytes / 16, reserveBytes / 4))
+  const roomBytes = freeBytes - heldBytes - reserveBytes
+  return { heldBytes, reserveBytes, roomBytes, marginBytes, gainBytes: isWorthIt ? freedBytes : 0 }
+}
+
+/** A snapshot's list of pages takes less than this share of them. */
+const listShare = 1 / 128
+
+interface Transfer {
+  readonly sizeBytes: number
+  /** The room in the file of pages that no snapshot needs. */
+  readonly spareBytes: number
+  /** The size of a snapshot of the follower's present state. */
+  readonly stateBytes: number
+}
+
+const fileBytesOf = (databases: ReadonlyArray<Footprint>): number =>
+  databases.reduce((sum, { replaceableBytes = 0 }) => sum + replaceableBytes, 0)
+
+/** Returns true if a leader's snapshot fits only without the files of these databases. */
+export const needsRoomOf = (databases: ReadonlyArray<Footprint>, space: Space, transfer: Transfer): boolean => {
+  const { sizeBytes, spareBytes, stateBytes } = transfer
+  const fileBytes = fileBytesOf(databases)
+  // Only pages can fill the spare room. The rest goes into the snapshot's own file.
+  const restBytes = Math.min(sizeBytes, stateBytes - fileBytes + listShare * fileBytes)
+  const missingBytes = Math.max(sizeBytes - spareBytes, restBytes) - space.freeBytes
+  const growthBytes = 2 * space.segmentBytes + fileBytesOf(databases.filter(({ isRebuilding }) => isRebuilding))
+  const gainBytes = databases.reduce((sum, { snapshotBytes }) => sum + snapshotBytes, 0)
+  return fileBytes > 0 && missingBytes + growthBytes > 0 && missingBytes <= gainBytes
+}

@@ -1,0 +1,162 @@
+/**
+ * Decides when a server makes room, and when its disk is full, as a pure function. An attempt to
+ * make room lets the machines release what they can, and then takes a snapshot if that helps.
+ */
+import type { Footprint } from "../../machine/interface/DiskUse.ts"
+import type { Space } from "../../Storage.ts"
+import * as DiskPlan from "./DiskPlan.ts"
+
+/** The conditions of a disk, and their part of a `Budget`. */
+export const conditions = {
+  Ok: { isFull: false, isOverdrawn: false },
+  /** Writes during the last attempt took the held space, but left enough to reclaim. */
+  Reclaiming: { isFull: false, isOverdrawn: true },
+  /** An attempt has left no room, so growth is refused. */
+  Full: { isFull: true, isOverdrawn: false },
+  /** The disk is full, and lacks the reserve too. */
+  Overdrawn: { isFull: true, isOverdrawn: true }
+} as const
+
+export type Condition = keyof typeof conditions
+
+/** A time, and the last entry that was applied by then. */
+interface Moment {
+  readonly atMs: number
+  readonly index: number
+}
+
+export interface State {
+  readonly condition: Condition
+  /** The start of the latest attempt. */
+  readonly attempted: Moment
+  /** The latest measurement that found new entries. */
+  readonly progress: Moment
+  /** The time of the latest snapshot that seemed of no use. */
+  readonly doubtedAtMs: number
+  /** The room after the latest attempt that a write has asked for. */
+  readonly settledBytes: number
+  /** The last write that was too large, until there is more room. */
+  readonly refused: { readonly atMs: number; readonly roomBytes: number } | undefined
+}
+
+export interface Measurement {
+  readonly space: Space
+  /** The room that the latest snapshot took at that time. */
+  readonly latestBytes: number
+  readonly plan: DiskPlan.Plan
+}
+
+export interface Facts extends Measurement {
+  readonly now: Moment
+  readonly footprint: Footprint
+  /** The part of a snapshot that no machine reports. */
+  readonly otherBytes: number
+  /** True if a write has asked for an attempt. */
+  readonly isRequested: boolean
+}
+
+/** `Measured` begins a round. The other events report the end of its actions. */
+export type Event = "Measured" | "Released" | "Trimmed"
+
+export interface Step {
+  readonly state: State
+  readonly action: "Release" | "Trim" | "Pause"
+}
+
+/** Without new entries, an attempt to make room is repeated after this time. */
+const repeatMs = 5000
+
+/** A snapshot that seems of no use is tried this often, because its size is only an estimate. */
+const doubtfulMs = 60_000
+
+/** A disk that has room only for smaller writes counts as full for so long after a refusal. */
+const refusedMs = 60_000
+
+/** A large transaction stands still if no entry is applied for this time. */
+const stalledMs = 1000
+
+const never: Moment = { atMs: -Infinity, index: -1 }
+
+export const initial: State = {
+  condition: "Ok",
+  attempted: never,
+  progress: never,
+  doubtedAtMs: -Infinity,
+  settledBytes: 0,
+  refused: undefined
+}
+
+/** Only a snapshot shows whether the part that no machine reports has become smaller. */
+const mayHaveShrunk = ({ condition, doubtedAtMs }: State, { now, otherBytes, plan }: Facts): boolean =>
+  conditions[condition].isFull && otherBytes > plan.marginBytes && now.atMs >= doubtedAtMs + doubtfulMs
+
+/** Making room begins while as much is left as it makes, so that writes go on meanwhile. */
+const isDue = (state: State, facts: Facts): boolean => {
+  const { attempted, condition, progress } = state
+  const { footprint, now, plan: { gainBytes, marginBytes, roomBytes } } = facts
+  // A large transaction has checked its room, so it may end first, unless it stands still.
+  if (footprint.isChanging && now.atMs < progress.atMs + stalledMs) return false
+  if (roomBytes < marginBytes && !conditions[condition].isFull) return true
+  if (now.index === attempted.index && now.atMs < attempted.atMs + repeatMs) return false
+  return mayHaveShrunk(state, facts) ||
+    gainBytes + footprint.looseBytes >= Math.max(roomBytes - marginBytes, marginBytes / 4)
+}
+
+/** The condition becomes worse only after an attempt. */
+const conditionOf = (state: State, { footprint, now, plan }: Facts, hasTried: boolean): Condition => {
+  const { gainBytes, marginBytes, reserveBytes, roomBytes } = plan
+  const before = conditions[state.condition]
+  // Writes during the attempt may have left more to reclaim.
+  const bestBytes = roomBytes + (now.index === state.attempted.index ? 0 : gainBytes + footprint.looseBytes)
+  const isFull = before.isFull ? roomBytes < 1.25 * marginBytes : hasTried && bestBytes < marginBytes
+  const isOverdrawn = (hasTried || before.isOverdrawn) && roomBytes + reserveBytes < marginBytes
+  if (isFull) return isOverdrawn ? "Overdrawn" : "Full"
+  return isOverdrawn ? "Reclaiming" : "Ok"
+}
+
+const endRound = (state: State, facts: Facts, hasTried: boolean): Step => {
+  const { refused } = state
+  const { isRequested, now, plan: { marginBytes, roomBytes } } = facts
+  const isOutdated = refused && (roomBytes > refused.roomBytes + marginBytes || now.atMs > refused.atMs + refusedMs)
+  return {
+    state: {
+      ...state,
+      condition: conditionOf(state, facts, hasTried),
+      settledBytes: isRequested ? roomBytes : state.settledBytes,
+      refused: isOutdated ? undefined : refused
+    },
+    action: "Pause"
+  }
+}
+
+const onMeasured = (given: State, facts: Facts): Step => {
+  const { isRequested, now } = facts
+  const state = isRequested || now.index === given.progress.index ? given : { ...given, progress: now }
+  if (isRequested || isDue(state, facts)) return { state: { ...state, attempted: now }, action: "Release" }
+  return endRound(state, facts, false)
+}
+
+const onReleased = (state: State, facts: Facts): Step => {
+  const { footprint, now, plan, space } = facts
+  if (plan.gainBytes > 0 && space.freeBytes > DiskPlan.writtenBytesOf(footprint)) return { state, action: "Trim" }
+  const mayHelp = plan.gainBytes > 0 ? now.atMs >= state.doubtedAtMs + doubtfulMs : mayHaveShrunk(state, facts)
+  return mayHelp ? { state: { ...state, doubtedAtMs: now.atMs }, action: "Trim" } : endRound(state, facts, true)
+}
+
+export const step = (state: State, event: Event, facts: Facts): Step => {
+  switch (event) {
+    case "Measured":
+      return onMeasured(state, facts)
+    case "Released":
+      return onReleased(state, facts)
+    case "Trimmed":
+      return endRound(state, facts, true)
+  }
+}
+
+/** Notes a write that was too large. A huge one doesn't make a disk full that is mostly empty. */
+export const onRefused = (state: State, { latestBytes, plan, space }: Measurement, atMs: number): State => {
+  // The refused write may still take room.
+  const roomBytes = Math.max(plan.roomBytes, state.settledBytes)
+  return 2 * roomBytes >= DiskPlan.capacityOf(space, latestBytes) ? state : { ...state, refused: { atMs, roomBytes } }
+}

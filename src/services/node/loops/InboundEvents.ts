@@ -1,0 +1,36 @@
+/** Passes each event of the transport to the part of the node that handles it. */
+import type * as Effect from "effect/Effect"
+import type * as NodeState from "../../../domain/NodeState.ts"
+import type { NodeInbound } from "../../adapters/NodeTransport.ts"
+import type { LogProgress } from "../../status/LogProgress.ts"
+import type * as NewServer from "../cluster/NewServer.ts"
+import { type Comparisons, topic as hashes } from "../comparisons/Comparisons.ts"
+import * as PageQuestions from "../snapshots/PageQuestions.ts"
+import type * as SnapshotReceiver from "../snapshots/SnapshotReceiver.ts"
+import type { Parts } from "./Interpreter.ts"
+
+export const delivery = (
+  { beginnings, comparisons, offer, progress, receiver, sender, state }: Pick<Parts, "offer" | "sender"> & {
+    readonly comparisons: Comparisons
+    readonly progress: LogProgress
+    readonly state: () => NodeState.NodeState
+    readonly beginnings: Effect.Success<ReturnType<typeof NewServer.make>>
+    readonly receiver: Effect.Success<ReturnType<typeof SnapshotReceiver.make>>
+  }
+) =>
+(event: NodeInbound): void => {
+  if (event._tag === "PeerLost") return offer(event)
+  if (event._tag === "Begins") return beginnings.begins(event.configuration)
+  if (event._tag === "Note") {
+    const { from, note } = event
+    if (note.topic === hashes.name) comparisons.receive(from, note)
+    else if (note.topic === PageQuestions.questions.name) receiver.onPageQuestion(from, note)
+    else if (note.topic === PageQuestions.answers.name) sender.onPageAnswer(from, note)
+    return
+  }
+  const { from, message } = event
+  if (message._tag === "AppendEntries") progress.heard(message, state().term)
+  if (message._tag === "InstallSnapshot") receiver.onRequest(from, message)
+  else if (message._tag === "InstallSnapshotResponse") sender.onResponse(from, message)
+  else offer({ _tag: "Received", from, message })
+}

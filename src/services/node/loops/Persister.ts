@@ -1,0 +1,135 @@
+/**
+ * The persist loop. It writes in order, combines everything that waits into one group, and after
+ * each group releases what waited for it. Turns continue while the disk works, so a group holds
+ * what arrived during the last sync.
+ */
+import * as Effect from "effect/Effect"
+import { type Command, isEmptyWrite, mergeWrites, type Send, type Write } from "../../../domain/Command.ts"
+import { sizeBytes } from "../../../domain/Entry.ts"
+import * as Eager from "../../scheduling/Eager.ts"
+import type { Handoffs } from "../../scheduling/Handoffs.ts"
+import type { Storage, StorageError } from "../../Storage.ts"
+
+/** Commands that may be executed only when a write, and all earlier ones, are durable. */
+export type Released = Extract<Command, { readonly _tag: "Send" | "Apply" | "Restore" }>
+
+interface Job {
+  readonly write: Write
+  then: ReadonlyArray<Released>
+}
+
+/**
+ * Returns the answer to the leader if a job consists of nothing else. Heartbeats leave such jobs
+ * while the disk is busy.
+ */
+const onlyAnswer = ({ then, write }: Job): Send | undefined => {
+  const [only] = then
+  return then.length === 1 && isEmptyWrite(write) && only?._tag === "Send" &&
+      only.message._tag === "AppendEntriesResponse"
+    ? only
+    : undefined
+}
+
+export interface Persister {
+  /**
+   * Queues a write. An empty write is a barrier: if nothing else is queued or being written, it is
+   * released at once. It is eager (`Eager.ts`).
+   */
+  readonly submit: (write: Write, then: ReadonlyArray<Released>) => Effect.Effect<void>
+  /** Returns whether the disk has yet to finish something. */
+  readonly isBusy: () => boolean
+  /**
+   * Returns the start time of the current write, in milliseconds of `now`, and Infinity between
+   * writes.
+   */
+  readonly writingSinceMs: () => number
+  readonly run: Effect.Effect<never, StorageError>
+}
+
+/**
+ * Approximate size limit of a group, in bytes. What has queued up behind a slow disk is written in
+ * several groups.
+ */
+const groupBytesMax = 32 << 20
+
+/**
+ * Splits the jobs, in order, into groups of limited size. An installed snapshot begins a new group,
+ * because a write can hold only one, and before its entries.
+ */
+const groupJobs = (jobs: ReadonlyArray<Job>): ReadonlyArray<ReadonlyArray<Job>> => {
+  if (jobs.length === 1) return [jobs]
+  const groups: Array<Array<Job>> = []
+  let bytes = Infinity
+  for (const job of jobs) {
+    const size = job.write.entries.reduce((sum, entry) => sum + sizeBytes(entry), 0)
+    if (bytes + size > groupBytesMax || job.write.install !== undefined) {
+      groups.push([])
+      bytes = 0
+    }
+    groups[groups.length - 1]?.push(job)
+    bytes += size
+  }
+  return groups
+}
+
+export const make = (
+  handoffs: Handoffs,
+  storage: Storage["Service"],
+  release: (command: Released) => Effect.Effect<void>,
+  onIdle: () => void,
+  now: () => number
+): Persister => {
+  const jobs = handoffs.mailbox<Job>()
+  let outstanding = 0
+  let writingSinceMs = Infinity
+  /** The last job in the queue. */
+  let last: Job | undefined
+
+  /**
+   * Replaces the previous queued answer if both go to the same server, so a stalled disk holds at
+   * most one.
+   */
+  const supersedes = (job: Job): boolean => {
+    const to = onlyAnswer(job)?.to
+    if (last === undefined || to === undefined || onlyAnswer(last)?.to !== to) return false
+    last.then = job.then
+    return true
+  }
+
+  const releaseAll = (then: ReadonlyArray<Released>): Effect.Effect<void> => Eager.forEach(then.values(), release)
+
+  const submit: Persister["submit"] = (write, then) => {
+    if (outstanding === 0 && isEmptyWrite(write)) return releaseAll(then)
+    const job: Job = { write, then }
+    if (supersedes(job)) return Effect.void
+    outstanding++
+    last = job
+    jobs.offer(job)
+    return Effect.void
+  }
+
+  const writeGroup = (group: ReadonlyArray<Job>): Effect.Effect<void, StorageError> => {
+    const write = mergeWrites(group.map((job) => job.write))
+    writingSinceMs = now()
+    const written = isEmptyWrite(write) ? Effect.void : Effect.suspend(() => storage.persist(write))
+    return Eager.andThen(written, () => {
+      writingSinceMs = Infinity
+      return Eager.andThen(Eager.forEach(group.values(), (job) => releaseAll(job.then)), () => {
+        // Only now may a barrier be released at once, because everything before it has been.
+        outstanding -= group.length
+        if (outstanding === 0) onIdle()
+        return Effect.void
+      })
+    })
+  }
+
+  return {
+    submit,
+    isBusy: () => outstanding > 0,
+    writingSinceMs: () => writingSinceMs,
+    run: jobs.run((taken) => {
+      last = undefined
+      return Eager.forEach(groupJobs(taken).values(), writeGroup)
+    })
+  }
+}

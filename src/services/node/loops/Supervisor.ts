@@ -1,0 +1,53 @@
+/** Runs the loops of a node, and stops the node when one of them ends. */
+import * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { StorageError } from "../../Storage.ts"
+
+/**
+ * Runs the loops until the scope closes or one of them ends. Then all of them end, waiting callers
+ * get an error, and `halted` gives the reason.
+ */
+export const supervise = Effect.fnUntraced(function*(
+  loops: ReadonlyArray<Effect.Effect<never, StorageError>>,
+  onStop: Effect.Effect<void>
+): Effect.fn.Return<
+  {
+    readonly halted: Effect.Effect<never, StorageError>
+    readonly stopped: Effect.Effect<void>
+  },
+  never,
+  Scope.Scope
+> {
+  const ended = yield* Deferred.make<void>()
+  const halted = yield* Deferred.make<never, StorageError>()
+  let stopped = false
+  /** Stops the node. Returns false if it had already stopped. */
+  const end = Effect.suspend(() => {
+    if (stopped) return Effect.succeed(false)
+    stopped = true
+    return Effect.andThen(onStop, Deferred.succeed(ended, undefined))
+  })
+  const stop = (cause: Cause.Cause<StorageError>) =>
+    Effect.flatMap(end, (isFirst) => {
+      if (!isFirst) return Effect.void
+      const why = Cause.hasInterruptsOnly(cause) ? Cause.die(new Error("a loop of the node was interrupted")) : cause
+      return Effect.andThen(
+        // The message of a disk failure says everything. Any other cause is a defect, and its stack
+        // trace is needed.
+        Cause.hasDies(why) ? Effect.logError("the node has stopped", why) : Effect.logError("the node has stopped"),
+        Deferred.failCause(halted, why)
+      )
+    })
+  // Stop when the first loop ends, without waiting for the others: one of them may hang in a write
+  // that the disk never finishes.
+  const watched = loops.map((loop) =>
+    Effect.onExit(loop, (exit) => exit._tag === "Failure" ? stop(exit.cause) : Effect.void)
+  )
+  yield* Effect.forkScoped(Effect.all(watched, { concurrency: "unbounded", discard: true }), { startImmediately: true })
+  // The closing scope stops the node before it interrupts the loops, because any other interruption
+  // of a loop is a defect.
+  yield* Effect.addFinalizer(() => end)
+  return { halted: Deferred.await(halted), stopped: Deferred.await(ended) }
+})

@@ -1,0 +1,348 @@
+/**
+ * The turn loop. Each turn takes all waiting events, reads the clock once, folds `step` over the
+ * events, and executes the resulting commands. A timer starts a turn when the next deadline of the
+ * core or of a caller is reached.
+ *
+ * **Group commit.** A leader holds proposals back while its disk writes. It also waits until the
+ * previous batch is committed, but at most `heldMsMax` after it proposed that batch. All proposals
+ * that have waited become one batch, because a batch costs each server a write, messages and
+ * wake-ups, whatever its size. Once they reach `heldBytesMax`, they wait no longer: limiting the
+ * work for a stalled disk is up to the core (rule L10). The wait for a commit is short because,
+ * between distant servers, several batches should be in flight.
+ *
+ * The first leader of a new or recovered cluster takes no commands until its log has moved to where
+ * its entries begin (`domain/Bootstrap.ts`). Until then, proposals and requests for sessions wait.
+ * If the proposals reach `heldBytesMax`, they go to the core, which refuses them.
+ */
+import * as Effect from "effect/Effect"
+import { type Command, isEmptyWrite, type Send } from "../../../domain/Command.ts"
+import * as Compaction from "../../../domain/Compaction.ts"
+import {
+  applyStalled,
+  diskStalled,
+  type Event,
+  type Proposal,
+  type ReadBy,
+  type RequestId,
+  ticked
+} from "../../../domain/Event.ts"
+import { isLeader, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { diskStallMs } from "../../../domain/Settings.ts"
+import * as Step from "../../../domain/Step.ts"
+import * as Eager from "../../scheduling/Eager.ts"
+import type { Handoffs } from "../../scheduling/Handoffs.ts"
+import type { Stall, Work } from "../../status/NodeStatus.ts"
+import * as Timer from "../../time/Timer.ts"
+import type { OwnEntries } from "../own-entries/OwnEntries.ts"
+import { DelayMonitor } from "../stalls/DelayMonitor.ts"
+import type { CommandTraces } from "../waiting/CommandTraces.ts"
+import type { PendingRequests } from "../waiting/PendingRequests.ts"
+
+export interface TurnLoop {
+  /** Queues an event. Does nothing after `close`. */
+  readonly offer: (event: Event) => void
+  readonly state: () => NodeState
+  /** Returns whether proposals wait that `state` does not contain yet. */
+  readonly hasProposals: () => boolean
+  /** Called when the disk has finished all writes. Takes the proposals that waited for that. */
+  readonly onDiskIdle: () => void
+  /** Runs the loop and its timer. */
+  readonly run: (options: Options) => Effect.Effect<never>
+  readonly close: () => void
+}
+
+/**
+ * Approximate size limit for waiting proposals, in bytes, and how long after the previous batch
+ * they wait for its commit, in milliseconds.
+ */
+const heldBytesMax = 1 << 20
+const heldMsMax = 5
+
+/**
+ * While the log is full, proposals wait for a snapshot to make room. They are refused this long
+ * before the deadline of the oldest request, in milliseconds.
+ */
+const refusedEarlyMs = 200
+
+/**
+ * Returns whether this server is the first leader of a new or recovered cluster and takes no
+ * entries yet.
+ */
+const isAwaitingBeginning = (state: NodeState): boolean => isLeader(state) && mustMove(state)
+
+/** Proposals that wait to become a batch. */
+class Held {
+  /** Requests for sessions, which wait until a new cluster takes entries. */
+  readonly openings: Array<Event> = []
+
+  /** The number of proposals that the core has not received yet, here or among the events. */
+  offered = 0
+  /** False once a batch is wanted. It may have only the leader's own entries. */
+  isEmpty = true
+
+  #proposals: Array<Proposal> = []
+  #bytes = 0
+
+  takeOpenings(state: NodeState): ReadonlyArray<Event> {
+    return this.openings.length === 0 || isAwaitingBeginning(state) ? [] : this.openings.splice(0)
+  }
+
+  get isFull(): boolean {
+    return this.#bytes >= heldBytesMax
+  }
+
+  add(proposals: ReadonlyArray<Proposal>): void {
+    this.isEmpty = false
+    for (const proposal of proposals) {
+      this.#proposals.push(proposal)
+      this.#bytes += proposal.bytes.length
+    }
+  }
+
+  take(): ReadonlyArray<Proposal> {
+    const taken = this.#proposals
+    this.#proposals = []
+    this.#bytes = 0
+    this.offered -= taken.length
+    this.isEmpty = true
+    return taken
+  }
+}
+
+/**
+ * Sorts the waiting events for the core: first messages in their order of arrival, then one batch
+ * for each kind of read. Proposals go to `held`. So do requests for sessions while the cluster
+ * takes no entries yet.
+ */
+const gather = (events: ReadonlyArray<Event>, held: Held, state: NodeState) => {
+  const first: Array<Event> = []
+  const reads: Array<{ _tag: "Read"; requestIds: Array<RequestId>; by: ReadBy }> = []
+  let isDue = false
+  for (const event of events) {
+    if (event._tag === "Propose") held.add(event.proposals)
+    else if (event._tag === "Read") {
+      const { by, requestIds } = event
+      const same = reads.find((read) => read.by === by)
+      if (same === undefined) reads.push({ _tag: "Read", requestIds: [...requestIds], by })
+      else for (const id of requestIds) same.requestIds.push(id)
+    } else if (event._tag === "Ticked") isDue = true
+    else if (event._tag === "OpenSession" && isAwaitingBeginning(state)) held.openings.push(event)
+    else first.push(event)
+  }
+  return { first, reads, isDue }
+}
+
+export interface Options {
+  readonly step: typeof Step.step
+  /** Executes the commands of a turn in order, before the next turn. May be eager (`Eager.ts`). */
+  readonly interpret: (command: Command) => Effect.Effect<void>
+  /** Monotonic milliseconds. */
+  readonly now: () => number
+  readonly requests: PendingRequests
+  readonly ownEntries: OwnEntries
+  readonly traces?: CommandTraces | undefined
+  readonly isDiskBusy: () => boolean
+  /** Returns the start time of the current write, and Infinity between writes. */
+  readonly diskWritingSinceMs: () => number
+  /**
+   * Returns the stall of the state machine, if there is one that has lasted for at least `stallMs`.
+   */
+  readonly applyStall: (nowMs: number, stallMs: number) => Stall | undefined
+  /** Returns whether the disk has room for the log. */
+  readonly hasRoom: () => boolean
+  /** Called after each turn that is not routine (`isRoutine`). */
+  readonly onTurn: (state: NodeState, nowMs: number) => void
+}
+
+const stalledWork: Readonly<Record<Work, string>> = {
+  Apply: "applied these entries",
+  Query: "answered a query",
+  Copy: "copied its state for a snapshot"
+}
+
+/**
+ * Returns a function that logs a stall of the state machine when it begins, and again whenever its
+ * duration has doubled.
+ */
+const makeStallLog = ({ id }: NodeState) => {
+  let reported: Stall | undefined
+  return (stall: Stall): Effect.Effect<void> => {
+    const isSame = reported?.work === stall.work && reported.from === stall.from && reported.ms <= stall.ms
+    if (isSame && stall.ms < 2 * (reported?.ms ?? 0)) return Effect.void
+    reported = stall
+    const text = `the state machine has stalled: this server cannot lead until it has ${stalledWork[stall.work]}`
+    const fields = { node: id, from: stall.from, to: stall.to, ms: Math.round(stall.ms) }
+    return Effect.annotateLogs(Effect.logWarning(text), fields)
+  }
+}
+
+/**
+ * Returns whether a write takes too long for a leader. A full disk is no reason to step down,
+ * because all disks may be full, and reads still work. It is a reason if the others have committed
+ * entries that this server cannot store.
+ */
+const isDiskStalled = ({ diskWritingSinceMs, hasRoom }: Options, state: NodeState, nowMs: number): boolean =>
+  nowMs - diskWritingSinceMs() >= diskStallMs(state.settings) + state.graceMs
+  && (hasRoom() || state.commitIndex > state.lastApplied)
+
+/**
+ * Returns true if a leader has only confirmed reads or counted answers in a turn. The observers
+ * need not see that before its next heartbeat.
+ */
+const isRoutine = (before: NodeState, events: ReadonlyArray<Event>, after: NodeState): boolean =>
+  before.log === after.log && before.commitIndex === after.commitIndex && isLeader(before) && isLeader(after)
+  && events.every(({ _tag }) => _tag === "Received" || _tag === "Read")
+
+/**
+ * Returns true if a follower answers a heartbeat twice: at once, and with a higher index after
+ * earlier writes. With an idle disk, the second answer leaves at once too, and is enough.
+ */
+const answersTwice = ([first, second]: ReadonlyArray<Command>): boolean =>
+  first?._tag === "Send" && second?._tag === "Persist" && isEmptyWrite(second.write)
+  && isMatch(first) && second.then.some((later) => later.to === first.to && isMatch(later))
+
+const isMatch = ({ message }: Send): boolean =>
+  message._tag === "AppendEntriesResponse" && message.result._tag === "Matched"
+
+/** Decides when the waiting proposals become a batch. */
+const makePacing = ({ isDiskBusy, requests }: Options, held: Held) => {
+  let proposedMs = -Infinity
+
+  /**
+   * A full log refuses proposals just before their callers give up, so that those learn that
+   * nothing was applied.
+   */
+  const refusalMs = () => requests.nextDeadlineMs() - refusedEarlyMs
+
+  /**
+   * Returns whether the core may take the waiting proposals now. A server that does not lead takes
+   * them at once, because it refuses them.
+   */
+  const mayPropose = (state: NodeState, nowMs: number): boolean => {
+    if (held.isFull || !isLeader(state)) return true
+    if (isAwaitingBeginning(state)) return false
+    if (Compaction.isFull(state)) return nowMs >= refusalMs()
+    return !isDiskBusy() && (state.commitIndex === state.log.lastIndex || nowMs >= proposedMs + heldMsMax)
+  }
+  /**
+   * When the proposals have waited long enough. While the disk writes, `onDiskIdle` ends the wait.
+   */
+  const heldUntilMs = (state: NodeState): number => {
+    if (held.isEmpty || isAwaitingBeginning(state)) return Infinity
+    if (isLeader(state) && Compaction.isFull(state)) return refusalMs()
+    return isDiskBusy() ? Infinity : proposedMs + heldMsMax
+  }
+
+  return { mayPropose, heldUntilMs, proposed: (nowMs: number) => void (proposedMs = nowMs) }
+}
+
+/** Makes the timer that starts turns, and the record of how late it is. */
+const makeTiming = (
+  initial: NodeState,
+  { now, requests }: Options,
+  heldUntilMs: (state: NodeState) => number,
+  onDue: () => void
+) => {
+  const delays = new DelayMonitor(initial.settings)
+  const timer = Timer.make(now, onDue, (lateMs) => delays.late(lateMs, now()))
+  const arm = (state: NodeState): void =>
+    timer.arm(Math.min(Step.nextDeadlineMs(state), requests.nextDeadlineMs(), heldUntilMs(state)))
+  return { arm, delays, timer }
+}
+
+/**
+ * Returns a function that yields the events of a turn. It chooses each one after the previous one
+ * has changed `state`.
+ */
+const makeEventsOf = (
+  options: Options,
+  state: () => NodeState,
+  held: Held,
+  pacing: ReturnType<typeof makePacing>,
+  delays: DelayMonitor
+) =>
+  function*(events: ReadonlyArray<Event>, nowMs: number, isApplyStalled: boolean): Generator<Event, void> {
+    const { ownEntries, requests } = options
+    const { first, isDue, reads } = gather(events, held, state())
+    for (const event of first) yield event
+    for (const read of reads) {
+      if (!ownEntries.refusesReads(state(), read.by)) yield read
+      else requests.refuse(read.requestIds, { _tag: "NotLeader", leaderId: undefined })
+    }
+    for (const event of held.takeOpenings(state())) yield event
+    // A leader ticks with every heartbeat, so this check runs often enough. It comes before the
+    // proposals, so that they are refused at once if leadership ends.
+    if (isDue && isLeader(state()) && isDiskStalled(options, state(), nowMs)) yield diskStalled
+    if (isApplyStalled) yield applyStalled
+    if (!held.isEmpty && pacing.mayPropose(state(), nowMs)) {
+      pacing.proposed(nowMs)
+      const commands = held.take()
+      const batch = ownEntries.batchOf(state(), commands)
+      if (batch === "TooEarly") requests.refuse(commands.map(({ requestId }) => requestId), { _tag: "Overloaded" })
+      else {
+        yield { _tag: "Propose", proposals: batch.proposals }
+        ownEntries.onProposed(batch, state())
+      }
+    }
+    // Time comes last: after a pause, what arrived meanwhile may show that nothing is overdue.
+    if (isDue) yield ticked
+    delays.observe(state(), isDue, nowMs)
+  }
+
+export const make = (initial: NodeState, handoffs: Handoffs): TurnLoop => {
+  const held = new Held()
+  const inbox = handoffs.mailbox<Event>()
+  let state = initial
+  let isClosed = false
+  const offer = (event: Event): void => {
+    if (event._tag === "Propose") held.offered += event.proposals.length
+    inbox.offer(event)
+  }
+
+  const run = (options: Options): Effect.Effect<never> => {
+    const { interpret, now, onTurn, requests, step, traces } = options
+    const logStall = makeStallLog(initial)
+    const pacing = makePacing(options, held)
+    const { arm, delays, timer } = makeTiming(initial, options, pacing.heldUntilMs, () => offer(ticked))
+    const eventsOf = makeEventsOf(options, () => state, held, pacing, delays)
+
+    const turn = (events: ReadonlyArray<Event>): Effect.Effect<void> => {
+      const before = state
+      const nowMs = now()
+      const news = delays.eventsFor(state, nowMs)
+      const stall = options.applyStall(nowMs, diskStallMs(state.settings) + delays.graceMs(nowMs))
+      const all = news.length === 0 ? events : [...news, ...events]
+      const taken = Eager.forEach(eventsOf(all, nowMs, stall !== undefined), (event) => {
+        const stepped = step(state, event, nowMs)
+        state = stepped.state
+        traces?.onStep(event, stepped, nowMs)
+        const isRepeated = answersTwice(stepped.commands) && !options.isDiskBusy()
+        const commands = isRepeated ? stepped.commands.slice(1) : stepped.commands
+        // Callers have been told that nothing more is taken. That must hold even within a turn.
+        return Eager.forEach(commands.values(), (command) => isClosed ? Effect.never : interpret(command))
+      })
+      return Eager.andThen(taken, () => {
+        if (!isRoutine(before, all, state)) onTurn(state, nowMs)
+        requests.expire(nowMs)
+        arm(state)
+        return stall === undefined ? Effect.void : logStall(stall)
+      })
+    }
+    arm(state)
+    return Effect.raceFirst(inbox.run(turn), timer.run)
+  }
+
+  return {
+    offer,
+    state: () => state,
+    hasProposals: () => held.offered > 0,
+    onDiskIdle: () => {
+      if (!held.isEmpty) offer(ticked)
+    },
+    run: (options) => Effect.suspend(() => run(options)),
+    close: () => {
+      isClosed = true
+      inbox.close()
+    }
+  }
+}

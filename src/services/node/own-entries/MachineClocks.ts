@@ -1,0 +1,154 @@
+/** Writes the leader's time into the log, for the machines that use it (`TimeEntries.ts`). */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { Proposal } from "../../../domain/Event.ts"
+import { firstLevel } from "../../../domain/Features.ts"
+import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
+import * as Reply from "../../machine/encoding/Reply.ts"
+import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
+import type { Service } from "../../machine/interface/Machine.ts"
+import { monotonicMs } from "../../time/MonotonicClock.ts"
+import * as Timer from "../../time/Timer.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
+
+/** The shortest time between two entries for timers, which limits the cost of one that loops. */
+const firingPauseMs = 5
+
+/** Clients try again for so long while members don't connect, as in a cluster that is starting. */
+const absenceMsMax = 3000
+
+/** The longest sleep, well within the range of Node's timers. */
+const sleepMsMax = 86_400_000
+
+/**
+ * The rate of a machine's time while it is ahead of the leader's clock. If it stood still, one
+ * wrong date would stop all timers until that date.
+ */
+const rateWhileAhead = 0.95
+
+interface Parts {
+  readonly machine: Service
+  readonly levels: FeatureLevels
+  readonly clock: Clock.Clock
+  /** Monotonic milliseconds. */
+  readonly now: () => number
+  /** Called when a timer may be due. */
+  readonly onDue: () => void
+}
+
+/** The time of one machine, as this server would write it. */
+class LeaderTime {
+  readonly machine: TimeEntries.MachineClock
+  readonly #parts: Parts
+  /** The time of the machine at the monotonic time `atMs`. */
+  #anchor: { readonly timeMs: number; readonly atMs: number } | undefined
+
+  constructor(machine: TimeEntries.MachineClock, parts: Parts) {
+    this.machine = machine
+    this.#parts = parts
+  }
+
+  /** Returns the time, and its rate. */
+  read(): { readonly timeMs: number; readonly rate: number } {
+    const wallMs = this.#parts.clock.currentTimeMillisUnsafe()
+    const appliedMs = this.machine.timeMs()
+    const nowMs = this.#parts.now()
+    const anchor = this.#anchor
+    let timeMs = anchor === undefined ? -Infinity : anchor.timeMs + rateWhileAhead * (nowMs - anchor.atMs)
+    if (appliedMs > timeMs) {
+      timeMs = appliedMs
+      this.#anchor = { timeMs, atMs: nowMs }
+    }
+    return wallMs >= timeMs ? { timeMs: wallMs, rate: 1 } : { timeMs, rate: rateWhileAhead }
+  }
+
+  /** Returns the wait for the earliest timer. */
+  leftMs(): number {
+    const dueMs = this.machine.dueMs()
+    if (dueMs === Infinity) return Infinity
+    const { rate, timeMs } = this.read()
+    return Math.min((dueMs - timeMs) / rate, sleepMsMax)
+  }
+
+  entry(): OwnEntry {
+    return { bytes: this.machine.addressed(TimeEntries.encode(Math.floor(this.read().timeMs))), isPrefix: true }
+  }
+
+  isFor(bytes: Uint8Array): boolean {
+    const command = this.machine.commandIn(bytes)
+    return command !== undefined && !TimeEntries.isMarked(command)
+  }
+}
+
+export class MachineClocks implements Source {
+  readonly #parts: Parts
+  readonly #times: ReadonlyArray<LeaderTime>
+  #pausedUntilMs = -Infinity
+  #patientUntilMs: number | undefined
+  readonly #timer: Timer.Timer
+  readonly run: Effect.Effect<never>
+
+  constructor(given: Omit<Parts, "now">) {
+    const clock = given.machine.clocks?.[0]?.source ?? given.clock
+    const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
+    this.#parts = parts
+    this.#times = (parts.machine.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
+    this.#timer = Timer.make(parts.now, parts.onDue)
+    this.run = Effect.provideService(this.#timer.run, Clock.Clock, clock)
+  }
+
+  /** Returns true if a timer is due. Each turn asks, and so notices a jump of the wall clock. */
+  needsBatch(): boolean {
+    if (this.#times.length === 0) return false
+    const nowMs = this.#parts.now()
+    const waitMs = Math.max(Math.min(...this.#times.map((time) => time.leftMs())), this.#pausedUntilMs - nowMs)
+    if (waitMs > 0) this.#timer.arm(nowMs + Math.max(waitMs, 1))
+    return waitMs <= 0
+  }
+
+  /** Returns the time for due timers, and for the commands that need it. */
+  entriesDue(
+    state: NodeState,
+    commands: ReadonlyArray<Proposal>,
+    hasAsked: boolean
+  ): ReadonlyArray<OwnEntry> | "TooEarly" {
+    const entries: Array<OwnEntry> = []
+    for (const time of this.#times) {
+      const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
+      // These commands have arrived just before this server began to lead.
+      if (hasCommands && this.#parts.levels.titanLevel(state) < firstLevel.ownMachines) return "TooEarly"
+      if ((hasCommands && time.machine.usesTime) || (hasAsked && time.leftMs() <= 0)) entries.push(time.entry())
+    }
+    return entries
+  }
+
+  onAppended(_: NodeState, hasAsked: boolean): void {
+    if (hasAsked) this.#pausedUntilMs = this.#parts.now() + firingPauseMs
+  }
+
+  /** Returns the reply to a client that sends a time. */
+  refusalOf(bytes: Uint8Array): Uint8Array | undefined {
+    for (const { machine } of this.#times) {
+      const command = machine.commandIn(bytes)
+      if (command !== undefined && TimeEntries.isMarked(command)) return Reply.unreadable
+    }
+    return undefined
+  }
+
+  /** Does what `FeatureLevels.refusalOf` does, for a command that needs the time. */
+  tooNew(state: NodeState, command: Uint8Array): TooNew {
+    if (this.#times.length === 0 || !isLeader(state)) return undefined
+    const { levels, now } = this.#parts
+    const refusal = levels.refusalOfTitanLevel(state, firstLevel.ownMachines)
+    if (refusal === undefined || !this.#times.some((time) => time.isFor(command))) return undefined
+    const { announced } = levels
+    this.#patientUntilMs ??= now() + absenceMsMax
+    const isStarting = now() < this.#patientUntilMs && [...state.role.progress.keys()].some((id) => !announced.has(id))
+    return isStarting ? "Soon" : refusal
+  }
+
+  voided(command: Uint8Array): Uint8Array {
+    return this.#times.find((time) => time.isFor(command))?.machine.addressed(TimeEntries.voided) ?? command
+  }
+}

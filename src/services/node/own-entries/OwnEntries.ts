@@ -1,0 +1,137 @@
+/**
+ * The entries that a leader writes without a client, such as the time. Their sources stand in one
+ * list, whose order is the order in the log. The turn loop puts their entries before the commands
+ * of a batch, and the core gets all as one `Propose` event.
+ */
+import { type EntryId, origin, type Term } from "../../../domain/Entry.ts"
+import type { Event, Proposal, ReadBy } from "../../../domain/Event.ts"
+import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
+import { isSettled } from "../cluster/Leadership.ts"
+
+/** The pause before a source whose entries were not appended may ask for another batch. */
+export const retryMs = 100
+
+export type OwnEntry = Pick<Proposal, "bytes" | "isPrefix">
+
+/** "Soon" lets the client try again. Bytes are the reply that names the members to upgrade. */
+export type TooNew = Uint8Array | "Soon" | undefined
+
+export interface Source {
+  /**
+   * Returns true to ask for a batch even if no client sends a command. A settled leader calls it
+   * after each turn, once it has applied the previous batch that this source asked for.
+   */
+  readonly needsBatch?: (state: LeaderState) => boolean
+  /**
+   * Returns the entries that precede `commands`. "TooEarly" refuses these commands, because they
+   * need an entry that can't be written yet. `hasAsked` is true if the source has asked for this
+   * batch.
+   */
+  readonly entriesDue: (
+    state: LeaderState,
+    commands: ReadonlyArray<Proposal>,
+    hasAsked: boolean
+  ) => ReadonlyArray<OwnEntry> | "TooEarly"
+  /** Called when the log has taken these entries. */
+  readonly onAppended?: (state: NodeState, hasAsked: boolean) => void
+  /** Returns the reply to a command that must stay out of the log, such as a forged entry. */
+  readonly refusalOf?: (command: Uint8Array) => Uint8Array | undefined
+  /** Refuses a command that needs an entry which not all members can apply. */
+  readonly tooNew?: (state: NodeState, command: Uint8Array) => TooNew
+  /** Returns the entry for a session's command that is too new. No server applies it. */
+  readonly voided?: (command: Uint8Array) => Uint8Array
+  /** Returns true if reads must be refused until an entry of this source is applied. */
+  readonly refusesReads?: (state: NodeState, by: ReadBy) => boolean
+}
+
+/** A source, and the batches that it has asked for. */
+interface Slot {
+  readonly source: Source
+  /** The term in which it has asked for the next batch. */
+  askedTerm: Term | undefined
+  retryAtMs: number
+  /** The last entry of the previous batch that it asked for. */
+  appended: EntryId
+}
+
+export interface Batch {
+  readonly proposals: ReadonlyArray<Proposal>
+  /** The sources with entries in the batch, and the index that the last entry of each would get. */
+  readonly shares: ReadonlyArray<{ readonly slot: Slot; readonly index: number; readonly hasAsked: boolean }>
+}
+
+/** No caller waits for the request with this id. */
+const withoutCaller = 0
+
+export class OwnEntries {
+  readonly #slots: ReadonlyArray<Slot>
+  readonly #offer: (event: Event) => void
+
+  constructor(sources: ReadonlyArray<Source>, offer: (event: Event) => void) {
+    this.#slots = sources.map((source) => ({ source, askedTerm: undefined, retryAtMs: -Infinity, appended: origin }))
+    this.#offer = offer
+  }
+
+  /** Called after each turn. An event without proposals makes the turn loop form a batch. */
+  observe(state: NodeState, nowMs: number): void {
+    if (!isLeader(state) || !isSettled(state)) return
+    for (const slot of this.#slots) {
+      const isUnapplied = slot.appended.term === state.term && slot.appended.index > state.lastApplied
+      if (isUnapplied || nowMs < slot.retryAtMs || slot.source.needsBatch?.(state) !== true) continue
+      slot.askedTerm = state.term
+      slot.retryAtMs = nowMs + retryMs
+      this.#offer({ _tag: "Propose", proposals: [] })
+    }
+  }
+
+  /** Puts the entries that are due before `commands`. */
+  batchOf(state: NodeState, commands: ReadonlyArray<Proposal>): Batch | "TooEarly" {
+    if (!isLeader(state)) return { proposals: commands, shares: [] }
+    const own: Array<Proposal> = []
+    const shares: Array<Batch["shares"][number]> = []
+    for (const slot of this.#slots) {
+      const hasAsked = slot.askedTerm === state.term
+      slot.askedTerm = undefined
+      const entries = slot.source.entriesDue(state, commands, hasAsked)
+      if (entries === "TooEarly") return entries
+      for (const entry of entries) own.push({ requestId: withoutCaller, sequenced: undefined, ...entry })
+      if (entries.length > 0) shares.push({ slot, index: state.log.lastIndex + own.length, hasAsked })
+      // A timer was cancelled meanwhile, for example. The next one must not wait for a retry.
+      else if (hasAsked) slot.retryAtMs = -Infinity
+    }
+    return { proposals: own.length === 0 ? commands : [...own, ...commands], shares }
+  }
+
+  /** Called with the state after the batch's step. The core may have taken only its beginning. */
+  onProposed({ shares }: Batch, state: NodeState): void {
+    for (const { hasAsked, index, slot } of shares) {
+      if (index > state.log.lastIndex) return
+      if (hasAsked) {
+        slot.appended = { term: state.term, index: state.log.lastIndex }
+        slot.retryAtMs = -Infinity
+      }
+      slot.source.onAppended?.(state, hasAsked)
+    }
+  }
+
+  refusalOf(command: Uint8Array): Uint8Array | undefined {
+    let reply: Uint8Array | undefined
+    for (const { source } of this.#slots) reply ??= source.refusalOf?.(command)
+    return reply
+  }
+
+  tooNew(state: NodeState, command: Uint8Array): TooNew {
+    let refusal: TooNew
+    for (const { source } of this.#slots) refusal ??= source.tooNew?.(state, command)
+    return refusal
+  }
+
+  voided(command: Uint8Array): Uint8Array {
+    return this.#slots.reduce((bytes, { source }) => source.voided?.(bytes) ?? bytes, command)
+  }
+
+  refusesReads(state: NodeState, by: ReadBy): boolean {
+    for (const { source } of this.#slots) if (source.refusesReads?.(state, by) === true) return true
+    return false
+  }
+}

@@ -1,0 +1,17 @@
+/**
+ * Lets a new leader declare the schema of its commands before the first of them, if other servers
+ * need that (`CommandGuard.ts`), and keeps commands that it can't read out of the log.
+ */
+import type { Schemas } from "../../machine/versions/StartupCheck.ts"
+import type { Source } from "./OwnEntries.ts"
+
+export const make = ({ guard, refusalOf }: Schemas): Source => {
+  let declaredTerm = 0
+  return {
+    entriesDue: ({ term }) => term !== declaredTerm && guard?.isUnsure === true ? [{ bytes: guard.declaration }] : [],
+    onAppended: ({ term }) => {
+      declaredTerm = term
+    },
+    refusalOf
+  }
+}

@@ -1,0 +1,195 @@
+/**
+ * Begins the timeline of a cluster (`StateMachine.Timelines`), and lets the requests of a new,
+ * restored or recovered cluster wait until it has begun.
+ *
+ * The command that begins it needs a feature level, which rises when all members are connected. If
+ * a member runs an earlier program, or does not connect in time, requests go on without a timeline.
+ * Subscriptions wait for as long as a member is missing.
+ * Once the level is high enough, the log gets no command of a client before the timeline begins.
+ */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Random from "effect/Random"
+import * as Stream from "effect/Stream"
+import { members } from "../../../domain/Configuration.ts"
+import type { ReadBy } from "../../../domain/Event.ts"
+import * as Levels from "../../../domain/Levels.ts"
+import { isLeader, knownLeader, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { lostIndicesMax } from "../../../domain/Numbering.ts"
+import * as Reply from "../../machine/encoding/Reply.ts"
+import type { StateMachine } from "../../StateMachine.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import { type Parts as WaitingParts, StateWaiters } from "../waiting/StateWaiters.ts"
+import { type OwnEntry, retryMs, type Source } from "./OwnEntries.ts"
+
+/** The longest time that requests wait for members that don't connect, in milliseconds. */
+const waitMsMax = 3000
+
+/**
+ * The most requests that wait, and the size of their commands. Further ones don't wait, and the
+ * leader refuses their commands.
+ */
+const waitingMax = 10_000
+const waitingBytesMax = 64 << 20
+
+/** Returns 16 random hexadecimal digits. */
+export const newId: Effect.Effect<string> = Effect.map(
+  Effect.all([Random.nextIntBetween(0, 2 ** 32), Random.nextIntBetween(0, 2 ** 32)]),
+  (halves) => halves.map((half) => half.toString(16).padStart(8, "0")).join("")
+)
+
+export interface Parts extends WaitingParts {
+  readonly machine: StateMachine["Service"]
+  readonly clusterId: string
+  /** The id of a timeline that this server begins. */
+  readonly id: string
+  readonly levels: FeatureLevels
+  /** Monotonic milliseconds. */
+  readonly now: () => number
+  readonly clock: Clock.Clock
+}
+
+/** Returns a function that tells whether a server takes a read, and does not refuse it. */
+export const isReader = (isForFollowers: boolean) => (state: NodeState): boolean =>
+  isLeader(state) || (isForFollowers && knownLeader(state) !== undefined)
+
+export class Timelines implements Source {
+  readonly #parts: Parts
+  readonly #requests: StateWaiters
+  /** Subscriptions, by whether they need the timeline even in an upgraded cluster. */
+  readonly #subscriptions: { readonly any: StateWaiters; readonly needing: StateWaiters }
+  /** The size of the commands that wait. */
+  #waitingBytes = 0
+  /** The feature level that the command needs. */
+  readonly #level: number
+  /** True once the timeline has begun in the local state, or if it never will. */
+  #hasBegun: boolean
+  #firstSession = 0
+  #command: Uint8Array | undefined
+  /** The term in which this leader has appended the command. */
+  #appendedTerm = 0
+  /**
+   * When requests stop waiting for members. Counts from the first request, because servers may be
+   * started long after each other, and clients after the last one.
+   */
+  #untilMs = Infinity
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#requests = new StateWaiters(parts, (state) => this.#mustWait(state))
+    this.#subscriptions = {
+      any: new StateWaiters(parts, (state) => !this.#isUpgraded(state) && this.#isComing(state)),
+      needing: new StateWaiters(parts, (state) => this.#isComing(state))
+    }
+    const { clusterId, id, machine: { levels, timelines } } = parts
+    const command = timelines?.begin({ id, clusterId, timeMs: 0 })
+    this.#level = command === undefined ? 0 : levels?.neededFor(command) ?? 0
+    this.#hasBegun = command === undefined || this.#level > (levels?.supported ?? 0)
+  }
+
+  /** Returns the id of the present timeline. */
+  readonly id = (): string | undefined => this.#parts.machine.timelines?.idIn(this.#parts.clusterId)
+
+  /** Sessions with a lower id are from an earlier timeline. */
+  readonly firstSession = (): number => this.#firstSession
+
+  /** Returns the reply to a client that tries to begin a timeline. */
+  readonly refusalOf = (command: Uint8Array): Uint8Array | undefined =>
+    this.#parts.machine.timelines?.isBeginning(command) === true ? Reply.unreadable : undefined
+
+  /** Called after each turn. */
+  observe(): void {
+    if (this.#hasBegun) return
+    this.#hasBegun = this.id() !== undefined
+    if (this.#hasBegun) {
+      const beganAt = this.#parts.machine.timelines?.beganAt?.(this.#parts.clusterId) ?? 0
+      // If a member is missing, sessions can be opened before the timeline begins. Those of a
+      // backup are much older.
+      this.#firstSession = Math.max(0, beganAt - lostIndicesMax)
+    }
+    // Subscriptions come first, so that they begin before the writes that have waited.
+    this.#subscriptions.any.observe()
+    this.#subscriptions.needing.observe()
+    this.#requests.observe()
+  }
+
+  /** Returns true if this leader can append the command that begins the timeline now. */
+  needsBatch(state: NodeState): boolean {
+    return !this.#hasBegun && state.term !== this.#appendedTerm && Levels.latest(state.levels) >= this.#level
+      && !mustMove(state)
+  }
+
+  /** Commands can arrive too early to wait, such as in the turn that made this server a leader. */
+  entriesDue(state: NodeState): ReadonlyArray<OwnEntry> | "TooEarly" {
+    const { clock, clusterId, id, machine: { timelines } } = this.#parts
+    if (this.#hasBegun || timelines === undefined || this.#appendedTerm === state.term) return []
+    if (!this.needsBatch(state)) return this.#mustWait(state) ? "TooEarly" : []
+    this.#command ??= timelines.begin({ id, clusterId, timeMs: Math.max(0, clock.currentTimeMillisUnsafe()) })
+    return [{ bytes: this.#command }]
+  }
+
+  onAppended({ term }: NodeState): void {
+    this.#appendedTerm = term
+  }
+
+  refusesReads(state: NodeState, by: ReadBy): boolean {
+    return !this.#hasBegun && isReader(by === "Leader")(state) && this.#mustWait(state)
+  }
+
+  /** Returns whether the state comes from an earlier version of the program in this cluster. */
+  #isUpgraded(state: NodeState): boolean {
+    // The state can be older than the place to which the log has moved.
+    const index = Math.max(state.lastApplied, state.log.prev.index)
+    return !mustMove(state) && this.#parts.machine.timelines?.isUpgraded(index) === true
+  }
+
+  /** Returns whether the timeline can begin without an upgrade of a connected member. */
+  #isComing(state: NodeState): boolean {
+    if (this.#hasBegun) return false
+    // The timeline begins at once.
+    if (Levels.latest(state.levels) >= this.#level) return true
+    const { announced } = this.#parts.levels
+    return members(state.configuration.latest).every((id) => (announced.get(id) ?? this.#level) >= this.#level)
+  }
+
+  /** Returns true while requests wait for the timeline. */
+  #mustWait(state: NodeState): boolean {
+    const { now } = this.#parts
+    if (this.#hasBegun || this.#isUpgraded(state)) return false
+    if (Levels.latest(state.levels) >= this.#level) return true
+    if (this.#untilMs === Infinity && knownLeader(state) !== undefined) this.#untilMs = now() + waitMsMax
+    return now() < this.#untilMs && this.#isComing(state)
+  }
+
+  #wait(bytes: number): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const isFull = this.#requests.size >= waitingMax || this.#waitingBytes >= waitingBytesMax
+      if (isFull || !this.#requests.isNeeded) return Effect.void
+      this.#waitingBytes += bytes
+      // Lasts a little longer than the wait for members, because the leader refuses early commands.
+      return Effect.ensuring(
+        Effect.asVoid(Effect.timeoutOption(this.#requests.ended, waitMsMax + retryMs)),
+        Effect.sync(() => void (this.#waitingBytes -= bytes))
+      )
+    })
+  }
+
+  /** See `SubscriptionContext.timeline`. */
+  readonly awaited = (isNeeded: boolean): Stream.Stream<Uint8Array> =>
+    Stream.suspend(() => {
+      const waiting = isNeeded ? this.#subscriptions.needing : this.#subscriptions.any
+      return waiting.isNeeded
+        ? Stream.concat(Stream.succeed(new Uint8Array()), Stream.fromEffectDrain(waiting.ended))
+        : Stream.empty
+    })
+
+  /** Lets a request wait if this server would take it. Others are refused at once, as usual. */
+  readonly held = <A, E>(
+    request: () => Effect.Effect<A, E>,
+    isTaken: (state: NodeState) => boolean,
+    bytes: () => number = () => 0
+  ): Effect.Effect<A, E> =>
+    this.#hasBegun
+      ? request()
+      : Effect.suspend(() => isTaken(this.#parts.state()) ? Effect.andThen(this.#wait(bytes()), request()) : request())
+}

@@ -1,0 +1,64 @@
+/**
+ * The reads of teams (`../../scheduling/Teams.ts`) that are ready to be answered. The apply loop
+ * answers a slice for each team in turn, and applies commands between two rounds. So the reads of
+ * one team delay others by one slice, however many they are. After slow commands, the rounds go on
+ * for as long as those took, because reads would otherwise starve.
+ */
+import type { RequestId } from "../../../domain/Event.ts"
+import { LinkedSet } from "../../../support/LinkedMap.ts"
+import type { ReadContext } from "../../machine/interface/Requests.ts"
+import type { Team } from "../../scheduling/Teams.ts"
+
+export interface ReadyRead {
+  readonly id: RequestId
+  readonly present: ReadContext
+  readonly team: Team
+}
+
+/** A slice ends after this time, in milliseconds, unless the apply loop ends it earlier. */
+const sliceMs = 5
+
+export class FairReads {
+  readonly #queues = new Map<Team, LinkedSet<ReadyRead>>()
+  readonly #now: () => number
+  #dueUntilMs = -Infinity
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  get isEmpty(): boolean {
+    return this.#queues.size === 0
+  }
+
+  /** True if another round must follow before commands are applied. */
+  get isDue(): boolean {
+    return !this.isEmpty && this.#now() < this.#dueUntilMs
+  }
+
+  /** The apply loop has done other work since `sinceMs`. The reads get the same time now. */
+  waitedSince(sinceMs: number): void {
+    const nowMs = this.#now()
+    this.#dueUntilMs = nowMs + (nowMs - sinceMs)
+  }
+
+  add(read: ReadyRead): void {
+    const queue = this.#queues.get(read.team) ?? new LinkedSet<ReadyRead>()
+    this.#queues.set(read.team, queue.add(read))
+  }
+
+  /** Returns the next slice of each team. A read leaves its queue when a slice yields it. */
+  round(): ReadonlyArray<Iterable<ReadyRead>> {
+    return Array.from(this.#queues, ([team, queue]) => this.#slice(team, queue))
+  }
+
+  *#slice(team: Team, queue: LinkedSet<ReadyRead>): Iterable<ReadyRead> {
+    const endMs = this.#now() + sliceMs
+    for (let { first } = queue; first !== undefined; { first } = queue) {
+      queue.delete(first)
+      if (queue.size === 0) this.#queues.delete(team)
+      yield first
+      if (this.#now() >= endMs) return
+    }
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * Long queries, which go on beside the apply loop. Each has its own copy of the state, or of the
+ * part that it reads. The copies share memory with the state until commands change it, so only a
+ * few queries may have one at the same time. The others wait. Brief ones among them have places of
+ * their own, so that they don't wait for those that take seconds. Teams share the places
+ * of each kind (`../../scheduling/Teams.ts`), and take turns.
+ */
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { LinkedMap, LinkedSet } from "../../../support/LinkedMap.ts"
+import { CurrentTeam, Shares, type Team } from "../../scheduling/Teams.ts"
+
+/** The most queries of each kind, brief or not, that go on at the same time. */
+export const longQueriesMax = 4
+
+type Query = Fiber.Fiber<Uint8Array>
+
+interface Waiting {
+  readonly query: unknown
+  readonly team: Team
+  readonly copy: () => void
+  readonly resume: (go: Effect.Effect<void>) => void
+}
+
+/** The queries of one kind. */
+class Lane {
+  readonly waiting = new Map<unknown, Waiting>()
+  readonly running = new Map<unknown, Team>()
+  /** The waiting queries of each team. The team whose turn is next comes first. */
+  readonly #queues = new LinkedMap<Team, LinkedSet<Waiting>>()
+  readonly #shares = new Shares()
+
+  add(waiting: Waiting): void {
+    this.waiting.set(waiting.query, waiting)
+    this.#queues.set(waiting.team, (this.#queues.get(waiting.team) ?? new LinkedSet<Waiting>()).add(waiting))
+  }
+
+  remove(waiting: Waiting): void {
+    const queue = this.#queues.get(waiting.team)
+    if (queue?.delete(waiting) !== true) return
+    this.waiting.delete(waiting.query)
+    if (queue.size === 0) this.#queues.delete(waiting.team)
+  }
+
+  /** Frees the place of a query. Returns false if it had none. */
+  end(query: unknown): boolean {
+    this.#shares.add(this.running.get(query), -1)
+    return this.running.delete(query)
+  }
+
+  /** Returns the oldest query of the first team that may have another place. */
+  #next(max: number): Waiting | undefined {
+    for (const [team, queue] of this.#queues) {
+      if (this.#shares.hasRoom(team, max - this.running.size)) return queue.first
+    }
+    return undefined
+  }
+
+  /** Gives waiting queries their copies, until `max` have one. */
+  start(max: number, onStart: (query: unknown) => void): void {
+    for (let next = this.#next(max); next !== undefined; next = this.#next(max)) {
+      const { copy, query, resume, team } = next
+      this.remove(next)
+      this.#queues.moveToEnd(team)
+      this.running.set(query, team)
+      this.#shares.add(team, 1)
+      onStart(query)
+      try {
+        copy()
+        // The apply loop comes first.
+        resume(Effect.yieldNow)
+      } catch (defect) {
+        resume(Effect.die(defect))
+      }
+    }
+  }
+}
+
+export class LongQueries {
+  readonly #brief = new Lane()
+  readonly #others = new Lane()
+  readonly #lanes = [this.#brief, this.#others]
+  /** For each query, the last entry that had been applied when it got its first copy. */
+  readonly #copiedAt = new Map<unknown, LogIndex>()
+  readonly #left = new WeakSet<object>()
+  readonly #onEnded: () => void
+  /** Called when a query detaches. */
+  #onDetached: (() => void) | undefined
+
+  /** Calls `onEnded` when a query has given up its copy and another one waits. */
+  constructor(onEnded: () => void) {
+    this.#onEnded = onEnded
+  }
+
+  /** See `ReadContext.detach`. */
+  readonly detach = (copy: () => void, isBrief = false): Effect.Effect<void> =>
+    Effect.withFiber((fiber) =>
+      Effect.callback((resume) => {
+        const lane = isBrief ? this.#brief : this.#others
+        const waiting: Waiting = { query: fiber, copy, resume, team: fiber.getRef(CurrentTeam) }
+        lane.add(waiting)
+        this.#onDetached?.()
+        // A query that was not brief asks for its second copy.
+        this.#release(fiber)
+        return Effect.sync(() => lane.remove(waiting))
+      })
+    )
+
+  /** See `ReadContext.leave`. */
+  readonly leave: Effect.Effect<void> = Effect.withFiber((fiber) => {
+    this.#left.add(fiber)
+    this.#onDetached?.()
+    return Effect.void
+  })
+
+  /** Returns true if a query that began at entry `index` has called `leave`. */
+  hasLeft(query: Query, index: LogIndex): boolean {
+    if (this.#left.has(query)) this.#copiedAt.set(query, index)
+    return this.#left.has(query)
+  }
+
+  /** Resolves when a query detaches. */
+  readonly detached = (query: Query, index: LogIndex): Effect.Effect<"Detached"> =>
+    Effect.callback((resume) => {
+      this.#onDetached = () => {
+        const isWaiting = this.#lanes.some(({ waiting }) => waiting.has(query))
+        if (isWaiting || this.hasLeft(query, index)) resume(Effect.succeed("Detached"))
+      }
+      this.#onDetached()
+      return Effect.sync(() => void (this.#onDetached = undefined))
+    })
+
+  #release(query: unknown): void {
+    const hadPlace = this.#lanes.filter((lane) => lane.end(query)).length > 0
+    if (hadPlace && this.#lanes.some(({ waiting }) => waiting.size > 0)) this.#onEnded()
+  }
+
+  /**
+   * Calls `onEnd` when a query that has detached ends, with its result and the last entry that had
+   * been applied when it got its copy.
+   */
+  observe(query: Query, onEnd: (exit: Exit.Exit<Uint8Array>, index: LogIndex) => void): void {
+    query.addObserver((exit) => {
+      const index = this.#copiedAt.get(query) ?? 0
+      this.#copiedAt.delete(query)
+      onEnd(exit, index)
+      this.#release(query)
+    })
+  }
+
+  /**
+   * Gives waiting queries their copies, as far as the limit allows. The apply loop calls it between
+   * two batches of commands. `index` is the last applied entry.
+   */
+  start(index: LogIndex, max: number = longQueriesMax): void {
+    const onStart = (query: unknown): void => {
+      // After a restore, a second copy still comes from the state that the query has begun with.
+      if (!this.#copiedAt.has(query)) this.#copiedAt.set(query, index)
+    }
+    for (const lane of this.#lanes) lane.start(max, onStart)
+  }
+}

@@ -1,0 +1,143 @@
+/** The part of the apply loop that asks the state machine, and answers the reads that are due. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { RequestId } from "../../../domain/Event.ts"
+import type { NodeMachine } from "../../adapters/NodeMachine.ts"
+import * as PromptQueries from "../../machine/interface/PromptQueries.ts"
+import { CurrentRead, type ReadContext } from "../../machine/interface/Requests.ts"
+import { CurrentTeam } from "../../scheduling/Teams.ts"
+import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
+import type { PendingRequests } from "../waiting/PendingRequests.ts"
+import type { FairReads, ReadyRead } from "./FairReads.ts"
+import type { LongQueries } from "./LongQueries.ts"
+import { noQuery } from "./NoQuery.ts"
+import type { Read } from "./WaitingReads.ts"
+
+export interface Parts {
+  readonly stateMachine: NodeMachine
+  readonly requests: PendingRequests
+  readonly watch: ApplyMonitor
+  readonly long: LongQueries
+  readonly turns: FairReads
+}
+
+/** The most bytes of answers between two yields, and in the slice of a team. */
+const sliceBytes = 1 << 20
+
+const nothing = Exit.succeed(new Uint8Array(0))
+
+/**
+ * A query counts as so many bytes besides its answer. After 128 short ones, their answers leave,
+ * and clients handle these while the others are answered.
+ */
+const queryBytes = 8 << 10
+
+/** The interval at which the caller of a slow query is checked, in milliseconds. */
+const abandonedMs = 100
+
+/**
+ * Waits for a query that didn't end at once, until it detaches from the state. Returns `undefined`
+ * if its caller gives up first: the query changes nothing, and commands and other queries are
+ * waiting for it.
+ */
+const awaitQuery = (parts: Parts, id: RequestId, query: Fiber.Fiber<Uint8Array>, index: LogIndex) => {
+  const isAbandoned = Effect.sync(() => parts.requests.queryOf(id) === undefined)
+  const abandoned = Effect.repeat(Effect.delay(isAbandoned, abandonedMs), { until: (is) => is })
+  const ended = Effect.raceFirst(Fiber.await(query), parts.long.detached(query, index))
+  return Effect.onExit(
+    Effect.raceFirst(
+      parts.watch.during({ work: "Query", from: index, to: index }, ended),
+      Effect.as(abandoned, undefined)
+    ),
+    (exit) =>
+      Effect.sync(() => {
+        // Doesn't wait until the interruption is complete, because the query may never end.
+        if (exit._tag === "Failure" || exit.value !== "Detached") query.interruptUnsafe()
+      })
+  )
+}
+
+/** Returns `CurrentRead` for the queries of reads that were confirmed together. */
+const describeRead = ({ long, requests }: Parts, { isConfirmed, requestIds }: Read): ReadContext => {
+  const arrivedMs = requestIds.reduce((last, id) => Math.max(last, requests.arrivedMsOf(id) ?? 0), 0)
+  return { arrivedMs, isConfirmed, detach: long.detach, leave: long.leave }
+}
+
+/** Answers a query that has detached from the state when it ends. */
+const answerLater = ({ long, requests }: Parts, id: RequestId, query: Fiber.Fiber<Uint8Array>): void => {
+  long.observe(query, (answer, index) => requests.answer(id, answer, index))
+  requests.onEnd(id, () => query.interruptUnsafe())
+}
+
+/** Answers reads until `bytesMax` of answers are reached. Yields after each `sliceBytes`. */
+const answerSlice = Effect.fnUntracedEager(function*(
+  parts: Parts,
+  reads: Iterable<ReadyRead>,
+  index: LogIndex,
+  bytesMax: number
+) {
+  let bytes = 0
+  let yieldedAt = 0
+  const { ask } = parts.stateMachine
+  for (const { id, present, team } of reads) {
+    const query = parts.requests.queryOf(id)
+    if (query === undefined) continue
+    const begun = query === noQuery ? nothing : PromptQueries.begin(ask, query, present)
+    let answer: Exit.Exit<Uint8Array> | "Detached" | undefined
+    if (PromptQueries.isComplete(begun)) answer = begun
+    else {
+      // Runs in a fiber of its own. A query changes nothing, so if it dies, only its caller gets an
+      // error. It is no child, because a fiber ends only after its children, and a query may never
+      // end.
+      const context = Context.add(yield* Effect.context<never>(), CurrentRead, present)
+      const running = Effect.runForkWith(team === undefined ? context : Context.add(context, CurrentTeam, team))(begun)
+      answer = running.pollUnsafe()
+        ?? (parts.long.hasLeft(running, index) ? "Detached" : yield* awaitQuery(parts, id, running, index))
+      if (answer === "Detached") answerLater(parts, id, running)
+    }
+    if (answer === undefined || answer === "Detached") continue
+    parts.requests.answer(id, answer, index)
+    bytes += queryBytes + (answer._tag === "Success" ? answer.value.length : 0)
+    if (bytes >= bytesMax) return
+    if (bytes - yieldedAt < sliceBytes) continue
+    yieldedAt = bytes
+    yield* Effect.yieldNow
+  }
+})
+
+const answerRounds = Effect.fnUntraced(function*(parts: Parts, index: LogIndex) {
+  do {
+    for (const slice of parts.turns.round()) {
+      yield* answerSlice(parts, slice, index, sliceBytes)
+      if (!parts.turns.isEmpty) yield* Effect.yieldNow
+    }
+  } while (parts.turns.isDue)
+})
+
+/**
+ * Answers all reads without a team, and at least one slice of each team's reads. They have waited
+ * for other work since `sinceMs`. Eager.
+ */
+export const answerReads = (
+  parts: Parts,
+  reads: ReadonlyArray<Read>,
+  index: LogIndex,
+  sinceMs: number
+): Effect.Effect<void> => {
+  const { requests, turns } = parts
+  const withoutTeam: Array<ReadyRead> = []
+  for (const read of reads) {
+    const present = describeRead(parts, read)
+    for (const id of read.requestIds) {
+      const team = requests.teamOf(id)
+      if (team === undefined) withoutTeam.push({ id, present, team })
+      else turns.add({ id, present, team })
+    }
+  }
+  if (!turns.isEmpty) turns.waitedSince(sinceMs)
+  const answered = answerSlice(parts, withoutTeam, index, Infinity)
+  return turns.isEmpty ? answered : Effect.andThen(answered, answerRounds(parts, index))
+}

@@ -1,0 +1,175 @@
+/**
+ * Serves the subscriptions of the local state machine. They end with an error when the node stops,
+ * or when it can no longer learn about new commands.
+ */
+import * as Cause from "effect/Cause"
+import * as Channel from "effect/Channel"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as ErrorReporter from "effect/ErrorReporter"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import type * as Pull from "effect/Pull"
+import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import { phrases } from "../../errors/ReleasedTexts.ts"
+import { describe } from "../../machine/encoding/Reply.ts"
+import type { SubscriptionContext } from "../../machine/interface/Extensions.ts"
+import type { StateMachine } from "../../machine/interface/Machine.ts"
+import { inSlices } from "../../scheduling/Slices.ts"
+import { CurrentTeam, Shares, type Team } from "../../scheduling/Teams.ts"
+
+export interface Parts extends SubscriptionContext {
+  readonly timeline: NonNullable<SubscriptionContext["timeline"]>
+  readonly subscribe: StateMachine["Service"]["subscribe"]
+  /** The most subscriptions that are open at a time. */
+  readonly max: number
+  /** Returns why this server gets no new commands, such as "this server hears no leader". */
+  readonly outage: () => string | undefined
+  /** Runs work in the background. */
+  readonly run: (work: Effect.Effect<void>) => void
+}
+
+/** The most subscriptions that end together. Ending 50,000 at once would take half a second. */
+const endedMax = 200
+
+/** An open subscription. */
+interface Subscription {
+  /** Set when the subscription must end. */
+  ended: SubscriptionFailed | undefined
+  /** The pull that waits for the state machine. */
+  waiting: Fiber.Fiber<unknown, unknown> | undefined
+}
+
+type Messages = readonly [Uint8Array, ...Array<Uint8Array>]
+
+export class Subscriptions {
+  readonly #parts: Parts
+  readonly #open = new Set<Subscription>()
+  readonly #shares = new Shares()
+  #messages = 0
+  #isClosed = false
+  #isEnding = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** The number of open subscriptions, and of the messages that all have delivered. */
+  get counts(): { readonly open: number; readonly messages: number } {
+    return { open: this.#open.size, messages: this.#messages }
+  }
+
+  /**
+   * Called after each turn of the node. Ends all subscriptions if the node gets no new commands.
+   */
+  observe(): void {
+    const outage = this.#open.size === 0 || this.#isEnding ? undefined : this.#parts.outage()
+    if (outage === undefined) return
+    this.#isEnding = true
+    this.#parts.run(Effect.ensuring(this.#end(outage), Effect.sync(() => void (this.#isEnding = false))))
+  }
+
+  /** Refuses further subscriptions, and ends all that are open. */
+  readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    this.#isClosed = true
+    return this.#end("this server is stopping")
+  })
+
+  #end(problem: string): Effect.Effect<void> {
+    const message = `${problem}${phrases.subscribe}at another server, from the last position that you received`
+    const failure = new SubscriptionFailed({ reason: "Interrupted", message })
+    const open = [...this.#open]
+    return inSlices(() => {
+      for (const subscription of open.splice(-endedMax)) {
+        subscription.ended ??= failure
+        subscription.waiting?.interruptUnsafe()
+      }
+      return open.length > 0
+    })
+  }
+
+  /** See `RaftNode.Service.subscribe`. */
+  readonly subscribe = (request: Uint8Array): Stream.Stream<Uint8Array, SubscriptionFailed> =>
+    Stream.fromChannel(
+      Channel.fromTransform((_, scope) => Effect.withFiber(({ context }) => this.#begin(request, scope, context)))
+    )
+
+  #begin(
+    request: Uint8Array,
+    scope: Scope.Scope,
+    context: Context.Context<never>
+  ): Effect.Effect<Pull.Pull<Messages, SubscriptionFailed>, SubscriptionFailed> {
+    const { clusterId, query, subscribe, timeline } = this.#parts
+    if (subscribe === undefined) {
+      const message = "the state machine of this server has no subscriptions"
+      return Effect.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
+    }
+    const refusal = this.#refusal(Context.get(context, CurrentTeam))
+    if (refusal !== undefined) return Effect.fail(refusal)
+    const answer = Channel.suspend(() => Stream.toChannel(subscribe(request, { clusterId, query, timeline })))
+    return Effect.flatMap(Channel.toPullScoped(answer, scope), (pull) => this.#opened(pull, scope, context))
+  }
+
+  #refusal(team: Team): SubscriptionFailed | undefined {
+    const outage = this.#isClosed ? "this server is stopping" : this.#parts.outage()
+    if (outage !== undefined) {
+      return new SubscriptionFailed({ reason: "Unavailable", message: `${outage}; ask another one` })
+    }
+    const { max } = this.#parts
+    const free = max - this.#open.size
+    if (this.#shares.hasRoom(team, free)) return undefined
+    const message = free > 0
+      ? `this token already has ${
+        this.#shares.of(team)
+      } subscriptions, which is its share of this server's ${max}; ask another server, or end some`
+      : `this server already has ${max} subscriptions; ask another one, or end some`
+    return new SubscriptionFailed({ reason: "TooMany", message })
+  }
+
+  #opened(pull: Pull.Pull<Messages, SubscriptionFailed>, scope: Scope.Scope, context: Context.Context<never>) {
+    const subscription: Subscription = { ended: undefined, waiting: undefined }
+    const team = Context.get(context, CurrentTeam)
+    this.#open.add(subscription)
+    this.#shares.add(team, 1)
+    const ended = Effect.sync(() => {
+      this.#open.delete(subscription)
+      this.#shares.add(team, -1)
+    })
+    return Effect.as(Scope.addFinalizer(scope, ended), this.#pull(subscription, pull, context))
+  }
+
+  /**
+   * Runs `pull` in a fiber of its own, which `#end` can interrupt. A race would need two fibers and
+   * would cost more, also while it waits.
+   */
+  #pull(
+    subscription: Subscription,
+    pull: Pull.Pull<Messages, SubscriptionFailed>,
+    context: Context.Context<never>
+  ): Pull.Pull<Messages, SubscriptionFailed> {
+    const pulled = Effect.catchDefect(pull, failed)
+    return Effect.callback((resume) => {
+      if (subscription.ended !== undefined) return resume(Effect.fail(subscription.ended))
+      const fiber = Effect.runForkWith(context)(pulled)
+      subscription.waiting = fiber
+      fiber.addObserver((exit) => {
+        subscription.waiting = undefined
+        if (Exit.isSuccess(exit)) this.#messages += exit.value.length
+        const { ended } = subscription
+        resume(ended !== undefined && Exit.hasInterrupts(exit) ? Effect.fail(ended) : exit)
+      })
+      return Fiber.interrupt(fiber)
+    })
+  }
+}
+
+/** The same request would probably fail on every server, so the client must not repeat it. */
+const failed = (defect: unknown): Effect.Effect<never, SubscriptionFailed> =>
+  Effect.andThen(
+    ErrorReporter.report(Cause.die(defect)),
+    Effect.fail(
+      new SubscriptionFailed({ reason: "Refused", message: `the state machine has failed: ${describe(defect)}` })
+    )
+  )

@@ -1,0 +1,105 @@
+/** Reads the state of a node from its disk, and restores its machine from the latest snapshot. */
+import * as Effect from "effect/Effect"
+import * as Random from "effect/Random"
+import type { Configuration } from "../../../domain/Configuration.ts"
+import { origin } from "../../../domain/Entry.ts"
+import * as NodeState from "../../../domain/NodeState.ts"
+import { Sessions } from "../../../domain/Session.ts"
+import * as NodeMachine from "../../adapters/NodeMachine.ts"
+import * as StartupCheck from "../../machine/versions/StartupCheck.ts"
+import * as SessionContent from "../../snapshot-content/SessionContent.ts"
+import type { StateMachine } from "../../StateMachine.ts"
+import { type Storage, StorageError } from "../../Storage.ts"
+import * as Applier from "../apply/Applier.ts"
+import * as FeatureLevels from "../cluster/FeatureLevels.ts"
+import * as NewServer from "../cluster/NewServer.ts"
+import type { OwnVerdict } from "../comparisons/OwnVerdict.ts"
+import type * as NodeOptions from "../NodeOptions.ts"
+import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
+import { newNumbering } from "./NewNumbering.ts"
+import * as Replay from "./Replay.ts"
+
+interface Parts {
+  readonly options: NodeOptions.Checked
+  readonly storage: Storage["Service"]
+  readonly machine: StateMachine["Service"]
+  readonly watch: ApplyMonitor
+  readonly verdict: OwnVerdict
+  readonly now: () => number
+}
+
+export interface Recovered {
+  readonly state: NodeState.NodeState
+  /** The machine with its restored state, behind the checks of its schemas. */
+  readonly machine: NodeMachine.NodeMachine
+  readonly schemas: StartupCheck.Schemas
+  readonly restored: Applier.Restored
+  /** The first configuration in the storage. */
+  readonly first: Configuration
+}
+
+export const recover = Effect.fnUntraced(function*(
+  { machine: given, now, options, storage, verdict, watch }: Parts
+): Effect.fn.Return<Recovered, StorageError> {
+  const { machineNotes } = storage
+  const id = storage.identity.nodeId
+  const stored = yield* storage.recover(options.configuration)
+  const first = stored.configuration
+  const restore = (stateMachine: StateMachine["Service"]): Effect.Effect<Applier.Restored, StorageError> =>
+    stored.snapshot.last.index > 0
+      ? Effect.filterOrElse(
+        Applier.restoreLatest({ stateMachine, openSnapshot: storage.openSnapshot }),
+        ({ needsReplay }) => needsReplay !== true,
+        () => Replay.run(stateMachine, storage, stored.snapshot)
+      )
+      : Effect.succeed({ last: origin, sessions: new Sessions(), isInitial: false })
+  yield* FeatureLevels.check(given, stored.entries)
+  const aheadIndex = yield* StartupCheck.reopen(given, stored)
+  const { machine, recovered, restored, schemas } = yield* StartupCheck.open(
+    given,
+    NodeMachine.findFormat(given),
+    machineNotes === undefined ? storage : {
+      ...storage,
+      machineNotes: { ...machineNotes, write: (notes) => watch.excluding(machineNotes.write(notes)) }
+    },
+    NewServer.corrected(storage, stored, options.configuration),
+    restore
+  )
+  // Replace the placeholder that an earlier version of `titan recover` wrote, because other servers
+  // need the state itself.
+  const snapshot = restored.isInitial
+    ? yield* storage.saveSnapshot(
+      recovered.snapshot,
+      SessionContent.write(restored.sessions.capture(), yield* machine.snapshot)
+    )
+    : restored.snapshot ?? recovered.snapshot
+  const random = yield* Random.nextIntBetween(0, 0xffff_ffff)
+  const logTimeMs = restored.sessions.timeMs
+  const numbering = storage.prepareSnapshot === undefined ? undefined : yield* newNumbering
+  const made = NodeState.make({
+    ...recovered,
+    snapshot,
+    ...(numbering === undefined ? {} : { numbering }),
+    id,
+    settings: options.settings,
+    aheadIndex,
+    logTimeMs,
+    level: restored.level,
+    random,
+    // Read the clock only now: recovery takes time, and the election timeout begins here.
+    nowMs: now()
+  })
+  const state = yield* verdict.recall(made, machine.stateHashing)
+  const started: Recovered = { state, machine: NodeMachine.adapt(machine), schemas, restored, first }
+  if (recovered.damage === undefined || !NodeState.needsSnapshot(state)) return started
+  if (NodeState.listPeers(state).length === 0) {
+    const message =
+      `${recovered.damage}. There is no other server to get it from: restore a backup, or a copy of the directory`
+    return yield* new StorageError({ reason: "Corrupt", path: id, message })
+  }
+  yield* Effect.annotateLogs(Effect.logWarning("this server has lost its state and waits for a leader's snapshot"), {
+    node: id,
+    problem: `${recovered.damage}. This server keeps its vote and its log, and does not need to be replaced`
+  })
+  return started
+})

@@ -1,0 +1,182 @@
+/**
+ * Applies the entries that a restore has left in a snapshot (`ReplayContent.ts`), before the node
+ * runs. They keep their indices, so that keys keep their revisions.
+ *
+ * Only the last step is durable: the snapshot of the result replaces the one with the entries.
+ * After a crash or an error, the next start replays all of them again. A database then rebuilds its
+ * file, because the file's last command is not in the log.
+ */
+import * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { Entry, LogIndex } from "../../../domain/Entry.ts"
+import type { Raised } from "../../../domain/Levels.ts"
+import type { Sessions } from "../../../domain/Session.ts"
+import type { Snapshot } from "../../../domain/Snapshot.ts"
+import { findFormat } from "../../adapters/NodeMachine.ts"
+import { owning } from "../../machine/decorators/OwnedResults.ts"
+import { commandIn } from "../../machine/encoding/SchemaNotes.ts"
+import type { NodeAccess } from "../../machine/interface/EarlyWork.ts"
+import * as CommandGuard from "../../machine/versions/CommandGuard.ts"
+import * as CommandLevels from "../../machine/versions/CommandLevels.ts"
+import { restoring } from "../../machine/versions/StateRestoring.ts"
+import * as SessionContent from "../../snapshot-content/SessionContent.ts"
+import type { StateMachine } from "../../StateMachine.ts"
+import { type Storage, StorageError } from "../../Storage.ts"
+import { monotonicMs } from "../../time/MonotonicClock.ts"
+import { restoreContent, type Restored } from "../apply/Applier.ts"
+import { Batch, entriesMaxAfter, untilLevel } from "../apply/EntryBatch.ts"
+import * as FeatureLevels from "../cluster/FeatureLevels.ts"
+import * as ReplayContent from "./ReplayContent.ts"
+import * as ReplayErrors from "./ReplayErrors.ts"
+
+type Machine = StateMachine["Service"]
+
+export interface Source {
+  /** Content of format 5. It runs once, and once more for each database. */
+  readonly content: Stream.Stream<Uint8Array, StorageError>
+  readonly decodeEntries: (block: Uint8Array) => ReadonlyArray<Entry>
+}
+
+interface State {
+  readonly sessions: Sessions
+  level: Raised | undefined
+  index: LogIndex
+}
+
+/** The pause between two lines of the log. */
+const progressMs = 10_000
+
+/** Adds the checks that a running node has. The schemas before a declaration are unknown. */
+const guarded = (machine: Machine, last: LogIndex): Machine => {
+  const format = findFormat(machine)
+  if (format === undefined) return machine.machines === undefined ? owning(machine) : machine
+  const reader = new CommandGuard.Reader(format, machine.levels?.supported ?? 0)
+  const notes = { writers: [], isUnsure: false, assumedIndex: last }
+  return new CommandGuard.CommandGuard({ machine, format, reader, notes, stored: undefined, save: undefined }).machine
+}
+
+const notRunning = Effect.die(new Error("the node does not run during a replay"))
+
+/** Stands in for the node, from whose snapshot and log a database builds its file. */
+const accessTo = ({ content }: Source, entryAt: (index: LogIndex) => Entry | undefined): NodeAccess => ({
+  term: () => 0,
+  hasDiverged: () => false,
+  tooNew: () => undefined,
+  append: () => notRunning,
+  confirm: notRunning,
+  askStore: () => notRunning,
+  handOver: Effect.void,
+  requestSnapshot: Effect.void,
+  readSnapshot: (read) =>
+    Effect.scoped(
+      Effect.flatMap(ReplayContent.open(content), ({ state }) => Effect.asVoid(SessionContent.read(state, read)))
+    ),
+  commandAt: (index) => {
+    const entry = entryAt(index)
+    const command = entry && commandIn(entry)
+    return entry && command && { term: entry.term, command }
+  }
+})
+
+const applyBlock = Effect.fnUntraced(function*(machine: Machine, state: State, block: ReadonlyArray<Entry>) {
+  yield* FeatureLevels.check(machine, block)
+  for (let at = 0; at < block.length;) {
+    const entries = untilLevel(block.slice(at, at + entriesMaxAfter(state.index)))
+    const batch = new Batch(entries, state.sessions, CommandLevels.isTooNew(machine, state.level))
+    batch.executed(batch.commands.length === 0 ? [] : yield* machine.apply(batch.commands))
+    state.level = FeatureLevels.raisedBy(machine, state.level, entries.at(-1) as Entry)
+    state.index += entries.length
+    at += entries.length
+  }
+})
+
+/** Returns a function that logs the progress from time to time. */
+const makeProgress = (clock: Clock.Clock, { base, last }: ReplayContent.Head) => {
+  let dueMs = monotonicMs(clock) + progressMs
+  return (index: LogIndex): Effect.Effect<void> => {
+    if (monotonicMs(clock) < dueMs) return Effect.void
+    dueMs = monotonicMs(clock) + progressMs
+    return Effect.annotateLogs(Effect.logInfo("still replaying"), { replayed: index - base, entries: last - base })
+  }
+}
+
+const lostFile = new StorageError({
+  reason: "Failed",
+  path: "state machine",
+  message: "the file of a database was damaged during the replay of the restored entries. Check the disk, and try again"
+})
+
+/** Brings the machine to the state after the last entry of `source`. */
+export const apply = Effect.fnUntraced(
+  function*(given: Machine, source: Source) {
+    const { blocks, head, state: base } = yield* ReplayContent.open(source.content)
+    yield* Effect.annotateLogs(Effect.logInfo("replaying the restored entries"), { entries: head.last - head.base })
+    const format = findFormat(given)
+    const restore = (machine: Machine) => restoreContent(machine, base)
+    const { level, sessions } = yield* format === undefined
+      ? restore(given)
+      : restoring(given, format, restore, undefined)
+    const state: State = { sessions, level, index: head.base }
+    const machine = guarded(given, head.last)
+    const progress = makeProgress(yield* Clock.Clock, head)
+    const lost = Deferred.makeUnsafe<never, StorageError>()
+    let block: ReadonlyArray<Entry> = []
+    machine.attach?.(accessTo(source, (index) => {
+      const entry = block[index - (block[0]?.index ?? 0)]
+      // Otherwise a file that needs an earlier block would be rebuilt for ever.
+      if (entry === undefined && index > head.base) Deferred.doneUnsafe(lost, Effect.fail(lostFile))
+      return entry
+    }))
+    // Only one block is in memory, so each file must have caught up before the next one.
+    const caughtUp = machine.canSnapshot ?? Effect.void
+    const replayed = Stream.runForEach(
+      blocks,
+      (bytes) =>
+        applyBlock(machine, state, block = source.decodeEntries(bytes)).pipe(
+          Effect.andThen(caughtUp),
+          Effect.andThen(() => progress(state.index))
+        )
+    )
+    yield* Effect.raceAllFirst([
+      Effect.andThen(caughtUp, replayed),
+      Deferred.await(lost),
+      machine.halted ?? Effect.never
+    ])
+    return { ...state, levelMin: head.levelMin }
+  },
+  Effect.scoped,
+  ReplayErrors.explained
+)
+
+const otherStorage = (path: string): StorageError =>
+  new StorageError({
+    reason: "Unsupported",
+    path,
+    message: "this storage can't read the entries of a restore. Start this server once with StorageFile"
+  })
+
+/** Replays the latest snapshot, which is `placeholder`, and replaces it with the result. */
+export const run = Effect.fnUntraced(
+  function*(machine: Machine, storage: Storage["Service"], placeholder: Snapshot) {
+    const { decodeEntries } = storage
+    const reader = yield* storage.openSnapshot
+    if (decodeEntries === undefined || reader === undefined) return yield* otherStorage(storage.identity.nodeId)
+    const { levelMin, sessions, ...replayed } = yield* apply(machine, { content: reader.content, decodeEntries })
+    const { configuration, last } = placeholder
+    const level = ReplayContent.levelAtLeast(replayed.level, levelMin, last.index)
+    if (level !== undefined && level !== replayed.level) FeatureLevels.tell(machine, level)
+    yield* machine.canSnapshot ?? Effect.void
+    const atLevel = level === undefined ? {} : { level }
+    const content = SessionContent.write(sessions.capture(), yield* machine.snapshot, level)
+    const snapshot = yield* Effect.onError(
+      storage.saveSnapshot({ last, configuration, ...atLevel }, content),
+      () => machine.onSnapshotFailed ?? Effect.void
+    )
+    yield* Effect.logInfo("replayed the restored entries")
+    return { last, sessions, isInitial: false, ...atLevel, snapshot } satisfies Restored
+  },
+  Effect.scoped,
+  ReplayErrors.explained
+)

@@ -1,0 +1,24 @@
+/** Words the errors of a replay, which shares its checks with a running node. */
+import * as Effect from "effect/Effect"
+import { describe } from "../../machine/encoding/Reply.ts"
+import { CommandUnreadable } from "../../machine/versions/CommandGuard.ts"
+import { StorageError } from "../../Storage.ts"
+
+const unsupported = (problem: string): StorageError =>
+  new StorageError({
+    reason: "Unsupported",
+    path: "state machine",
+    message: `the replay of the restored entries stopped: ${problem}. ` +
+      "Start the version of the program that ran at that time, or restore with an earlier --at-revision"
+  })
+
+/** Replaces the advice of the checks, which assumes that the cluster still runs. */
+const toError = (cause: unknown): StorageError => {
+  if (cause instanceof CommandUnreadable) return unsupported(cause.problem)
+  if (!(cause instanceof StorageError)) return unsupported(cause instanceof Error ? cause.message : describe(cause))
+  return cause.reason === "Unsupported" && cause.problem !== undefined ? unsupported(cause.problem) : cause
+}
+
+/** Also converts defects, because machines die if they can't read a state or a command. */
+export const explained = <A>(replay: Effect.Effect<A, StorageError>): Effect.Effect<A, StorageError> =>
+  Effect.catchDefect(Effect.mapError(replay, toError), (defect) => Effect.fail(toError(defect)))

@@ -1,0 +1,52 @@
+/**
+ * Decides what a refusal says about a command of a session.
+ *
+ * A client sends such a command again until it gets an answer. So when a server refuses an attempt,
+ * an earlier one may be in the log, and may be applied later. Only a leader that can rule this out
+ * may answer that the command was not applied.
+ */
+import type { Sequenced } from "../../../domain/Entry.ts"
+import * as Log from "../../../domain/Log.ts"
+import { OutcomeUnknown } from "../../errors/RaftErrors.ts"
+import { isRefusal } from "../../errors/Refusal.ts"
+import type * as Applier from "../apply/Applier.ts"
+import { isSettled } from "../cluster/Leadership.ts"
+import type * as TurnLoop from "../loops/TurnLoop.ts"
+import type { WritePacing } from "../waiting/WritePacing.ts"
+
+/** The most entries that are searched for an earlier attempt. */
+const searchedMax = 1024
+
+interface Parts {
+  readonly applier: Pick<Applier.Applier, "lastApplied" | "sessions">
+  readonly turns: Pick<TurnLoop.TurnLoop, "hasProposals" | "state">
+  readonly windows: Pick<WritePacing, "holds">
+}
+
+/**
+ * Returns whether an earlier attempt may have been applied, or still be. A leader that has applied
+ * an entry of its own term knows every entry that can be committed.
+ */
+const mayExist = ({ applier, turns, windows }: Parts, sequenced: Sequenced): boolean => {
+  const state = turns.state()
+  if (!isSettled(state) || turns.hasProposals() || !applier.sessions().isNew(sequenced)) return true
+  if (windows.holds(sequenced)) return true
+  const from = applier.lastApplied() + 1
+  if (state.log.lastIndex - from >= searchedMax) return true
+  return Log.entriesFrom(state.log, from, { entriesMax: searchedMax, bytesMax: Infinity }).some(({ payload }) =>
+    payload._tag === "SessionCommand" && payload.sequenced.session === sequenced.session
+    && payload.sequenced.sequence === sequenced.sequence
+  )
+}
+
+/**
+ * Returns the error for a command whose latest attempt has failed: `OutcomeUnknown`, with the
+ * refusal as its `cause`, if an earlier attempt may exist. `NotLeader` stays, because it tells
+ * where to send the command.
+ */
+export const judge = <E extends { readonly _tag: string }>(
+  parts: Parts,
+  sequenced: Sequenced,
+  error: E
+): E | OutcomeUnknown =>
+  isRefusal(error) && mayExist(parts, sequenced) ? Object.assign(new OutcomeUnknown(), { cause: error }) : error

@@ -1,0 +1,206 @@
+/**
+ * Keeps the commands that the leader's state machine runs before the log (`EarlyWork.ts`).
+ * A retry joins the attempt that is running, and the session answers it afterwards. So each command
+ * takes effect once.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { Sequenced } from "../../../domain/Entry.ts"
+import * as Log from "../../../domain/Log.ts"
+import { hasDiverged } from "../../../domain/NodeState.ts"
+import { Overloaded, type ProposeError, type SessionExpired, Stopped } from "../../errors/RaftErrors.ts"
+import * as Reply from "../../machine/encoding/Reply.ts"
+import { commandIn } from "../../machine/encoding/SchemaNotes.ts"
+import { type EarlyWork, type Ending, type NodeAccess, smallBytesMax } from "../../machine/interface/EarlyWork.ts"
+import { Shares, type Team } from "../../scheduling/Teams.ts"
+import * as SessionContent from "../../snapshot-content/SessionContent.ts"
+import type { Storage } from "../../Storage.ts"
+import * as Timer from "../../time/Timer.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import { noQuery } from "../reads/NoQuery.ts"
+import { handOver } from "./ChangeRequests.ts"
+import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
+
+/** The memory for commands and their kept answers. */
+const bytesMax = 128 << 20
+/** New large commands stop here, so that they leave room for small ones and for continuations. */
+const largeBytesMax = 64 << 20
+/** The cost of a command besides its bytes. */
+const overheadBytes = 1024
+
+/** A client that polls hears within twice this time that its command is still running. */
+const pollMs = 60
+
+/** Released clients poll with the whole command. A poll waits 1 ms longer for so many bytes. */
+const bytesPerMs = 2000
+const longerMsMax = 500
+
+/** The time for which an answer that is not in the log waits for the next poll. */
+const keptMs = 10_000
+
+/** The default deadline of clients. */
+const awaitedMs = 5000
+
+type Caller = (ending: Ending) => void
+
+interface Running {
+  callers: Array<Caller>
+  /** The longest wait of a caller. It is infinite unless the client polls. */
+  waitMs: number
+  /** The time at which the first of the callers came, or the answer. */
+  sinceMs: number
+  /** An answer that waits for the next poll, and the function that frees its memory. */
+  kept?: { readonly answer: Uint8Array; readonly forget: () => void }
+}
+
+const keyOf = ({ sequence, session }: Sequenced): string => `${session} ${sequence}`
+
+const running = Exit.succeed(Reply.running)
+
+type Appending = Pick<Parts, "isStopped" | "now" | "requests" | "turns"> & Partial<Pick<Parts, "traces">>
+
+/** Passes the windows of teams by, because they would change the order of entries. */
+const append = (parts: Appending, asked: Asked, onEnd: Caller, release?: () => void): void => {
+  if (parts.isStopped()) return onEnd(Exit.fail(new Stopped()))
+  const requestId = parts.requests.proposal(parts.now(), asked.command.length, onEnd, 0, release)
+  if (asked.span !== undefined) parts.traces?.began(requestId, parts.now(), asked.span)
+  parts.turns.offer({ _tag: "Propose", proposals: [{ requestId, bytes: asked.command, sequenced: asked.sequenced }] })
+}
+
+export class EarlyCommands {
+  readonly #parts: Appending
+  readonly #isStalled: () => boolean
+  readonly #inSessions = new Map<string, Running>()
+  readonly #shares = new Shares()
+  #bytes = 0
+  readonly timer: Timer.Timer
+
+  constructor(parts: Appending, isStalled: () => boolean) {
+    this.#parts = parts
+    this.#isStalled = isStalled
+    this.timer = Timer.make(parts.now, () => this.#answerPolls())
+  }
+
+  #answerPolls(): void {
+    const nowMs = this.#parts.now()
+    for (const one of this.#inSessions.values()) {
+      if (one.kept !== undefined && nowMs - one.sinceMs >= keptMs) one.kept.forget()
+      // Each answer renews the client's deadline, which must pass if the log commits nothing.
+      if (nowMs - one.sinceMs < one.waitMs || this.#isStalled()) continue
+      for (const caller of one.callers.splice(0)) caller(running)
+    }
+    if (this.#inSessions.size > 0) this.timer.arm(nowMs + pollMs)
+  }
+
+  /** Returns true if an earlier attempt is running. Its answer then goes to `caller` too. */
+  join(sequenced: Sequenced, caller: Caller, pollBytes = 0): boolean {
+    const key = keyOf(sequenced)
+    const earlier = this.#inSessions.get(key)
+    if (earlier === undefined) return false
+    if (earlier.waitMs < Infinity) earlier.waitMs = pollMs + Math.min(pollBytes / bytesPerMs, longerMsMax)
+    if (earlier.kept !== undefined) {
+      earlier.kept.forget()
+      caller(Exit.succeed(earlier.kept.answer))
+    } else if (earlier.callers.push(caller) === 1) earlier.sinceMs = this.#parts.now()
+    return true
+  }
+
+  #count(team: Team, bytes: number): void {
+    this.#bytes += bytes
+    this.#shares.add(team, bytes)
+  }
+
+  #keep(key: string, one: Running, team: Team, answer: Uint8Array): void {
+    const bytes = answer.length + overheadBytes
+    const forget = (): void => {
+      this.#inSessions.delete(key)
+      this.#count(team, -bytes)
+    }
+    this.#count(team, bytes)
+    one.kept = { answer, forget }
+    one.sinceMs = this.#parts.now()
+  }
+
+  /** `release` frees the room that a quota has reserved for the command. */
+  run(work: EarlyWork, { command, sequenced, span }: Asked, team: Team, caller: Caller, release?: () => void): void {
+    const { now, requests } = this.#parts
+    const isLarge = command.length > smallBytesMax && work.isContinuation?.(command) !== true
+    if (!this.#shares.hasRoom(team, (isLarge ? largeBytesMax : bytesMax) - this.#bytes)) {
+      release?.()
+      return caller(Exit.fail(requests.counts.refuse(new Overloaded())))
+    }
+    const bytes = command.length + overheadBytes
+    const key = sequenced && keyOf(sequenced)
+    const one: Running = { callers: [caller], waitMs: Infinity, sinceMs: now() }
+    this.#count(team, bytes)
+    if (key !== undefined && this.#inSessions.set(key, one).size === 1) this.timer.arm(one.sinceMs + pollMs)
+    const end = (ending: Ending, isInLog: boolean): void => {
+      this.#count(team, -bytes)
+      if (key !== undefined && !isInLog && Exit.isSuccess(ending) && one.callers.length === 0) {
+        return this.#keep(key, one, team, ending.value)
+      }
+      if (key !== undefined) this.#inSessions.delete(key)
+      for (const waiting of one.callers.splice(0)) waiting(ending)
+    }
+    work.run({
+      command,
+      allowPolling: () => void (one.waitMs = pollMs),
+      isAwaited: () => now() - one.sinceMs < awaitedMs,
+      append: (entry, onEnd) =>
+        append(this.#parts, { command: entry, sequenced, span }, (ending) => {
+          onEnd()
+          end(ending, true)
+        }, release),
+      answer: (ending) => {
+        release?.()
+        end(ending, false)
+      }
+    })
+  }
+}
+
+/** A large transaction leaves a quarter of the log to others while a snapshot makes room. */
+export const untilRoomInLog = (parts: Pick<Parts, "turns">): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const { isTakingSnapshot, log, settings } = parts.turns.state()
+    const isCrowded = isTakingSnapshot && 4 * log.bytes >= 3 * settings.logBytesMax
+    return isCrowded ? Effect.delay(untilRoomInLog(parts), pollMs) : Effect.void
+  })
+
+export const accessTo = (
+  parts: Appending & Pick<Parts, "compactor" | "disk">,
+  requests: Pick<NodeRequests, "read" | "readStale">,
+  { openSnapshot }: Storage["Service"],
+  levels: Pick<FeatureLevels, "refusalOfLevel">
+): NodeAccess => ({
+  disk: parts.disk,
+  term: () => parts.turns.state().term,
+  hasDiverged: () => hasDiverged(parts.turns.state()),
+  tooNew: (level) => {
+    const refusal = levels.refusalOfLevel(parts.turns.state(), level)
+    return refusal === "Soon" ? undefined : refusal
+  },
+  append: (command) =>
+    Effect.andThen(
+      untilRoomInLog(parts),
+      Effect.callback<Uint8Array, ProposeError | SessionExpired>((resume) =>
+        append(parts, { command, sequenced: undefined }, resume)
+      )
+    ),
+  confirm: requests.read(noQuery),
+  askStore: (query) => Effect.map(requests.readStale(query), ({ answer }) => answer),
+  handOver: handOver(parts),
+  requestSnapshot: Effect.ignore(parts.compactor.take),
+  readSnapshot: (read) =>
+    Effect.scoped(
+      Effect.flatMap(
+        openSnapshot,
+        (reader) => reader === undefined ? Effect.void : Effect.asVoid(SessionContent.read(reader.content, read))
+      )
+    ),
+  commandAt: (index) => {
+    const entry = Log.entryAt(parts.turns.state().log, index)
+    const command = entry && commandIn(entry)
+    return entry && command && { term: entry.term, command }
+  }
+})

@@ -1,0 +1,198 @@
+/** The request methods of a node, and what their implementations need. */
+import type * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type * as Tracer from "effect/Tracer"
+import type { Change, Configuration } from "../../../domain/Configuration.ts"
+import type { LogIndex, Sequenced, SessionId } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type {
+  ChangeError,
+  Cut,
+  Forbidden,
+  OpenError,
+  ProposeError,
+  ReadError,
+  SessionExpired,
+  StaleReadError
+} from "../../errors/RaftErrors.ts"
+import type { StateMachine } from "../../machine/interface/Machine.ts"
+import type { Consistency, StaleAnswer } from "../../options/Reads.ts"
+import type * as Applier from "../apply/Applier.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import type { DiskKeeper } from "../disk/DiskKeeper.ts"
+import type * as TurnLoop from "../loops/TurnLoop.ts"
+import type { OwnEntries } from "../own-entries/OwnEntries.ts"
+import type { Compactor } from "../snapshots/Compactor.ts"
+import type { CommandTraces } from "../waiting/CommandTraces.ts"
+import type { PendingRequests } from "../waiting/PendingRequests.ts"
+import type { WritePacing } from "../waiting/WritePacing.ts"
+
+/**
+ * One of several commands that are proposed together.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Asked {
+  readonly command: Uint8Array
+  /** `undefined` for a command without a session. */
+  readonly sequenced: Sequenced | undefined
+  /**
+   * The span of the request on this server.
+   *
+   * @internal
+   */
+  readonly span?: Tracer.AnySpan | undefined
+}
+
+/**
+ * The requests that a node takes: commands, reads, membership changes and leadership transfers.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface NodeRequests {
+  /**
+   * Replicates a command. Resolves with its result once the command is committed and applied here.
+   * Only the leader takes it. The bytes are copied. Interrupting the effect ends the wait; the
+   * command may still be applied.
+   */
+  readonly propose: (command: Uint8Array) => Effect.Effect<Uint8Array, ProposeError>
+  /**
+   * Replicates a command as part of a session. If it is sent again under the same number, it is
+   * applied once and gets the first answer, even from another leader, after a snapshot or after a
+   * restart (thesis §6.3).
+   *
+   * Fails with `OutcomeUnknown` if this attempt was refused, but an earlier one may be in the log.
+   * `NotLeader` only tells where to send the command.
+   *
+   * `timeline` is the one in which the session was opened (`Status.timeline`). In another one, the
+   * session has expired, even if its number exists again. Without it, only the number counts.
+   *
+   * ```ts
+   * import { Effect } from "effect"
+   * import type { RaftNode } from "titan-raft"
+   *
+   * const once = Effect.fnUntraced(function*(node: RaftNode.Service, command: Uint8Array) {
+   *   const session = yield* node.openSession
+   *   return yield* node.proposeInSession(command, { session, sequence: 1, firstUnanswered: 1 })
+   * })
+   * ```
+   */
+  readonly proposeInSession: (
+    command: Uint8Array,
+    sequenced: Sequenced,
+    timeline?: string
+  ) => Effect.Effect<Uint8Array, ProposeError | SessionExpired>
+  /**
+   * Replicates several commands in this order, as one batch of the log if there is room. Each has
+   * its own answer. The effect resolves when the last answer is known. One message of a client
+   * becomes one event of the core and needs one fiber.
+   *
+   * A refusal, such as `Overloaded`, concerns only this attempt. The caller has to remember whether
+   * an earlier one had an unknown outcome.
+   *
+   * With `sharesMemory`, the log may keep the memory of the commands, which must never change
+   * again, and answers may be views on memory that others use too. That is faster for commands that
+   * arrived in one message.
+   */
+  readonly proposeAll: (
+    commands: ReadonlyArray<Asked>,
+    options?: { readonly sharesMemory?: boolean }
+  ) => Effect.Effect<ReadonlyArray<Exit.Exit<Uint8Array, ProposeError | SessionExpired>>>
+  /**
+   * Opens a session in the replicated state. The session expires when it is not used for
+   * `Settings.sessionTimeoutMs`, or when too many others are used. Fails with `Overloaded` while
+   * `Settings.sessionsMax` others are active.
+   */
+  readonly openSession: Effect.Effect<SessionId, OpenError>
+  /** Answers a query linearizably. Only the leader takes it, unless `consistency` is "follower". */
+  readonly read: (
+    query: Uint8Array,
+    options?: { readonly consistency?: Consistency }
+  ) => Effect.Effect<Uint8Array, ReadError>
+  /**
+   * Answers several queries, all confirmed together. Each has its own answer. The effect resolves
+   * when the last answer is known. The answer that makes the total exceed `bytesMax` is the last
+   * one kept: the others fail with `Cut`. With `sharesMemory`, answers may be views on memory that
+   * others use too. That is faster if you copy them at once anyway, for example into a message.
+   */
+  readonly readAll: (
+    queries: ReadonlyArray<Uint8Array>,
+    options?: { readonly consistency?: Consistency; readonly bytesMax?: number; readonly sharesMemory?: boolean }
+  ) => Effect.Effect<ReadonlyArray<Exit.Exit<Uint8Array, ReadError | Cut>>>
+  /**
+   * Answers a query at once from the applied state of this server, which may be stale. With
+   * `minIndex`, it waits until this server has applied that index, such as the index of the
+   * caller's last write.
+   */
+  readonly readStale: (
+    query: Uint8Array,
+    options?: { readonly minIndex?: LogIndex }
+  ) => Effect.Effect<StaleAnswer, StaleReadError>
+  /**
+   * Makes all of `changes` to the membership at once, by joint consensus if more than one voter
+   * moves (paper §6, thesis §4). Resolves once the new configuration is committed. Only the leader
+   * takes it. A change that is already in force succeeds. A server that is added is a learner at
+   * first; one that `becomes` a voter is promoted later, when it has caught up.
+   *
+   * ```ts
+   * import type { RaftNode } from "titan-raft"
+   *
+   * const replaced = (node: RaftNode.Service) =>
+   *   node.reconfigure([{ _tag: "Promote", id: "n4" }, { _tag: "Remove", id: "n2" }])
+   * ```
+   */
+  readonly reconfigure: (changes: ReadonlyArray<Change>) => Effect.Effect<Configuration, ChangeError>
+  /**
+   * Returns the configuration that `reconfigure` would lead to now, or fails as it would. Changes
+   * nothing.
+   */
+  readonly previewReconfigure: (changes: ReadonlyArray<Change>) => Effect.Effect<Configuration, ChangeError>
+  /**
+   * Transfers leadership to `to`, or to the voter that is best suited (thesis §3.10). Resolves when
+   * this server has stepped down for it. Until then this server takes no commands. It gives up
+   * after an election timeout. First, SQL transactions finish and large databases are checked, for
+   * up to 3 seconds, while commands go on.
+   */
+  readonly transferLeadership: (to?: NodeId) => Effect.Effect<void, ChangeError>
+  /**
+   * Call this before a planned stop. A leader transfers its leadership to another server if one can
+   * take over within an election timeout. Never fails.
+   */
+  readonly handOver: Effect.Effect<void>
+}
+
+/** The requests of a caller that may use only its own sessions. */
+export interface OwnedRequests extends Pick<NodeRequests, "proposeInSession" | "proposeAll"> {
+  readonly openSession: Effect.Effect<SessionId, OpenError | Forbidden>
+}
+
+/**
+ * The name of `NodeRequests` in Titan 0.1.0.
+ *
+ * @deprecated Use `NodeRequests`.
+ * @category models
+ * @since 0.1.0
+ */
+export type Entrance = NodeRequests
+
+/** Requests wait in `requests` until the apply loop, the core or their deadline answers them. */
+export interface Parts {
+  readonly ownEntries: OwnEntries
+  readonly requests: PendingRequests
+  readonly turns: TurnLoop.TurnLoop
+  readonly windows: WritePacing
+  readonly compactor: Pick<Compactor, "take">
+  readonly applier: Applier.Applier
+  readonly now: () => number
+  readonly isStopped: () => boolean
+  /** Returns whether the disk has room for more. */
+  readonly hasRoom: () => boolean
+  readonly disk: DiskKeeper
+  readonly bytesMax: number
+  readonly levels: Pick<FeatureLevels, "refusalOf">
+  readonly machine: StateMachine["Service"]
+  /** `undefined` if tracing is off. */
+  readonly traces: CommandTraces | undefined
+}

@@ -1,0 +1,144 @@
+/**
+ * Keeps a limited token to the sessions of its own name. Session ids are log indices, so they are
+ * easy to guess.
+ *
+ * The entry that opens a session names its owner, and the owner never changes. So a command may go
+ * to the log once the applied table has its session with that owner. Any other command goes to the
+ * log in a session that never exists. It then ends exactly like a command of an expired session,
+ * even if the named session is opened a moment later. The leader does not answer by itself, because
+ * a newer leader may have opened the session.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { isOwner, type Sequenced } from "../../../domain/Entry.ts"
+import { firstLevel } from "../../../domain/Features.ts"
+import * as Levels from "../../../domain/Levels.ts"
+import { isLeader, knownLeader } from "../../../domain/NodeState.ts"
+import { logTimeMs } from "../../../domain/Proposing.ts"
+import { sequenceMax } from "../../../domain/Session.ts"
+import { Forbidden, NotLeader, Overloaded } from "../../errors/RaftErrors.ts"
+import { untilLevelPart } from "../../errors/Refusal.ts"
+import { needsEverything } from "../../machine/interface/Rights.ts"
+import { type FeatureLevels, lacking } from "../cluster/FeatureLevels.ts"
+import { isSettled } from "../cluster/Leadership.ts"
+import type { Timelines } from "../own-entries/Timelines.ts"
+import type { CommandRequests } from "./CommandRequests.ts"
+import * as EarlierAttempts from "./EarlierAttempts.ts"
+import type { NodeRequests, OwnedRequests, Parts as RequestParts } from "./NodeRequests.ts"
+import * as TimelineRequests from "./TimelineRequests.ts"
+
+interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "windows"> {
+  readonly all: NodeRequests
+  readonly openSessionOf: CommandRequests["openSessionOf"]
+  readonly levels: Pick<FeatureLevels, "adviceFor" | "announced">
+  readonly timelines: Timelines
+}
+
+/** No command can follow the entry with this index, so no command finds this session. */
+const noSession = sequenceMax
+
+/**
+ * Returns the numbers with which a command goes to the log. Returns a refusal if this server may
+ * not have applied the opening of the session yet.
+ */
+const place = (
+  { applier, requests, turns }: Parts,
+  name: string,
+  sequenced: Sequenced
+): Sequenced | NotLeader | Overloaded => {
+  if (applier.sessions().ownerOf(sequenced.session) === name) return sequenced
+  const state = turns.state()
+  if (isSettled(state)) return { ...sequenced, session: noSession }
+  if (isLeader(state)) return requests.counts.refuse(new Overloaded())
+  const leader = knownLeader(state)
+  return requests.counts.refuse(new NotLeader(leader === undefined ? {} : { leader }))
+}
+
+const proposals = (parts: Parts, name: string): Omit<OwnedRequests, "openSession"> => ({
+  proposeInSession: (command, sequenced) =>
+    Effect.suspend(() => {
+      const placed = place(parts, name, sequenced)
+      return "session" in placed
+        ? parts.all.proposeInSession(command, placed)
+        : Effect.fail(EarlierAttempts.judge(parts, sequenced, placed))
+    }),
+  proposeAll: (commands, options) =>
+    Effect.suspend(() => {
+      const places = commands.map(({ sequenced }) => sequenced && place(parts, name, sequenced))
+      const sent = commands.flatMap(({ command, span }, i) => {
+        const sequenced = places[i]
+        return sequenced === undefined || "session" in sequenced ? [{ command, sequenced, span }] : []
+      })
+      return Effect.map(parts.all.proposeAll(sent, options), (answers) => {
+        let next = 0
+        return places.flatMap((placed) =>
+          placed === undefined || "session" in placed ? answers[next++] ?? [] : Exit.fail(placed)
+        )
+      })
+    })
+})
+
+/**
+ * Refuses a session while members lack the feature level for owners. If the level is about to rise,
+ * the core refuses the session, and the client tries again.
+ */
+const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
+  const state = turns.state()
+  if (!isLeader(state) || Levels.latest(state.levels) >= firstLevel.sessionOwners) return undefined
+  const { announced } = levels
+  const servers = lacking(state.role.progress.keys(), announced, firstLevel.sessionOwners)
+  if (servers.length === 0) return undefined
+  if (servers.includes(state.id)) return needsEverything("write")
+  const part = `${untilLevelPart} ${firstLevel.sessionOwners}: ${levels.adviceFor(servers)}`
+  return new Forbidden({ needed: "write", part })
+}
+
+/** Returns a function that opens a session, unless its owner has too many active ones. */
+const openings = (parts: Parts) => {
+  const { applier, now, openSessionOf, requests: { counts }, turns } = parts
+  /** The number of sessions that are being opened, by owner. */
+  const pending = new Map<string, number>()
+  const count = (name: string, change: number): void => {
+    const total = (pending.get(name) ?? 0) + change
+    if (total === 0) pending.delete(name)
+    else pending.set(name, total)
+  }
+  const hasRoom = (name: string): boolean => {
+    const state = turns.state()
+    if (!isLeader(state)) return true
+    const { sessionTimeoutMs: timeoutMs, sessionsMax } = state.settings
+    const limits = { nowMs: logTimeMs(state, now()), sessionsMax, timeoutMs }
+    return applier.sessions().hasRoomFor(name, pending.get(name) ?? 0, limits)
+  }
+  const open = (name: string): NodeRequests["openSession"] => {
+    if (!isOwner(name)) return Effect.die(new RangeError("not applied: invalid name for the owner of a session"))
+    if (hasRoom(name)) return openSessionOf(name)
+    counts.sessionsRefused++
+    return Effect.fail(counts.refuse(new Overloaded()))
+  }
+  return (name: string): NodeRequests["openSession"] =>
+    Effect.acquireUseRelease(
+      Effect.sync(() => count(name, 1)),
+      () => open(name),
+      () => Effect.sync(() => count(name, -1))
+    )
+}
+
+/** Returns `RaftNode.Service.ownedBy`. */
+export const make = (parts: Parts): (name: string) => OwnedRequests => {
+  const open = openings(parts)
+  return (name) => {
+    const owned: NodeRequests = { ...parts.all, ...proposals(parts, name), openSession: open(name) }
+    const held = TimelineRequests.holding(owned, parts.timelines, parts.turns.state)
+    return {
+      proposeInSession: held.proposeInSession,
+      proposeAll: held.proposeAll,
+      // The level is checked afterwards, because the request may have waited for missing members.
+      openSession: Effect.catchTag(
+        held.openSession,
+        "Overloaded",
+        (error) => Effect.fail(refusalOfLevel(parts) ?? error)
+      )
+    }
+  }
+}

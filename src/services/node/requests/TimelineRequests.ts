@@ -1,0 +1,30 @@
+/** Lets requests wait until the timeline has begun, and refuses the sessions of earlier ones. */
+import * as Effect from "effect/Effect"
+import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
+import { isReader, type Timelines } from "../own-entries/Timelines.ts"
+import * as EarlierSessions from "./EarlierSessions.ts"
+import type { NodeRequests } from "./NodeRequests.ts"
+
+export const holding = (
+  all: NodeRequests,
+  { firstSession, held, id }: Timelines,
+  state: () => NodeState
+): NodeRequests => {
+  const requests = EarlierSessions.refuse(all, { timeline: id, firstSession, state })
+  return {
+    ...requests,
+    propose: (command) => held(() => requests.propose(command), isLeader, () => command.length),
+    proposeInSession: (command, sequenced, timeline) =>
+      held(() => requests.proposeInSession(command, sequenced, timeline), isLeader, () => command.length),
+    proposeAll: (commands, options) =>
+      held(
+        () => requests.proposeAll(commands, options),
+        isLeader,
+        () => commands.reduce((sum, { command }) => sum + command.length, 0)
+      ),
+    openSession: Effect.suspend(() => held(() => requests.openSession, isLeader)),
+    read: (query, options) => held(() => requests.read(query, options), isReader(options?.consistency === "follower")),
+    readAll: (queries, options) =>
+      held(() => requests.readAll(queries, options), isReader(options?.consistency === "follower"))
+  }
+}

@@ -1,0 +1,277 @@
+/**
+ * The compact loop: takes snapshots of the state machine while everything else continues, and
+ * deletes what they replace on disk.
+ */
+import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import * as Bootstrap from "../../../domain/Bootstrap.ts"
+import type { Command } from "../../../domain/Command.ts"
+import type { EntryId } from "../../../domain/Entry.ts"
+import type { Event } from "../../../domain/Event.ts"
+import * as Log from "../../../domain/Log.ts"
+import { configurationAt, isRecovering, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import type { Snapshot } from "../../../domain/Snapshot.ts"
+import { SnapshotFailed } from "../../errors/RaftErrors.ts"
+import type { DiskUser, LogUse } from "../../machine/interface/DiskUse.ts"
+import { together } from "../../machine/interface/EarlyWork.ts"
+import { SnapshotPostponed } from "../../machine/interface/SnapshotPostponed.ts"
+import * as Histogram from "../../observation/Histogram.ts"
+import type { Counts } from "../../observation/Measures.ts"
+import type { Storage, StorageError } from "../../Storage.ts"
+import type { Applier } from "../apply/Applier.ts"
+
+type Waiting = Deferred.Deferred<Snapshot, SnapshotFailed>
+
+/** The pause before the next attempt after a failed snapshot. */
+const failedPauseMs = 5000
+
+/**
+ * Saves a snapshot, and turns a defect of `content` into a typed error. The storage remains usable
+ * after it.
+ */
+const saving = (save: Storage["Service"]["saveSnapshot"]) =>
+(
+  of: Pick<Snapshot, "last" | "configuration" | "level">,
+  content: Stream.Stream<Uint8Array>
+): Effect.Effect<Snapshot, StorageError | SnapshotFailed> => {
+  let failure: SnapshotFailed | undefined
+  const watched = Stream.tapCause(content, (cause) =>
+    Effect.sync(() => {
+      if (!Cause.hasDies(cause)) return
+      const defect = Cause.squash(cause)
+      failure = defect instanceof SnapshotPostponed ? defect : new SnapshotFailed({ message: String(defect) })
+    }))
+  return Effect.catchCause(
+    save(of, watched),
+    (cause): Effect.Effect<never, StorageError | SnapshotFailed> =>
+      failure === undefined ? Effect.failCause(cause) : Effect.fail(failure)
+  )
+}
+
+type Job =
+  | Extract<Command, { readonly _tag: "TakeSnapshot" | "Compact" | "DiscardSnapshot" }>
+  | { readonly _tag: "Take"; readonly taken: Waiting }
+  | { readonly _tag: "Renew"; readonly taken: Waiting }
+  | { readonly _tag: "Notify"; readonly done: Deferred.Deferred<void> }
+
+export interface Compactor {
+  readonly offer: (job: Job) => void
+  /**
+   * Takes a snapshot of the applied state, unless the latest one already covers it. Returns the
+   * latest snapshot.
+   */
+  readonly take: Effect.Effect<Snapshot, SnapshotFailed>
+  /**
+   * Takes a snapshot even if the latest one covers the applied state, because that one is damaged.
+   */
+  readonly renew: Effect.Effect<Snapshot, SnapshotFailed>
+  readonly run: Effect.Effect<never, StorageError>
+}
+
+interface Parts {
+  readonly storage: Storage["Service"]
+  readonly applier: Pick<Applier, "capture" | "lastApplied" | "onSnapshotFailed" | "renumber">
+  readonly state: () => NodeState
+  readonly offer: (event: Event) => void
+  readonly counts: Counts
+  /** Called when the state is copied. Its result gets the size of the snapshot. */
+  readonly onCapture?: () => (sizeBytes: number) => void
+  readonly users: ReadonlyArray<Pick<DiskUser, "delaySnapshot">>
+}
+
+/** The longest delay of a snapshot, for which teams and followers may be waiting. */
+const deferredMsMax = 30_000
+
+const logUseOf = ({ log, settings }: NodeState): LogUse => ({
+  bytes: log.bytes,
+  bytesMax: settings.logBytesMax,
+  entries: Log.length(log),
+  entriesMax: settings.logEntriesMax
+})
+
+/** Lets the machines delay a due snapshot. Any other job ends the delay. */
+const defer = ({ state, users }: Parts, jobs: Queue.Queue<Job>): Effect.Effect<unknown> => {
+  const delay = together(users.map((user) => user.delaySnapshot?.(() => logUseOf(state()))))
+  return delay === undefined ? Effect.void : Effect.raceAllFirst([Queue.peek(jobs), delay, Effect.sleep(deferredMsMax)])
+}
+
+const reports = {
+  StorageError: "no room for a snapshot, so the log keeps growing: free some disk space",
+  SnapshotFailed:
+    "the state machine cannot write its state, so there is no snapshot and the log keeps growing. Make apply return states that the state's schema accepts, and "
+    + "restart this server, which then applies its log again"
+}
+
+const postponed = "a database cannot be copied into a snapshot at the moment, and this server tries again by itself"
+
+const stillRecovering = "this server was recovered, and is still saving the recovered state: try again later"
+
+/** The same for a recovered server, whose log must move first (`domain/Bootstrap.ts`). */
+const reportsOfRecovered = {
+  StorageError:
+    "no room for a snapshot of the recovered state, so this server takes no requests yet: free some disk space",
+  SnapshotFailed:
+    "the state machine cannot write the recovered state, so this server takes no requests. Make apply return states that the state's schema accepts, and restart "
+    + "this server, which then applies its log again"
+}
+
+/**
+ * Handles a failed snapshot. The node continues, because the log has all data. The next applied
+ * entries trigger another attempt.
+ */
+const handleFailure =
+  ({ applier, counts, offer, state }: Parts) =>
+  (error: StorageError | SnapshotFailed): Effect.Effect<void, StorageError> => {
+    if (error._tag === "StorageError" && error.reason !== "DiskFull") return Effect.fail(error)
+    counts.snapshotsFailed++
+    const isPostponed = error instanceof SnapshotPostponed
+    const line = isPostponed
+      ? Effect.logWarning(postponed)
+      : Effect.logError((isRecovering(state()) ? reportsOfRecovered : reports)[error._tag])
+    return line.pipe(
+      Effect.annotateLogs({ node: state().id, problem: error.message }),
+      Effect.andThen(applier.onSnapshotFailed),
+      Effect.andThen(Effect.sleep(failedPauseMs)),
+      Effect.ensuring(
+        Effect.sync(() =>
+          offer({ _tag: "SnapshotFailed", isUnwritable: error._tag === "SnapshotFailed" && !isPostponed })
+        )
+      )
+    )
+  }
+
+/**
+ * Copies the state, and finds the configuration that was in force at its last entry. Returns
+ * `undefined` if a later snapshot from the leader has replaced the log, because that configuration
+ * is then unknown. It still reads the copy to its end, which the state machine relies on.
+ */
+const capture = Effect.fnUntraced(function*({ applier, state }: Parts) {
+  const { content, last, level } = yield* applier.capture
+  if (last.index >= state().log.prev.index) {
+    const configuration = configurationAt(state(), last.index)
+    return { content, of: { last, configuration, ...(level === undefined ? {} : { level }) } }
+  }
+  yield* Stream.runDrain(content)
+  return undefined
+})
+
+/**
+ * Writes the state with which a new or recovered cluster begins as a snapshot that ends at `last`.
+ * The core decides whether it is still valid.
+ */
+const prepare = Effect.fnUntraced(function*({ applier, offer, state, storage }: Parts, last: EntryId) {
+  const renumbering = Bootstrap.findRenumbering(state())
+  if (renumbering !== undefined) yield* applier.renumber(renumbering)
+  const { content, level } = yield* applier.capture
+  const { configuration: { latest }, id } = state()
+  const { prepareSnapshot } = storage
+  if (prepareSnapshot === undefined) {
+    return yield* Effect.die(new Error("a Storage that returns movesTo needs prepareSnapshot"))
+  }
+  const of = { last, configuration: latest, ...(level === undefined ? {} : { level }) }
+  const snapshot = yield* saving(prepareSnapshot)(of, content)
+  offer({ _tag: "SnapshotReceived", from: id, term: last.term, snapshot })
+})
+
+/** Passes the result of `taking` to the callers that wait for it. */
+const answer = (
+  parts: Parts,
+  waiting: Waiting,
+  taking: Effect.Effect<Snapshot, StorageError | SnapshotFailed>
+): Effect.Effect<unknown, StorageError> =>
+  taking.pipe(
+    Effect.tap((snapshot) => Deferred.succeed(waiting, snapshot)),
+    Effect.catch((error) =>
+      Effect.andThen(
+        Deferred.fail(waiting, new SnapshotFailed({ message: error.message })),
+        handleFailure(parts)(error)
+      )
+    )
+  )
+
+const report = Effect.fnUntraced(function*({ counts, state }: Parts, taken: Snapshot, beganMs: number) {
+  const ms = (yield* Clock.currentTimeMillis) - beganMs
+  Histogram.add(counts.snapshotSeconds, ms / 1000)
+  const fields = { node: state().id, index: taken.last.index, bytes: taken.sizeBytes, ms }
+  yield* Effect.annotateLogs(Effect.logInfo("took a snapshot"), fields)
+})
+
+const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
+  Effect.suspend(() => {
+    const waiting: Waiting = Deferred.makeUnsafe()
+    Queue.offerUnsafe(jobs, { _tag: "Renew", taken: waiting })
+    return Deferred.await(waiting)
+  })
+
+export const make = Effect.fnUntraced(function*(parts: Parts) {
+  const { applier, offer, state } = parts
+  const storage = { ...parts.storage, saveSnapshot: saving(parts.storage.saveSnapshot) }
+  const jobs = yield* Queue.unbounded<Job>()
+  /** A requested snapshot that hasn't started yet. Further requests wait for the same one. */
+  let requested: Waiting | undefined
+  /** The latest snapshot that this loop has taken. The core may not know it yet. */
+  let taken = state().snapshot
+
+  const take = Effect.fnUntraced(function*(isDamaged: boolean) {
+    const { snapshot } = state()
+    const latest = snapshot.last.index < taken.last.index ? taken : snapshot
+    // Checked before the state is copied, because a copy that nobody reads would stay open.
+    const isNew = isDamaged || applier.lastApplied() > latest.last.index
+    if (!isNew || applier.lastApplied() < Math.max(1, state().aheadIndex) || mustMove(state())) {
+      offer({ _tag: "SnapshotFailed" })
+      return latest
+    }
+    const beganMs = yield* Clock.currentTimeMillis
+    const captured = yield* capture(parts)
+    if (captured === undefined) {
+      offer({ _tag: "SnapshotFailed" })
+      return state().snapshot
+    }
+    const onSaved = parts.onCapture?.()
+    taken = yield* storage.saveSnapshot(captured.of, captured.content)
+    onSaved?.(taken.sizeBytes)
+    offer({ _tag: "SnapshotTaken", snapshot: taken })
+    yield* report(parts, taken, beganMs)
+    return taken
+  })
+
+  const perform = (job: Job): Effect.Effect<unknown, StorageError> => {
+    switch (job._tag) {
+      case "TakeSnapshot":
+        return Effect.catch(
+          job.standsFor === undefined ? Effect.andThen(defer(parts, jobs), take(false)) : prepare(parts, job.standsFor),
+          handleFailure(parts)
+        )
+      case "Take":
+        requested = undefined
+        return answer(parts, job.taken, take(false))
+      case "Renew":
+        return answer(parts, job.taken, take(true))
+      case "Compact":
+        return storage.compact(job.start)
+      case "DiscardSnapshot":
+        return storage.discardSnapshot(job.last)
+      case "Notify":
+        return Deferred.succeed(job.done, undefined)
+    }
+  }
+
+  return {
+    offer: (job) => void Queue.offerUnsafe(jobs, job),
+    take: Effect.suspend(() => {
+      // The latest snapshot lacks the end of the old log.
+      if (isRecovering(state())) return Effect.fail(new SnapshotFailed({ message: stillRecovering }))
+      if (requested !== undefined) return Deferred.await(requested)
+      const waiting = Deferred.makeUnsafe<Snapshot, SnapshotFailed>()
+      requested = waiting
+      Queue.offerUnsafe(jobs, { _tag: "Take", taken: waiting })
+      return Deferred.await(waiting)
+    }),
+    renew: renewing(jobs),
+    run: Effect.forever(Effect.flatMap(Queue.take(jobs), perform), { disableYield: true })
+  } satisfies Compactor
+})

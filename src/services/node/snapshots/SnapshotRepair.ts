@@ -1,0 +1,47 @@
+/**
+ * Takes the latest snapshot anew if it is damaged in a part that the start has skipped, or in a
+ * page that later snapshots would share.
+ */
+import * as Effect from "effect/Effect"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { PageStorage } from "../../snapshot-content/SharedPages.ts"
+import type { Compactor } from "./Compactor.ts"
+
+/** The pause between two attempts. A machine that is ahead of the log can't be copied yet. */
+const pauseMs = 5000
+
+/** The pause between two checks of all shared pages. */
+const checkMs = 3_600_000
+
+type Renewing = Pick<Compactor, "renew">
+
+const repair = Effect.fnUntraced(
+  function*(node: NodeId, check: Effect.Effect<string | undefined>, { renew }: Renewing) {
+    const problem = yield* check
+    if (problem === undefined) return
+    const line = Effect.logWarning("this server's snapshot is damaged, and is taken anew")
+    yield* Effect.annotateLogs(line, { node, problem })
+    while ((yield* check) !== undefined) {
+      // The compactor reports a failed snapshot.
+      yield* Effect.ignore(renew)
+      yield* Effect.sleep(pauseMs)
+    }
+  }
+)
+
+/** `check` is `Storage.checkSnapshot`. */
+export const run = (
+  node: NodeId,
+  check: Effect.Effect<string | undefined>,
+  compactor: Renewing
+): Effect.Effect<never> => Effect.andThen(repair(node, check, compactor), Effect.never)
+
+/** Returns the loops that check shared pages, and repair them. */
+export const loopsFor = (
+  node: NodeId,
+  pages: PageStorage,
+  compactor: Renewing
+): ReadonlyArray<Effect.Effect<never>> => [
+  Effect.forever(Effect.andThen(pages.check, Effect.sleep(checkMs))),
+  Effect.forever(Effect.andThen(pages.damageFound, repair(node, Effect.sync(pages.damage), compactor)))
+]

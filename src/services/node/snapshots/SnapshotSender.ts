@@ -1,0 +1,317 @@
+/**
+ * The sending side of InstallSnapshot (paper §7, Figure 13). It sends the latest snapshot in pieces
+ * to each follower for which the core requests it. `SnapshotWindow` limits the pieces in flight.
+ * The answers say where to continue. After a silence, an empty piece asks how far the follower is.
+ */
+import * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import * as Queue from "effect/Queue"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { isSnapshotWanted } from "../../../domain/Compaction.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { Event } from "../../../domain/Event.ts"
+import * as Levels from "../../../domain/Levels.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { hasDiverged, type NodeState } from "../../../domain/NodeState.ts"
+import type { Settings } from "../../../domain/Settings.ts"
+import type { Snapshot } from "../../../domain/Snapshot.ts"
+import type { NodeStorage, Outgoing } from "../../adapters/NodeStorage.ts"
+import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
+import type { Counts } from "../../observation/Measures.ts"
+import type { Sending } from "../../status/NodeStatus.ts"
+import type { SnapshotReader, StorageError } from "../../Storage.ts"
+import { monotonicMs } from "../../time/MonotonicClock.ts"
+import type { InstallSnapshotResponse, InstallSnapshotResult } from "../../Transport.ts"
+import * as PageQuestions from "./PageQuestions.ts"
+import { silentTimeouts } from "./SnapshotReceiver.ts"
+import { SnapshotWindow } from "./SnapshotWindow.ts"
+
+export interface SnapshotSender {
+  /**
+   * Sends the latest snapshot to `to` for as long as the core wants that. Continues a transfer that
+   * is already running.
+   */
+  readonly start: (to: NodeId) => Effect.Effect<void>
+  readonly onResponse: (from: NodeId, response: InstallSnapshotResponse) => void
+  readonly onPageAnswer: (from: NodeId, note: Note) => void
+  readonly sending: () => ReadonlyArray<Sending>
+  readonly run: Effect.Effect<never, StorageError>
+}
+
+interface Parts {
+  readonly storage: NodeStorage
+  readonly transport: NodeTransport
+  readonly state: () => NodeState
+  readonly offer: (event: Event) => void
+  /** Writes the snapshot again, because its file is damaged. */
+  readonly renew: Effect.Effect<unknown>
+  readonly counts: Counts
+}
+
+interface Transfer {
+  readonly to: NodeId
+  readonly answers: Queue.Queue<InstallSnapshotResponse>
+  readonly pageAnswers: Queue.Queue<PageQuestions.Answer>
+  sending: Sending | undefined
+  /** The size of the last difference that was left for a later snapshot. */
+  supersededBytes?: number
+}
+
+/**
+ * Returns whether this snapshot is useless to a follower: there is a later one, and the log entries
+ * after this one are compacted.
+ */
+const isOutdated = ({ log, snapshot }: NodeState, index: LogIndex): boolean =>
+  snapshot.last.index > index && log.prev.index > index
+
+/** Adds the feature level, because a storage need not keep it. */
+const withLevel = (snapshot: Snapshot, { levels }: NodeState): Snapshot => {
+  const level = Levels.at(levels, snapshot.last.index)
+  return level === undefined ? snapshot : { ...snapshot, level }
+}
+
+/** At a low rate, the pause after a whole chunk would make the receiver drop all that it has. */
+const pieceBytesOf = ({ electionTimeoutMsMax, snapshotBytesPerSecondMax, snapshotChunkBytes }: Settings): number => {
+  const pauseMsMax = silentTimeouts * electionTimeoutMsMax / 3
+  return Math.min(snapshotChunkBytes, Math.ceil(snapshotBytesPerSecondMax * pauseMsMax / 1000))
+}
+
+/** The bytes of one transfer. A difference lacks the pages that the follower has. */
+interface File extends Pick<SnapshotReader, "snapshot" | "read"> {
+  readonly isDifference: boolean
+  /** The offsets between which a later snapshot may take its place. */
+  readonly replaceable?: { readonly from: number; readonly to: number }
+}
+
+/** A transfer sends this share of a snapshot before it is left, to pay for the new questions. */
+const sentShareMin = 1 / 16
+
+/**
+ * Returns true if the latest snapshot should replace an outdated one, whose pages take room on the
+ * leader. The follower keeps the pages that it has got. Each difference that is left must be
+ * smaller than the previous one, so that the transfer ends.
+ */
+const isSuperseded = (state: NodeState, transfer: Transfer, { replaceable, snapshot }: File, offset: number): boolean =>
+  replaceable !== undefined && replaceable.from <= offset && offset < replaceable.to &&
+  snapshot.sizeBytes < (transfer.supersededBytes ?? Infinity) && isOutdated(state, snapshot.last.index)
+
+/** `result` is the follower's answer, or `undefined` after a silence. */
+const isWorthBeginningAgain = (
+  state: NodeState,
+  { isDifference, snapshot }: File,
+  { acknowledged }: SnapshotWindow,
+  result: InstallSnapshotResult | undefined
+): boolean => {
+  const hasNothing = result?._tag === "Expects" && result.offset === 0
+  // A follower that has dropped the transfer has kept its pages, and new questions find them.
+  if (hasNothing && isDifference && acknowledged > 0) return true
+  return (hasNothing || result === undefined) && isOutdated(state, snapshot.last.index)
+}
+
+const nothing: Uint8Array = new Uint8Array(0)
+
+/**
+ * Sends one file to one follower, in one term. Ends when the follower has all of it, when the file
+ * is damaged, or when the core wants something else.
+ */
+const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, reader: File) {
+  const { state, transport } = parts
+  const { settings, term } = state()
+  const { snapshotBytesPerSecondMax } = settings
+  const pieceBytes = pieceBytesOf(settings)
+  const { last, sizeBytes } = reader.snapshot
+  const { to } = transfer
+  const clock = yield* Clock.Clock
+  const nowMs = () => monotonicMs(clock)
+  const window = new SnapshotWindow({ pieceBytes, queueMs: settings.heartbeatIntervalMs / 2 })
+  /** The rate limit allows nothing more before this time. */
+  let pausedUntilMs = 0
+  /** Until this time, an answer to an earlier piece may still arrive. */
+  let silentAtMs = 0
+
+  const send = (offset: number, bytes: Uint8Array) => {
+    silentAtMs = nowMs() + settings.electionTimeoutMsMax
+    const snapshot = withLevel(reader.snapshot, state())
+    return transport.send(to, { _tag: "InstallSnapshot", term, snapshot, offset, bytes })
+  }
+
+  const sendNext = Effect.gen(function*() {
+    const offset = window.next
+    const bytes = yield* reader.read(offset, pieceBytes)
+    window.sent(bytes.length, nowMs())
+    pausedUntilMs = Math.max(pausedUntilMs, nowMs()) + (bytes.length / snapshotBytesPerSecondMax) * 1000
+    yield* send(offset, bytes)
+  })
+
+  /** Returns the next answer about this file, or `undefined` if none arrives by `untilMs`. */
+  const answerBy = Effect.fnUntraced(function*(untilMs: number) {
+    for (;;) {
+      const waited = yield* Effect.timeoutOption(
+        Queue.take(transfer.answers),
+        Duration.millis(Math.max(0, untilMs - nowMs()))
+      )
+      if (Option.isNone(waited)) return undefined
+      const { last: of, result, term: in_ } = waited.value
+      if (in_ === term && of.index === last.index && of.term === last.term) return result
+    }
+  })
+
+  let hasAsked = false
+  while (isSnapshotWanted(state(), to) && state().term === term) {
+    if (hasDiverged(state())) break
+    transfer.sending = { to, index: last.index, offset: window.acknowledged, sizeBytes }
+    if (window.isAsking && !hasAsked) {
+      hasAsked = true
+      yield* send(window.acknowledged, nothing)
+    }
+    const maySend = window.hasRoom && window.next < sizeBytes
+    // Do not wait for less than a millisecond, which is the shortest time a timer takes.
+    if (maySend && pausedUntilMs - nowMs() <= 1) {
+      yield* sendNext
+      continue
+    }
+    const result = yield* answerBy(maySend ? pausedUntilMs : silentAtMs)
+    if (result === undefined && maySend) continue
+    if (isWorthBeginningAgain(state(), reader, window, result)) return "Outdated"
+    if (result === undefined) {
+      window.silent()
+      hasAsked = false
+    } else if (result._tag === "Expects") {
+      silentAtMs = nowMs() + settings.electionTimeoutMsMax
+      window.expects(Math.min(result.offset, sizeBytes), nowMs())
+      if (isSuperseded(state(), transfer, reader, window.acknowledged)) return "Superseded"
+    } else return result._tag
+  }
+  return "Unwanted" as const
+})
+
+/**
+ * Finds out whether the file is damaged here or was damaged on the way. Writes it again if it is
+ * damaged here.
+ */
+const onDamaged = Effect.fnUntraced(function*(parts: Parts, { to }: Transfer, reader: SnapshotReader) {
+  const fields = { node: parts.state().id, peer: to, index: reader.snapshot.last.index }
+  const isWhole = yield* Stream.runDrain(reader.content).pipe(
+    Effect.as(true),
+    Effect.catchIf((error) => error.reason === "Corrupt", () => Effect.succeed(false))
+  )
+  const line = Effect.logWarning(
+    isWhole ? "a snapshot came in damaged, and is sent again" : "this server's snapshot is damaged, and is taken anew"
+  )
+  yield* Effect.annotateLogs(line, fields)
+  if (!isWhole) yield* parts.renew
+})
+
+/** Leaves out the pages that the follower has. Returns `undefined` if it doesn't answer. */
+const chooseFile = Effect.fnUntraced(
+  function*({ state, transport }: Parts, transfer: Transfer, reader: Outgoing) {
+    const { pageAnswers: responses, to } = transfer
+    const { pages: list, snapshot } = reader
+    transfer.sending = { to, index: snapshot.last.index, offset: 0, sizeBytes: snapshot.sizeBytes }
+    const asking = { transport, state, to, responses, pieceBytes: pieceBytesOf(state().settings) }
+    // Late answers to the questions of an earlier attempt may no longer be true.
+    yield* Queue.clear(responses)
+    const has = list === undefined ? "Never" : yield* PageQuestions.askAll(asking, list, snapshot.last.index)
+    if (has === undefined) return undefined
+    // Answers to pieces that have arrived by now concern another difference.
+    if (list !== undefined) yield* Queue.clear(transfer.answers)
+    if (list === undefined || has === "Never") return { ...reader, isDifference: false } satisfies File
+    const { pagesBytes, read, sizeBytes } = list.without(has)
+    const replaceable = { from: sentShareMin * snapshot.sizeBytes, to: pagesBytes }
+    return { snapshot: { ...snapshot, sizeBytes }, read, isDifference: true, replaceable } satisfies File
+  }
+)
+
+/** Sends the latest file once, starting where the follower is. */
+const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer) {
+  // The follower would get the wrong state, which could then outvote the right one.
+  if (hasDiverged(parts.state())) return "Missing"
+  const reader = yield* parts.storage.openToSend
+  if (reader === undefined) return "Missing"
+  const file = yield* chooseFile(parts, transfer, reader)
+  if (file === undefined) return "Unanswered"
+  const { last, sizeBytes } = file.snapshot
+  const fields = { node: parts.state().id, peer: transfer.to, index: last.index, bytes: sizeBytes }
+  yield* Effect.annotateLogs(Effect.logInfo("sends a snapshot to a follower"), fields)
+  const outcome = yield* sendFile(parts, transfer, file).pipe(
+    // A file that cannot be read counts as damaged, like one with a wrong checksum.
+    Effect.catchIf((error) => error.reason === "Corrupt", () => Effect.succeed("Damaged" as const))
+  )
+  if (outcome === "Superseded") transfer.supersededBytes = sizeBytes
+  if (outcome === "Damaged") yield* onDamaged(parts, transfer, reader)
+  if (outcome === "Received") {
+    parts.counts.snapshotsSent++
+    parts.offer({ _tag: "SnapshotSent", peer: transfer.to })
+    yield* Effect.annotateLogs(Effect.logInfo("a follower has received a snapshot"), fields)
+  }
+  return outcome
+})
+
+const damagedPauses = 5
+
+/** Sends files for as long as the core's progress for the follower is `Snapshot`. */
+const serve = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, isDone: () => boolean) {
+  while (!isDone()) {
+    const outcome = yield* Effect.scoped(sendLatest(parts, transfer))
+    transfer.sending = undefined
+    const { electionTimeoutMsMax, heartbeatIntervalMs } = parts.state().settings
+    // The first leader of a cluster is still writing its first snapshot. No command is committed
+    // before other servers have received it.
+    if (outcome === "Missing") yield* Effect.sleep(heartbeatIntervalMs)
+    // The follower's next heartbeat answer tells the core that the snapshot is installed. After
+    // damage, pause for longer, because it may happen again.
+    if (outcome === "Received") yield* Effect.sleep(electionTimeoutMsMax)
+    if (outcome === "Damaged") yield* Effect.sleep(damagedPauses * electionTimeoutMsMax)
+  }
+})
+
+export const make = Effect.fnUntraced(function*(parts: Parts) {
+  const wanted = yield* Queue.unbounded<NodeId>()
+  const transfers = new Map<NodeId, Transfer>()
+
+  const begin = Effect.fnUntraced(
+    function*(to: NodeId, scope: Scope.Scope, failed: Deferred.Deferred<never, StorageError>) {
+      if (transfers.has(to)) return
+      const answers = yield* Queue.unbounded<InstallSnapshotResponse>()
+      const pageAnswers = yield* Queue.unbounded<PageQuestions.Answer>()
+      const transfer: Transfer = { to, answers, pageAnswers, sending: undefined }
+      transfers.set(to, transfer)
+      // Remove the transfer in the moment in which it turns out to be unwanted, so that a later
+      // request starts a new one.
+      const isDone = () => !isSnapshotWanted(parts.state(), to) && transfers.delete(to)
+      const ended = Effect.onExit(serve(parts, transfer, isDone), (exit) => {
+        if (Exit.isFailure(exit)) Deferred.doneUnsafe(failed, Exit.failCause(exit.cause))
+        return Effect.void
+      })
+      yield* Effect.forkIn(ended, scope)
+    }
+  )
+
+  const run = Effect.scoped(Effect.gen(function*() {
+    const scope = yield* Effect.scope
+    const failed = yield* Deferred.make<never, StorageError>()
+    const starting = Effect.flatMap(Queue.take(wanted), (to) => begin(to, scope, failed))
+    return yield* Effect.raceFirst(Effect.forever(starting, { disableYield: true }), Deferred.await(failed))
+  }))
+
+  const sender: SnapshotSender = {
+    start: (to) => Effect.sync(() => void Queue.offerUnsafe(wanted, to)),
+    onResponse: (from, response) => {
+      const transfer = transfers.get(from)
+      if (transfer !== undefined) Queue.offerUnsafe(transfer.answers, response)
+    },
+    onPageAnswer: (from, note) => {
+      const transfer = transfers.get(from)
+      const answer = PageQuestions.answers.decode(note)
+      if (transfer !== undefined && answer !== undefined) Queue.offerUnsafe(transfer.pageAnswers, answer)
+    },
+    sending: () => [...transfers.values()].flatMap(({ sending }) => sending === undefined ? [] : [sending]),
+    run
+  }
+  return sender
+})

@@ -1,0 +1,90 @@
+/**
+ * Measures how long the state machine takes for one piece of work (rule L9): a batch of commands, a
+ * query, or a copy of its state. Each blocks the apply loop. Work that never ends must cost the
+ * leader its leadership, like a stalled disk. A state machine that is only slow must not.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { Stall } from "../../status/NodeStatus.ts"
+
+/**
+ * Work that takes this long always counts as stalled, however long earlier work took, in
+ * milliseconds.
+ */
+const patienceMsMax = 30_000
+
+export class ApplyMonitor {
+  #current: Omit<Stall, "ms"> = { work: "Apply", from: 0, to: 0 }
+  #sinceMs = Infinity
+  /** The duration of the slowest completed work. */
+  #longestMs = 0
+  #isExcluded = false
+  readonly #now: () => number
+  readonly #patienceMs: (() => number) | undefined
+
+  /** `now` returns monotonic milliseconds. See `StateMachine.patienceMs`. */
+  constructor(now: () => number, patienceMs?: () => number) {
+    this.#patienceMs = patienceMs
+    this.#now = now
+  }
+
+  /**
+   * Runs `effect` and watches it until it ends. `current` describes the work. Interrupted work
+   * doesn't count as a measure of the machine's speed.
+   */
+  during<A, E, R>(current: Omit<Stall, "ms">, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    return Effect.suspend(() => this.begin(current, () => effect))
+  }
+
+  /** The eager form of `during`, for an eager function (`Eager.ts`). */
+  begin<A, E, R>(current: Omit<Stall, "ms">, work: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    this.#current = current
+    this.#sinceMs = this.#now()
+    const begun = work()
+    if (!Exit.isExit(begun)) return Effect.onExitPrimitive(begun, (exit) => void this.#end(exit))
+    this.#end(begun)
+    return begun
+  }
+
+  get isWorking(): boolean {
+    return this.#sinceMs !== Infinity
+  }
+
+  #end(exit: Exit.Exit<unknown, unknown>): void {
+    if (!Exit.hasInterrupts(exit)) this.#longestMs = Math.max(this.#longestMs, this.#now() - this.#sinceMs)
+    this.#sinceMs = Infinity
+  }
+
+  /**
+   * Runs `effect`, which waits for the disk. The current work doesn't count as stalled meanwhile,
+   * because a leader with a stalled disk steps down anyway. Calls must not overlap.
+   */
+  excluding<A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    return Effect.suspend(() => {
+      const beganMs = this.#now()
+      this.#isExcluded = true
+      return Effect.ensuring(
+        effect,
+        Effect.sync(() => {
+          const nowMs = this.#now()
+          this.#isExcluded = false
+          // Other work may have begun or ended in the meantime.
+          this.#sinceMs += nowMs - Math.max(beganMs, Math.min(this.#sinceMs, nowMs))
+        })
+      )
+    })
+  }
+
+  /**
+   * Returns the current work if it has stalled, which means that it takes longer than `stallMs` and
+   * twice as long as any work before. So a slow state machine causes an election or two at first,
+   * and none later.
+   */
+  stall(nowMs: number, stallMs: number): Stall | undefined {
+    const ms = nowMs - this.#sinceMs
+    const patienceMs = Math.max(stallMs, Math.min(2 * this.#longestMs, patienceMsMax))
+    return ms >= patienceMs && !this.#isExcluded && ms >= (this.#patienceMs?.() ?? 0)
+      ? { ...this.#current, ms }
+      : undefined
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Turns the delays that a server observes into the grace of its timeouts
+ * (`domain/AdaptiveTimeouts.ts`). It watches its own timer, the heartbeats of its leader, and as
+ * leader the answers of a majority.
+ *
+ * Grace rises at once and falls slowly, because the delays of a busy machine come in bursts, and
+ * the longest are many times as long as the usual ones. After a pause that could have caused an
+ * election, enough grace for the next such pause stays without fading.
+ */
+import type { Event } from "../../../domain/Event.ts"
+import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
+import { quorumContactMs } from "../../../domain/Replication.ts"
+import type { Settings } from "../../../domain/Settings.ts"
+
+/**
+ * Delays up to this part of the shortest election timeout count as normal, such as those of the
+ * garbage collector. Each millisecond beyond it gives `gracePerDelay` of grace.
+ */
+const normalShare = 1 / 5
+const gracePerDelay = 20
+
+/** Without further delays, grace falls from its maximum to 0 in this many milliseconds. */
+const fadeMs = 30_000
+
+/** The next pause may be longer than the previous one by this factor. */
+const pauseMargin = 1.25
+
+/** Pauses that are at most this far apart count as recurring, like those of a scheduled job. */
+const recurringMsMax = 180_000
+
+/** Grace changes in steps of this many milliseconds, so that few turns have to tell the core. */
+const stepMs = 20
+
+const none: ReadonlyArray<Event> = []
+
+export class DelayMonitor {
+  readonly #settings: Required<Settings>
+  /** The time at which the grace will have fallen to 0. */
+  #calmAtMs = -Infinity
+  /** The grace that bridges the recent pauses, the time of the latest one, and the end of both. */
+  #bridge = { graceMs: 0, atMs: -Infinity, untilMs: -Infinity }
+  /** The latest contact with the leader or with a majority, and the term in which it was. */
+  #contactMs: number | undefined
+  #term = 0
+
+  constructor(settings: Required<Settings>) {
+    this.#settings = settings
+  }
+
+  /** Returns the event that brings the grace up to date for a turn, if it has changed. */
+  eventsFor(state: NodeState, nowMs: number): ReadonlyArray<Event> {
+    // The timer misses a delay that begins in the middle of a turn.
+    if (isLeader(state)) this.late(nowMs - state.deadlineMs, nowMs)
+    const graceMs = this.graceMs(nowMs)
+    return graceMs === state.graceMs ? none : [{ _tag: "GraceChanged", graceMs }]
+  }
+
+  graceMs(nowMs: number): number {
+    const bridgeMs = this.#bridgeMs(nowMs)
+    if (nowMs >= this.#calmAtMs && bridgeMs === 0) return 0
+    const { electionGraceMsMax } = this.#settings
+    const graceMs = Math.max(bridgeMs, electionGraceMsMax * Math.max(0, this.#calmAtMs - nowMs) / fadeMs)
+    return Math.min(electionGraceMsMax, Math.round(graceMs / stepMs) * stepMs)
+  }
+
+  /**
+   * Notes that something came `lateMs` late. Ignores an outage that no grace could have bridged,
+   * as after a suspension of the machine, because it says nothing about the load.
+   */
+  late(lateMs: number, nowMs: number): void {
+    const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin } = this.#settings
+    const wantedMs = gracePerDelay * (lateMs - normalShare * electionTimeoutMsMin)
+    if (wantedMs <= 0 || lateMs > electionTimeoutMsMax + electionGraceMsMax) return
+    this.#calmAtMs = Math.max(this.#calmAtMs, nowMs + fadeMs * Math.min(1, wantedMs / electionGraceMsMax))
+    this.#notePause(lateMs, nowMs)
+  }
+
+  #bridgeMs(nowMs: number): number {
+    return nowMs < this.#bridge.untilMs ? this.#bridge.graceMs : 0
+  }
+
+  /** Keeps the grace for a pause until `fadeMs` have passed, or two intervals if it recurs. */
+  #notePause(pauseMs: number, nowMs: number): void {
+    const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin, heartbeatIntervalMs } = this.#settings
+    if (pauseMs + heartbeatIntervalMs < electionTimeoutMsMin) return
+    // The shortest timeout gets only its share of the grace.
+    const timeouts = (pauseMargin * pauseMs + heartbeatIntervalMs) / electionTimeoutMsMin
+    const neededMs = Math.min(electionGraceMsMax, (timeouts - 1) * electionTimeoutMsMax)
+    const keptMs = this.#bridgeMs(nowMs)
+    // Short pauses must not keep the grace of a long one for ever.
+    if (neededMs < keptMs / 2) return
+    const intervalMs = nowMs - this.#bridge.atMs
+    const keepMs = Math.max(fadeMs, intervalMs <= recurringMsMax ? 2 * intervalMs : 0)
+    const untilMs = Math.max(this.#bridge.untilMs, nowMs + keepMs)
+    this.#bridge = { graceMs: Math.max(neededMs, keptMs), atMs: nowMs, untilMs }
+  }
+
+  /**
+   * Notes the state after a turn. Only a silence that has ended counts as a delay. Otherwise a
+   * server would wait the longer for a dead one, the longer it has been dead.
+   */
+  observe(state: NodeState, hasTicked: boolean, nowMs: number): void {
+    const isLeading = isLeader(state)
+    // Finding the contact with a majority takes too long for every turn of a busy leader.
+    if (isLeading && !hasTicked) return
+    const contactMs = isLeading ? quorumContactMs(state, nowMs) : state.leaderContactMs
+    if (contactMs === undefined || contactMs === this.#contactMs) return
+    const { electionTimeoutMsMax, heartbeatIntervalMs } = this.#settings
+    const silenceMs = contactMs - (this.#contactMs ?? -Infinity)
+    // A leader that has outlasted this server's timeout was heard by the others: it was not slow.
+    const isDelay = state.term === this.#term && silenceMs <= electionTimeoutMsMax + state.graceMs
+    if (isDelay) this.late(silenceMs - heartbeatIntervalMs, nowMs)
+    this.#contactMs = contactMs
+    this.#term = state.term
+  }
+}

@@ -1,0 +1,27 @@
+/** Collects the answers to several questions that a caller asks together. */
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type { RequestId } from "../../../domain/Event.ts"
+import type { PendingRequests, Resume } from "./PendingRequests.ts"
+
+/**
+ * Asks `count` questions and collects the answers in order. `ask` gets the function that receives
+ * each answer with the position of its question. It returns the ids of the waiting requests, which
+ * are cancelled if the effect is interrupted.
+ */
+export const gathered = <A, E>(
+  requests: PendingRequests,
+  count: number,
+  ask: (answer: Resume<A, E>) => ReadonlyArray<RequestId>
+): Effect.Effect<ReadonlyArray<Exit.Exit<A, E>>> =>
+  count === 0 ? Effect.succeed([]) : Effect.callback((resume) => {
+    const answers = Array<Exit.Exit<A, E>>(count)
+    let left = count
+    const waiting = ask((exit, at) => {
+      answers[at] = exit
+      if (--left === 0) resume(Effect.succeed(answers))
+    })
+    return Effect.sync(() => {
+      for (const requestId of waiting) requests.cancel(requestId)
+    })
+  })

@@ -1,0 +1,23 @@
+/**
+ * Keeps the room that quotas have reserved for commands whose callers no longer wait. Such a
+ * command is in the log, and takes its room when a slow disk or state machine has caught up.
+ */
+import type { EntryId } from "../../../domain/Entry.ts"
+
+export class LateReservations {
+  /** In the order of the log. */
+  readonly #held: Array<EntryId & { readonly release: () => void }> = []
+
+  add({ index, term }: EntryId, release: () => void): void {
+    this.#held.push({ index, term, release })
+  }
+
+  /** Releases the commands up to `entry`, and those of earlier terms, which can't follow it. */
+  applied(entry: EntryId): void {
+    for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
+      if (first.index > entry.index && first.term >= entry.term) return
+      this.#held.shift()
+      first.release()
+    }
+  }
+}

@@ -1,0 +1,453 @@
+/**
+ * The callers that wait for an answer, with their requests, the log entries of their commands, and
+ * their deadlines. Each caller is answered exactly once. Everything here is synchronous and belongs
+ * to one node.
+ */
+import * as Exit from "effect/Exit"
+import type { Refusal } from "../../../domain/Command.ts"
+import type { EntryId, LogIndex, SessionId, Term } from "../../../domain/Entry.ts"
+import type { RequestId } from "../../../domain/Event.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { NumberedMap } from "../../../support/NumberedMap.ts"
+import {
+  type ChangeError,
+  ChangeRefused,
+  NotLeader,
+  type OpenError,
+  OutcomeUnknown,
+  Overloaded,
+  type ProposeError,
+  type ReadError,
+  ReadUnconfirmed,
+  SessionExpired,
+  Stopped,
+  TooLarge
+} from "../../errors/RaftErrors.ts"
+import * as Histogram from "../../observation/Histogram.ts"
+import { Counts } from "../../observation/Measures.ts"
+import type { Answered } from "../../options/Reads.ts"
+import { Shares, type Team } from "../../scheduling/Teams.ts"
+import { LateReservations } from "./LateReservations.ts"
+
+/** Receives an answer, and the position of its question among those that the caller has asked. */
+export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void
+
+/** The log entry of a command, with the term 0 until the leader has accepted the command. */
+interface Awaiting {
+  term: Term
+  index: LogIndex
+}
+
+interface WaitingProposal extends Awaiting {
+  readonly _tag: "Proposal"
+  readonly resume: Resume<Uint8Array, ProposeError | SessionExpired>
+  readonly at: number
+  readonly deadlineMs: number
+  /** The size of the command. */
+  readonly bytes: number
+  readonly team: Team
+  /** Releases the room that a quota has reserved for the command. */
+  release: (() => void) | undefined
+  /** Called when the wait ends, in whatever way. */
+  onEnd?: () => void
+  /** True if the command stays when its caller gives up. */
+  isKept: boolean
+}
+
+/** A session that is being opened. The index of its entry becomes the session's id. */
+interface WaitingOpening extends Awaiting {
+  readonly _tag: "Opening"
+  readonly resume: Resume<SessionId, OpenError>
+  readonly at: number
+  readonly deadlineMs: number
+}
+
+/** A membership change or a leadership transfer. */
+interface WaitingChange {
+  readonly _tag: "Change"
+  readonly resume: Resume<void, ChangeError>
+  readonly at: number
+  readonly deadlineMs: number
+  /** For a transfer, the server that is to lead; `undefined` for any server. */
+  readonly successor?: NodeId | undefined
+}
+
+/**
+ * The result of a committed entry. It is `undefined` if the entry is not a command, and
+ * "SessionExpired" if the command's session no longer exists.
+ */
+export type Outcome = Uint8Array | "SessionExpired" | undefined
+
+interface WaitingRead {
+  readonly _tag: "Read"
+  readonly resume: Resume<Answered, ReadError>
+  readonly at: number
+  readonly deadlineMs: number
+  readonly query: Uint8Array
+  readonly team: Team
+  /** Called when the wait ends, in whatever way. */
+  onEnd?: () => void
+}
+
+type Waiting = WaitingProposal | WaitingOpening | WaitingRead | WaitingChange
+
+const requestBytes = (waiting: Waiting): number =>
+  waiting._tag === "Proposal" ? waiting.bytes : waiting._tag === "Read" ? waiting.query.length : 0
+
+const teamOf = (waiting: Waiting): Team =>
+  waiting._tag === "Proposal" || waiting._tag === "Read" ? waiting.team : undefined
+
+const awaitsEntry = (waiting: Waiting): waiting is WaitingProposal | WaitingOpening =>
+  waiting._tag === "Proposal" || waiting._tag === "Opening"
+
+const notLeader = (leader: string | undefined): NotLeader =>
+  leader === undefined ? new NotLeader({}) : new NotLeader({ leader })
+
+const transferred = (leader: NodeId, successor: NodeId | undefined): Exit.Exit<void, ChangeRefused> =>
+  successor === undefined || successor === leader ? Exit.void : Exit.fail(
+    new ChangeRefused({ reason: "NotReady", message: `${leader} leads now, and ${successor} does not: ask again` })
+  )
+
+/** Returns the caller's error for a refusal of the core. */
+export const toError = (refusal: Refusal): NotLeader | Overloaded | OutcomeUnknown | ChangeRefused | TooLarge => {
+  switch (refusal._tag) {
+    case "NotLeader":
+      return notLeader(refusal.leaderId)
+    case "Overloaded":
+      return new Overloaded()
+    case "TooLarge":
+      return new TooLarge({ sizeBytes: refusal.sizeBytes, limitBytes: refusal.limitBytes })
+    case "OutcomeUnknown":
+      return new OutcomeUnknown()
+    case "Impossible":
+      return new ChangeRefused({ reason: refusal.reason, message: refusal.message })
+    default:
+      return refusal satisfies never
+  }
+}
+
+/**
+ * The most callers that are told together that they get no result. If a stalled disk has held up
+ * 100,000 requests, telling all of them at once would take half a second.
+ */
+const expiredMax = 1000
+
+export interface Limits {
+  readonly timeoutMs: number
+  readonly waitingMax: number
+  readonly waitingBytesMax: number
+}
+
+export class PendingRequests {
+  /** Oldest first. All wait equally long, so the oldest one is also the next to expire. */
+  readonly #waiting = new NumberedMap<Waiting>()
+  readonly #byIndex = new NumberedMap<RequestId>()
+  readonly #limits: Limits
+  readonly #handedOver = new Set<RequestId>()
+  readonly #shares = { requests: new Shares(), bytes: new Shares() }
+  readonly #late = new LateReservations()
+  readonly counts: Counts
+  #lastId = 0
+  #bytes = 0
+  #openings = 0
+
+  constructor(limits: Limits, counts = new Counts()) {
+    this.#limits = limits
+    this.counts = counts
+  }
+
+  get timeoutMs(): number {
+    return this.#limits.timeoutMs
+  }
+
+  get size(): number {
+    return this.#waiting.size
+  }
+
+  /** The size of all waiting commands and queries. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Sessions that are being opened. */
+  get openings(): number {
+    return this.#openings
+  }
+
+  get isFull(): boolean {
+    return this.#waiting.size >= this.#limits.waitingMax || this.#bytes >= this.#limits.waitingBytesMax
+  }
+
+  /** Returns true if there is no room, or if `team` has used its share of it. */
+  isFullFor(team: Team): boolean {
+    if (team === undefined) return this.isFull
+    const { bytes, requests } = this.#shares
+    const { waitingBytesMax, waitingMax } = this.#limits
+    return !requests.hasRoom(team, waitingMax - this.size) || !bytes.hasRoom(team, waitingBytesMax - this.#bytes)
+  }
+
+  /**
+   * A short query, such as a keep-alive, passes when large writes have used the team's bytes. All
+   * short queries together can take only a quarter of the bytes.
+   */
+  isFullForQuery(team: Team, { length }: Uint8Array): boolean {
+    const { waitingBytesMax, waitingMax } = this.#limits
+    if (4 * length * waitingMax > waitingBytesMax) return this.isFullFor(team)
+    return this.isFull || !this.#shares.requests.hasRoom(team, waitingMax - this.size)
+  }
+
+  /** Adds a command with its size. */
+  proposal(
+    nowMs: number,
+    bytes: number,
+    resume: Resume<Uint8Array, ProposeError | SessionExpired>,
+    at = 0,
+    release?: () => void,
+    team?: Team
+  ): RequestId {
+    const deadlineMs = nowMs + this.#limits.timeoutMs
+    const isKept = release !== undefined
+    return this.#add({ _tag: "Proposal", resume, at, deadlineMs, bytes, team, release, isKept, term: 0, index: 0 })
+  }
+
+  read(nowMs: number, query: Uint8Array, resume: Resume<Answered, ReadError>, at = 0, team?: Team): RequestId {
+    return this.#add({ _tag: "Read", resume, at, deadlineMs: nowMs + this.#limits.timeoutMs, query, team })
+  }
+
+  opening(nowMs: number, resume: Resume<SessionId, OpenError>): RequestId {
+    return this.#add({ _tag: "Opening", resume, at: 0, deadlineMs: nowMs + this.#limits.timeoutMs, term: 0, index: 0 })
+  }
+
+  change(nowMs: number, resume: Resume<void, ChangeError>): RequestId {
+    return this.#add({ _tag: "Change", resume, at: 0, deadlineMs: nowMs + this.#limits.timeoutMs })
+  }
+
+  transfer(nowMs: number, successor: NodeId | undefined, resume: Resume<void, ChangeError>): RequestId {
+    return this.#add({ _tag: "Change", resume, at: 0, deadlineMs: nowMs + this.#limits.timeoutMs, successor })
+  }
+
+  #add(waiting: Waiting): RequestId {
+    const id = ++this.#lastId
+    this.#waiting.set(id, waiting)
+    this.#count(waiting, 1)
+    return id
+  }
+
+  #count(waiting: Waiting, sign: 1 | -1): void {
+    const bytes = sign * requestBytes(waiting)
+    this.#bytes += bytes
+    if (waiting._tag === "Opening") this.#openings += sign
+    const team = teamOf(waiting)
+    this.#shares.requests.add(team, sign)
+    this.#shares.bytes.add(team, bytes)
+  }
+
+  /** Ends a wait. Returns the request, or `undefined` if nobody waits for it any more. */
+  #take(id: RequestId): Waiting | undefined {
+    const waiting = this.#waiting.get(id)
+    if (waiting === undefined) return undefined
+    this.#waiting.delete(id)
+    this.#count(waiting, -1)
+    if (waiting._tag === "Proposal") waiting.release?.()
+    if (waiting._tag === "Read" || waiting._tag === "Proposal") waiting.onEnd?.()
+    if (awaitsEntry(waiting) && waiting.term > 0 && this.#byIndex.get(waiting.index) === id) {
+      this.#byIndex.delete(waiting.index)
+    }
+    return waiting
+  }
+
+  /** The commands became the entries from `first` on. */
+  accept(requestIds: ReadonlyArray<RequestId>, first: EntryId): void {
+    let next = first.index
+    for (const id of requestIds) {
+      const index = next++
+      // An older command at this index was cut from this log, but another server may still have it.
+      // So its outcome is unknown.
+      const replaced = this.#byIndex.get(index)
+      if (replaced !== undefined) this.#expireOne(replaced)
+      const waiting = this.#waiting.get(id)
+      if (waiting === undefined || !awaitsEntry(waiting)) continue
+      waiting.term = first.term
+      waiting.index = index
+      this.#byIndex.set(index, id)
+    }
+  }
+
+  refuse(requestIds: ReadonlyArray<RequestId>, refusal: Refusal): void {
+    const error = toError(refusal)
+    for (const id of requestIds) {
+      const waiting = this.#take(id)
+      if (waiting === undefined) continue
+      if (error._tag === "TooLarge" && waiting._tag === "Proposal") {
+        waiting.resume(Exit.fail(this.counts.refuse(error)), waiting.at)
+      } else if (error._tag === "OutcomeUnknown" || error._tag === "TooLarge") this.#unanswered(waiting)
+      else if (waiting._tag === "Change") waiting.resume(Exit.fail(this.counts.refuse(error)), waiting.at)
+      // The core refuses only changes with `Impossible`, and only commands with `TooLarge`.
+      else if (error._tag !== "ChangeRefused") waiting.resume(Exit.fail(this.counts.refuse(error)), waiting.at)
+      else this.#unanswered(waiting)
+    }
+  }
+
+  /** The change or the transfer has happened. */
+  complete(id: RequestId): void {
+    const waiting = this.#take(id)
+    if (waiting?._tag === "Change") waiting.resume(Exit.void, waiting.at)
+  }
+
+  /**
+   * This server has handed over its leadership. The transfer is answered when the next leader is
+   * known.
+   */
+  handedOver(id: RequestId): void {
+    this.#handedOver.add(id)
+  }
+
+  /** Answers the waiting transfers once a leader is known. */
+  led(leader: NodeId | undefined): void {
+    if (leader === undefined) return
+    for (const id of this.#handedOver) {
+      const waiting = this.#take(id)
+      if (waiting?._tag === "Change") waiting.resume(transferred(leader, waiting.successor), waiting.at)
+    }
+    this.#handedOver.clear()
+  }
+
+  /**
+   * `entry` was applied at `nowMs`. A caller that waited for another entry at the same index learns
+   * that its command will never be applied (Log Matching).
+   */
+  applied(entry: EntryId, result: Outcome, nowMs: number): void {
+    this.#late.applied(entry)
+    const id = this.#byIndex.get(entry.index)
+    if (id === undefined) return
+    const waiting = this.#take(id)
+    if (waiting?._tag === "Opening") {
+      waiting.resume(
+        waiting.term === entry.term ? Exit.succeed(entry.index) : Exit.fail(notLeader(undefined)),
+        waiting.at
+      )
+    }
+    if (waiting?._tag !== "Proposal") return
+    if (waiting.term !== entry.term || result === undefined) waiting.resume(Exit.fail(notLeader(undefined)), waiting.at)
+    else if (result === "SessionExpired") waiting.resume(Exit.fail(new SessionExpired()), waiting.at)
+    else {
+      const calledMs = waiting.deadlineMs - this.#limits.timeoutMs
+      Histogram.add(this.counts.proposalSeconds, (nowMs - calledMs) / 1000)
+      waiting.resume(Exit.succeed(result), waiting.at)
+    }
+  }
+
+  /** Returns the query of a read that still waits. */
+  queryOf(id: RequestId): Uint8Array | undefined {
+    const waiting = this.#waiting.get(id)
+    return waiting?._tag === "Read" ? waiting.query : undefined
+  }
+
+  teamOf(id: RequestId): Team {
+    const waiting = this.#waiting.get(id)
+    return waiting === undefined ? undefined : teamOf(waiting)
+  }
+
+  /** Calls `onEnd` when a read or a command no longer waits, for whatever reason. */
+  onEnd(id: RequestId, onEnd: () => void): void {
+    const waiting = this.#waiting.get(id)
+    if (waiting?._tag !== "Read" && waiting?._tag !== "Proposal") return onEnd()
+    const earlier = waiting.onEnd
+    waiting.onEnd = earlier === undefined ? onEnd : () => {
+      earlier()
+      onEnd()
+    }
+  }
+
+  /** Sets whether a command stays when its caller gives up. See `cancel`. */
+  keep(id: RequestId, isKept: boolean): void {
+    const waiting = this.#waiting.get(id)
+    if (waiting?._tag === "Proposal") waiting.isKept = isKept
+  }
+
+  /** Returns when a request arrived, in monotonic milliseconds. */
+  arrivedMsOf(id: RequestId): number | undefined {
+    const waiting = this.#waiting.get(id)
+    return waiting === undefined ? undefined : waiting.deadlineMs - this.#limits.timeoutMs
+  }
+
+  /** Ends a read with its answer, or with the defect that its query caused. */
+  answer(id: RequestId, answer: Exit.Exit<Uint8Array>, appliedIndex: LogIndex): void {
+    const waiting = this.#take(id)
+    if (waiting?._tag !== "Read") return
+    waiting.resume(
+      Exit.isSuccess(answer) ? Exit.succeed({ answer: answer.value, appliedIndex }) : Exit.failCause(answer.cause),
+      waiting.at
+    )
+  }
+
+  /**
+   * A snapshot has replaced everything up to `index`. It does not tell what happened to the
+   * commands there. Answers some of their callers, and returns true if there may be more.
+   */
+  restored(index: LogIndex): boolean {
+    const replaced: Array<readonly [LogIndex, RequestId]> = []
+    for (const waiting of this.#byIndex) {
+      if (waiting[0] <= index && replaced.push(waiting) === expiredMax) break
+    }
+    for (const [, id] of replaced) this.#expireOne(id)
+    return replaced.length === expiredMax
+  }
+
+  /** The caller no longer waits. Its command may still be applied, so its room stays reserved. */
+  cancel(id: RequestId): void {
+    const waiting = this.#waiting.get(id)
+    if (waiting?._tag !== "Proposal" || !waiting.isKept) this.#take(id)
+  }
+
+  #expireOne(id: RequestId): void {
+    const waiting = this.#take(id)
+    if (waiting !== undefined) this.#unanswered(waiting)
+  }
+
+  /** Answers a caller whose request ends without a result. Its command may still take effect. */
+  #unanswered(waiting: Waiting): void {
+    if (waiting._tag === "Read") {
+      this.counts.unconfirmedReads++
+      waiting.resume(Exit.fail(new ReadUnconfirmed()), waiting.at)
+    } else {
+      this.counts.unknown++
+      waiting.resume(Exit.fail(new OutcomeUnknown()), waiting.at)
+    }
+  }
+
+  /** Answers requests whose time is over. If some are left, the next deadline is in the past. */
+  expire(nowMs: number): void {
+    if (this.nextDeadlineMs() > nowMs) return
+    let left = expiredMax
+    for (const [id, waiting] of this.#waiting) {
+      if (waiting.deadlineMs > nowMs || left-- === 0) return
+      if (waiting._tag === "Proposal" && waiting.term > 0 && waiting.release !== undefined) {
+        this.#late.add(waiting, waiting.release)
+        waiting.release = undefined
+      }
+      this.#expireOne(id)
+    }
+  }
+
+  nextDeadlineMs(): number {
+    return this.#waiting.first?.deadlineMs ?? Infinity
+  }
+
+  /**
+   * Answers some of the callers after the turn loop has ended, and returns true if there may be
+   * more. Commands that the leader had not accepted by then will never be applied.
+   */
+  close(): boolean {
+    let left = expiredMax
+    for (const [id] of this.#waiting) {
+      if (left-- === 0) return true
+      const waiting = this.#take(id)
+      if (waiting === undefined) continue
+      const isTaken = waiting._tag === "Change" || waiting._tag === "Read" || waiting.term > 0
+      if (isTaken) this.#unanswered(waiting)
+      else waiting.resume(Exit.fail(new Stopped()), waiting.at)
+    }
+    return false
+  }
+}

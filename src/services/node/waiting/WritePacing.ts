@@ -1,0 +1,161 @@
+/**
+ * Paces the commands of each team (`../../scheduling/Teams.ts`) on a leader.
+ *
+ * The log is one queue for all, so a command waits until every earlier one is written, replicated
+ * and applied. A team therefore has only a small window of commands in the log that are not applied
+ * yet. Its further commands wait here, in their order, while those of other teams pass them.
+ *
+ * A command in the log keeps its part of the window even if its caller gives up. Otherwise a client
+ * that times out and retries would fill the log faster the slower the server is.
+ */
+import type * as Effect from "effect/Effect"
+import type { Sequenced } from "../../../domain/Entry.ts"
+import type { Event, Proposal, RequestId } from "../../../domain/Event.ts"
+import * as Log from "../../../domain/Log.ts"
+import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
+import { LinkedSet } from "../../../support/LinkedMap.ts"
+import { inSlices } from "../../scheduling/Slices.ts"
+import { Shares } from "../../scheduling/Teams.ts"
+import type { PendingRequests } from "./PendingRequests.ts"
+
+/** The window of a team, in bytes. A larger command goes alone. */
+const windowBytes = 2 << 20
+
+/** A command counts as so many bytes besides its own, which limits the number of short ones. */
+const commandBytes = 512
+
+/** The most late commands that are refused in one slice, which takes a few milliseconds. */
+const refusedMax = 1000
+
+const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
+
+const keyOf = ({ sequence, session }: Sequenced): string => `${session}/${sequence}`
+
+interface Parts {
+  readonly requests: PendingRequests
+  readonly now: () => number
+  readonly state: () => NodeState
+  readonly offer: (event: Event) => void
+  readonly run: (effect: Effect.Effect<void>) => void
+}
+
+/** The entries and bytes that each team has added to the log while a snapshot is written. */
+interface Growth {
+  readonly after: NodeState["snapshot"]
+  readonly entries: Shares
+  readonly bytes: Shares
+}
+
+export class WritePacing {
+  readonly #parts: Parts
+  /** Only teams with waiting commands have a queue. */
+  readonly #queues = new Map<string, LinkedSet<Proposal>>()
+  /** The number of waiting attempts of each command of a session. */
+  readonly #attempts = new Map<string, number>()
+  readonly #inFlight = new Shares()
+  #inFlightBytes = 0
+  #growth: Growth | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Returns true if an attempt of this command waits, which the core has not received. */
+  holds(sequenced: Sequenced): boolean {
+    return this.#attempts.has(keyOf(sequenced))
+  }
+
+  /** Proposes the commands of a team as far as its window allows. The others wait. */
+  add(team: string, proposals: ReadonlyArray<Proposal>): void {
+    const { requests, state } = this.#parts
+    const queue = this.#queues.get(team) ?? new LinkedSet<Proposal>()
+    this.#queues.set(team, queue)
+    for (const proposal of proposals) {
+      queue.add(proposal)
+      this.#countAttempt(proposal, 1)
+      requests.keep(proposal.requestId, false)
+      requests.onEnd(proposal.requestId, () => this.#remove(queue, proposal))
+    }
+    this.#advance(state(), team, queue)
+  }
+
+  /** Called after each turn. A leader has one after each applied batch, and with each heartbeat. */
+  observe(state: NodeState): void {
+    if (this.#queues.size === 0) return
+    const { now, requests, run } = this.#parts
+    // A command that entered the log just before its deadline would end with an unknown outcome.
+    const lateMs = now() - requests.timeoutMs / 2
+    const late: Array<RequestId> = []
+    for (const queue of this.#queues.values()) {
+      for (const proposal of queue) {
+        if ((requests.arrivedMsOf(proposal.requestId) ?? 0) > lateMs) break
+        this.#remove(queue, proposal)
+        late.push(proposal.requestId)
+      }
+    }
+    const refuseSlice = (): boolean => {
+      requests.refuse(late.splice(0, refusedMax), { _tag: "Overloaded" })
+      return late.length > 0
+    }
+    if (late.length > 0) run(inSlices(refuseSlice))
+    for (const [team, queue] of this.#queues) this.#advance(state, team, queue)
+  }
+
+  /** A server that does not lead passes all commands on, and the core refuses them. */
+  #advance(state: NodeState, team: string, queue: LinkedSet<Proposal>): void {
+    const { offer, requests } = this.#parts
+    const growth = this.#growthIn(state)
+    const proposals: Array<Proposal> = []
+    for (let { first } = queue; first !== undefined; { first } = queue) {
+      const size = sizeOf(first)
+      if (isLeader(state) && !this.#fits(state, team, size)) break
+      this.#remove(queue, first)
+      requests.keep(first.requestId, true)
+      this.#count(team, size)
+      requests.onEnd(first.requestId, () => this.#count(team, -size))
+      growth?.entries.add(team, 1)
+      growth?.bytes.add(team, size)
+      proposals.push(first)
+    }
+    if (queue.size === 0) this.#queues.delete(team)
+    if (proposals.length > 0) offer({ _tag: "Propose", proposals })
+  }
+
+  #remove(queue: LinkedSet<Proposal>, proposal: Proposal): void {
+    if (queue.delete(proposal)) this.#countAttempt(proposal, -1)
+  }
+
+  #countAttempt({ sequenced }: Proposal, change: number): void {
+    if (sequenced === undefined) return
+    const key = keyOf(sequenced)
+    const count = (this.#attempts.get(key) ?? 0) + change
+    if (count === 0) this.#attempts.delete(key)
+    else this.#attempts.set(key, count)
+  }
+
+  #count(team: string, bytes: number): void {
+    this.#inFlight.add(team, bytes)
+    this.#inFlightBytes += bytes
+  }
+
+  /** Teams share the room in the log only during a snapshot, whose end is sure to make new room. */
+  #growthIn({ isTakingSnapshot, snapshot }: NodeState): Growth | undefined {
+    if (!isTakingSnapshot) this.#growth = undefined
+    else if (this.#growth?.after !== snapshot) {
+      this.#growth = { after: snapshot, entries: new Shares(), bytes: new Shares() }
+    }
+    return this.#growth
+  }
+
+  #fits({ log, role, settings }: LeaderState, team: string, size: number): boolean {
+    const growth = this.#growth
+    const hasRoomInLog = growth === undefined || (
+      growth.entries.hasRoom(team, settings.logEntriesMax - Log.length(log))
+      && growth.bytes.hasRoom(team, settings.logBytesMax - log.bytes - size)
+    )
+    if (!hasRoomInLog) return false
+    const held = this.#inFlight.of(team)
+    const free = settings.uncommittedBytesMax - Math.max(role.uncommittedBytes, this.#inFlightBytes)
+    return held === 0 || (held + size <= windowBytes && this.#inFlight.hasRoom(team, free - size))
+  }
+}

@@ -1,0 +1,25 @@
+/** Refuses unknown options where a function has no typed error for them. */
+import * as Effect from "effect/Effect"
+import { type Names, problem } from "../../support/KnownOptions.ts"
+import { SettingsError } from "../errors/RaftErrors.ts"
+
+export { type Names, problem } from "../../support/KnownOptions.ts"
+
+/**
+ * Returns a defect with a `SettingsError` if an option has none of the names, and otherwise
+ * `undefined`. `what` is the subject of the message, such as "a cache".
+ */
+export const refused = <O extends object>(
+  given: O,
+  names: Names<NoInfer<O>>,
+  what: string
+): Effect.Effect<never> | undefined => {
+  const message = problem(given, names, what)
+  return message === undefined ? undefined : Effect.die(new SettingsError({ message }))
+}
+
+/** Throws the same error, in functions that return no effect. */
+export const check = <O extends object>(given: O, names: Names<NoInfer<O>>, what: string): void => {
+  const message = problem(given, names, what)
+  if (message !== undefined) throw new SettingsError({ message })
+}

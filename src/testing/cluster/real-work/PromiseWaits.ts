@@ -1,0 +1,80 @@
+/** Keeps account of the fibers whose last operation has begun a promise or something real. */
+import { executionAsyncId } from "node:async_hooks"
+import * as RealTime from "../../../services/time/RealTime.ts"
+import { type AnyFiber, realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
+
+interface Wait {
+  readonly asyncId: number
+  /** The fibers that the promise may have started. While one runs, it waits for the cluster. */
+  readonly later: Array<AnyFiber>
+  /** The fibers that other fibers have forked meanwhile, such as the timer of `Effect.timeout`. */
+  readonly siblings: Array<AnyFiber>
+  hasTimeout?: true
+  sinceMs?: number
+}
+
+const isRunning = (fiber: AnyFiber): boolean => fiber.pollUnsafe() === undefined
+
+export class PromiseWaits {
+  readonly #waits = new Map<AnyFiber, Wait>()
+  /** The callback that has last resumed a fiber. Fibers that start in it are forks. */
+  #resumingId: number | undefined
+  /** The callback that has last started a fiber that is no fork. */
+  #startingId: number | undefined
+  readonly #isFollowed: (fiber: AnyFiber) => boolean
+
+  /** `isFollowed` returns false once a fiber has left the cluster's layer, where no wait ends. */
+  constructor(isFollowed: (fiber: AnyFiber) => boolean) {
+    this.#isFollowed = isFollowed
+  }
+
+  begin(fiber: AnyFiber): void {
+    this.#waits.set(fiber, { asyncId: executionAsyncId(), later: [], siblings: [] })
+  }
+
+  end(fiber: AnyFiber): void {
+    if (this.#waits.size > 0) this.#waits.delete(fiber)
+  }
+
+  /** Notes that a known fiber runs outside of the scheduler. */
+  onContinued(): void {
+    if (executionAsyncId() !== this.#startingId) this.#resumingId = executionAsyncId()
+  }
+
+  /** Notes a fiber that the scheduler has not started. */
+  onStarted(fiber: AnyFiber): void {
+    const isFork = executionAsyncId() === this.#resumingId
+    if (!isFork) this.#startingId = executionAsyncId()
+    for (const { asyncId, later, siblings } of this.#waits.values()) {
+      if (isFork || asyncId === executionAsyncId()) siblings.push(fiber)
+      else later.push(fiber)
+    }
+  }
+
+  /** `Effect.timeout` forks its timer right after its work. */
+  onSleep(fiber: AnyFiber | undefined): void {
+    if (this.#waits.size === 0 || fiber === undefined) return
+    for (const wait of this.#waits.values()) if (wait.siblings[0] === fiber) wait.hasTimeout = true
+  }
+
+  /** A promise that races with `adjust` is a time limit of the test, unless it has a timeout. */
+  onAdjust(fiber: AnyFiber | undefined): void {
+    for (const { hasTimeout, later, siblings } of this.#waits.values()) {
+      if (fiber && !hasTimeout && siblings.includes(fiber)) later.push(fiber)
+    }
+  }
+
+  /** Returns whether the clock must wait, and gives up the waits that are too long. */
+  holdsClock(): boolean {
+    let isHeld = false
+    let isLate = false
+    for (const [fiber, wait] of this.#waits) {
+      if (!isRunning(fiber) || !this.#isFollowed(fiber)) this.#waits.delete(fiber)
+      else if (wait.later.some(isRunning)) delete wait.sinceMs
+      else if (RealTime.nowMs() - (wait.sinceMs ??= RealTime.nowMs()) < realWaitMsMax) isHeld = true
+      else isLate = this.#waits.delete(fiber)
+    }
+    if (isLate) warnOfLongWait("a promise or for real input or output")
+    return isHeld
+  }
+}

@@ -1,0 +1,150 @@
+/** Finds the sockets on which the program expects data, also those that are older than the test. */
+import type { IncomingMessage } from "node:http"
+import { Server, Socket } from "node:net"
+import * as RealTime from "../../../services/time/RealTime.ts"
+
+/** The real time in which the rest of an answer arrives, in milliseconds. */
+const answerRestMs = 5
+
+/** The longest gap in a stream of an unknown protocol, in milliseconds. */
+const streamGapMs = 100
+
+/** A socket of an unknown protocol that has no answer after this time may only write. */
+const answerMsMax = 250
+
+/** Such a response may have no end to wait for. */
+export const isEventStream = (contentType: unknown): boolean => /^text\/event-stream/i.test(String(contentType))
+
+/** A request of `fetch` or undici. */
+export interface HttpRequest {
+  readonly completed: boolean
+  readonly aborted: boolean
+}
+
+/** A socket with the fields that Node's types leave out. */
+interface NodeSocket extends Socket {
+  readonly server?: object | null
+  readonly _handle?: { readonly reading?: boolean } | null
+  readonly _httpMessage?: { readonly res?: IncomingMessage | null } | null
+}
+
+interface Traffic {
+  read: number
+  /** The bytes that had been written when data last arrived. */
+  answered: number
+  expectedUntilMs: number
+  /** The real time at which unanswered bytes were first seen. */
+  askedAtMs?: number | undefined
+}
+
+/** Pools of connections unreference their idle sockets, so that this leaves them out. */
+const referencedHandles = (): ReadonlyArray<object> => Reflect.get(process, "_getActiveHandles")?.() ?? []
+
+const isOpenSocket = (handle: object): handle is NodeSocket =>
+  handle instanceof Socket && !("fd" in handle) && !handle.destroyed
+
+const asyncIdOf = (handle: Server | Socket): number | undefined => Reflect.get(handle, "_handle")?.getAsyncId?.()
+
+const hasReader = (socket: Socket): boolean => socket.listenerCount("data") + socket.listenerCount("readable") > 0
+
+const arePeers = (a: Socket, b: Socket): boolean =>
+  a.localPort !== undefined && a.localPort === b.remotePort && a.remotePort === b.localPort
+
+export class RealSockets {
+  readonly requests = new WeakMap<Socket, HttpRequest>()
+  readonly eventStreams = new WeakSet<HttpRequest>()
+  /** The sockets on which a server of this process owed an answer at the last `scan`. */
+  readonly owing = new Set<Socket | undefined>()
+  /** The servers of this process and their sockets, by async id, while there are clients. */
+  readonly serving = new Map<number | undefined, Server | Socket>()
+  readonly #traffic = new WeakMap<Socket, Traffic>()
+  readonly #byAsyncId = new Map<number | undefined, Socket>()
+  readonly #isAwaited: () => boolean
+  readonly #isReading: () => boolean
+
+  /**
+   * `isAwaited` tells whether the program is known to wait for something other than Titan, and
+   * `isReading` whether that may be an event stream.
+   */
+  constructor(isAwaited: () => boolean, isReading: () => boolean) {
+    this.#isReading = isReading
+    this.#isAwaited = isAwaited
+  }
+
+  get isEmpty(): boolean {
+    return this.#byAsyncId.size === 0
+  }
+
+  /** Takes all earlier traffic as finished. */
+  reset(): void {
+    for (const socket of referencedHandles().filter(isOpenSocket)) {
+      this.#traffic.set(socket, { read: socket.bytesRead, answered: socket.bytesWritten, expectedUntilMs: 0 })
+    }
+  }
+
+  /** Notes data that has arrived, before the program can react with its next question. */
+  beforeCallback(asyncId: number): void {
+    const socket = this.#byAsyncId.get(asyncId)
+    if (socket !== undefined) this.#update(socket)
+  }
+
+  #update(socket: Socket): Traffic {
+    const traffic = this.#traffic.get(socket)
+      ?? { read: socket.bytesRead, answered: 0, expectedUntilMs: RealTime.nowMs() + streamGapMs }
+    this.#traffic.set(socket, traffic)
+    if (socket.bytesRead === traffic.read) return traffic
+    traffic.expectedUntilMs = RealTime.nowMs() + (socket.bytesWritten > traffic.answered ? answerRestMs : streamGapMs)
+    traffic.read = socket.bytesRead
+    traffic.answered = socket.bytesWritten
+    traffic.askedAtMs = undefined
+    return traffic
+  }
+
+  #expectsData(socket: NodeSocket, isOwnServer: boolean): boolean {
+    const request = this.requests.get(socket)
+    if (request !== undefined && !request.completed && !request.aborted) {
+      return !this.eventStreams.has(request) || this.#isReading()
+    }
+    const { _httpMessage: message } = socket
+    if (message) {
+      return message.res?.complete !== true &&
+        (!isEventStream(message.res?.headers["content-type"]) || this.#isReading())
+    }
+    const traffic = this.#update(socket)
+    if (!hasReader(socket)) return false
+    const nowMs = RealTime.nowMs()
+    if (socket.bytesWritten <= traffic.answered) return nowMs < traffic.expectedUntilMs
+    return nowMs - (traffic.askedAtMs ??= nowMs) < answerMsMax || isOwnServer || this.#isAwaited()
+  }
+
+  /** Returns whether back-pressure stops the data. The reader may be waiting for the clock. */
+  #isBlocked(socket: NodeSocket): boolean {
+    const { _handle: handle, _httpMessage: message, readableLength } = socket
+    return readableLength > 0 && (handle?.reading === false || this.requests.has(socket) || Boolean(message))
+  }
+
+  /** Returns the sockets that wait for another process, or whose data is on its way. */
+  scan(): ReadonlyArray<Socket> {
+    const handles = referencedHandles()
+    const sockets = handles.filter(isOpenSocket)
+    if (!this.isEmpty) { for (const known of [this.#byAsyncId, this.owing, this.serving]) known.clear() }
+    if (sockets.every(({ server }) => server)) return []
+    for (const handle of handles) {
+      if (handle instanceof Server || (isOpenSocket(handle) && handle.server)) {
+        this.serving.set(asyncIdOf(handle), handle)
+      }
+    }
+    return sockets.filter((socket) => {
+      if (socket.server) return false
+      this.#byAsyncId.set(asyncIdOf(socket), socket)
+      if (this.#isBlocked(socket)) return false
+      const peer = socket.connecting ? undefined : sockets.find((other) => other.server && arePeers(socket, other))
+      const expectsData = this.#expectsData(socket, peer !== undefined)
+      if (peer === undefined) return expectsData
+      // A server of this process may need the clock, and its own real work is seen anyway.
+      if (expectsData) this.owing.add(peer)
+      if (expectsData && peer.writableEnded && !socket.readableEnded) return true
+      return (socket.bytesWritten > peer.bytesRead && !this.#isBlocked(peer)) || peer.bytesWritten > socket.bytesRead
+    })
+  }
+}

@@ -1,0 +1,293 @@
+/**
+ * Knows the real work of a program, for which every simulated clock waits. Released tests rely on
+ * its detection, but that gains no more cases: a test names other work with `realWork`.
+ */
+import * as Clock from "effect/Clock"
+import * as Fiber from "effect/Fiber"
+import { createHook } from "node:async_hooks"
+import { subscribe, unsubscribe } from "node:diagnostics_channel"
+import type { Socket } from "node:net"
+import * as Handoffs from "../../../services/scheduling/Handoffs.ts"
+import * as RealTime from "../../../services/time/RealTime.ts"
+import * as RealOperations from "./RealOperations.ts"
+import { RealReaders } from "./RealReaders.ts"
+import { RealServers } from "./RealServers.ts"
+import { type HttpRequest, isEventStream, RealSockets } from "./RealSockets.ts"
+
+export type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+/** The real time for which work stops the clock, in milliseconds. It may need the clock. */
+export const realWaitMsMax = 2000
+
+export const warnOfLongWait = (name: string): void =>
+  process.emitWarning(
+    `The simulated clock has waited 2 seconds for ${name}, and goes on without it. `
+      + "If the test depends on that part of the program, put it into TestCluster.realWork or titan.realWork, "
+      + "or replace it with a fake."
+  )
+
+interface Shared {
+  isUnseen: boolean
+  readonly manualClocks: WeakSet<Clock.Clock>
+}
+
+/** `titan-raft/promise` bundles a copy of this module. Clocks must not wait for each other. */
+const key = Symbol.for("titan/testing/RealWork")
+const shared: Shared = Reflect.get(globalThis, key) ?? { isUnseen: false, manualClocks: new WeakSet() }
+Object.defineProperty(globalThis, key, { value: shared, configurable: true })
+
+/** Hides the promises and timers that the test kit itself makes in `begin`. */
+export const unseen = <A>(begin: () => A): A => {
+  const before = shared.isUnseen
+  shared.isUnseen = true
+  try {
+    return begin()
+  } finally {
+    shared.isUnseen = before
+  }
+}
+
+/** Effect's own test clocks on which clusters run. */
+export const manualClocks: Shared["manualClocks"] = shared.manualClocks
+
+/** A cluster of `make` has Effect's default scheduler, which calls `setImmediate` all the time. */
+const isClusterTask = (type: string): boolean => {
+  const clock = type === "Immediate" ? Fiber.getCurrent()?.getRef(Clock.Clock) : undefined
+  return clock !== undefined && manualClocks.has(clock)
+}
+
+/** Such a resource only carries an async context. */
+const isContext = (type: string): boolean => type === "effect/Fiber" || type === Handoffs.resourceType
+
+/** No stream claims such a timer, so its place in the code doesn't matter. */
+const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
+  ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
+
+/** Returns an operation that goes on for so many turns of the event loop. */
+const forTurns = ({ name }: RealOperations.Operation, turns: number): RealOperations.Operation => {
+  let left = turns
+  const wait = (): void => void unseen(() => RealTime.turn().then(() => --left === 0 || wait()))
+  wait()
+  return { name, state: () => left > 0 ? "working" : "ended" }
+}
+
+/** A longer chain of `setImmediate` without other work is a loop that polls. */
+const immediatesMax = 100
+
+/** The sources of work that has lasted too long, with the real time at which each was last seen. */
+export type Background = Map<unknown, number>
+
+interface Options {
+  /** Hears of each new resource and promise. Returns false if the clock must not wait for it. */
+  readonly onBegun?: (type: string) => boolean
+  /** Hears of work that the test names. */
+  readonly onNamed?: () => void
+  readonly onResolved?: () => void
+  /** Claims a timer that the running code begins, unless that code is the test itself. */
+  readonly claim?: () => RealOperations.Claim | undefined
+  /** Suspends the claim of a new timer while a simulated sleep is due before it. */
+  readonly inOrder?: (claim: RealOperations.Claim) => RealOperations.Claim
+  /** Returns whether the program is known to wait for something other than Titan. */
+  readonly isAwaited?: () => boolean
+  /** Returns whether a callback may be waiting for an event stream. */
+  readonly isReading?: () => boolean
+  /** Returns whether the test moves the clock. */
+  readonly isAdjusting?: () => boolean
+  readonly background?: Background
+}
+
+type Work = Pick<RealOperations.Operation, "name" | "source">
+
+export class RealWork {
+  readonly #options: Options
+  readonly #operations = new Map<unknown, RealOperations.Operation>()
+  readonly #named = new Set<object>()
+  readonly #readers = new RealReaders()
+  readonly #sockets = new RealSockets(
+    () => this.#options.isAwaited?.() === true,
+    () => this.#options.isReading?.() === true || (this.#options.isAdjusting?.() !== true && this.#readers.isReading())
+  )
+  readonly servers: RealServers = new RealServers(this.#sockets)
+  /** A stream may tick for ever, so it must not delay a test that moves the clock. */
+  readonly #streamClaim = RealOperations.claimWhile(() => this.#options.isAdjusting?.() !== true)
+  readonly #background: Background
+  /** The present wait. It has all sources, because a loop may alternate between several. */
+  #wait: { readonly sinceMs: number; readonly sources: Background } | undefined
+  #hasBegun = false
+  #immediates = 0
+  #isEnabled = false
+  #seesCallbacks = false
+  readonly #beginnings: ReturnType<typeof createHook>
+  /** Slows every fiber, so it is enabled only while there are operations or sockets. */
+  readonly #callbacks = createHook({
+    before: (id) => {
+      this.#sockets.beforeCallback(id)
+      this.servers.beforeCallback(id)
+      const operation = this.#operations.get(id)
+      if (operation?.endsWithCallback !== true) return
+      this.#operations.delete(id)
+      if (operation.laterTurns !== undefined) this.#add({}, forTurns(operation, operation.laterTurns))
+      this.#sockets.scan()
+    }
+  })
+
+  /** `fetch` compiles its parser before its first request, which no resource shows. */
+  readonly #channels = Object.entries({
+    "undici:request:create": (message: unknown): void => {
+      const { request } = message as { readonly request: HttpRequest }
+      this.#add(request, { name: "fetch", state: () => request.aborted || request.completed ? "ended" : "working" })
+    },
+    "undici:request:headers": (message: unknown): void => {
+      const { request, response } = message as { readonly request: HttpRequest; readonly response: { headers: object } }
+      if (Object.values(response.headers).some(isEventStream)) this.#sockets.eventStreams.add(request)
+    },
+    "undici:client:sendHeaders": (message: unknown): void => {
+      const { request, socket } = message as { readonly request: HttpRequest; readonly socket: Socket }
+      this.#operations.delete(request)
+      // A WebSocket never completes its request.
+      if (!Reflect.get(request, "upgrade")) this.#sockets.requests.set(socket, request)
+    },
+    ...this.servers.channels
+  })
+
+  constructor(options: Options = {}) {
+    this.#options = options
+    this.#background = options.background ?? new Map()
+    const { onResolved } = options
+    this.#beginnings = createHook({ init: this.#onInit, ...onResolved && { promiseResolve: onResolved } })
+  }
+
+  enable(): void {
+    this.#isEnabled = true
+    this.#beginnings.enable()
+    for (const [name, listener] of this.#channels) subscribe(name, listener)
+    this.#sockets.reset()
+    this.#find()
+  }
+
+  disable(): void {
+    this.#isEnabled = false
+    this.#beginnings.disable()
+    for (const [name, listener] of this.#channels) unsubscribe(name, listener)
+    this.#operations.clear()
+    this.servers.close()
+    this.#watchCallbacks(false)
+  }
+
+  /** Holds the clock, without a time limit, until the returned function is called. */
+  beginNamed(): () => void {
+    const end = (): void => void this.#named.delete(end)
+    this.#named.add(end)
+    this.renew()
+    this.#options.onNamed?.()
+    return end
+  }
+
+  get hasNamed(): boolean {
+    return this.#isEnabled && this.#named.size > 0
+  }
+
+  /** Lets a cluster close although its test has left named work behind. */
+  abandonNamed(): void {
+    this.#named.clear()
+  }
+
+  readonly #onInit = (id: number, type: string, _: number, resource: RealOperations.Resource): void => {
+    if (isContext(type) || shared.isUnseen || this.#options.onBegun?.(type) === false) return
+    if (type === "PROMISE" || isClusterTask(type)) return
+    if (type === "TickObject") return this.#readers.onTick(resource)
+    if (type === "Timeout") return this.#add(id, this.#ofTimer(resource))
+    // The server may accept the connection before the next scan.
+    if (type === "TCPCONNECTWRAP") this.#sockets.scan()
+    const operation = RealOperations.of(type, resource)
+    if (operation === undefined) return
+    this.#immediates = type === "Immediate" ? this.#immediates + 1 : 0
+    const isPolling = this.#immediates > immediatesMax
+    this.#add(id, isPolling ? RealOperations.asPause(operation) : operation)
+  }
+
+  #ofTimer(timer: RealOperations.Resource): RealOperations.Operation | undefined {
+    const ofProgram = this.#options.claim?.()
+    const ofServer = this.servers.claim(timer)
+    // A stack trace takes longer than a step of a node, and `TestClock` sets a limit for each step.
+    if ((ofProgram ?? ofServer) === undefined && isLimitOfFiber(timer)) {
+      return RealOperations.ofTimer(timer, "a fiber", undefined)
+    }
+    const { isStream, place } = RealOperations.callerOf(this.#onInit)
+    const ofSource = ofServer ?? (isStream ? this.#streamClaim : undefined)
+    const claim: RealOperations.Claim | undefined = ofProgram && ofSource
+      ? (...given) => ofProgram(...given) || ofSource(...given)
+      : ofProgram ?? ofSource
+    return RealOperations.ofTimer(timer, place, claim && (this.#options.inOrder?.(claim) ?? claim))
+  }
+
+  #add(id: unknown, operation: RealOperations.Operation | undefined): void {
+    if (operation === undefined) return
+    this.#operations.set(id, operation)
+    this.#hasBegun = true
+    this.#watchCallbacks(true)
+  }
+
+  #watchCallbacks(isNeeded: boolean): void {
+    if (isNeeded === this.#seesCallbacks) return
+    this.#seesCallbacks = isNeeded
+    if (isNeeded) this.#callbacks.enable()
+    else this.#callbacks.disable()
+  }
+
+  #find(): ReadonlyArray<Work> {
+    if (!this.#isEnabled) return []
+    const found = this.#sockets.scan().map((source): Work => ({ name: "data on a socket", source }))
+    let awaitsCallback = false
+    for (const [id, operation] of this.#operations) {
+      const state = operation.state()
+      if (state === "ended") this.#operations.delete(id)
+      else awaitsCallback ||= operation.endsWithCallback === true
+      if (state === "working") found.push(operation)
+    }
+    if (!awaitsCallback) this.#immediates = 0
+    this.#watchCallbacks(awaitsCallback || found.length > 0 || !this.#sockets.isEmpty)
+    return found
+  }
+
+  /** Returns the work under way, except for background work. */
+  #foreground(): ReadonlyArray<Work> {
+    const found = this.#find()
+    if (this.#background.size === 0) return found
+    const nowMs = RealTime.nowMs()
+    for (const { name, source = name } of found) if (this.#background.has(source)) this.#background.set(source, nowMs)
+    for (const [source, seenMs] of this.#background) if (nowMs - seenMs > realWaitMsMax) this.#background.delete(source)
+    return found.filter(({ name, source = name }) => !this.#background.has(source))
+  }
+
+  /** Returns whether the program is at work or in a pause, or has been since the last call. */
+  showsLife(): boolean {
+    const hasBegun = this.#hasBegun && this.#background.size === 0
+    this.#hasBegun = false
+    return this.hasNamed || this.#foreground().length > 0 || hasBegun
+      || [...this.#operations.values()].some(({ state }) => state() === "pause")
+  }
+
+  /** Begins a new wait, because the test has made progress. */
+  renew(): void {
+    this.#wait = undefined
+  }
+
+  /** Returns whether the clock must wait. Work that makes it wait too long becomes background. */
+  holdsClock(): boolean {
+    if (this.hasNamed) return true
+    const found = this.#foreground()
+    if (found.length === 0) {
+      this.renew()
+      return false
+    }
+    const nowMs = RealTime.nowMs()
+    const { sinceMs, sources } = this.#wait ??= { sinceMs: nowMs, sources: new Map() }
+    for (const { name, source = name } of found) sources.set(source, nowMs)
+    if (nowMs - sinceMs < realWaitMsMax) return true
+    for (const [source, seenMs] of sources) if (nowMs - seenMs < realWaitMsMax / 2) this.#background.set(source, nowMs)
+    warnOfLongWait([...new Set(found.map(({ name }) => name))].join(" and "))
+    this.renew()
+    return false
+  }
+}

@@ -1,0 +1,66 @@
+/** The texts in this file are those of released servers. Never change them. */
+import { assert, describe, it } from "@effect/vitest"
+import {
+  databaseReason,
+  interruptionIn,
+  peerReason,
+  phrases,
+  pollObstacle
+} from "../../../src/services/errors/ReleasedTexts.ts"
+
+describe("the texts of released servers", () => {
+  it("are still sent, because released clients search for them", () => {
+    assert.deepStrictEqual(phrases, {
+      levelTooLow: "needs feature level",
+      noDatabase: "has no database",
+      unusableFile: "this server cannot use its database",
+      overLimit: "",
+      largeResult: "the result has more than",
+      ofConnection: "belongs",
+      sameClusterId: ". Two clusters were begun",
+      readOnly: "titan-read-only",
+      subscribe: "; subscribe "
+    })
+  })
+
+  it.each([
+    ["Malformed", "TooNew", "not applied: this command needs feature level 4, and the cluster uses level 3", undefined],
+    ["Malformed", "TooNew", "not applied: this server has no database \"shop\". Check the name", "NoDatabase"],
+    ["Malformed", "Failed", "not applied: this server cannot use its database: ENOSPC", "UnusableFile"],
+    ["SubscriptionFailed", "Refused", "this server has no database \"shop\". Check the name", "NoDatabase"],
+    ["SubscriptionFailed", "Refused", "this state machine has no subscriptions", undefined],
+    ["Failed", "Full", "", "OverLimit"],
+    ["Failed", "Full", "database or disk is full", undefined],
+    ["Failed", "Constraint", "", undefined],
+    ["Failed", "Refused", "last_insert_rowid() or changes() belongs to one connection", "NeedsWriter"],
+    ["Failed", "Refused", "total_changes() belongs to one connection", undefined],
+    ["Forbidden", "", "the header titan-read-only allows one statement that only reads", "ReadOnly"],
+    ["Forbidden", "", "this needs a token with the role write", undefined]
+  ])("%s %s %j has the reason %s", (_tag, reason, message, expected) => {
+    assert.strictEqual(databaseReason({ _tag, reason, message }), expected)
+  })
+
+  it("distinguish a second cluster from a server that was not added", () => {
+    const start = "so neither takes anything from the other."
+    assert.strictEqual(peerReason(`${start} Two clusters were begun. Decide which one to keep`), "SameClusterId")
+    assert.isUndefined(peerReason(`${start} If n4 is new, add it. If two clusters were begun, decide`))
+  })
+
+  it("name the problem that has interrupted a subscription", () => {
+    const problem = "this server is stopping"
+    assert.strictEqual(interruptionIn(`${problem}; subscribe at another server, from the last position`), problem)
+    assert.isUndefined(interruptionIn("the servers have no subscriptions; upgrade them"))
+  })
+
+  it.each([
+    ["not asked, because its URL has no TLS", "NotAsked"],
+    ["its certificate is not trusted: it has expired", "Expired"],
+    ["its certificate is not trusted: it is not valid yet", "NotYetValid"],
+    ["its certificate is not trusted: it is not from a CA that is trusted here (INVALID_CA)", "OtherCa"],
+    ["its certificate is for another host: 10.0.0.1", "OtherHost"],
+    ["it does not speak TLS: use http:// for it", "WithoutTls"],
+    ["does not answer", "Timeout"],
+    ["Client network socket disconnected before secure TLS connection was established", "Handshake"],
+    ["has closed the connection", undefined]
+  ])("%j has the obstacle %s", (problem, expected) => assert.strictEqual(pollObstacle(problem), expected))
+})
