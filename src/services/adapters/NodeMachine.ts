@@ -3,6 +3,7 @@
  * `adapt`, because they need the schemas and put a guard around `apply`.
  */
 import * as Effect from "effect/Effect"
+import { attached } from "../composition/BoundService.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { Service } from "../machine/interface/Machine.ts"
@@ -35,14 +36,17 @@ export const adopt = Effect.fnUntraced(function*(given: Service): Effect.fn.Retu
   return machine
 })
 
-export const adapt = (machine: Service): NodeMachine => ({
-  ...machine,
-  applyNow: Eager.of(machine, "apply"),
-  ask: PromptQueries.of(machine),
-  hasReplies: (machine.format ?? machine.machines) !== undefined,
-  attach: machine.attach ?? (() => {}),
-  canSnapshot: machine.canSnapshot ?? Effect.void,
-  limits: machine.limits ?? (() => []),
-  onSnapshotFailed: machine.onSnapshotFailed ?? Effect.void,
-  renumber: machine.renumber ?? (() => Effect.void)
-})
+export const adapt = (given: Service): NodeMachine => {
+  const machine = attached(given)
+  return {
+    ...machine,
+    applyNow: Eager.of(given, "apply"),
+    ask: PromptQueries.of(given),
+    hasReplies: (machine.format ?? machine.machines) !== undefined,
+    attach: machine.attach ?? (() => {}),
+    canSnapshot: machine.canSnapshot ?? Effect.void,
+    limits: machine.limits ?? (() => []),
+    onSnapshotFailed: machine.onSnapshotFailed ?? Effect.void,
+    renumber: machine.renumber ?? (() => Effect.void)
+  }
+}

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import { bound } from "../composition/BoundService.ts"
+import { attached, bound } from "../composition/BoundService.ts"
 import * as SharedPages from "../snapshot-content/SharedPages.ts"
 import * as SnapshotSeek from "../snapshot-content/SnapshotSeek.ts"
 import type { SnapshotReader, SnapshotWriter, Storage, StorageError } from "../Storage.ts"
@@ -121,19 +121,17 @@ const receiving = (storage: Service, warn: Warn): Pick<NodeStorage, "claimPages"
 
 export const adapt = (given: Service): NodeStorage => {
   const storage = bound(given)
-  const { begin, pages, prepareSnapshot } = storage
+  const { pages, prepareSnapshot } = storage
   const warn = warningOnce(storage.identity.nodeId)
   const reusing = (save: Service["saveSnapshot"]): Service["saveSnapshot"] => (of, content) =>
     save.call(storage, of, pages === undefined ? content : allowReuse(content, warn("reuse")))
   return {
-    ...storage,
-    // The methods of a plain object may use `this` too.
-    recover: storage.recover.bind(storage),
-    persist: storage.persist.bind(storage),
-    compact: storage.compact.bind(storage),
-    discardSnapshot: storage.discardSnapshot.bind(storage),
-    ...(begin && { begin: begin.bind(storage) }),
-    saveSnapshot: reusing(storage.saveSnapshot),
+    ...attached(storage),
+    // A program may replace these later, for example to inject a fault.
+    persist: (write) => storage.persist(write),
+    compact: (start) => storage.compact(start),
+    discardSnapshot: (last) => storage.discardSnapshot(last),
+    saveSnapshot: reusing((of, content) => storage.saveSnapshot(of, content)),
     ...(prepareSnapshot && { prepareSnapshot: reusing(prepareSnapshot) }),
     ...reading(storage, warn),
     ...receiving(storage, warn)

@@ -51,10 +51,13 @@ export const noteIn = (message: PeerMessage): Note | undefined => {
 
 export const adapt = (given: Service): NodeTransport => {
   const transport = bound(given)
+  const first = transport.send
+  const firstNow = Eager.of(transport, "send")
   // The methods of a plain object may use `this` too.
   return {
-    send: transport.send.bind(transport),
-    sendNow: Eager.of(transport, "send"),
+    send: (to, message) => transport.send(to, message),
+    // A program may replace `send` later, for example to inject a fault.
+    sendNow: (to, message) => (transport.send === first ? firstNow : Eager.of(transport, "send"))(to, message),
     sendNote: (to, note) => transport.send(to, carrierOf(note)),
     inbound: (deliver) =>
       transport.inbound((event) => {
@@ -62,7 +65,7 @@ export const adapt = (given: Service): NodeTransport => {
         const note = noteIn(event.message)
         deliver(note === undefined ? event : { _tag: "Note", from: event.from, note })
       }),
-    reconfigure: transport.reconfigure.bind(transport),
+    reconfigure: (...configurations) => transport.reconfigure(...configurations),
     contacts: transport.contacts,
     configure: transport.configure?.bind(transport) ?? constVoid,
     useGrace: transport.useGrace?.bind(transport) ?? constVoid,

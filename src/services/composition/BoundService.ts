@@ -40,3 +40,22 @@ export const bound = <S extends object>(service: S): S => {
   }
   return copy as S
 }
+
+/**
+ * Returns a copy whose methods and effects use the original, even if that is a plain object. After
+ * a spread, they would keep a second state in the copy. The functions lose their identity.
+ */
+export const attached = <S extends object>(given: S): S => {
+  const service = bound(given)
+  const copy = { ...service }
+  for (const [name, member] of Object.entries(copy)) {
+    if (Effect.isEffect(member)) {
+      Reflect.set(
+        copy,
+        name,
+        Effect.suspend(() => Reflect.get(service, name) as typeof member)
+      )
+    } else if (typeof member === "function") Reflect.set(copy, name, member.bind(service))
+  }
+  return copy
+}

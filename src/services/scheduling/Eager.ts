@@ -31,6 +31,8 @@ export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(s
   return (eagerForms.get(service[name]) ?? inFiber) as S[K]
 }
 
+export const hasForm = (operation: Operation): boolean => eagerForms.has(operation)
+
 /** Returns true if eager work has succeeded. */
 const isDone = (begun: Effect.Effect<unknown, unknown>): boolean =>
   begun === Exit.void || (Exit.isExit(begun) && begun._tag === "Success")

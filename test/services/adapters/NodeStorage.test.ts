@@ -119,6 +119,16 @@ describe("a decorator of the storage", () => {
       assert.include(lines[0], "write of receiveSnapshot")
     }))
 
+  it.effect("can replace a method while the node runs", () =>
+    Effect.gen(function*() {
+      const { standard, storage } = yield* open(identity)
+      for (const name of ["persist", "compact", "discardSnapshot", "saveSnapshot"] as const) {
+        Object.assign(standard, { [name]: () => Effect.succeed(name) })
+        const called: Effect.Effect<unknown> = Reflect.apply(storage[name], storage, [])
+        assert.strictEqual(yield* called, name)
+      }
+    }))
+
   it.effect("can encrypt a transfer", () =>
     Effect.gen(function*() {
       const { lines, sent, whole } = yield* catchUp((storage) => ({

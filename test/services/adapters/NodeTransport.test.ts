@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import { adapt, carrierOf, type NodeInbound } from "../../../src/services/adapters/NodeTransport.ts"
+import * as Eager from "../../../src/services/scheduling/Eager.ts"
 import { type Inbound, Transport } from "../../../src/services/Transport.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { Visits } from "../ownLayers.ts"
@@ -46,6 +47,23 @@ describe("the adapter of a transport", () => {
       assert.isNotEmpty(sent)
       for (const name of names) assert.deepEqual((yield* run([name])).sent, sent, name)
     }), { tags: "slow" })
+
+  it.effect("calls a send that the program sets later", () =>
+    Effect.gen(function*() {
+      const sent: Array<string> = []
+      const transport = {
+        send: Eager.lazy<[string], void>(() => Effect.void),
+        reconfigure: () => Effect.void,
+        contacts: Effect.succeed([]),
+        inbound: () => Effect.void
+      }
+      const adapted = adapt(transport)
+      transport.send = (to) => Effect.sync(() => void sent.push(to))
+      const message = carrierOf({ topic: "a", body: "" })
+      yield* adapted.send("n2", message)
+      yield* adapted.sendNow("n3", message)
+      assert.deepEqual(sent, ["n2", "n3"])
+    }))
 
   it.effect("tells notes from answers to snapshots", () =>
     Effect.gen(function*() {

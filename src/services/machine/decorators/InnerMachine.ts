@@ -1,7 +1,9 @@
 /** Lets a node find a machine with schemas inside a program's wrapper (`WrappedMachine.ts`). */
 import * as Effect from "effect/Effect"
-import { bound } from "../../composition/BoundService.ts"
+import { attached, bound } from "../../composition/BoundService.ts"
+import * as Eager from "../../scheduling/Eager.ts"
 import type { Service } from "../interface/Machine.ts"
+import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { Gate } from "../interface/WrapperHooks.ts"
 
 /** Registered, because a program may load two copies of this module. */
@@ -54,6 +56,13 @@ const askedBy = (wrapper: Service): Service | undefined => {
   return reached.size === 1 ? [...reached][0] : undefined
 }
 
+/** Titan's own functions don't use `this`, and their fast forms depend on their identity. */
+const copyable = (machine: Service): Service => ({
+  ...attached(machine),
+  ...(Eager.hasForm(machine.apply) && { apply: machine.apply }),
+  ...(PromptQueries.isPrompt(machine.query) && { query: machine.query })
+})
+
 /**
  * Gives a wrapper the optional members that it has not copied. It gets no `levels`, because its log
  * may have new commands before their level, and these would be refused at the next start.
@@ -64,7 +73,7 @@ export const completed = (given: Service): Service => {
   const inner = stateMembers(given)
     .map((member): Service | undefined => Reflect.get(Object(member), owner))
     .find((found) => found !== undefined) ?? (machine.levels === undefined ? askedBy(machine) : undefined)
-  if (inner === undefined) return machine
+  if (inner === undefined) return copyable(machine)
   // Tests leave out `audit` on purpose.
   const { audit: _audit, levels: _levels, subscribe, ...inherited } = inner
   return {

@@ -3,7 +3,7 @@
  * and change it with the next request, but the caller and its session keep the result.
  */
 import * as Effect from "effect/Effect"
-import { bound } from "../../composition/BoundService.ts"
+import { attached, bound } from "../../composition/BoundService.ts"
 import { copy } from "../../options/Reads.ts"
 import type { StateMachine } from "../interface/Machine.ts"
 
@@ -11,7 +11,7 @@ import type { StateMachine } from "../interface/Machine.ts"
 export const owning = (given: StateMachine["Service"]): StateMachine["Service"] => {
   const machine = bound(given)
   return {
-    ...machine,
+    ...attached(machine),
     apply: (commands, store) => Effect.map(machine.apply(commands, store), (results) => results.map(copy)),
     // Eager, because an answer that is complete at once needs no fiber (`PromptQueries.ts`).
     query: (query) => Effect.mapEager(machine.query(query), copy)

@@ -29,6 +29,8 @@ export const of = (machine: Pick<StateMachine["Service"], "query">): PromptQuery
   // Called as a method, because `query` may use `this`.
   prompt.get(machine.query) ?? ((query) => machine.query(query))
 
+export const isPrompt = (query: Query): boolean => prompt.has(query)
+
 /** Returns true if nothing is left to do. */
 export const isComplete = (begun: Effect.Effect<Uint8Array>): begun is Exit.Exit<Uint8Array> => Exit.isExit(begun)
 
