@@ -57,7 +57,7 @@ export const firstLevel = {
   /** One command retries or removes many jobs. */
   bulkChanges: 4,
   messages: 4,
-  debounce: 4,
+  debouncedJobs: 4,
   cancellation: 5,
 
   /** A job keeps the details of its attempts' errors. */

@@ -258,7 +258,7 @@ export class QueueClient {
     function*(this: QueueClient, action: Action & { _tag: "Send" | "SendWithKey" | "Debounce" }) {
       if (action._tag === "SendWithKey") yield* this.requireLevel(firstLevel.messageQueues, "messages with a key")
       else if (action._tag === "Send") yield* this.requireLevel(firstLevel.messages, "messages")
-      else yield* this.requireLevel(firstLevel.debounce, "debounced jobs")
+      else yield* this.requireLevel(firstLevel.debouncedJobs, "debounced jobs")
       const command = this.#toCommand(action, yield* this.clock.nowMs)
       const result: BulkResult | undefined = yield* this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined
       return { id: result?.last, isNew: result?.count === 1 }

@@ -202,7 +202,7 @@ export const levelOf = (action: Action): number => {
     case "Send":
       return firstLevel.messages
     case "Debounce":
-      return firstLevel.debounce
+      return firstLevel.debouncedJobs
     case "Fire":
       return firstLevel.schedules
     case "Steps":

@@ -3,7 +3,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Proposal } from "../../../domain/Event.ts"
 import { firstLevel } from "../../../domain/Features.ts"
-import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
+import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
@@ -137,8 +137,8 @@ export class MachineClocks implements Source {
   }
 
   /** Does what `FeatureLevels.refusalOf` does, for a command that needs the time. */
-  tooNew(state: NodeState, command: Uint8Array): TooNew {
-    if (this.#times.length === 0 || !isLeader(state)) return undefined
+  tooNew(state: LeaderState, command: Uint8Array): TooNew {
+    if (this.#times.length === 0) return undefined
     const { levels, now } = this.#parts
     const refusal = levels.refusalOfTitanLevel(state, firstLevel.ownMachines)
     if (refusal === undefined || !this.#times.some((time) => time.isFor(command))) return undefined

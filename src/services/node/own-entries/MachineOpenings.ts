@@ -5,7 +5,7 @@
  */
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { isLeader, type LeaderState, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { type LeaderState, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import { levelIn } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { StateMachine } from "../../machine/interface/Machine.ts"
@@ -55,8 +55,7 @@ export class MachineOpenings implements Source {
   }
 
   /** Refuses a command of a machine that is not open. */
-  tooNew(state: NodeState, command: Uint8Array): TooNew {
-    if (!isLeader(state)) return undefined
+  tooNew(state: LeaderState, command: Uint8Array): TooNew {
     const needed = this.#parts.machine.machines?.neededFor(command)
     if (needed === undefined) return undefined
     // An earlier leader may have declared another schema, which this one has not applied yet.

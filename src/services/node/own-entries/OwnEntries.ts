@@ -37,7 +37,7 @@ export interface Source {
   /** Returns the reply to a command that must stay out of the log, such as a forged entry. */
   readonly refusalOf?: (command: Uint8Array) => Uint8Array | undefined
   /** Refuses a command that needs an entry which not all members can apply. */
-  readonly tooNew?: (state: NodeState, command: Uint8Array) => TooNew
+  readonly tooNew?: (state: LeaderState, command: Uint8Array) => TooNew
   /** Returns the entry for a session's command that is too new. No server applies it. */
   readonly voided?: (command: Uint8Array) => Uint8Array
   /** Returns true if reads must be refused until an entry of this source is applied. */
@@ -120,7 +120,7 @@ export class OwnEntries {
     return reply
   }
 
-  tooNew(state: NodeState, command: Uint8Array): TooNew {
+  tooNew(state: LeaderState, command: Uint8Array): TooNew {
     let refusal: TooNew
     for (const { source } of this.#slots) refusal ??= source.tooNew?.(state, command)
     return refusal
