@@ -156,12 +156,16 @@ export class TypeChanges {
     return isOfLibrary(symbol) ? symbol : undefined
   }
 
-  /** Leaves out private fields, and the members that Effect and the language add. */
+  /**
+   * Leaves out private fields, internal ones, which the package does not declare, and the members
+   * that Effect and the language add.
+   */
   #fieldsOf(type: Type): ReadonlyMap<string, Field> {
     const known = this.#fields.get(type)
     if (known !== undefined) return known
     const symbols = this.#libraryOf(type) ? [] : this.#checker.getPropertiesOfType(type)
       .filter((one) => telling.has(one.name) || !(/^(?:__)?[#@~]/.test(one.name) || isOfLibrary(one)))
+      .filter((one) => !this.#checker.getJsDocTagsOfSymbol(one).some(({ name }) => name === "internal"))
     const types = symbols.length === 0 ? [] : this.#checker.getTypeOfSymbol(symbols)
     const fields = new Map(symbols.map((one, i) => [one.name, { type: types[i], isOptional: isOptional(one) }]))
     this.#fields.set(type, fields)

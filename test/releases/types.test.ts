@@ -66,8 +66,6 @@ const intended: ReadonlyArray<RegExp> = [
   /\(\) was AsyncIterable<(.*)>, and is AsyncIterableIterator<\1>$/,
   // These functions have no result.
   /^(?:index\.Persistence\.deleteJob|Cron\.CronPromises\.run)\(\) can now be void$/,
-  // Only the internal member `steps` of a job returns this class.
-  /^JobSteps\.JobSteps\./,
   // Only the core reads these parts of its values.
   /^(?:Role\.CatchUp\.|Txn\.Checked )/
 ]

@@ -10,7 +10,8 @@ import type { Service } from "../machine/interface/Machine.ts"
 import * as PromptQueries from "../machine/interface/PromptQueries.ts"
 import * as Eager from "../scheduling/Eager.ts"
 
-type Filled = "attach" | "canSnapshot" | "limits" | "onSnapshotFailed" | "renumber"
+/** The published `Service` lacks the internal ones among these members. */
+type Filled = keyof Service & ("attach" | "canSnapshot" | "limits" | "onSnapshotFailed" | "renumber")
 
 export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Service, Filled>> {
   /** The eager form of `apply` (`Eager.ts`). */

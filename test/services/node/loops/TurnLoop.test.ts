@@ -77,7 +77,7 @@ describe("proposals", () => {
     return looped
   })
 
-  it.effect("that come too early are refused without reaching the core", () =>
+  it.effect("are refused before the core if they come too early", () =>
     Effect.gen(function*() {
       const leader = { ...leading().state("n1"), deadlineMs: Infinity }
       const { loop, requests, seen } = yield* looping([], leader, [{

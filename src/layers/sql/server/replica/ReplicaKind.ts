@@ -1,4 +1,4 @@
-/** The interface of both kinds of replicas: that of pages, and the legacy one of statements. */
+/** The interface that page replicas and legacy statement replicas share. */
 import type * as Deferred from "effect/Deferred"
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
