@@ -17,6 +17,8 @@ export const firstLevel = {
   strictDrafts: 3,
   /** Machines have ordered snapshots, time and subscriptions. */
   ownMachines: 5,
+  /** A state that its schema refuses is stored without the schema (`state/ExactState.ts`). */
+  exactStates: 6,
 
   // The key-value store
 

@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import { levelMax } from "../../../../src/domain/Features.ts"
 import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
@@ -37,7 +38,7 @@ describe.each([
     inCluster({ ...options, settings: {} }, function*(cluster, { leader }) {
       yield* Letters.on(cluster.client, name).propose({ [leader]: "x" })
       const node = cluster.node(leader)
-      assert.strictEqual((yield* node.status).titanLevel, name === undefined ? 5 : undefined)
+      assert.strictEqual((yield* node.status).titanLevel, name === undefined ? levelMax : undefined)
       const index = (yield* node.status).lastLogIndex
       yield* Effect.sleep(6000)
       assert.deepStrictEqual(yield* alarms(cluster), [`${leader} diverged: ${machine}`])
