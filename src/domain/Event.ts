@@ -14,6 +14,9 @@ import type { Snapshot } from "./Snapshot.ts"
  */
 export type RequestId = number
 
+/** No caller waits for a request with this id. */
+export const noRequest: RequestId = -1
+
 export interface Proposal {
   readonly requestId: RequestId
   readonly bytes: Uint8Array

@@ -14,6 +14,7 @@
 import * as AddressChange from "./AddressChange.ts"
 import type { Impossible, Refusal } from "./Command.ts"
 import * as Configuration from "./Configuration.ts"
+import * as DiskWaits from "./DiskWaits.ts"
 import type { Entry } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
 import type { NodeId } from "./NodeId.ts"
@@ -65,6 +66,23 @@ const judgeContact = (state: LeaderState, id: NodeId, nowMs: number): "heard" | 
 }
 
 /**
+ * Refuses a change after which a majority would need a voter that answers, but stores no entries
+ * (rule L12). `notCaughtUp` judges new voters.
+ */
+const tooFewStore = (state: LeaderState, next: Configuration.Configuration, nowMs: number): Refusal | undefined => {
+  const { voters } = state.configuration.latest
+  const heard = next.voters.filter((id) => judgeContact(state, id, nowMs) === "heard")
+  const stalled = heard.filter((id) => voters.includes(id) && DiskWaits.isStalled(state, id, nowMs))
+  const needed = majority(next.voters.length)
+  if (heard.length - stalled.length >= needed) return undefined
+  const names = stalled.join(", ")
+  return impossible(
+    "QuorumLost",
+    `${needed} of ${next.voters.length} voters would have to store entries, but entries wait too long for ${names}: let these servers catch up, or repair or remove them first`
+  )
+}
+
+/**
  * Refuses a change after which the silent voters, if they stay silent, would leave no majority.
  * Such a cluster commits nothing, not even its own repair.
  */
@@ -72,7 +90,7 @@ const quorumLost = (state: LeaderState, next: Configuration.Configuration, nowMs
   const unheard = next.voters.filter((id) => judgeContact(state, id, nowMs) !== "heard")
   const silent = unheard.filter((id) => judgeContact(state, id, nowMs) === "silent")
   const needed = majority(next.voters.length)
-  if (next.voters.length - unheard.length >= needed) return undefined
+  if (next.voters.length - unheard.length >= needed) return tooFewStore(state, next, nowMs)
   if (next.voters.length - silent.length >= needed) {
     return impossible("NotReady", `${unheard.join(", ")} has not answered this new leader yet: try again`)
   }

@@ -310,7 +310,7 @@ export const onHeartbeatDue = (state: LeaderState, turn: Turn.Turn): NodeState =
  */
 export const onDiskStalled = (state: LeaderState, turn: Turn.Turn): NodeState => {
   const durableIndex = state.role.progress.get(state.id)?.matchIndex ?? state.commitIndex
-  return durableIndex < state.commitIndex ? becomeFollower(state, undefined, turn) : state
+  return durableIndex < state.commitIndex ? becomeFollower(Transfer.tellBest(state, turn), undefined, turn) : state
 }
 
 /**

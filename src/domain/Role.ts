@@ -55,6 +55,29 @@ export interface Transfer {
   readonly isSent: boolean
 }
 
+/** The wait of entries for one server's disk (`DiskWaits.ts`). */
+export interface DiskWait {
+  /** The entry that is being timed. */
+  readonly index: LogIndex
+  /** `undefined` while the server has stored all entries. */
+  readonly sinceMs: number | undefined
+  /** The wait of the previous timed entry. */
+  readonly tookMs: number
+  /** True if more entries waited when the server had stored that one. */
+  readonly hasBacklog: boolean
+}
+
+/** A time in which a majority has stored most entries much sooner than the leader. */
+export interface SlowSpell {
+  readonly beganMs: number
+  readonly writes: number
+  readonly slowWrites: number
+  /** True if the leader has worked on a snapshot in this time. */
+  readonly hasSnapshot: boolean
+  /** True if the spell is too long for a hiccup, and the latest write was slow. */
+  readonly hasLasted: boolean
+}
+
 /** Another server's request for a read index (`RequestReadIndex`). */
 export interface Ask {
   readonly from: NodeId
@@ -124,6 +147,8 @@ export interface Leader {
   readonly reconfiguring: ReadonlyArray<RequestId>
   /** The catch-up rounds of the learners. */
   readonly catchUps: ReadonlyMap<NodeId, CatchUp>
+  readonly diskWaits?: ReadonlyMap<NodeId, DiskWait> | undefined
+  readonly slowSpell?: SlowSpell | undefined
   readonly transfer: Transfer | undefined
   /**
    * A successor was told to stand for election and may do so at any later time, so no lease is

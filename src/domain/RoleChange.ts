@@ -92,6 +92,8 @@ export const becomeLeader = (state: NodeState, turn: Turn.Turn): LeaderState => 
       readTargets: undefined,
       reconfiguring: [],
       catchUps: new Map(),
+      diskWaits: undefined,
+      slowSpell: undefined,
       transfer: undefined,
       hasHandedOver: false
     },

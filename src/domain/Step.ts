@@ -17,6 +17,7 @@ import * as Bootstrap from "./Bootstrap.ts"
 import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
+import * as DiskWaits from "./DiskWaits.ts"
 import * as Divergence from "./Divergence.ts"
 import * as Election from "./Election.ts"
 import { origin, type Term } from "./Entry.ts"
@@ -164,7 +165,7 @@ export const step = (before: NodeState, event: Event, nowMs: number): Stepped =>
   const turn = Turn.make(nowMs)
   const state = FollowerReads.refuseOutdated(before, dispatch(before, event, turn), turn)
   const prepared = LevelChange.follow(Bootstrap.prepare(state, turn), turn)
-  return { state: prepared, commands: collectCommands(before, prepared, turn) }
+  return { state: DiskWaits.follow(before, prepared, nowMs), commands: collectCommands(before, prepared, turn) }
 }
 
 type EventOf<Tag extends Event["_tag"]> = Extract<Event, { readonly _tag: Tag }>

@@ -5,6 +5,7 @@
  * the leader gives up and continues.
  */
 import type { Refusal } from "./Command.ts"
+import * as DiskWaits from "./DiskWaits.ts"
 import { becomeCandidate } from "./Election.ts"
 import type { LogIndex } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
@@ -24,10 +25,11 @@ import * as Turn from "./Turn.ts"
 
 /**
  * Returns true if this server could lead, as far as the leader knows: it votes, has its state,
- * receives entries, and was heard recently.
+ * stores entries, and was heard recently.
  */
 const isFit = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
   if (hasDiverged(state, id)) return false
+  if (DiskWaits.isStalled(state, id, nowMs)) return false
   const progress = state.role.progress.get(id)
   return id !== state.id && state.configuration.latest.voters.includes(id)
     && progress !== undefined && progress._tag !== "Snapshot" && !progress.needsState
@@ -36,10 +38,11 @@ const isFit = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
 
 const matchIndex = (state: LeaderState, id: NodeId): LogIndex => state.role.progress.get(id)?.matchIndex ?? 0
 
-/** Returns the server that holds most of the log, among those that could lead. */
+/** Returns the fastest of the servers that hold most of the log, among those that could lead. */
 const best = (state: LeaderState, nowMs: number): NodeId | undefined =>
   state.configuration.latest.voters
     .filter((id) => isFit(state, id, nowMs))
+    .toSorted((a, b) => DiskWaits.slowness(state, a) - DiskWaits.slowness(state, b))
     .toSorted((a, b) => matchIndex(state, b) - matchIndex(state, a))[0]
 
 const checkTransfer = (state: NodeState, to: NodeId | undefined, nowMs: number): Refusal | undefined => {
@@ -49,7 +52,8 @@ const checkTransfer = (state: NodeState, to: NodeId | undefined, nowMs: number):
     return { _tag: "Impossible", reason: "Pending", message: `leadership is being handed to ${transfer.to} already` }
   }
   if (to === undefined) {
-    const message = "no other voter that could take over has answered recently: check that the other voters run"
+    const message =
+      "no other voter that could take over has answered recently: check that the other voters run and store entries"
     return { _tag: "Impossible", reason: "QuorumLost", message }
   }
   if (!state.configuration.latest.voters.includes(to)) {
@@ -59,7 +63,7 @@ const checkTransfer = (state: NodeState, to: NodeId | undefined, nowMs: number):
     const message = `the state of ${to} differs from the majority: repair it first, as its log says`
     return { _tag: "Impossible", reason: "Invalid", message }
   }
-  const message = `${to} has not answered recently, or waits for a snapshot: it cannot take over now`
+  const message = `${to} has not answered recently, stores no entries, or waits for a snapshot: it cannot take over now`
   return isFit(state, to, nowMs) ? undefined : { _tag: "Impossible", reason: "NotCaughtUp", message }
 }
 

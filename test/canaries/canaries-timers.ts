@@ -201,8 +201,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L9",
     bug: "a leader whose disk has stalled stays in office",
     file: "src/domain/Replication.ts",
-    find: "return durableIndex < state.commitIndex ? becomeFollower(state, undefined, turn) : state",
-    replace: "return durableIndex < 0 ? becomeFollower(state, undefined, turn) : state",
+    find: "return durableIndex < state.commitIndex ?",
+    replace: "return durableIndex < 0 ?",
     caughtBy: "simulation",
     property: /^a leader with a stalled disk steps down if the others commit without it/
   },

@@ -158,6 +158,8 @@ const timelessRole = (role: Role): Role => {
     ...role,
     announceMs: Infinity,
     readTargets: undefined,
+    diskWaits: undefined,
+    slowSpell: undefined,
     progress: byName(progress, (known) => ({ ...known, hasAnswered: true, lastContactMs: nowMs })),
     catchUps: byName(catchUps, () => ({ target: 0, round: 0, beganMs: nowMs, hasKeptUp: true, reportedMs: nowMs })),
     transfer: transfer === undefined ? undefined : { ...transfer, deadlineMs: nowMs + 1 }

@@ -4,6 +4,7 @@
  */
 import type { Traffic } from "../../services/observation/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
+import { isStoring } from "../../services/status/ClusterHealth.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
 import { ready } from "../../services/status/Readiness.ts"
 import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
@@ -37,10 +38,11 @@ const seconds = (ms: number | undefined): number | undefined => ms === undefined
 
 const silentMs = 5000
 
-const failuresTolerated: Read = ({ status: { configuration: { learners, voters }, followers, id, role } }) => {
+const failuresTolerated: Read = ({ status }) => {
+  const { configuration: { learners, voters }, followers, id, role } = status
   if (role !== "Leader") return undefined
   const heard = new Set(followers.flatMap(({ contactAgeMs = Infinity, id }) => contactAgeMs <= silentMs ? [id] : []))
-  const active = voters.filter((voter) => voter === id || heard.has(voter)).length
+  const active = voters.filter((voter) => (voter === id || heard.has(voter)) && isStoring(status, voter)).length
   return Math.max(0, active - faultTolerance(voters, learners).quorum)
 }
 
@@ -177,7 +179,7 @@ const raft: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_raft_failures_tolerated",
-    "On the leader: how many of the voters that answered in the last 5 seconds may fail before the cluster stops",
+    "On the leader: how many of the voters that store entries and answered in the last 5 seconds may fail before the cluster stops",
     failuresTolerated
   ),
   gauge(

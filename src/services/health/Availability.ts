@@ -12,6 +12,7 @@ import {
   failuresTolerated,
   findConfiguration,
   findContactAge,
+  findNotStoring,
   type Found,
   isUp
 } from "../status/ClusterHealth.ts"
@@ -20,6 +21,8 @@ import { listed, wholeDuration } from "../text/Wording.ts"
 import { type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
 
 const failureOf = ({ answer }: Found): Explanation | undefined => "reason" in answer ? answer : undefined
+
+const hasVote = ({ member }: Found): boolean => member === "voter" || member === "leaving"
 
 const forTime = (ms: number): string => ms >= 1000 ? ` for ${wholeDuration(ms)}` : ""
 
@@ -40,7 +43,8 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
     .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
-  if (failuresTolerated(answers) < 0) {
+  // Servers that run but store nothing have their own finding, because they need no recovery.
+  if (failuresTolerated(answers) + findNotStoring(answers).filter(hasVote).length < 0) {
     return [finding(answers.leader === undefined ? "noMajority" : "leaderWithoutMajority", [], values)]
   }
   if (answers.leader !== undefined) return []
@@ -92,9 +96,17 @@ const silentMs = (answers: ClusterAnswers, found: Found): number =>
 const describeOutlook = (answers: ClusterAnswers, silent: ReadonlyArray<Found>): string => {
   const left = failuresTolerated(answers)
   if (left < 0) return ""
-  const hasVote = silent.some(({ member }) => member === "voter" || member === "leaving")
-  if (!hasVote) return answers.leader === undefined ? "" : "; writes go on"
+  if (!silent.some(hasVote)) return answers.leader === undefined ? "" : "; writes go on"
   return left === 0 ? "; one more failure stops writes" : `; ${left} more may fail before writes stop`
+}
+
+/** Finds the voters that answer the leader, but don't store its entries. */
+export const notStoring = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
+  const found = findNotStoring(answers).filter(hasVote)
+  const waits = answers.leader?.notStoring?.filter(({ id }) => found.some((one) => one.id === id)) ?? []
+  if (waits.length === 0) return []
+  const values = { for: forTime(Math.min(...waits.map(({ ms }) => ms))), outlook: describeOutlook(answers, found) }
+  return [finding("notStoring", waits.map(({ id }) => id), values)]
 }
 
 /** Finds the servers that don't answer the asker or the leader. */

@@ -319,6 +319,7 @@ export const judge = (answers: Answers): Findings => {
     ...stalledCommits(statuses),
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.silence(answers),
+    ...Availability.notStoring(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
     ...differingStates("diverged", statuses),
     ...differingStates("disputed", statuses),

@@ -194,6 +194,11 @@ export const problems = {
     text: "{servers} {have} not answered the leader {leader}{for}{outlook}",
     advice: `if this lasts, ${checkNetwork}`
   },
+  notStoring: {
+    ...warn("servers", "behind"),
+    text: "{servers} {have} kept entries waiting{for}{outlook}",
+    advice: "stop no other server. Unless it is catching up, check its disk and its network, or replace it"
+  },
   oldLeader: {
     ...warn("servers", "old-leader"),
     text: "{servers} still acts as leader, but {leader} has replaced it, and writes to {servers} fail",

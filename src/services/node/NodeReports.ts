@@ -19,6 +19,7 @@ import type { Subscriptions } from "./reads/Subscriptions.ts"
 import * as ReadRequests from "./requests/ReadRequests.ts"
 import type { SnapshotWork } from "./snapshots/SnapshotWork.ts"
 import type { ApplyMonitor } from "./stalls/ApplyMonitor.ts"
+import type { DiskMonitor } from "./stalls/DiskMonitor.ts"
 import type { PendingRequests } from "./waiting/PendingRequests.ts"
 
 interface Parts {
@@ -28,6 +29,7 @@ interface Parts {
   readonly machine: NodeMachine
   readonly applier: Applier
   readonly watch: ApplyMonitor
+  readonly diskMonitor: DiskMonitor
   readonly comparisons: Comparisons
   readonly levels: FeatureLevels
   readonly requests: PendingRequests
@@ -48,6 +50,7 @@ export interface Reports {
 export const make = ({
   applier,
   comparisons,
+  diskMonitor,
   isStopped,
   leaderless,
   levels,
@@ -81,6 +84,7 @@ export const make = ({
       disk: hasRoom() && !disk.isFull ? "ok" as const : "full" as const,
       ...(hasRoom() && disk.isFull && { hasDiskReserve: true as const }),
       ...disk.sharing(),
+      diskHungMs: diskMonitor.hungMs(state(), now()),
       stalled: watch.stall(now(), Settings.diskStallMs(state().settings)),
       ...requests.counts.reported,
       sending: sender.sending(),

@@ -114,9 +114,21 @@ export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean
   return answeredStatus(found) !== undefined && !isCut
 }
 
-/** A server whose full disk has left it behind helps no majority. */
-const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
-  isUp(answers, one) && !(isFull(one) && answeredStatus(one)?.failedCheck === "log")
+/** Returns false if the leader reports that entries wait too long for a member. */
+export const isStoring = (leader: Pick<ServerStatus, "notStoring"> | undefined, id: string | undefined): boolean =>
+  leader?.notStoring?.some((one) => one.id === id) !== true
+
+/** Returns the members that answer the leader and have room, but don't store its entries. */
+export const findNotStoring = (answers: ClusterAnswers): ReadonlyArray<Found> =>
+  answers.servers.filter((one) => isUp(answers, one) && !isFull(one) && !isStoring(answers.leader, one.id))
+
+/**
+ * Returns true if a server helps a majority. Its own report of a full disk counts too, because the
+ * leader may not answer, or run an earlier version.
+ */
+export const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
+  isUp(answers, one) && isStoring(answers.leader, one.id) &&
+  !(isFull(one) && answeredStatus(one)?.failedCheck === "log")
 
 /** Returns how many voters are up, and can store entries. */
 export const countUp = (answers: ClusterAnswers): number => {

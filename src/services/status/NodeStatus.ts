@@ -1,5 +1,6 @@
 /** The status of a node, as programs see it. */
 import * as Configuration from "../../domain/Configuration.ts"
+import * as DiskWaits from "../../domain/DiskWaits.ts"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -58,6 +59,13 @@ export interface Status {
   readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
   /** On a leader: the progress of every other member, including one that is being removed. */
   readonly followers: ReadonlyArray<FollowerStatus>
+  /**
+   * On a leader: the servers that help no majority, because entries have waited `ms` for them. It
+   * may name the leader itself, and is absent if there are none.
+   */
+  readonly notStoring?: ReadonlyArray<{ readonly id: NodeId; readonly ms: number }>
+  /** The milliseconds for which a write to this server's log has hung, if one does. */
+  readonly diskHungMs?: number | undefined
   /** On a leader: the target of a leadership transfer. */
   readonly transferringTo: NodeId | undefined
   /**
@@ -186,6 +194,7 @@ export interface Archiving {
 type Around =
   | "supportedLevels"
   | "disk"
+  | "diskHungMs"
   | "stalled"
   | "commitStalledMs"
   | "catchingUp"
@@ -234,6 +243,14 @@ const describeFollowers = (state: NodeState.NodeState, nowMs: number): ReadonlyA
     }))
 }
 
+const describeWaits = (state: NodeState.NodeState, nowMs: number): Pick<Status, "notStoring"> => {
+  if (!NodeState.isLeader(state)) return {}
+  const notStoring = Configuration.members(state.configuration.latest)
+    .filter((id) => DiskWaits.isStalled(state, id, nowMs))
+    .map((id) => ({ id, ms: Math.round(DiskWaits.waitedMs(state, id, nowMs)) }))
+  return notStoring.length === 0 ? {} : { notStoring }
+}
+
 export const describeNode = (
   state: NodeState.NodeState,
   clusterId: string,
@@ -256,6 +273,7 @@ export const describeNode = (
     && !Configuration.isUnknown(state.configuration.latest),
   level: Levels.latest(state.levels),
   followers: describeFollowers(state, nowMs),
+  ...describeWaits(state, nowMs),
   transferringTo: state.role._tag === "Leader" ? state.role.transfer?.to : undefined,
   electionTimeoutMsMin: state.settings.electionTimeoutMsMin,
   electionTimeoutMsMax: state.settings.electionTimeoutMsMax,

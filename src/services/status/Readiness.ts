@@ -156,6 +156,11 @@ const commits = (status: Status): Check => {
   return unlessFull(status, "commits", problem, `committed up to index ${commitIndex}`)
 }
 
+const describeDisk = ({ disk, diskHungMs }: Status): string => {
+  if (disk === "full") return "; its disk is full"
+  return diskHungMs === undefined ? "" : `; its disk has not finished a write for ${duration(diskHungMs)}`
+}
+
 /** A full disk is no excuse here, because other servers have what this one lacks. */
 const log = (status: Status): Check => {
   const { catchingUp, id, lastApplied, receiving } = status
@@ -164,7 +169,7 @@ const log = (status: Status): Check => {
   const entries = catchingUp?.entries ?? 0
   const left = entries === 0 ? "" : `, and has ${entries} ${entries === 1 ? "entry" : "entries"} left to apply`
   const source = isReceiving ? `a snapshot from ${receiving.from}` : `the log${left}`
-  return check("log", `${id} is catching up with ${source}${status.disk === "full" ? "; its disk is full" : ""}`, "")
+  return check("log", `${id} is catching up with ${source}${describeDisk(status)}`, "")
 }
 
 /** Leaves out names and errors, because `/readyz` needs no token. */

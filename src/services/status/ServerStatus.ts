@@ -70,6 +70,8 @@ const addedFields = {
   failedCheck: Schema.optionalKey(Schema.String),
   /** Present if the leader has committed nothing for too long although entries wait. */
   commitStalledMs: Schema.optionalKey(Schema.Int),
+  /** On a leader: the servers that help no majority, because entries have waited `ms` for them. */
+  notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
   /** The latest comparison of its state with those of the other servers. */
   comparison: Schema.optionalKey(StateComparison),
   /** The time without a known leader, in milliseconds; null while it knows one. */
@@ -260,6 +262,7 @@ const readiness = (status: Status): Pick<ServerStatus, "failedCheck" | "notReady
 const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedFields> => ({
   ...readiness(status),
   ...(status.commitStalledMs === undefined ? {} : { commitStalledMs: status.commitStalledMs }),
+  ...(status.notStoring === undefined ? {} : { notStoring: status.notStoring }),
   leaderlessMs: rounded(status.leaderless?.forMs),
   peers: status.peers.map(({ ageMs, copy, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
     id,

@@ -2,6 +2,7 @@
  * Checks rules V9, V10 and L9 on every step: when a leader must step down, and what postpones an
  * election.
  */
+import { isStalled } from "../../domain/DiskWaits.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { hasDiverged, isLeader, type NodeState } from "../../domain/NodeState.ts"
 import { demand } from "./Figure3.ts"
@@ -66,7 +67,7 @@ export class TimerRules {
     if (event._tag === "ApplyStalled") {
       const { configuration: { latest: { voters } }, role, settings: { electionTimeoutMsMax } } = before
       const others = voters.filter((id) => {
-        if (hasDiverged(before, id)) return false
+        if (hasDiverged(before, id) || isStalled(before, id, nowMs)) return false
         const progress = role.progress.get(id)
         const isHeard = nowMs - (progress?.lastContactMs ?? -Infinity) < electionTimeoutMsMax
         return id !== before.id && isHeard && progress?._tag !== "Snapshot" && progress?.needsState === false

@@ -1,10 +1,7 @@
 /** Makes a diverged leader hand over. */
-import type { Event } from "../../../domain/Event.ts"
+import { type Event, noRequest } from "../../../domain/Event.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import * as Transfer from "../../../domain/Transfer.ts"
-
-/** No caller waits for a request with this id. */
-const noRequest = -1
 
 export class DivergedLeader {
   #attempts = 0

@@ -1,6 +1,7 @@
 /** Changes the members of the cluster, and transfers leadership. */
 import * as Effect from "effect/Effect"
 import type { Configuration } from "../../../domain/Configuration.ts"
+import { noRequest } from "../../../domain/Event.ts"
 import * as Membership from "../../../domain/Membership.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
@@ -33,6 +34,12 @@ const transferAtOnce = (parts: Requesting, to?: NodeId): Effect.Effect<void, Cha
 /** Transfers the leadership if this server has it. By default, it doesn't prepare the followers. */
 export const handOver = (parts: Requesting, transfer = transferAtOnce(parts)): Effect.Effect<void> =>
   Effect.suspend(() => NodeState.isLeader(parts.turns.state()) ? Effect.ignore(transfer) : Effect.void)
+
+/** Runs a transfer without a caller, even if waiting requests have used up all room. */
+export const despiteLoad = ({ turns }: Requesting, transfer: Effect.Effect<void, ChangeError>): Effect.Effect<void> => {
+  const unawaited = Effect.sync(() => turns.offer({ _tag: "TransferLeadership", requestId: noRequest, to: undefined }))
+  return Effect.ignore(Effect.catchTag(transfer, "Overloaded", () => unawaited))
+}
 
 export const make = (
   parts: Parts

@@ -17,10 +17,12 @@ export const isCutOff = ({ settings }: NodeState.NodeState, leaderless: Leaderle
 export const findOutage = (
   state: NodeState.NodeState,
   leaderless: LeaderlessClock,
-  { isWaiting }: Pick<NodeTransport, "isWaiting">
+  { isWaiting }: Pick<NodeTransport, "isWaiting">,
+  isDiskHung: boolean
 ): string | undefined => {
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
   if (NodeState.hasDiverged(state)) return divergedText
+  if (isDiskHung && state.commitIndex > state.lastApplied) return "the disk of this server hangs"
   // An empty server that knows a term may have been removed before its first entry.
   if (isEmpty(state) && state.term === 0 && !(isWaiting?.() ?? isUnknown(state.configuration.latest))) return undefined
   return isCutOff(state, leaderless) ? "this server hears no leader" : undefined

@@ -1,0 +1,112 @@
+/**
+ * Measures how long entries wait until each server has stored them, the leader included. A server
+ * with a hung disk still answers heartbeats, so only this measure shows whether it helps a majority
+ * (rules L12, L13). It needs nothing but `matchIndex`, and safety doesn't depend on it.
+ *
+ * The leader times one entry for each server. Once the server has stored it, the leader times the
+ * last entry of its log.
+ */
+import type { LogIndex } from "./Entry.ts"
+import type { NodeId } from "./NodeId.ts"
+import { isLeader, type LeaderState, type NodeState } from "./NodeState.ts"
+import * as Quorum from "./Quorum.ts"
+import type { DiskWait, SlowSpell } from "./Role.ts"
+import { diskStallMs } from "./Settings.ts"
+
+/** A delay that ends sooner is a hiccup. */
+const patienceMs = 2000
+
+/** A snapshot competes with the log for the disk, and the next leader would take one too. */
+const snapshotPatienceMs = 20_000
+
+/** Smaller differences between servers are noise. */
+const noiseMs = 10
+
+/** A slow spell counts from this many slow writes on, and ends when their share gets smaller. */
+const slowWritesMin = 5
+const slowShareMin = 2 / 3
+
+/** Returns the wait from which a server counts as storing nothing. */
+export const stalledAfterMs = ({ settings }: NodeState): number => Math.max(patienceMs, diskStallMs(settings))
+
+/**
+ * Returns how long entries wait for a server, or 0 if it has stored all. With a backlog the
+ * previous wait counts too, so that a server far behind doesn't look healthy after each entry.
+ */
+export const waitedMs = ({ role }: LeaderState, id: NodeId, nowMs: number): number => {
+  const wait = role.diskWaits?.get(id)
+  if (wait?.sinceMs === undefined) return 0
+  return Math.max(nowMs - wait.sinceMs, wait.hasBacklog ? wait.tookMs : 0)
+}
+
+/** Returns true if nothing may count on this server, because entries wait too long for it. */
+export const isStalled = (state: LeaderState, id: NodeId, nowMs: number): boolean =>
+  waitedMs(state, id, nowMs) >= stalledAfterMs(state)
+
+const tookMs = ({ role }: LeaderState, id: NodeId): number => role.diskWaits?.get(id)?.tookMs ?? 0
+
+/** Returns a rank that is higher for a slower server. Fast servers all have the rank 0. */
+export const slowness = (state: LeaderState, id: NodeId): number => Math.floor(tookMs(state, id) / noiseMs)
+
+/**
+ * Returns true if a majority without the leader has stored `index` in at most half of `ownMs`. Only
+ * then would another leader commit faster.
+ */
+const isOutpaced = (state: LeaderState, index: LogIndex, ownMs: number): boolean => {
+  const othersMsMax = Math.min(ownMs / 2, ownMs - noiseMs)
+  if (othersMsMax < 0) return false
+  const isFaster = (id: NodeId): boolean =>
+    id !== state.id && (state.role.progress.get(id)?.matchIndex ?? 0) >= index && tookMs(state, id) <= othersMsMax
+  return Quorum.reachedByQuorum(state.configuration.latest, (id) => Number(isFaster(id))) === 1
+}
+
+/** Returns true if the leader's disk keeps commits waiting, and a majority of others is faster. */
+export const delaysCommits = (state: LeaderState, nowMs: number): boolean => {
+  const { id, role: { diskWaits, slowSpell } } = state
+  if (slowSpell?.hasLasted === true) return true
+  const own = diskWaits?.get(id)
+  return own?.sinceMs !== undefined && isStalled(state, id, nowMs) && isOutpaced(state, own.index, nowMs - own.sinceMs)
+}
+
+/** Counts a write of the leader that has just become durable. */
+const withWrite = (state: LeaderState, index: LogIndex, sinceMs: number, nowMs: number): SlowSpell | undefined => {
+  const { slowSpell } = state.role
+  const isSlow = isOutpaced(state, index, nowMs - sinceMs)
+  const writes = (slowSpell?.writes ?? 0) + 1
+  const slowWrites = (slowSpell?.slowWrites ?? 0) + Number(isSlow)
+  if (slowWrites < slowShareMin * writes) return undefined
+  const beganMs = slowSpell?.beganMs ?? sinceMs
+  const hasSnapshot = slowSpell?.hasSnapshot === true || state.isTakingSnapshot
+  const isLong = nowMs - beganMs >= (hasSnapshot ? snapshotPatienceMs : patienceMs)
+  return { beganMs, writes, slowWrites, hasSnapshot, hasLasted: isSlow && isLong && slowWrites >= slowWritesMin }
+}
+
+const idle: DiskWait = { index: 0, sinceMs: undefined, tookMs: 0, hasBacklog: false }
+
+const advance = (wait: DiskWait, matchIndex: LogIndex, lastIndex: LogIndex, nowMs: number): DiskWait => {
+  const { index, sinceMs } = wait
+  const isBehind = matchIndex < lastIndex
+  if (sinceMs === undefined) return isBehind ? { ...wait, index: lastIndex, sinceMs: nowMs } : wait
+  if (matchIndex < index) return wait
+  return { index: lastIndex, sinceMs: isBehind ? nowMs : undefined, tookMs: nowMs - sinceMs, hasBacklog: isBehind }
+}
+
+/** Brings the measure up to date after a step. */
+export const follow = (before: NodeState, state: NodeState, nowMs: number): NodeState => {
+  if (!isLeader(state) || state.role === before.role) return state
+  const { diskWaits: known, progress } = state.role
+  let { slowSpell } = state.role
+  // A removed server is forgotten, because a new one may get its name.
+  let diskWaits = known !== undefined && known.size > progress.size
+    ? new Map([...known].filter(([id]) => progress.has(id)))
+    : undefined
+  for (const [id, { matchIndex }] of progress) {
+    const wait = known?.get(id) ?? idle
+    const next = advance(wait, matchIndex, state.log.lastIndex, nowMs)
+    if (next === wait) continue
+    diskWaits ??= new Map(known)
+    diskWaits.set(id, next)
+    if (id === state.id && wait.sinceMs !== undefined) slowSpell = withWrite(state, wait.index, wait.sinceMs, nowMs)
+  }
+  return diskWaits === undefined ? state : { ...state, role: { ...state.role, diskWaits, slowSpell } }
+}
