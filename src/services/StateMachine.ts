@@ -27,6 +27,7 @@ import * as TypedSubscriptions from "./machine/subscriptions/TypedSubscriptions.
 import { makeFormat } from "./machine/typed/CommandFormat.ts"
 import * as MachineSpans from "./machine/typed/MachineSpans.ts"
 import * as ReducerMachine from "./machine/typed/ReducerMachine.ts"
+import * as TypedGrowth from "./machine/typed/TypedGrowth.ts"
 import * as TypedMachine from "./machine/typed/TypedMachine.ts"
 import * as TypedRoles from "./machine/typed/TypedRoles.ts"
 import * as CommandLevels from "./machine/versions/CommandLevels.ts"
@@ -312,7 +313,7 @@ export const protocol = <C, R, Q, A, E = never>(
   }
 }
 
-type Declarations<C, Q> = AddedCommands<C> & TypedRoles.NeededRoles<C, Q>
+type Declarations<C, Q> = AddedCommands<C> & TypedRoles.NeededRoles<C, Q> & TypedGrowth.Shrinking<C>
 
 /** A program can pass the same options to `make` and `protocol`. */
 const optionNames = {
@@ -327,12 +328,16 @@ const optionNames = {
   usesTime: true,
   event: true,
   levels: true,
-  roles: true
+  roles: true,
+  shrinks: true,
+  isFullFor: true
 } as const
 
 /** Returns the codecs of a state machine, after a check of the names of its options. */
-const makeCodecs = <C, R, Q, A>(schemas: Schemas<C, R, Q, A> & AddedCommands<C>): Codecs<C, R, Q, A> => {
+const makeCodecs = <C, R, Q, A>(schemas: Schemas<C, R, Q, A> & Declarations<C, Q>): Codecs<C, R, Q, A> => {
   KnownOptions.check<object>(schemas, optionNames, "a state machine")
+  const problem = TypedGrowth.problem(schemas)
+  if (problem !== undefined) throw new TypeError(problem)
   return {
     command: CommandLevels.marking(codec(schemas.command), schemas),
     result: codec(schemas.result),
@@ -345,9 +350,10 @@ const makeCodecs = <C, R, Q, A>(schemas: Schemas<C, R, Q, A> & AddedCommands<C>)
 const declaredIn = <C, R, Q, A>(
   options: Declarations<C, Q>,
   codecs: Codecs<C, R, Q, A>
-): Pick<StateMachine["Service"], "levels" | "roleFor"> => ({
+): Pick<StateMachine["Service"], "levels" | "roleFor" | "shrinks"> => ({
   ...CommandLevels.of(options),
-  ...TypedRoles.of(codecs, options)
+  ...TypedRoles.of(codecs, options),
+  ...(options.shrinks && { shrinks: TypedGrowth.overBytes(codecs.command, options.shrinks) })
 })
 
 /**
@@ -465,6 +471,9 @@ type Value = string | number | bigint | boolean | symbol | {} | null | undefined
  * With `usesTime: true`, `apply` gets the leader's `timeMs`, and can return `timers`. With the
  * schema `event`, it can return `events` for subscribers. See {@link Applied}.
  *
+ * Before the state outgrows the memory, the leader refuses commands with `DiskFull`, except those
+ * for which `shrinks` returns true. `isFullFor` adds a limit of your own.
+ *
  * **Gotchas**
  *
  * `apply` must return a new state and never change the one it was given: a snapshot may still be
@@ -532,20 +541,25 @@ export const make = <
   const UsesTime extends boolean = false,
   E = unknown
 >(
-  options: Schemas<C, R, Q, A> & WithEvents<E> & {
-    readonly state: Schema.Codec<S, unknown>
-    readonly initial: NoInfer<S>
-    readonly apply: (
-      state: NoInfer<S>,
-      command: NoInfer<C>,
-      at:
-        & { readonly index: LogIndex; readonly term: Term }
-        & (UsesTime extends true ? { readonly timeMs: number } : unknown)
-    ) => Next
-    /** Gives `apply` the leader's time, and lets it set timers. */
-    readonly usesTime?: UsesTime
-    readonly respond: (state: NoInfer<S>, query: NoInfer<Q>) => Answer
-  } & Declarations<NoInfer<C>, NoInfer<Q>>
+  options:
+    & Schemas<C, R, Q, A>
+    & WithEvents<E>
+    & {
+      readonly state: Schema.Codec<S, unknown>
+      readonly initial: NoInfer<S>
+      readonly apply: (
+        state: NoInfer<S>,
+        command: NoInfer<C>,
+        at:
+          & { readonly index: LogIndex; readonly term: Term }
+          & (UsesTime extends true ? { readonly timeMs: number } : unknown)
+      ) => Next
+      /** Gives `apply` the leader's time, and lets it set timers. */
+      readonly usesTime?: UsesTime
+      readonly respond: (state: NoInfer<S>, query: NoInfer<Q>) => Answer
+    }
+    & Declarations<NoInfer<C>, NoInfer<Q>>
+    & TypedGrowth.OwnLimit<NoInfer<S>, NoInfer<C>>
 ): Machine<S, C, R, Q, A, E> => {
   const codecs = makeCodecs(options)
   const content = StateContent.make(options.state)
@@ -567,7 +581,14 @@ export const make = <
     reducer,
     layer: Layer.fresh(Layer.sync(StateMachine, () =>
       wrappable({
-        ...ReducerMachine.make({ schemas: options, codecs, content, reducer: { apply, initial, respond }, usesTime }),
+        ...ReducerMachine.make({
+          schemas: options,
+          codecs,
+          content,
+          reducer: { apply, initial, respond },
+          usesTime,
+          isFullFor: options.isFullFor
+        }),
         ...declaredIn(options, codecs)
       })))
   }
@@ -608,18 +629,23 @@ export const make = <
  * @since 0.2.0
  */
 export const reducer = <const S extends Value, C>(
-  options: {
-    readonly command: Schema.Codec<C, unknown>
-    readonly state: Schema.Codec<S, unknown>
-    readonly initial: NoInfer<S>
-    readonly apply: (state: NoInfer<S>, command: NoInfer<C>) => NoInfer<S>
-  } & Declarations<NoInfer<C>, void>
+  options:
+    & {
+      readonly command: Schema.Codec<C, unknown>
+      readonly state: Schema.Codec<S, unknown>
+      readonly initial: NoInfer<S>
+      readonly apply: (state: NoInfer<S>, command: NoInfer<C>) => NoInfer<S>
+    }
+    & Declarations<NoInfer<C>, void>
+    & TypedGrowth.OwnLimit<NoInfer<S>, NoInfer<C>>
 ): Machine<S, C, S, void, S> => {
   const { event: _, usesTime: __, ...names } = optionNames
   KnownOptions.check<object>(options, names, "a state machine")
   return make<S, C, S, void, S>({
     ...(options.levels === undefined ? {} : { levels: options.levels }),
     roles: options.roles,
+    shrinks: options.shrinks,
+    isFullFor: options.isFullFor,
     command: options.command,
     result: options.state,
     query: Schema.Void,

@@ -30,6 +30,8 @@ export const escape = (part: string): string => part.replace(/[%/]/g, (found) =>
 export const prefixOf = (area: Area, ...names: ReadonlyArray<string>): string =>
   ["_titan", area, ...names.map(escape), ""].join("/")
 
+export const allAreas = "_titan/"
+
 /** The beginning of the keys of all queues. */
 export const allQueues = prefixOf("queues")
 export const allFlows = prefixOf("flows")

@@ -6,6 +6,7 @@ import type { Traffic } from "../../services/observation/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import { isStoring } from "../../services/status/ClusterHealth.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
+import { statesLimitName } from "../../services/status/LimitAdvice.ts"
 import { ready } from "../../services/status/Readiness.ts"
 import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
 import * as ArchiveMetrics from "./ArchiveMetrics.ts"
@@ -295,6 +296,16 @@ const disk: ReadonlyArray<Metric> = [
 ]
 
 const limits: ReadonlyArray<Metric> = [
+  gauge(
+    "titan_state_memory_bytes",
+    "The estimated size in the heap of the store and of each state machine",
+    ({ status }) =>
+      (status.limits?.find(({ name }) => name === statesLimitName)?.parts ?? []).map(({ bytes, name }) => ({
+        labels: { state: name },
+        value: bytes
+      })),
+    "state"
+  ),
   gauge(
     "titan_limit_used",
     "How much of a limit is in use. Names ending with -bytes are in bytes",

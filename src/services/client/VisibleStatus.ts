@@ -41,6 +41,6 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
       comparison: { ...comparison, diverged: masked(comparison.diverged), disputed: masked(comparison.disputed) }
     }),
     ...(machines === undefined ? {} : { machines: machines.filter(({ name }) => isVisible(name)) }),
-    ...(limits === undefined ? {} : { limits: limits.filter(isShown) })
+    ...(limits === undefined ? {} : { limits: limits.filter(isShown).map((limit) => Struct.omit(limit, ["parts"])) })
   }
 }

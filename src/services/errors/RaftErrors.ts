@@ -66,7 +66,7 @@ export class Overloaded extends Schema.TaggedError<Overloaded>()("Overloaded", {
  * the disk may have room again.
  *
  * If `isStoreFull` is true, the command needs more room than the size limit of the replicated state
- * leaves (`StateMachine.isFullFor`). Clients don't retry it. Commands that free space still work.
+ * or the servers' memory leaves. Clients don't retry it. Commands that free space still work.
  * If only a part of the store is full, `quota` names it, such as `shop/` or `queue:emails`.
  *
  * **Example** (Telling the two apart)
@@ -84,6 +84,8 @@ export class Overloaded extends Schema.TaggedError<Overloaded>()("Overloaded", {
 export class DiskFull extends Schema.TaggedError<DiskFull>()("DiskFull", {
   isStoreFull: Schema.optionalKey(Schema.Boolean),
   quota: Schema.optionalKey(Schema.String),
+  /** Says which memory is full and what takes it, for people. */
+  detail: Schema.optionalKey(Schema.String),
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
@@ -93,8 +95,9 @@ export class DiskFull extends Schema.TaggedError<DiskFull>()("DiskFull", {
     if (this.quota !== undefined) {
       return `not applied: the command needs more room than the quota of ${this.quota} leaves; delete keys or jobs there first, or raise its --quota on every server`
     }
+    if (this.detail !== undefined) return `not applied: ${this.detail}`
     return this.isStoreFull === true
-      ? "not applied: the command needs more room than the limit on stored data leaves; delete something first, or raise the limit on every server"
+      ? `not applied: ${Refusal.storeFullText}`
       : "not applied: the disk of the server that leads is full, and it takes no more data; delete data, or free space there"
   }
 

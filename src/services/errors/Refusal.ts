@@ -11,6 +11,9 @@ export interface Refusal extends Error {
   readonly quota?: string
 }
 
+export const storeFullText =
+  "the command needs more room than the limit on stored data leaves; delete something first, or raise the limit on every server"
+
 /** The `quota` of a token that has too many leases. No part of the store has this spelling. */
 export const leasesQuota = "token:leases"
 

@@ -87,7 +87,7 @@ const limits = (statuses: Statuses): Findings => {
       usage: Limits.describe(worst),
       advice: name === "disk-bytes" && found.every(({ id }) => behind.includes(id))
         ? problems.diskFullBehind.advice
-        : Limits.findKind(worst).advice((setting) => Limits.flags[setting])
+        : Limits.withParts(Limits.findKind(worst).advice((setting) => Limits.flags[setting]), worst.parts)
     })
   })
 }

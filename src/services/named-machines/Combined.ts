@@ -26,6 +26,7 @@ import type { Limit } from "../status/LimitAdvice.ts"
 import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
+import { memoryOf } from "./NamedMemory.ts"
 import { permitting } from "./NamedRights.ts"
 import { clocksOf, earlyWorkOf, hashingOf } from "./NamedWork.ts"
 
@@ -125,11 +126,11 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
 const snapshotOf = Effect.fnUntraced(function*(store: Machine, parts: Parts) {
   const content = yield* store.snapshot
   const open = [...parts.values()].flatMap((part) => {
-    const { head, machine } = part
-    return head === undefined ? [] : [{ head, machine }]
+    const { head } = part
+    return head === undefined ? [] : [{ head, part }]
   })
   if (open.length === 0) return content
-  const contents = yield* Effect.forEach(open, ({ machine }) => machine.snapshot)
+  const contents = yield* Effect.forEach(open, ({ part }) => part.snapshot)
   return NamedContent.write(open.map(({ head }) => head), [content, ...contents])
 })
 
@@ -282,6 +283,12 @@ const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): D
   }
 })
 
+/** A command needs room in its machine, and in the store if it changes that too. */
+const limitedBy = (store: Machine) => (machine: Machine, request: Uint8Array): boolean => {
+  const part = machine.storeCommandOf?.(request)
+  return machine.isFullFor?.(request) === true || (part !== undefined && store.isFullFor?.(part) === true)
+}
+
 /** Returns the store together with `machines`, as the state machine of a node. */
 export const combine = (store: Machine, machines: Readonly<Record<string, Machine>>): Machine => {
   // In this order, snapshots of the same state have the same bytes.
@@ -291,10 +298,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
   )
   const all = [store, ...[...parts.values()].map(({ machine }) => machine)]
   const route = router(store, parts)
-  const isFullFor = (machine: Machine, request: Uint8Array): boolean => {
-    const part = machine.storeCommandOf?.(request)
-    return machine.isFullFor?.(request) === true || (part !== undefined && store.isFullFor?.(part) === true)
-  }
+  const isFullFor = limitedBy(store)
   return {
     ...store,
     apply: Eager.lazy((commands: ReadonlyArray<Committed>) =>
@@ -338,6 +342,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     ...filesOf(all),
     hasFixedRules: all.every(({ hasFixedRules }) => hasFixedRules === true),
     disk: diskUseOf(store, parts, all),
+    sharedMemory: memoryOf(store, parts),
     ...earlyWorkOf(parts),
     ...hashingOf(store, parts),
     clocks: clocksOf(parts),

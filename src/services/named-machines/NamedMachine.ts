@@ -1,7 +1,7 @@
 /** One of the state machines that share a log with the key-value store. */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import type * as Stream from "effect/Stream"
+import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../domain/Numbering.ts"
 import { findFormat } from "../adapters/NodeMachine.ts"
@@ -14,6 +14,7 @@ import type { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../machine/encoding/SchemaNotes.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
+import { type MemoryUser, userOf } from "../machine/interface/MemoryUse.ts"
 import type { ApplyToStore, Committed } from "../machine/interface/Requests.ts"
 import * as CommandGuard from "../machine/versions/CommandGuard.ts"
 import { isTooNew } from "../machine/versions/CommandLevels.ts"
@@ -67,6 +68,7 @@ const storedFor = (
 export class NamedMachine {
   readonly name: string
   readonly machine: StateMachine["Service"]
+  readonly memory: MemoryUser | undefined
   /** Opens with the machine. */
   readonly ready = Latch.makeUnsafe()
   readonly #format: Format | undefined
@@ -76,12 +78,14 @@ export class NamedMachine {
   #isCurrent = false
   /** The last command that the log had at the start. */
   #storedIndex = 0
+  #snapshotBytes = 0
 
   constructor(name: string, machine: StateMachine["Service"]) {
     this.name = name
     const plain = adopted(machine)
     this.#format = findFormat(plain)
     this.machine = this.#format === undefined ? owning(plain) : plain
+    this.memory = userOf(this.machine, () => this.#snapshotBytes)
     this.#reader = this.#format === undefined ? undefined : new CommandGuard.Reader(this.#format, this.supported)
     const wrapper = this.#format?.wrapper
     if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
@@ -223,8 +227,28 @@ export class NamedMachine {
     }
   }
 
+  /** Notes the size of a snapshot, if the node knows the size of the state only from that. */
+  #counted<E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> {
+    if (this.memory?.weigh !== "BySnapshot") return content
+    return Stream.suspend(() => {
+      let bytes = 0
+      return content.pipe(
+        Stream.map((chunk) => {
+          bytes += chunk.length
+          return chunk
+        }),
+        Stream.onEnd(Effect.sync(() => void (this.#snapshotBytes = bytes)))
+      )
+    })
+  }
+
+  get snapshot(): StateMachine["Service"]["snapshot"] {
+    return Effect.map(this.machine.snapshot, (content) => this.#counted(content))
+  }
+
   /** Replaces the state. Dies with a `StorageError` if this program can't read it. */
-  restore<E>({ command, index, level, state }: Head, content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
+  restore<E>({ command, index, level, state }: Head, given: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
+    const content = this.#counted(given)
     const format = this.#format
     const restored = format === undefined
       ? this.machine.restore(content)

@@ -10,6 +10,7 @@ import * as DeepJson from "../machine/json/DeepJson.ts"
 import { guard } from "../machine/json/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/json/JsonDraft.ts"
 import { asJsonText } from "../machine/state/StateContent.ts"
+import * as TypedGrowth from "../machine/typed/TypedGrowth.ts"
 import * as StateMachine from "../StateMachine.ts"
 import * as PlainContext from "./PlainContext.ts"
 
@@ -80,6 +81,10 @@ export interface PlainMachine<
   /** Changes the state and returns the result. `at.index` is the command's place in the log. */
   apply(state: S, command: C, at: At): R
   query?(state: Readonly<S>, question: Q): A
+  /** Marks commands that make the state no larger. They work even when the memory is full. */
+  shrinks?(command: C): boolean
+  /** Lets the leader refuse a command with `DiskFull`. `state` lacks the commands under way. */
+  isFullFor?(command: C, state: Readonly<S>): boolean
 }
 
 /** The types of the values of a machine `M`. */
@@ -108,14 +113,14 @@ const protocol = StateMachine.protocol(schemas)
 
 /** Returns the reason why an object is no machine, if there is one. */
 export const problem = (given: object): string | undefined => {
-  const { apply, initial, query, usesEvents = false, usesTime = false, ...others }: {
+  const { apply, initial, isFullFor, query, shrinks, usesEvents = false, usesTime = false, ...others }: {
     readonly [name: string]: unknown
   } = { ...given }
   const [other] = Object.keys(others)
   if (other !== undefined) {
     return `has no option ${
       JSON.stringify(other)
-    }; a machine has initial, apply and query, and may have usesTime and usesEvents`
+    }; a machine has initial, apply and query, and may have usesTime, usesEvents, shrinks and isFullFor`
   }
   if (typeof usesTime !== "boolean") return "usesTime must be true or false"
   if (typeof usesEvents !== "boolean") return "usesEvents must be true or false"
@@ -124,7 +129,7 @@ export const problem = (given: object): string | undefined => {
   if (typeof initial !== "object" || initial === null) return "initial must be an object or an array, such as {}"
   try {
     JsonDraft.finish(initial, "initial")
-    return undefined
+    return TypedGrowth.problem({ isFullFor, shrinks })
   } catch (error) {
     return String(error instanceof JsonDraft.NoJson ? error.message : error)
   }
@@ -148,6 +153,10 @@ export const reducerOf = (
     initial: finished(given.initial, "initial"),
     event: given.usesEvents === true ? Json : undefined,
     usesTime: given.usesTime === true,
+    shrinks: given.shrinks?.bind(given),
+    // The draft drops what the function changes by mistake.
+    isFullFor: given.isFullFor &&
+      ((command, state) => given.isFullFor?.(command, JsonDraft.make(state, mode.isLegacy)) === true),
     apply: wrapping(
       given,
       (before: object, command: unknown, { index, timeMs }: { readonly index: number; readonly timeMs?: number }) => {

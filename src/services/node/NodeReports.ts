@@ -14,6 +14,7 @@ import type { Storage } from "../Storage.ts"
 import type { Applier } from "./apply/Applier.ts"
 import type { FeatureLevels } from "./cluster/FeatureLevels.ts"
 import type { Comparisons } from "./comparisons/Comparisons.ts"
+import type { MemoryKeeper } from "./memory/MemoryKeeper.ts"
 import type * as NodeOptions from "./NodeOptions.ts"
 import type { Subscriptions } from "./reads/Subscriptions.ts"
 import * as ReadRequests from "./requests/ReadRequests.ts"
@@ -27,6 +28,7 @@ interface Parts {
   readonly storage: Storage["Service"]
   readonly transport: NodeTransport
   readonly machine: NodeMachine
+  readonly memory: MemoryKeeper | undefined
   readonly applier: Applier
   readonly watch: ApplyMonitor
   readonly diskMonitor: DiskMonitor
@@ -55,6 +57,7 @@ export const make = ({
   leaderless,
   levels,
   machine,
+  memory,
   now,
   options,
   progress,
@@ -97,7 +100,7 @@ export const make = ({
       timeline: machine.timelines?.idIn(clusterId),
       machines: machine.machines?.statuses?.(),
       comparison: comparisons.status,
-      limits: NodeLimits.of(state(), options, { requests, applier, subscriptions, machine })
+      limits: NodeLimits.of(state(), options, { requests, applier, subscriptions, machine, memory })
     }
     // A stopped server leads nobody, whatever its last role was.
     return isStopped() ? { ...status, role: "Follower", leaderId: undefined, followers: [] } : status

@@ -4,6 +4,14 @@
  */
 import { byteSize } from "../text/Wording.ts"
 
+/** One user of a limit, such as `queue:emails` or `machine:orders`. */
+export interface LimitPart {
+  readonly name: string
+  readonly bytes: number
+  /** The name of its own largest part. */
+  readonly mostly?: string
+}
+
 export interface Limit {
   /** The name of the setting without `-max`, such as `store-bytes`. */
   readonly name: string
@@ -11,7 +19,17 @@ export interface Limit {
   readonly max: number
   /** True if requests are refused below `max`, because they need more than is left. */
   readonly isReached?: boolean
+  /** The users of the limit, the largest first. */
+  readonly parts?: ReadonlyArray<LimitPart>
+  /** The server whose memory sets `max`. */
+  readonly server?: string
 }
+
+/** The limit for the store and all state machines in the heap. */
+export const statesLimitName = "state-memory-bytes"
+
+export const statesAdvice =
+  "delete keys or jobs, send commands that the state machine marks with shrinks, or restart the servers one by one with a higher --max-old-space-size"
 
 /** The settings that advice mentions, with their flags. The whole table would be slow to load. */
 export const flags = {
@@ -50,6 +68,11 @@ const kinds: Readonly<Record<string, Kind>> = {
       `a full store ${whenStoreFull}, also if they replace a value: delete keys and run titan compact, or raise ${
         name("storeBytesMax")
       } and Node's heap on every server`
+  },
+  [statesLimitName]: {
+    of: "the memory for replicated state",
+    warnFrom: usual,
+    advice: () => `at the limit, the leader refuses growth: ${statesAdvice}`
   },
   // The oldest changes are deleted all the time, so a full history is normal.
   "history-bytes": { of: "the history", warnFrom: Infinity, advice: () => "" },
@@ -175,10 +198,24 @@ export const isNear = (limit: Limit): boolean =>
 
 const amount = ({ name }: Limit, value: number): string => name.endsWith("-bytes") ? byteSize(value) : String(value)
 
+/** Example: "12 MiB for machine:orders, 1 MiB for store (mostly queue:emails)". */
+const describeParts = (parts: ReadonlyArray<LimitPart>): string =>
+  parts.slice(0, 3)
+    .map(({ bytes, mostly, name }) =>
+      `${byteSize(bytes)} for ${name}${mostly === undefined ? "" : ` (mostly ${mostly})`}`
+    )
+    .join(", ")
+
+/** Adds the largest users of a limit to the advice about it. */
+export const withParts = (advice: string, parts: ReadonlyArray<LimitPart> = []): string =>
+  parts.length === 0 ? advice : `${advice}. In use: ${describeParts(parts)}`
+
 /** Example: "the store is 95 % full (486.4 MiB of 512 MiB)". */
 export const describe = (limit: Limit): string => {
   const full = isReached(limit) ? "full" : `${Math.floor(100 * usedShare(limit))} % full`
-  return `${findKind(limit).of} is ${full} (${amount(limit, limit.used)} of ${amount(limit, limit.max)})`
+  const { max, server, used } = limit
+  const source = server === undefined ? "" : `, set by the heap of ${server}`
+  return `${findKind(limit).of} is ${full} (${amount(limit, used)} of ${amount(limit, max)}${source})`
 }
 
 /** Returns true if the store has refused a write, and has not become smaller since. */

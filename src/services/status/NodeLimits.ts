@@ -8,6 +8,7 @@ interface Parts {
   readonly requests: { readonly size: number; readonly bytes: number }
   readonly applier: { readonly sessions: () => { readonly active: number } }
   readonly subscriptions: { readonly counts: { readonly open: number } }
+  readonly memory: { readonly limit: () => Limit } | undefined
   readonly machine: { readonly limits: () => ReadonlyArray<Limit> }
 }
 
@@ -22,9 +23,10 @@ const limit = (name: string, used: number, max: number): Limit => ({ name, used,
 export const of = (
   { configuration: { latest }, log, role, settings }: NodeState,
   options: Options,
-  { applier, machine, requests, subscriptions }: Parts
+  { applier, machine, memory, requests, subscriptions }: Parts
 ): ReadonlyArray<Limit> => [
   ...machine.limits(),
+  ...(memory === undefined ? [] : [memory.limit()]),
   limit("log-entries", Log.length(log), settings.logEntriesMax),
   limit("log-bytes", log.bytes, settings.logBytesMax),
   limit("uncommitted-bytes", role._tag === "Leader" ? role.uncommittedBytes : 0, settings.uncommittedBytesMax),

@@ -141,7 +141,13 @@ const addedFields = {
       name: Schema.String,
       used: Schema.Finite,
       max: Schema.Finite,
-      isReached: Schema.optionalKey(Schema.Boolean)
+      isReached: Schema.optionalKey(Schema.Boolean),
+      parts: Schema.optionalKey(
+        Schema.Array(
+          Schema.Struct({ name: Schema.String, bytes: Schema.Finite, mostly: Schema.optionalKey(Schema.String) })
+        )
+      ),
+      server: Schema.optionalKey(Schema.String)
     }))
   ),
   /**

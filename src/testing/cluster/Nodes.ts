@@ -24,6 +24,7 @@ import { findFormat } from "../../services/adapters/NodeMachine.ts"
 import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import { bound } from "../../services/composition/BoundService.ts"
 import { adopted } from "../../services/machine/decorators/WrappedMachine.ts"
+import { HeapSource, ofProcess } from "../../services/node/memory/Heap.ts"
 import { NumberingAt } from "../../services/node/recovery/NewNumbering.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as Eager from "../../services/scheduling/Eager.ts"
@@ -63,6 +64,12 @@ interface Running {
   readonly scope: Scope.Closeable
 }
 
+/** The real heap would make runs differ, so a node has none unless the test provides one. */
+const simulatedHeap = Layer.effect(
+  HeapSource,
+  Effect.map(HeapSource, (source): HeapSource => source === ofProcess ? () => Effect.undefined : source)
+)
+
 const nodeLayer = (options: Options, configuration: Configuration.Configuration, step: Watching["step"]) => {
   const { node, requestTimeoutMs, settings } = options
   return RaftNode.layer({
@@ -71,7 +78,7 @@ const nodeLayer = (options: Options, configuration: Configuration.Configuration,
     // Tests step the clock by hand, so a failover must not take longer because of earlier faults.
     settings: { electionGraceMsMax: 0, ...settings },
     ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs })
-  }).pipe(Layer.provide(Layer.succeed(RaftNode.Core)(step)))
+  }).pipe(Layer.provide(Layer.succeed(RaftNode.Core)(step)), Layer.provide(simulatedHeap))
 }
 
 /** Makes a state machine take as long as the test says. */

@@ -83,11 +83,11 @@ describe("titan lock --once-per", () => {
       const commands = [yield* start("first"), yield* start("second")]
       yield* TestClock.adjust("1 second")
       for (const bytes of [1 << 16, 1 << 12, 1]) {
-        const fill = (i: number) => Effect.exit(store.put(`${bytes}-${i}`, "x".repeat(bytes)))
+        const fill = (i: number) => Effect.exit(store.put(`_titan/runs/${bytes}-${i}`, "x".repeat(bytes)))
         for (let i = 0; (yield* whileTimePasses(fill(i)))._tag === "Success";) i++
       }
       yield* TestClock.adjust("20 seconds")
-      yield* whileTimePasses(store.deleteRange(`${1 << 16}-`))
+      yield* whileTimePasses(store.deleteRange(`_titan/runs/${1 << 16}-`))
       yield* whileTimePasses(Effect.forEach(commands, Fiber.join))
       assert.strictEqual(runs.length, 1)
     }))

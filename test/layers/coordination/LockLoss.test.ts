@@ -142,7 +142,8 @@ describe("an abandoned attempt", () => {
       const working = yield* Effect.forkChild(as(store)(Lock.withLock("other", () => Effect.never)))
       yield* TestClock.adjust("1 second")
       for (const bytes of [1 << 16, 1 << 12, 1]) {
-        const fill = (i: number) => Effect.exit(store.put(`${bytes}-${i}`, "x".repeat(bytes)))
+        const area = (i: number) => i % 2 === 0 ? "locks" : "abandoned"
+        const fill = (i: number) => Effect.exit(store.put(`_titan/${area(i)}/${bytes}-${i}`, "x".repeat(bytes)))
         for (let i = 0; (yield* whileTimePasses(fill(i)))._tag === "Success";) i++
       }
       const error = yield* whileTimePasses(Effect.flip(as(store)(Lock.withLock("report", () => Effect.void))))

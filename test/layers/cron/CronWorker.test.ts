@@ -30,11 +30,11 @@ describe("a run that ends while the store is full", () => {
       yield* Effect.forkChild(as(store)(CronJob.run("report", "* * * * *", work, { restarts: 1 })))
       yield* TestClock.adjust("65 seconds")
       for (const bytes of [1 << 16, 1 << 12, 1]) {
-        const fill = (i: number) => Effect.exit(store.put(`${bytes}-${i}`, "x".repeat(bytes)))
+        const fill = (i: number) => Effect.exit(store.put(`_titan/cron/${bytes}-${i}`, "x".repeat(bytes)))
         for (let i = 0; (yield* whileTimePasses(fill(i)))._tag === "Success";) i++
       }
       yield* TestClock.adjust("30 seconds")
-      yield* whileTimePasses(store.deleteRange(`${1 << 16}-`))
+      yield* whileTimePasses(store.deleteRange(`_titan/cron/${1 << 16}-`))
       yield* TestClock.adjust("100 seconds")
       assert.deepStrictEqual(runs, ["01:00", "02:00", "03:00"])
     }))

@@ -6,6 +6,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { firstLevel, levelMax } from "../../../domain/Features.ts"
 import * as Reply from "../../../services/machine/encoding/Reply.ts"
+import type { MemoryUser } from "../../../services/machine/interface/MemoryUse.ts"
 import * as PromptQueries from "../../../services/machine/interface/PromptQueries.ts"
 import * as TypedMachine from "../../../services/machine/typed/TypedMachine.ts"
 import * as Eager from "../../../services/scheduling/Eager.ts"
@@ -227,6 +228,23 @@ const answerOld = (
   )
 }
 
+const inHeap = (
+  store: LocalStore,
+  usage: Usage,
+  onDisk: StoreOnDisk,
+  grows: (command: Uint8Array) => boolean
+): MemoryUser => ({
+  bytes: () => store.state.heapBytes,
+  demandOf: (command, bytesMax) => usage.demandInHeap(command, grows, bytesMax),
+  parts: usage.parts,
+  release: (historyBytes) => {
+    const { history, historyHeapBytes } = store.state
+    const share = historyBytes / historyHeapBytes
+    // Keeps only half of the allowed history, so that compactions are rare.
+    return share >= 1 ? Effect.void : onDisk.release(history.bytes * share / 2)
+  }
+})
+
 /**
  * Returns the machine of a node. `bytesMax` limits keys, values and history together. `context` is
  * the node's. `store` must count the parts of `quotas`.
@@ -251,6 +269,7 @@ export const make = (
     whileLeading: (leader) => onDisk.whileLeading(leader, localWork.whileLeading?.(leader) ?? Effect.never),
     hasFixedRules: true,
     disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
+    memory: inHeap(store, usage, onDisk, grows),
     apply: Eager.lazy(applying(store, extension, old)),
     query: PromptQueries.make((query, read) => {
       if (!isNew(query)) return answerOld(store, query, undefined, read, respond)

@@ -2,11 +2,13 @@
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
 import type { Demand } from "../../../services/machine/interface/DiskUse.ts"
-import type { Limit } from "../../../services/status/LimitAdvice.ts"
+import type { Limit, LimitPart } from "../../../services/status/LimitAdvice.ts"
 import { allFlows, allQueues } from "../ReservedPrefixes.ts"
+import { thingOf } from "../rights/Parts.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import { grantBytes } from "../store/Grants.ts"
 import { historyShareMin, type LocalStore } from "../store/LocalStore.ts"
+import * as CoordinationRoom from "./CoordinationRoom.ts"
 import { estimate, type ExtensionGrowth, flatten } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
@@ -33,6 +35,9 @@ export class Usage {
   isFullFor(command: Uint8Array, grows: (command: Uint8Array) => boolean): boolean {
     const { bytes } = this.#store.state
     if (bytes + command.length <= this.#bytesMax || !grows(command) || this.#fitsReserves(command)) return false
+    const need = this.#coordination(command, this.#bytesMax)
+    const sharedMax = this.#bytesMax * (1 + CoordinationRoom.sharedShare)
+    if (need !== undefined && (need.hasOwnRoom || bytes + need.bytes <= sharedMax)) return false
     this.#refusedAt = bytes
     return true
   }
@@ -42,6 +47,27 @@ export class Usage {
     if (!grows(command)) return "None"
     return this.#fitsReserves(command, this.#store.state.bytes) ? "Reserve" : "Growth"
   }
+
+  /** The same for a full heap, in which all states may take `bytesMax`. */
+  demandInHeap(command: Uint8Array, grows: (command: Uint8Array) => boolean, bytesMax: number): Demand {
+    const need = this.#coordination(command, bytesMax)
+    if (need !== undefined) return need.hasOwnRoom ? "None" : "Reserve"
+    const demand = this.demandOf(command, grows)
+    // Workers can join a queue however full the heap is, because they have room of their own.
+    return demand === "Reserve" && this.#fitsReserves(command, 0) ? "None" : demand
+  }
+
+  #coordination(command: Uint8Array, bytesMax: number): CoordinationRoom.Need | undefined {
+    const { state } = this.#store
+    return CoordinationRoom.needOf(state, estimate(state, command, this.#extension), bytesMax)
+  }
+
+  /** Returns the largest parts of the store, as quotas spell them. */
+  readonly parts = (): ReadonlyArray<LimitPart> =>
+    this.#store.state.areas.largest(3).map(([area, bytes]) => {
+      const prefix = ByteKeys.toText(area) ?? area
+      return { name: area === "" ? "plain keys" : thingOf(prefix) ?? prefix, bytes }
+    })
 
   /** Returns true if a command changes only queues, and fits into their reserves. */
   #fitsReserves(command: Uint8Array, max = this.#bytesMax): boolean {
@@ -70,8 +96,8 @@ export class Usage {
     const max = this.#bytesMax
     return [
       this.#refusedAt === Infinity
-        ? { name, used: Math.round(bytes - free), max }
-        : { name, used: bytes, max, isReached: true },
+        ? { name, used: Math.round(bytes - free), max, ...(2 * bytes > max && { parts: this.parts() }) }
+        : { name, used: bytes, max, isReached: true, parts: this.parts() },
       { name: "history-bytes", used: history.bytes, max: historyBytesMax }
     ]
   }

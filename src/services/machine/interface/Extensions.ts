@@ -66,6 +66,11 @@ export interface Admission {
    * because it is called for every command.
    */
   readonly isFullFor?: (command: Uint8Array) => boolean
+  /**
+   * Returns true for a command that makes the state no larger. The leader accepts it even when the
+   * memory is full.
+   */
+  readonly shrinks?: (command: Uint8Array) => boolean
 }
 
 /**

@@ -5,6 +5,7 @@ import type { DiskFull, Forbidden, Overloaded, Role, TooLarge } from "../../erro
 import type { MachineClock } from "../encoding/TimeEntries.ts"
 import type { DiskUse } from "./DiskUse.ts"
 import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
+import type { MemoryUse, MemoryUser } from "./MemoryUse.ts"
 import type { RequestKind } from "./Requests.ts"
 import type { Caller } from "./Rights.ts"
 
@@ -61,6 +62,18 @@ export interface NodeHooks {
    * @internal
    */
   readonly disk?: DiskUse
+  /**
+   * Lets the node keep room in the heap for copies of the machine's state.
+   *
+   * @internal
+   */
+  readonly memory?: MemoryUser
+  /**
+   * The same for the store together with the machines beside it.
+   *
+   * @internal
+   */
+  readonly sharedMemory?: MemoryUse
   /**
    * For a machine whose leader runs commands before the log.
    *

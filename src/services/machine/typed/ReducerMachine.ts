@@ -22,10 +22,12 @@ import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import { ReducerState } from "./ReducerState.ts"
 import * as StateInspection from "./StateInspection.ts"
+import * as StateSize from "./StateSize.ts"
 import { Timers } from "./Timers.ts"
+import * as TypedGrowth from "./TypedGrowth.ts"
 import { answering } from "./TypedMachine.ts"
 
-export interface Definition<S, C, R, Q, A> {
+export interface Definition<S, C, R, Q, A> extends TypedGrowth.OwnLimit<S, C> {
   readonly schemas: {
     readonly command: Schema.Codec<C, unknown>
     readonly result: Schema.Codec<R, unknown>
@@ -79,7 +81,7 @@ const hashingOf = <S, C, R, Q, A>(
 })
 
 export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Service => {
-  const { codecs, content, reducer, schemas, usesTime } = definition
+  const { codecs, content, isFullFor, reducer, schemas, usesTime } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
   const history = new EventHistory(schemas.event)
   const held = new ReducerState({ ...reducer, codecs, usesTime, timers, history })
@@ -115,6 +117,8 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
       held.state = held.audit.copyOf(held.state)
       held.observe = observe
     },
+    memory: StateSize.userOf(held, timers),
+    ...(isFullFor && { isFullFor: TypedGrowth.overBytes(codecs.command, (command) => isFullFor(command, held.state)) }),
     stateHashing: hashingOf(definition, held, timers),
     inspect: StateInspection.make(schemas, codecs, held),
     format: {

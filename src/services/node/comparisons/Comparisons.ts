@@ -102,6 +102,10 @@ export class Comparisons {
     return this.#parts.verdict.result
   }
 
+  get isHashing(): boolean {
+    return this.#hashing > 0
+  }
+
   get hashingSeconds(): number {
     return this.#hashes.spentMs / 1000
   }

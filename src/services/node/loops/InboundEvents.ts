@@ -5,13 +5,16 @@ import type { NodeInbound } from "../../adapters/NodeTransport.ts"
 import type { LogProgress } from "../../status/LogProgress.ts"
 import type * as NewServer from "../cluster/NewServer.ts"
 import { type Comparisons, topic as hashes } from "../comparisons/Comparisons.ts"
+import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
+import { topic as memoryLimits } from "../memory/ServerLimits.ts"
 import * as PageQuestions from "../snapshots/PageQuestions.ts"
 import type * as SnapshotReceiver from "../snapshots/SnapshotReceiver.ts"
 import type { Parts } from "./Interpreter.ts"
 
 export const delivery = (
-  { beginnings, comparisons, offer, progress, receiver, sender, state }: Pick<Parts, "offer" | "sender"> & {
+  { beginnings, comparisons, memory, offer, progress, receiver, sender, state }: Pick<Parts, "offer" | "sender"> & {
     readonly comparisons: Comparisons
+    readonly memory: MemoryKeeper | undefined
     readonly progress: LogProgress
     readonly state: () => NodeState.NodeState
     readonly beginnings: Effect.Success<ReturnType<typeof NewServer.make>>
@@ -24,6 +27,7 @@ export const delivery = (
   if (event._tag === "Note") {
     const { from, note } = event
     if (note.topic === hashes.name) comparisons.receive(from, note)
+    else if (note.topic === memoryLimits.name) memory?.servers.receive(from, note)
     else if (note.topic === PageQuestions.questions.name) receiver.onPageQuestion(from, note)
     else if (note.topic === PageQuestions.answers.name) sender.onPageAnswer(from, note)
     return

@@ -23,6 +23,7 @@ import * as KnownOptions from "../../options/KnownOptions.ts"
 import * as Reads from "../../options/Reads.ts"
 import { currentTeam, type Team } from "../../scheduling/Teams.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
 import { gathered } from "../waiting/BatchAnswers.ts"
 import type { Resume } from "../waiting/PendingRequests.ts"
 import * as ByteArena from "./ByteArena.ts"
@@ -119,12 +120,19 @@ const isRetry = ({ applier }: Parts, state: NodeState.NodeState, { sequenced }: 
  * Refuses a command for which the state has no room, or that would take the disk space of deletes.
  */
 const refusalOfGrowth = (
-  { disk, machine: { isFullFor } }: Parts,
+  { disk, machine, memory }: Parts,
   state: NodeState.NodeState,
   command: Uint8Array,
+  team: Team,
   full: (fits: boolean) => DiskFull | undefined
 ): DiskFull | Overloaded | undefined => {
-  if (isFullFor !== undefined && isSettled(state) && isFullFor(command)) return new DiskFull({ isStoreFull: true })
+  if (isSettled(state) && machine.isFullFor?.(command) === true) return MemoryRefusals.ofMachine(machine, command, team)
+  if (memory !== undefined) {
+    const inHeap = memory.admit(command)
+    if (inHeap === "Full" && isSettled(state)) return MemoryRefusals.ofHeap(memory.limit(), team)
+    // A new leader can't tell retries yet, so the client tries again.
+    if (inHeap !== "Fits") return new Overloaded()
+  }
   const verdict = disk.admit(command)
   if (verdict === "Fits") return undefined
   return verdict === "Later" ? new Overloaded() : full(false)
@@ -189,7 +197,7 @@ const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }
-    const noRoom = refusalOfGrowth(parts, state, command, full)
+    const noRoom = refusalOfGrowth(parts, state, command, team, full)
     if (noRoom !== undefined) return refuse(noRoom)
     const release = reservation(parts, state, command)
     if (typeof release === "function") return { _tag: "Accept", ifUnreadable: tooNew, release }

@@ -21,6 +21,7 @@ import type * as Applier from "../apply/Applier.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import type { DiskKeeper } from "../disk/DiskKeeper.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
+import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { OwnEntries } from "../own-entries/OwnEntries.ts"
 import type { Compactor } from "../snapshots/Compactor.ts"
 import type { CommandTraces } from "../waiting/CommandTraces.ts"
@@ -189,6 +190,7 @@ export interface Parts {
   readonly isStopped: () => boolean
   /** Returns whether the disk has room for more. */
   readonly hasRoom: () => boolean
+  readonly memory: MemoryKeeper | undefined
   readonly disk: DiskKeeper
   readonly bytesMax: number
   readonly levels: Pick<FeatureLevels, "refusalOf">

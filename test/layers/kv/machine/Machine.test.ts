@@ -167,7 +167,23 @@ describe("a large command", () => {
 describe("the size limit", () => {
   const encode = codecs.command.encode
 
-  it.effect("refuses only commands that add to the store, until enough is deleted and compacted", () =>
+  it.effect("gives each kind of coordination a bounded room of its own", () =>
+    Effect.gen(function*() {
+      const server = make({ storeBytesMax: 20_000 })
+      const isFullFor = (...keys: ReadonlyArray<string>) =>
+        server.machine.isFullFor?.(encode(write(txn([], keys.map((key) => put(key, "1"))))))
+      yield* server.run(put("large", "v".repeat(30_000)))
+      assert.isFalse(isFullFor("_titan/limits/logins/ada"))
+      assert.isTrue(isFullFor("_titan/caches/users/ada"))
+      assert.isTrue(isFullFor("_titan/locks/report/1", "plain"))
+      yield* server.run(put("_titan/limits/logins/bob", "v".repeat(256 << 10)))
+      assert.isTrue(isFullFor("_titan/limits/logins/ada"))
+      assert.isFalse(isFullFor("_titan/limits/logins/bob"))
+      assert.isFalse(isFullFor("_titan/locks/report/1"))
+      assert.deepEqual(server.machine.limits?.()[0]?.parts?.map(({ name }) => name), ["rate-limit:*", "plain keys"])
+    }))
+
+  it.effect("refuses only commands that add bulk data, until enough is deleted and compacted", () =>
     Effect.gen(function*() {
       const server = make({ storeBytesMax: 20_000 })
       const isFullFor = (command: Uint8Array) => server.machine.isFullFor?.(command)
@@ -176,14 +192,14 @@ describe("the size limit", () => {
       yield* server.run(put("large", "v".repeat(30_000)))
       const growing: ReadonlyArray<StoreCommand> = [
         write(put("a", "1")),
-        write(txn([], [get(all)], [txn([], [put("a", "1")])])),
-        { _tag: "GrantLease", ttlMs: 5 }
+        write(txn([], [get(all)], [txn([], [put("a", "1")])]))
       ]
       for (const command of growing) assert.isTrue(isFullFor(encode(command)), JSON.stringify(command))
       assert.isTrue(isFullFor(oldPut))
       const others: ReadonlyArray<StoreCommand> = [
         write(remove(all)),
         write(txn([], [get(all), remove(all)])),
+        { _tag: "GrantLease", ttlMs: 5 },
         { _tag: "RevokeLease", lease: 5 },
         { _tag: "Compact", revision: 1 }
       ]

@@ -229,7 +229,9 @@ describe("a scoped request", () => {
   it("counts for the size of the store, and is shown with its token", () => {
     const server = make({ level: 3, storeBytesMax: 1 })
     const { wrap } = scoped(server, "shop", ["shop/"])
-    assert.isOk(server.machine.isFullFor?.(wrap(grant)))
+    assert.isOk(
+      server.machine.isFullFor?.(wrap(codecs.command.encode({ _tag: "Write", operation: put("shop/a", "1") })))
+    )
     assert.isNotOk(server.machine.isFullFor?.(wrap(codecs.command.encode({ _tag: "RevokeLease", lease: 1 }))))
     const shown = { _tag: "GrantLease", ttlMs: 1000, token: "shop" }
     assert.deepStrictEqual(server.machine.inspect?.command(wrap(grant)), shown)

@@ -1,0 +1,52 @@
+/** The room for coordination in a store that refuses bulk data. */
+import { type Area, prefixOf } from "../ReservedPrefixes.ts"
+import { areaOf } from "../store/AreaSizes.ts"
+import { grantBytes } from "../store/Grants.ts"
+import type { State } from "../store/State.ts"
+import { flatten, type Growth, growthOf, most } from "./Growth.ts"
+
+const kinds: Readonly<Record<Area, "Bulk" | "Coordination">> = {
+  abandoned: "Coordination",
+  barriers: "Coordination",
+  breakers: "Coordination",
+  caches: "Bulk",
+  cluster: "Bulk",
+  counters: "Coordination",
+  cron: "Coordination",
+  elections: "Coordination",
+  flows: "Bulk",
+  limits: "Coordination",
+  locks: "Coordination",
+  queues: "Bulk",
+  runs: "Coordination",
+  semaphores: "Coordination",
+  suspects: "Bulk",
+  turns: "Coordination",
+  values: "Bulk"
+}
+
+const areas = new Set(
+  (Object.keys(kinds) as Array<Area>).filter((area) => kinds[area] === "Coordination").map((area) => prefixOf(area))
+)
+
+/** All coordination together may exceed the store's limit by this share. */
+export const sharedShare = 1 / 16
+
+/** Each feature has room of its own, so that a flood of rate limits doesn't stop locks. */
+const ownShare = 1 / 64
+const ownBytesMin = 256 << 10
+
+export interface Need {
+  readonly bytes: number
+  readonly hasOwnRoom: boolean
+}
+
+/** Returns the room that a command needs beside a limit, or `undefined` if it writes bulk data. */
+export const needOf = (state: State, { changes, isLease }: Growth, bytesMax: number): Need | undefined => {
+  const ownBytes = Math.max(ownBytesMin, ownShare * bytesMax)
+  if (isLease === true) return { bytes: grantBytes, hasOwnRoom: (state.grants.size + 1) * grantBytes <= ownBytes }
+  const written = flatten(changes).filter(({ after }) => after > 0).map(({ key }) => areaOf(key))
+  if (written.length === 0 || !written.every((area) => areas.has(area))) return undefined
+  const bytes = most(changes, growthOf)
+  return { bytes, hasOwnRoom: bytes === 0 || written.every((area) => state.areas.of(area) + bytes <= ownBytes) }
+}
