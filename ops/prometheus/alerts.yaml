@@ -98,8 +98,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A voter has not answered the leader {{ $labels.instance }}; one more failure stops writes"
-          action: "titan status names the voters that the leader does not hear. Start them, or repair their connections. Replace those that will not come back: titan member replace OLD NEW. Stop no other server until then."
+          summary: "A voter has not answered the leader {{ $labels.instance }}, or keeps entries waiting; one more failure stops writes"
+          action: "titan status names the voters that the leader does not hear, or that keep entries waiting. Start them, or repair their connections or disks. Replace those that will not come back: titan member replace OLD NEW. Stop no other server until then."
 
       - alert: TitanLeaderChangesOften
         # Prometheus extrapolates, so that 4 changes count as a little more.

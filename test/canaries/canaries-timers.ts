@@ -1,10 +1,12 @@
 /**
- * Stability (rules V8 to V11, L9): bugs that depose working leaders, keep failed ones in office or
- * delay elections.
+ * Stability (rules V8 to V11, L9, L12, L13): bugs that depose working leaders, keep failed ones in
+ * office or delay elections.
  */
 import type { Canary } from "./canaries.ts"
 
 const prevote = "test/domain/ElectionPreVote.test.ts"
+const waits = "test/domain/DiskWaits.test.ts"
+const monitor = "test/services/node/stalls/DiskMonitor.test.ts"
 const settings = { caughtBy: "tests", tests: [prevote], property: /all three are on unless switched off/ } as const
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -248,6 +250,83 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/services/node/stalls/ApplyMonitor.test.ts"],
     property: /costs the cluster a leader the first time, and none afterwards/
+  },
+  {
+    id: "L12a",
+    rule: "L12",
+    bug: "a server that stores nothing may become the successor",
+    file: "src/domain/Transfer.ts",
+    find: "if (DiskWaits.isStalled(state, id, nowMs)) return false",
+    replace: "",
+    caughtBy: "tests",
+    tests: [waits],
+    property: /is no successor/
+  },
+  {
+    id: "L12b",
+    rule: "L12",
+    bug: "a change of members counts on a server that stores nothing",
+    file: "src/domain/Membership.ts",
+    find: "heard.length - stalled.length >= needed",
+    replace: "heard.length >= needed",
+    caughtBy: "tests",
+    tests: [waits],
+    property: /a healthy voter beside it may not/
+  },
+  {
+    id: "L12c",
+    rule: "L12",
+    bug: "the status counts on a server that stores nothing",
+    file: "src/services/status/NodeStatus.ts",
+    find: "notStoring.length === 0 ?",
+    replace: "notStoring.length >= 0 ?",
+    caughtBy: "tests",
+    tests: [monitor],
+    property: /counts in neither the status nor the metric/
+  },
+  {
+    id: "L13a",
+    rule: "L13",
+    bug: "a leader with a slow disk stays in office",
+    file: "src/domain/DiskWaits.ts",
+    find: "if (slowSpell?.hasLasted === true) return true",
+    replace: "",
+    caughtBy: "tests",
+    tests: [monitor],
+    property: /hands over once/
+  },
+  {
+    id: "L13b",
+    rule: "L13",
+    bug: "a leader hands over although all disks are slow",
+    file: "src/domain/DiskWaits.ts",
+    find: " && tookMs(state, id) <= othersMsMax",
+    replace: "",
+    caughtBy: "tests",
+    tests: [waits],
+    property: /unless a majority of others is faster/
+  },
+  {
+    id: "L13c",
+    rule: "L13",
+    bug: "rare hiccups add up to a handover",
+    file: "src/domain/DiskWaits.ts",
+    find: "slowWrites < slowShareMin * writes",
+    replace: "slowWrites === 0",
+    caughtBy: "tests",
+    tests: [waits],
+    property: /not blamed for hiccups/
+  },
+  {
+    id: "L13d",
+    rule: "L13",
+    bug: "leaders hand over to each other without a pause",
+    file: "src/services/node/stalls/DiskMonitor.ts",
+    find: "elapsedMs < this.#pauseMs ||",
+    replace: "elapsedMs < 0 ||",
+    caughtBy: "tests",
+    tests: [monitor],
+    property: /ever more rarely/
   },
   {
     id: "V11a",

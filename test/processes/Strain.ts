@@ -14,6 +14,8 @@ const warnings = new RegExp(`\\n(?:${strain}).*`, "g")
 export const loggedStrain: ReadonlyArray<string> = [
   "the event loop was blocked for ",
   "the disk was slow to make a write of the log durable",
+  "the disk has not finished a write",
+  "the disk keeps commits waiting",
   "the state machine has stalled",
   "the round trip to a peer is too long",
   "no leader for ",

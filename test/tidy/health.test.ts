@@ -51,6 +51,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   hangs: withThird(blocked("n3", "Timeout")),
   down: withThird(down("n3", 9000)),
   cutOff: withThird({ ...up("n3"), silentMs: 9000 }),
+  notStoring: withLeader({ notStoring: [{ id: "n3", ms: 2000 }] }),
   oldLeader: withThird(up("n3", { role: "Leader" })),
   notReady: withLeader({ notReady: "n1 is loading its state" }),
   clusters: withLeader({ clusterId: "other" }),

@@ -11,6 +11,7 @@ import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { Change } from "../../domain/Configuration.ts"
 import type { RaftClient } from "../../services/RaftClient.ts"
+import { isStoring } from "../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, notMet, usageError } from "../ExitCodes.ts"
@@ -52,7 +53,7 @@ const replacementProblem = (status: ServerStatus, old: string, { address, id }: 
   if (known?.url && address !== undefined && known.url !== address) {
     return `${id} is already a member, at ${known.url}: give its id without a URL, or choose another id for a different server`
   }
-  return isThere && known?.role === "voter" && ClusterChanges.isUp(status, old)
+  return isThere && known?.role === "voter" && ClusterChanges.isUp(status, old) && isStoring(status, old)
     ? `${id} already votes and ${old} is up, so this would only remove ${old}: to do that, run titan member remove ${old}`
     : undefined
 }

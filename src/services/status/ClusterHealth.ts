@@ -126,7 +126,7 @@ export const findNotStoring = (answers: ClusterAnswers): ReadonlyArray<Found> =>
  * Returns true if a server helps a majority. Its own report of a full disk counts too, because the
  * leader may not answer, or run an earlier version.
  */
-export const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
+const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
   isUp(answers, one) && isStoring(answers.leader, one.id) &&
   !(isFull(one) && answeredStatus(one)?.failedCheck === "log")
 

@@ -18,6 +18,7 @@ const voters = (ids: string, learners = ""): Voters => {
 const situation = (...silent: ReadonlyArray<string>): Situation => ({
   leader: "n1",
   viewedFrom: "n2",
+  notStoring: new Set(),
   silent: new Set(silent)
 })
 
@@ -73,6 +74,8 @@ describe("Effects", () => {
     // One more failure would stop writes before the change, too.
     assert.isTrue(isSafe(three, voters("n1 n2"), "n3"))
     assert.include(judge({ before: four, after: three }, situation("n3")).text, "n3 does not answer now.")
+    const hung = { ...situation(), notStoring: new Set(["n3"]) }
+    assert.include(judge({ before: four, after: three }, hung).text, "n3 does not store entries now.")
   })
 
   it("warns before the server of this page or the leader is removed", () => {

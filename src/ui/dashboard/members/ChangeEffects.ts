@@ -10,6 +10,8 @@ export interface Situation {
   readonly viewedFrom: string
   /** The members that don't answer now. */
   readonly silent: ReadonlySet<string>
+  /** The members that answer, but don't store entries. */
+  readonly notStoring: ReadonlySet<string>
 }
 
 const numberWords = ["none", "1"]
@@ -44,12 +46,14 @@ export interface Verdict {
 }
 
 /** Judges how many servers may still fail after a change, without those that are down already. */
-export const judge = ({ after, before }: Preview, { silent }: Situation): Verdict => {
-  const down = after.voters.filter((id) => silent.has(id) && before.voters.includes(id))
+export const judge = ({ after, before }: Preview, { notStoring, silent }: Situation): Verdict => {
+  const isDown = (id: string): boolean => silent.has(id) || notStoring.has(id)
+  const down = after.voters.filter((id) => isDown(id) && before.voters.includes(id))
   const spare = after.mayFail - down.length
-  const spareBefore = before.mayFail - before.voters.filter((id) => silent.has(id)).length
+  const spareBefore = before.mayFail - before.voters.filter(isDown).length
   const failure = down.length === 0 ? "one failure" : "one more failure"
-  const why = down.length === 0 ? "" : `${listed(down)} ${down.length === 1 ? "does" : "do"} not answer now. `
+  const verb = down.every((id) => silent.has(id)) ? "answer" : "store entries"
+  const why = down.length === 0 ? "" : `${listed(down)} ${down.length === 1 ? "does" : "do"} not ${verb} now. `
   if (before.voters.length === 1 && after.voters.length === 2) {
     return { isSafe: false, text: "Add a third server soon: with two, the failure of either stops all writes." }
   }

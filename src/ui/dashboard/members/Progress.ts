@@ -36,5 +36,6 @@ export const progressOf = ({ id, role }: Member, { leaderStatus: leader, silent 
     const share = shareOf(leader, id)
     return state(`has ${Math.floor(100 * share)} % of the data`, share)
   }
+  if (!ClusterHealth.isStoring(leader, id) && behind <= 1000) return state("keeps entries waiting")
   return state(behind > 1000 ? `${behind.toLocaleString("en")} entries behind` : "up to date")
 }

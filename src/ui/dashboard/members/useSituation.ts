@@ -30,6 +30,9 @@ export const useSituation = (): Members | undefined => {
     leaderStatus: answers.leader,
     needs: { databases: databasesIn(answers.leader ?? {}).map(({ name }) => name), hasTokens: token.get() !== "" },
     viewedFrom: view.viewedFrom,
+    notStoring: new Set(
+      members.map(({ id }) => id).filter((id) => isUp(id) && !ClusterHealth.isStoring(answers.leader, id))
+    ),
     silent: new Set(members.map(({ id }) => id).filter((id) => id !== view.leader && !isUp(id)))
   }
 }

@@ -139,7 +139,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
   behind: {
     title: "A server is far behind",
     meaning:
-      "It lacks many recent writes, for example after a restart. If the leader failed now, this server could not replace it. It catches up by itself.",
+      "It lacks many recent writes, for example after a restart. If the leader failed now, this server could not replace it. It catches up by itself, unless its disk hangs.",
     steps: [],
     page: "docs/how-to/monitor.md"
   },
