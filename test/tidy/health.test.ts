@@ -79,6 +79,8 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   slowDisk: recently({ logWrites: 200, slowLogWrites: 3 }),
   pauses: recently({ longPauses: 3 }),
   unapplied: withLeader({ commitIndex: 10_101 }),
+  stateUnfit: withLeader({ unfitStates: [{ machine: "fees", problem: "Expected an integer", isStorable: true }] }),
+  stateUnstorable: withLeader({ unfitStates: [{ problem: "no snapshot can hold a function", isStorable: false }] }),
   snapshotFailed: recently({ snapshotsFailed: 1 }),
   outcomesUnknown: recently({ outcomesUnknown: 31 }),
   overloaded: recently({ overloaded: 301 }),

@@ -12,6 +12,7 @@ import { describeDifference } from "../status/StateComparison.ts"
 import { counted, duration, listed } from "../text/Wording.ts"
 import * as Availability from "./Availability.ts"
 import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
+import { unfitStates } from "./UnfitStates.ts"
 
 type Answers = ClusterHealth.ClusterAnswers
 type Statuses = ReadonlyArray<ServerStatus>
@@ -323,6 +324,7 @@ export const judge = (answers: Answers): Findings => {
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
     ...differingStates("diverged", statuses),
     ...differingStates("disputed", statuses),
+    ...unfitStates(statuses),
     ...statuses.flatMap(stuckDatabases),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...missingDatabases(statuses),

@@ -326,6 +326,16 @@ export const problems = {
     advice: "this passes after a start or a burst of writes; if it lasts, make apply faster, or write less",
     alerts: ["TitanApplyLags"]
   },
+  stateUnfit: {
+    ...warn("snapshots", "strain"),
+    text: "the state of {machine} on {servers} does not fit its schema{detail}",
+    advice: "snapshots keep it as it is; correct the value by a command, and fix apply"
+  },
+  stateUnstorable: {
+    ...fail("snapshots", "strain"),
+    text: "the state of {machine} on {servers} cannot be stored{detail}",
+    advice: "all writes stop when the log is full; remove the value by a command, and fix apply"
+  },
   snapshotFailed: {
     ...warn("snapshots", "strain"),
     text: `a snapshot of {servers} has failed ${lately("snapshotsFailed")}`,

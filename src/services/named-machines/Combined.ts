@@ -28,7 +28,7 @@ import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
 import { memoryOf } from "./NamedMemory.ts"
 import { permitting } from "./NamedRights.ts"
-import { clocksOf, earlyWorkOf, hashingOf } from "./NamedWork.ts"
+import { clocksOf, earlyWorkOf, stateChecksOf } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine>
@@ -344,7 +344,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     disk: diskUseOf(store, parts, all),
     sharedMemory: memoryOf(store, parts),
     ...earlyWorkOf(parts),
-    ...hashingOf(store, parts),
+    ...stateChecksOf(store, parts),
     clocks: clocksOf(parts),
     limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) =>

@@ -5,6 +5,7 @@ import type { MachineClock } from "../machine/encoding/TimeEntries.ts"
 import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import type { StateHashing } from "../machine/interface/StateHashing.ts"
+import type { UnfitState } from "../status/UnfitState.ts"
 import * as NamedContent from "./NamedContent.ts"
 import type { NamedMachine } from "./NamedMachine.ts"
 
@@ -93,7 +94,7 @@ export const earlyWorkOf = (
 }
 
 /** A machine is compared once it is open, because only then do all servers have the same start. */
-export const hashingOf = (
+const hashingOf = (
   { stateHashing }: Machine,
   parts: ReadonlyMap<string, NamedMachine>
 ): Pick<Machine, "stateHashing"> => {
@@ -105,3 +106,14 @@ export const hashingOf = (
     )
   return stateHashing === undefined ? {} : { stateHashing: { ...stateHashing, others } }
 }
+
+const unfitStatesOf = (parts: ReadonlyMap<string, NamedMachine>): ReadonlyArray<UnfitState> =>
+  [...parts].flatMap(([name, { machine }]) =>
+    (machine.unfitStates?.() ?? []).map(({ isStorable, problem }) => ({ machine: name, problem, isStorable }))
+  )
+
+/** Returns the members by which a node checks the states. */
+export const stateChecksOf = (store: Machine, parts: ReadonlyMap<string, NamedMachine>): Partial<Machine> => ({
+  ...hashingOf(store, parts),
+  unfitStates: () => unfitStatesOf(parts)
+})

@@ -62,7 +62,7 @@ export const make = ({
   options,
   progress,
   requests,
-  snapshots: { disk, receiver, sender },
+  snapshots: { compactor, disk, receiver, sender },
   state,
   storage: { hasRoom, identity: { clusterId }, writes },
   subscriptions,
@@ -99,6 +99,8 @@ export const make = ({
       isStopped: isStopped(),
       timeline: machine.timelines?.idIn(clusterId),
       machines: machine.machines?.statuses?.(),
+      unfitStates: machine.unfitStates?.(),
+      ...(compactor.isLogStuck() && { isLogStuck: true as const }),
       comparison: comparisons.status,
       limits: NodeLimits.of(state(), options, { requests, applier, subscriptions, machine, memory })
     }

@@ -13,6 +13,7 @@ import type { Gap } from "./LeaderlessClock.ts"
 import type { Limit } from "./LimitAdvice.ts"
 import type { MachineStatus } from "./MachineStatus.ts"
 import type { StateComparison } from "./StateComparison.ts"
+import type { UnfitState } from "./UnfitState.ts"
 
 /**
  * The status of a node, and its view of the cluster.
@@ -119,6 +120,10 @@ export interface Status {
   readonly lastEvent?: string
   /** Counts of recent events, each within its window (`Problems.windowMinutes`). */
   readonly recent?: Readonly<Record<string, number>>
+  /** The states of your own machines that did not fit their schemas when they were last checked. */
+  readonly unfitStates?: ReadonlyArray<UnfitState> | undefined
+  /** Present while the log is full, and the snapshot that would shorten it has failed. */
+  readonly isLogStuck?: true
   /** The automatic backups of this server, if it saves any. */
   readonly backups?: Backups
   /** This server's uploads, if it has an archive. A limited token doesn't see `location`. */
@@ -215,6 +220,8 @@ type Around =
   | "certificates"
   | "machines"
   | "comparison"
+  | "unfitStates"
+  | "isLogStuck"
 
 /**
  * The progress of another member, as its leader knows it.

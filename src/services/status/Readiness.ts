@@ -161,6 +161,11 @@ const describeDisk = ({ disk, diskHungMs }: Status): string => {
   return diskHungMs === undefined ? "" : `; its disk has not finished a write for ${duration(diskHungMs)}`
 }
 
+const snapshots = (status: Status): ReadonlyArray<Check> => {
+  const problem = `${status.id} takes no writes, because its log is full and its snapshots fail; see its log`
+  return status.isLogStuck === true ? [unlessFull(status, "snapshots", problem, "")] : []
+}
+
 /** A full disk is no excuse here, because other servers have what this one lacks. */
 const log = (status: Status): Check => {
   const { catchingUp, id, lastApplied, receiving } = status
@@ -224,6 +229,7 @@ export const ready = (status: Status): ReadonlyArray<Check> => [
   ...comparison(status),
   machine(status),
   leader(status),
+  ...snapshots(status),
   commits(status),
   log(status),
   ...databases(status),

@@ -10,6 +10,7 @@ import { MachineStatus } from "./MachineStatus.ts"
 import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
 import { StateComparison } from "./StateComparison.ts"
+import { UnfitState } from "./UnfitState.ts"
 
 /** The version of this package. A test compares it with package.json. */
 export const version = "0.4.0"
@@ -72,6 +73,8 @@ const addedFields = {
   commitStalledMs: Schema.optionalKey(Schema.Int),
   /** On a leader: the servers that help no majority, because entries have waited `ms` for them. */
   notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
+  /** The states of your own machines that their schemas refuse. A limited token sees none. */
+  unfitStates: Schema.optionalKey(Schema.Array(UnfitState)),
   /** The latest comparison of its state with those of the other servers. */
   comparison: Schema.optionalKey(StateComparison),
   /** The time without a known leader, in milliseconds; null while it knows one. */
@@ -301,6 +304,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
   ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
   ...(status.comparison === undefined ? {} : { comparison: status.comparison }),
+  ...(status.unfitStates?.length ? { unfitStates: status.unfitStates } : {}),
   ...(status.machines?.length ? { machines: status.machines } : {})
 })
 

@@ -267,7 +267,7 @@ const listChecks = (ast: SchemaAST.AST): ReadonlyArray<string> =>
     .flatMap((check) => check.startsWith("isInt") ? [check, check.replace("isInt", "isFinite")] : [check])
 
 /** Returns every part of a schema, on both sides of its transformations. */
-const allParts = (root: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+export const allParts = (root: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   const seen = new Set<SchemaAST.AST>()
   const waiting = [root]
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {

@@ -2,6 +2,7 @@
 import type * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { DiskFull, Forbidden, Overloaded, Role, TooLarge } from "../../errors/RaftErrors.ts"
+import type { UnfitState } from "../../status/UnfitState.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
 import type { DiskUse } from "./DiskUse.ts"
 import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
@@ -37,6 +38,12 @@ export interface NodeHooks {
    * @internal
    */
   readonly clocks?: ReadonlyArray<MachineClock>
+  /**
+   * Returns the states that did not fit their schemas at the latest snapshot or comparison.
+   *
+   * @internal
+   */
+  readonly unfitStates?: () => ReadonlyArray<UnfitState>
   /**
    * Reserves room within the quotas for a command that the leader is about to accept.
    *

@@ -24,6 +24,11 @@ export class Refusal {
     this.path.push(key)
     return this
   }
+
+  describe(): string {
+    const path = this.path.slice(-20).toReversed().map((key) => `[${JSON.stringify(key)}]`).join("")
+    return path === "" ? this.problem() : `${this.problem()}\n  at ${path}`
+  }
 }
 
 export const expected = (what: string): Refusal => new Refusal(() => `Expected ${what}`)
@@ -33,6 +38,8 @@ export interface Run {
   readonly lists: KeyLists
   /** Grows when the schema does not know a property of the state or of the stored tree. */
   dropped: number
+  /** Grows with each part that is stored without its schema (`ExactState.ts`). */
+  unfit: number
 }
 
 /** Yields a task to get its result, or nothing to end a slice. */
@@ -92,8 +99,8 @@ export const atOnce = ({ isWriting }: Compiler, ast: SchemaAST.AST): Convert => 
   }
 }
 
-/** Returns the converted value. Throws if the schema refuses it. */
-export function* complete(convert: Convert, value: unknown, run: Run): SlicedWork.Steps<unknown> {
+/** Returns the converted value, or a `Refusal`. */
+export function* attempt(convert: Convert, value: unknown, run: Run): Generator<undefined, unknown, unknown> {
   let result = convert(value, run)
   const open: Array<Task> = result instanceof Task ? [result] : []
   for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
@@ -109,7 +116,12 @@ export function* complete(convert: Convert, value: unknown, run: Run): SlicedWor
     }
     if (run.pace.isDue(0.25)) yield
   }
-  if (!(result instanceof Refusal)) return result
-  const path = result.path.slice(-20).toReversed().map((key) => `[${JSON.stringify(key)}]`).join("")
-  throw new Error(path === "" ? result.problem() : `${result.problem()}\n  at ${path}`)
+  return result
+}
+
+/** Returns the converted value. Throws if the schema refuses it. */
+export function* complete(convert: Convert, value: unknown, run: Run): SlicedWork.Steps<unknown> {
+  const result = yield* attempt(convert, value, run)
+  if (result instanceof Refusal) throw new Error(result.describe())
+  return result
 }

@@ -12,6 +12,7 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
+import { findRepresentation } from "../encoding/SchemaLayout.ts"
 import { codec } from "../encoding/ValueCodec.ts"
 import {
   atOnce,
@@ -193,6 +194,16 @@ const scalars: Readonly<Record<string, (isSorted: boolean) => Scalar>> = {
       decode: (time: bigint | number) => typeof time === "bigint" ? Duration.nanos(time) : Duration.millis(time)
     }
 }
+
+export const typeOf = (ast: SchemaAST.AST): string => findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ""
+
+export const isCollection = (value: unknown): boolean =>
+  typeof value === "object" && value !== null && Symbol.iterator in value &&
+  Object.values(collections).some(({ is }) => is(value))
+
+/** True for a declared type that only holds other values. */
+export const isContainer = (ast: SchemaAST.AST): boolean =>
+  (collections[typeOf(ast)] ?? choices[typeOf(ast)]) !== undefined
 
 /** Returns `undefined` for a type that this module does not know. */
 export const builtIn = (compiler: Compiler, ast: SchemaAST.Declaration, type: string): Convert | undefined => {

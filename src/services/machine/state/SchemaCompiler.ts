@@ -1,7 +1,7 @@
 /** Derives from a schema the conversions between a state and its tree, on first use. */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { findLink, findRepresentation, generics, hasTransformation } from "../encoding/SchemaLayout.ts"
+import { findLink, generics, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import {
   absent,
@@ -15,12 +15,12 @@ import {
   type Run,
   Task
 } from "./Conversion.ts"
-import { boxing, builtIn } from "./Declarations.ts"
+import { boxing, builtIn, typeOf } from "./Declarations.ts"
 import { struct } from "./Structs.ts"
 import { Box, jsonType } from "./Tree.ts"
 import { isJson, union } from "./Unions.ts"
 
-const changed = (ast: SchemaAST.AST, changes: object): SchemaAST.AST =>
+export const changed = (ast: SchemaAST.AST, changes: object): SchemaAST.AST =>
   Object.assign(Object.create(Object.getPrototypeOf(ast)), ast, changes)
 
 const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
@@ -36,8 +36,11 @@ const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
       const convert = i < head.length ? head[i] : i < tailAt ? middle : tail[i - tailAt]
       if (convert === undefined) return expected("no further element").at(i)
       const item: unknown = i < items.length ? items[i] : absent
+      const { unfit } = run
       let result = convert(item, run)
       if (result instanceof Task) result = yield result
+      // Only the whole array can keep a hole that the schema refuses.
+      if (run.unfit > unfit && !(i in items)) result = expected("an element")
       if (result === absent && required[i] !== false) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(i)
       if (!Object.is(result, item)) copy ??= items.slice(0, i)
@@ -97,7 +100,7 @@ const verifying = (parse: Convert): Convert => (value, run) => {
 }
 
 const declaration = (compiler: Compiler, ast: SchemaAST.Declaration): Convert => {
-  const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ""
+  const type = typeOf(ast)
   const known = isJson(ast) ? json(compiler) : builtIn(compiler, ast, type)
   if (known !== undefined) return known
   const link = compiler.isStored ? findLink(ast, ast.typeParameters) : undefined
@@ -181,19 +184,27 @@ const lazily = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   return (value, run) => value === absent ? value : (convert ??= checked(compiler, ast))(value, run)
 }
 
-export const make = (purpose: "Ordered" | "Sorted" | "Reading", isStored = true): Compiler => {
+/** Replaces the conversion of a stored part. */
+export type Around = (ast: SchemaAST.AST, convert: Convert) => Convert
+
+const unchanged: Around = (_, convert) => convert
+
+export const make = (purpose: "Ordered" | "Sorted" | "Reading", around = unchanged, isStored = true): Compiler => {
   const made = new WeakMap<SchemaAST.AST, Convert>()
-  const inner = isStored ? make(purpose, false) : undefined
+  const inner = isStored ? make(purpose, unchanged, false) : undefined
   const compiler: Compiler = {
     isWriting: purpose !== "Reading",
     isSorted: purpose === "Sorted",
     isStored,
     inner: () => inner ?? compiler,
     of: (ast) => {
-      const convert = made.get(ast) ?? lazily(compiler, ast)
+      const convert = made.get(ast) ?? around(ast, lazily(compiler, ast))
       made.set(ast, convert)
       return convert
     }
   }
   return compiler
 }
+
+/** These compilers refuse every value that its schema refuses. */
+export const strict = { Ordered: make("Ordered"), Sorted: make("Sorted"), Reading: make("Reading") }

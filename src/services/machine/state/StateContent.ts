@@ -3,19 +3,24 @@
  *
  * ```
  * content = "\0tree 1" · tree       from `firstLevel.ownMachines` on; see `state/Tokens.ts`
+ *         | "\0tree 2" · tree       with unfit parts, from `firstLevel.exactStates` on
  *         | whole state             see `legacy/WholeState.ts`
  * ```
  */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { Incoming, unreadable } from "../../snapshot-content/ContentFrames.ts"
+import type { UnfitState } from "../../status/UnfitState.ts"
+import * as Reply from "../encoding/Reply.ts"
 import * as DeepJson from "../json/DeepJson.ts"
 import * as WholeState from "../legacy/WholeState.ts"
 import { LostPart } from "../versions/StateRestoring.ts"
-import { complete, type Run } from "./Conversion.ts"
+import { attempt, type Compiler, complete, Refusal, type Run } from "./Conversion.ts"
+import * as ExactState from "./ExactState.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import { Box, jsonType, KeyLists } from "./Tree.ts"
 import { TreeReader } from "./TreeReader.ts"
@@ -25,16 +30,20 @@ import * as TreeWriter from "./TreeWriter.ts"
  * - `Whole` is the format below `firstLevel.ownMachines`. It takes one turn, and loses the order of
  *   properties.
  * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
+ * - `Exact` is `Ordered`, but also takes a state that its schema refuses (`ExactState.ts`).
  * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`.
  */
-export type Form = "Whole" | "Ordered" | "Sorted"
+export type Form = "Whole" | "Ordered" | "Exact" | "Sorted"
+
+/** Learns whether a state that was written or read as a tree fits its schema. */
+export type Observer = (found: UnfitState | undefined) => Effect.Effect<void>
 
 /** The default form is `Whole`. `encode` and `decode` take one turn. */
 export interface StateContent<S> {
   readonly encode: (state: S, form?: Form) => Uint8Array
   readonly decode: (bytes: Uint8Array) => S
-  readonly write: (state: S, form?: Form) => Stream.Stream<Uint8Array>
-  readonly read: <E>(content: Stream.Stream<Uint8Array, E>) => Effect.Effect<S, E>
+  readonly write: (state: S, form?: Form, observe?: Observer) => Stream.Stream<Uint8Array>
+  readonly read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) => Effect.Effect<S, E>
 }
 
 /** Annotates a schema that encodes any state as JSON text. Such a state is its own tree. */
@@ -44,31 +53,59 @@ const isJsonText = ({ ast }: Schema.Constraint): boolean => ast.annotations?.["t
 
 const mark = new TextEncoder().encode("\0tree 1")
 
-const hasMark = (bytes: Uint8Array): boolean => mark.every((byte, i) => bytes[i] === byte)
+const unfitMark = new TextEncoder().encode("\0tree 2")
+
+const hasMark = (bytes: Uint8Array): boolean =>
+  [mark, unfitMark].some((one) => one.every((byte, i) => bytes[i] === byte))
 
 const pieceBytes = 64 << 10
 
-const compilers = {
-  Ordered: SchemaCompiler.make("Ordered"),
-  Sorted: SchemaCompiler.make("Sorted"),
-  Reading: SchemaCompiler.make("Reading")
-}
-
-const begin = (lists: KeyLists): Run => ({ pace: new SlicedWork.Pace(), lists, dropped: 0 })
+const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), lists, dropped: 0, unfit: 0 })
 
 /** Each `yield` ends a slice, and may give bytes. */
-function* writing(schema: Schema.Constraint, state: unknown, form: "Ordered" | "Sorted"): Generator<unknown, void> {
-  const run = begin(new KeyLists())
+function* writing(schema: Schema.Constraint, state: unknown, writer: Compiler, run: Run): Generator<unknown, void> {
   const isJson = isJsonText(schema)
-  const tree = isJson ? new Box(jsonType, state) : yield* complete(compilers[form].of(schema.ast), state, run)
-  if (form === "Ordered") yield mark.slice()
-  yield* TreeWriter.pieces(tree, run.lists, form === "Sorted" && !isJson)
+  const tree = isJson ? new Box(jsonType, state) : yield* complete(writer.of(schema.ast), state, run)
+  if (!writer.isSorted) yield (run.unfit === 0 ? mark : unfitMark).slice()
+  yield* TreeWriter.pieces(tree, run.lists, writer.isSorted && !isJson)
 }
 
-function* stateOf<S>(schema: Schema.Codec<S, unknown>, tree: unknown, run: Run): SlicedWork.Steps<S> {
+const inOneLine = (text: string): string => text.slice(0, 1000).replace(/\s+/g, " ").toWellFormed()
+
+/** Finds the first unfit part that a run has met. `failure` says why the run has failed. */
+function* finding(
+  schema: Schema.Constraint,
+  state: unknown,
+  run: Run,
+  failure?: string
+): SlicedWork.Steps<UnfitState | undefined> {
+  const result = run.unfit === 0 ? undefined : yield* attempt(ExactState.checker.of(schema.ast), state, begin())
+  const problems = [failure ?? [], result instanceof Refusal ? result.describe() : []].flat()
+  if (problems.length === 0) return undefined
+  return { problem: problems.map(inOneLine).join("; "), isStorable: failure === undefined }
+}
+
+const writeTree = (
+  schema: Schema.Constraint,
+  state: unknown,
+  writer: Compiler,
+  observe?: Observer
+): Stream.Stream<Uint8Array> => {
+  const run = begin()
+  const report = (failure?: string): Effect.Effect<void> =>
+    observe === undefined ? Effect.void : Effect.flatMap(SlicedWork.run(finding(schema, state, run, failure)), observe)
+  return Stream.fromIterable(writing(schema, state, writer, run), { chunkSize: 1 }).pipe(
+    Stream.tap(() => Effect.yieldNow),
+    Stream.filter(Predicate.isUint8Array),
+    Stream.tapCause((cause) => Cause.hasDies(cause) ? report(Reply.describe(Cause.squash(cause))) : Effect.void),
+    Stream.onEnd(Effect.suspend(() => report()))
+  )
+}
+
+function* stateOf<S>(schema: Schema.Codec<S, unknown>, tree: unknown, reader: Compiler, run: Run): SlicedWork.Steps<S> {
   const isJson = tree instanceof Box && tree.type === jsonType
   if (isJson && isJsonText(schema)) return tree.value as S
-  return (yield* complete(compilers.Reading.of(schema.ast), isJson ? DeepJson.stringify(tree.value) : tree, run)) as S
+  return (yield* complete(reader.of(schema.ast), isJson ? DeepJson.stringify(tree.value) : tree, run)) as S
 }
 
 const readTree = Effect.fnUntraced(function*<E>(incoming: Incoming<E>) {
@@ -85,15 +122,8 @@ const readTree = Effect.fnUntraced(function*<E>(incoming: Incoming<E>) {
 
 const decodeTree = (bytes: Uint8Array): TreeReader => {
   const reader = new TreeReader()
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  let end = mark.length
-  const frame = (): Uint8Array => {
-    const start = end + 4
-    end = start > bytes.length ? start : start + view.getUint32(end)
-    if (end > bytes.length) throw unreadable("it ends too early")
-    return bytes.subarray(start, end)
-  }
-  while (!reader.isDone) reader.read(frame(), frame())
+  let offset = mark.length
+  while (!reader.isDone) offset = reader.readPiece(bytes, offset)
   return reader
 }
 
@@ -113,26 +143,29 @@ const readInPart = (lost: string): Error => new Error(`it would be read only in 
 
 export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
   const whole = WholeState.make(schema)
+  const writers = {
+    Ordered: SchemaCompiler.strict.Ordered,
+    Exact: ExactState.writer(schema.ast),
+    Sorted: ExactState.sorter
+  }
+  const reader = ExactState.reader(schema.ast)
   return {
     encode: (state, form = "Whole") =>
       form === "Whole"
         ? whole.encode(state)
-        : TreeWriter.gathered(writing(schema, state, form)),
+        : TreeWriter.gathered(writing(schema, state, writers[form], begin())),
     decode: (bytes) => {
       if (!hasMark(bytes)) return whole.decode(bytes)
       const { lists, tree } = decodeTree(bytes)
-      return SlicedWork.finish(stateOf(schema, tree, begin(lists)))
+      return SlicedWork.finish(stateOf(schema, tree, reader, begin(lists)))
     },
-    write: (state, form = "Whole") =>
+    write: (state, form = "Whole", observe = undefined) =>
       Stream.suspend(() =>
         form === "Whole"
           ? Stream.fromArray(inPieces(whole.encode(state)))
-          : Stream.fromIterable(writing(schema, state, form), { chunkSize: 1 }).pipe(
-            Stream.tap(() => Effect.yieldNow),
-            Stream.filter(Predicate.isUint8Array)
-          )
+          : writeTree(schema, state, writers[form], observe)
       ),
-    read: <E>(content: Stream.Stream<Uint8Array, E>) =>
+    read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) =>
       Effect.scoped(Effect.gen(function*() {
         const lost = yield* LostPart
         const incoming = new Incoming<E>(yield* Stream.toPull(content))
@@ -144,8 +177,9 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         }
         const { lists, tree } = yield* readTree(incoming)
         const run = begin(lists)
-        const state = yield* explained(SlicedWork.run(stateOf(schema, tree, run)))
+        const state = yield* explained(SlicedWork.run(stateOf(schema, tree, reader, run)))
         if (lost !== undefined && run.dropped > 0) throw readInPart(lost)
+        if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)))
         return state
       }))
   }

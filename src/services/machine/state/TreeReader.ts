@@ -1,4 +1,5 @@
 /** Builds a tree from its pieces (`Tokens.ts`). The tree holds no views on them. */
+import { unreadable } from "../../snapshot-content/ContentFrames.ts"
 import { Code, type Token } from "./Tokens.ts"
 import { Box, KeyLists, type Properties, put } from "./Tree.ts"
 
@@ -66,6 +67,20 @@ export class TreeReader {
     else if (code === Code.Undefined) this.#add(undefined)
     else if (code === Code.Hole) this.#top.items.length++
     else throw new Error(`the code ${code} is unknown`)
+  }
+
+  /** Reads the piece that begins at `offset`, and returns its end. */
+  readPiece(bytes: Uint8Array, offset: number): number {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+    let end = offset
+    const frame = (): Uint8Array => {
+      const start = end + 4
+      end = start > bytes.length ? start : start + view.getUint32(end)
+      if (end > bytes.length) throw unreadable("it ends too early")
+      return bytes.subarray(start, end)
+    }
+    this.read(frame(), frame())
+    return end
   }
 
   /** Reads the two frames of a piece. */

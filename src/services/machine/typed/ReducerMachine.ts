@@ -16,7 +16,7 @@ import type { Format } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
-import type { StateContent } from "../state/StateContent.ts"
+import type { Form, StateContent } from "../state/StateContent.ts"
 import { EventHistory } from "../subscriptions/EventHistory.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { makeFormat } from "./CommandFormat.ts"
@@ -64,8 +64,8 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
 })
 
 /** A restarted server has only what a snapshot keeps, which must not raise an alarm. */
-const sortedCopy = <S>({ read, write }: StateContent<S>, state: S): Stream.Stream<Uint8Array> =>
-  Stream.unwrap(Effect.map(read(write(state, "Ordered")), (copy) => write(copy, "Sorted")))
+const sortedCopy = <S>({ read, write }: StateContent<S>, state: S, form: Form): Stream.Stream<Uint8Array> =>
+  Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Sorted")))
 
 /** Events are left out: they follow from the states, and servers may keep different ones. */
 const hashingOf = <S, C, R, Q, A>(
@@ -76,8 +76,8 @@ const hashingOf = <S, C, R, Q, A>(
   // Raise the number when the bytes of an equal state change.
   version: JSON.stringify([1, describe(schemas.state), describe(schemas.command), usesTime]),
   isReady: () => held.hasLevel,
-  capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, "Ordered"))),
-  captureSorted: Effect.sync(() => ReducerContent.write([timers], sortedCopy(content, held.state)))
+  capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, held.form, held.unfit.observe))),
+  captureSorted: Effect.sync(() => ReducerContent.write([timers], sortedCopy(content, held.state, held.form)))
 })
 
 export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Service => {
@@ -100,12 +100,20 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
     subscribe: ServedSubscriptions.make(history, answer),
     renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
     snapshot: Effect.sync(() => {
-      const state = content.write(held.state, held.hasLevel ? "Ordered" : "Whole")
+      const state = content.write(held.state, held.form, held.unfit.observe)
       return held.hasLevel ? ReducerContent.write(parts, state) : state
     }),
-    restore: (bytes) => ReducerContent.read(bytes, content.read, parts, (state) => held.state = state),
+    restore: (bytes) =>
+      ReducerContent.read(
+        bytes,
+        (stored) => content.read(stored, held.unfit.observe),
+        parts,
+        (state) => held.state = state
+      ),
+    unfitStates: () => held.unfit.latest === undefined ? [] : [held.unfit.latest],
     onTitanLevel: (level, index) => {
       held.hasLevel = level >= firstLevel.ownMachines
+      if (held.hasLevel) held.form = level >= firstLevel.exactStates ? "Exact" : "Ordered"
       if (held.hasLevel) history.advance(index)
       history.publish()
     },

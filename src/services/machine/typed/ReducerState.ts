@@ -10,9 +10,11 @@ import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
+import type { Form } from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { Timers } from "./Timers.ts"
 import { decoded, shortOfResources } from "./TypedMachine.ts"
+import { UnfitReport } from "./UnfitReport.ts"
 
 interface Failure {
   readonly index: LogIndex
@@ -69,6 +71,9 @@ export class ReducerState<S, C, R> {
   state: S
   /** True from `firstLevel.ownMachines` on. */
   hasLevel = false
+  /** The form of the state in snapshots and hashes, which follows the feature level. */
+  form: Form = "Whole"
+  readonly unfit = new UnfitReport()
   /** The checks that a test has turned on. */
   audit: Audit<S, R> | undefined
   observe: ((state: S, change: Change) => void) | undefined

@@ -10,6 +10,7 @@ import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import * as Bootstrap from "../../../domain/Bootstrap.ts"
 import type { Command } from "../../../domain/Command.ts"
+import * as Compaction from "../../../domain/Compaction.ts"
 import type { EntryId } from "../../../domain/Entry.ts"
 import type { Event } from "../../../domain/Event.ts"
 import * as Log from "../../../domain/Log.ts"
@@ -69,6 +70,8 @@ export interface Compactor {
    * Takes a snapshot even if the latest one covers the applied state, because that one is damaged.
    */
   readonly renew: Effect.Effect<Snapshot, SnapshotFailed>
+  /** True while the log is full, and the snapshot that would shorten it has failed. */
+  readonly isLogStuck: () => boolean
   readonly run: Effect.Effect<never, StorageError>
 }
 
@@ -207,9 +210,19 @@ const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
     return Deferred.await(waiting)
   })
 
+/** Returns the storage, which remembers a failed snapshot until the server has a later one. */
+const watched = ({ state, storage }: Parts) => {
+  let failedAfter: number | undefined
+  const remember = Effect.sync(() => failedAfter = state().snapshot.last.index)
+  const saveSnapshot: ReturnType<typeof saving> = (of, content) =>
+    Effect.tapError(saving(storage.saveSnapshot)(of, content), () => remember)
+  const isLogStuck = (): boolean => failedAfter === state().snapshot.last.index && Compaction.isFull(state())
+  return { ...storage, saveSnapshot, isLogStuck }
+}
+
 export const make = Effect.fnUntraced(function*(parts: Parts) {
   const { applier, offer, state } = parts
-  const storage = { ...parts.storage, saveSnapshot: saving(parts.storage.saveSnapshot) }
+  const storage = watched(parts)
   const jobs = yield* Queue.unbounded<Job>()
   /** A requested snapshot that hasn't started yet. Further requests wait for the same one. */
   let requested: Waiting | undefined
@@ -272,6 +285,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
       return Deferred.await(waiting)
     }),
     renew: renewing(jobs),
+    isLogStuck: storage.isLogStuck,
     run: Effect.forever(Effect.flatMap(Queue.take(jobs), perform), { disableYield: true })
   } satisfies Compactor
 })

@@ -4,7 +4,6 @@
  */
 import { assert, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -162,7 +161,7 @@ const unaudited = (machine: { readonly layer: Layer.Layer<StateMachine.StateMach
     )
 
 describe("a state that its schema refuses", () => {
-  it.effect("prevents snapshots, but the server keeps running and says what to do", () =>
+  it.effect("is stored and reported without the audit", () =>
     Effect.gen(function*() {
       const served = yield* unaudited(machines["a plain object instead of an instance of a class"])
       const cluster = yield* TestCluster.make({
@@ -173,11 +172,9 @@ describe("a state that its schema refuses", () => {
       })
       const { encode } = StateMachine.codec(schemas.command)
       for (let i = 0; i < 30; i++) yield* TestCluster.whileTimePasses(cluster.client.propose(encode(1)))
-      const taken = yield* TestCluster.whileTimePasses(Effect.exit(cluster.node("n1").takeSnapshot))
-      assert.match(Exit.isFailure(taken) ? String(taken.cause) : "", /Expected Account/)
-      yield* TestClock.adjust("10 seconds")
-      yield* TestCluster.whileTimePasses(cluster.client.propose(encode(1)))
-      assert.strictEqual((yield* cluster.node("n1").status).snapshot.last.index, 0)
+      const taken = yield* TestCluster.whileTimePasses(cluster.node("n1").takeSnapshot)
+      assert.isAbove(taken.last.index, 30)
+      assert.include((yield* cluster.node("n1").status).unfitStates?.[0]?.problem, "Expected Account")
     }))
 })
 

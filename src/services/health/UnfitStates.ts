@@ -1,0 +1,15 @@
+/** Finds the states that their schemas refuse. */
+import type { ServerStatus } from "../status/ServerStatus.ts"
+import { type Finding, finding } from "./Problems.ts"
+
+/** Returns one finding for all servers that report the same. */
+export const unfitStates = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Finding> => {
+  const all = statuses.flatMap(({ id, unfitStates = [] }) =>
+    unfitStates.map((state) => ({ id, state, key: JSON.stringify(state) }))
+  )
+  const distinct = new Map(all.map(({ key, state }) => [key, state]))
+  return Array.from(distinct, ([key, { isStorable, machine = "the state machine", problem }]) => {
+    const ids = all.filter((one) => one.key === key).map(({ id }) => id)
+    return finding(isStorable ? "stateUnfit" : "stateUnstorable", ids, { machine, detail: ` (${problem})` })
+  })
+}

@@ -1,0 +1,165 @@
+/**
+ * Stores a state that its schema refuses. Its command is acknowledged by then, and without a
+ * snapshot the log would fill up. So each *unfit* part is stored as it is (`RawValues.ts`), and the
+ * rest as always.
+ *
+ * ```
+ * unfit part = Box "Unfit" of [fingerprint of the part's schema, raw value]
+ * ```
+ *
+ * Checks, unions and transformations would refuse an unfit part within them when they read it. So
+ * their values are unfit as a whole.
+ */
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import * as Reply from "../encoding/Reply.ts"
+import { allParts, describe, findFieldId, hasTransformation } from "../encoding/SchemaLayout.ts"
+import {
+  absent,
+  attempt,
+  type Compiler,
+  type Convert,
+  expected,
+  inSlices,
+  Refusal,
+  type Run,
+  Task,
+  type Work
+} from "./Conversion.ts"
+import { isCollection, isContainer } from "./Declarations.ts"
+import * as RawValues from "./RawValues.ts"
+import * as SchemaCompiler from "./SchemaCompiler.ts"
+import { Box, KeyLists } from "./Tree.ts"
+import { TreeReader } from "./TreeReader.ts"
+import * as TreeWriter from "./TreeWriter.ts"
+
+const unfitType = "Unfit"
+
+const { strict } = SchemaCompiler
+
+/** Uses the hash of field ids, which never changes. */
+const fingerprintOf = (ast: SchemaAST.AST): number =>
+  findFieldId(JSON.stringify(describe(Schema.make(ast))), SchemaAST.unknown)
+
+const takesUnfitParts = (ast: SchemaAST.AST): boolean =>
+  (ast.checks ?? ast.encoding) === undefined &&
+  (ast._tag === "Objects" || ast._tag === "Arrays" || ast._tag === "Suspend" || isContainer(ast))
+
+/** Checks and transformations may throw. A lack of memory says nothing about a value. */
+const refusalFor = (cause: unknown): Refusal => {
+  if (Reply.isLocal(cause)) throw cause
+  return new Refusal(() => Reply.describe(cause))
+}
+
+function* copyOf(tree: unknown): Work {
+  if (typeof tree !== "object") return tree
+  const reader = new TreeReader()
+  for (const piece of TreeWriter.pieces(tree, new KeyLists(), false)) {
+    if (piece instanceof Uint8Array) reader.readPiece(piece, 0)
+    if (!reader.isDone) yield
+  }
+  return reader.tree
+}
+
+/** Converts a value as a whole. A transformation may refuse to read what it has written. */
+const whole = (form: "Ordered" | "Sorted", ast: SchemaAST.AST): Convert => {
+  const write = strict[form].of(ast)
+  const readsBack = form === "Ordered" &&
+    allParts(ast).some((part) => part.encoding !== undefined && !RawValues.isClass(part))
+  const slowly = inSlices(function*(value, run) {
+    try {
+      const tree = yield* attempt(write, value, run)
+      if (!readsBack || tree instanceof Refusal) return tree
+      // The tree shares parts with the state, and a transformation may change its input.
+      const copy = yield* attempt(strict.Reading.of(ast), yield* copyOf(tree), { ...run })
+      return copy instanceof Refusal ? copy : tree
+    } catch (cause) {
+      return refusalFor(cause)
+    }
+  })
+  return (value, run) => {
+    try {
+      const result = write(value, run)
+      return result instanceof Task ? slowly(value, run) : result
+    } catch (cause) {
+      return refusalFor(cause)
+    }
+  }
+}
+
+/** Passes the values that `convert` refuses to `otherwise`. A missing field concerns its struct. */
+const orElse = (convert: Convert, otherwise: Convert): Convert => {
+  const slowly = inSlices(function*(value, run) {
+    let result = convert(value, run)
+    if (result instanceof Task) result = yield result
+    if (!(result instanceof Refusal) || value === absent) return result
+    run.unfit++
+    result = otherwise(value, run)
+    return result instanceof Task ? yield result : result
+  })
+  return (value, run) => {
+    if (typeof value === "object") return slowly(value, run)
+    const result = convert(value, run)
+    return result instanceof Task || result instanceof Refusal ? slowly(value, run) : result
+  }
+}
+
+const checking: SchemaCompiler.Around = (ast, convert) => {
+  const checked = takesUnfitParts(ast) ? convert : whole("Ordered", ast)
+  // A record would take a map for an empty object.
+  return ast._tag === "Objects"
+    ? (value, run) => isCollection(value) ? expected("object") : checked(value, run)
+    : checked
+}
+
+/** Refuses the first unfit part of a state. */
+export const checker: Compiler = SchemaCompiler.make("Ordered", checking)
+
+/**
+ * An unfit object may have properties outside its schema, which a restarted server has lost before.
+ * They must raise no alarm, so only unfit primitives count. Nothing reads this form, so classes can
+ * have unfit parts.
+ */
+export const sorter: Compiler = SchemaCompiler.make("Sorted", (ast, convert) =>
+  orElse(
+    takesUnfitParts(ast) || RawValues.isClass(ast) ? convert : whole("Sorted", ast),
+    (value) => new Box(unfitType, typeof value === "object" ? null : value)
+  ))
+
+export const writer = (root: SchemaAST.AST): Compiler =>
+  SchemaCompiler.make("Ordered", (ast, convert) => {
+    let raw: Convert | undefined
+    let fingerprint: number | undefined
+    const unfit = inSlices(function*(value, run) {
+      raw ??= RawValues.writer(ast, root)
+      fingerprint ??= fingerprintOf(ast)
+      return new Box(unfitType, [fingerprint, yield* attempt(raw, value, run)])
+    })
+    return orElse(checking(ast, convert), unfit)
+  })
+
+const schemaChanged = "This part was stored although its schema refused it, and that schema has changed. "
+  + "With the earlier schema, correct the value by a command, and take snapshots on all servers"
+
+/** A raw value has no encoded form, which the transformations of another schema would need. */
+function* fits(ast: SchemaAST.AST, value: unknown, run: Run): Work<boolean> {
+  if (hasTransformation(ast)) return false
+  const trial: Run = { ...run, lists: new KeyLists(), dropped: 0 }
+  return !((yield* attempt(checker.of(ast), value, trial)) instanceof Refusal) && trial.dropped === 0
+}
+
+export const reader = (root: SchemaAST.AST): Compiler =>
+  SchemaCompiler.make("Reading", (ast, convert) => {
+    let raw: Convert | undefined
+    let fingerprint: number | undefined
+    const unfit = inSlices(function*(content, run) {
+      const [stored, tree] = content as readonly [number, unknown]
+      raw ??= RawValues.reader(ast, root)
+      fingerprint ??= fingerprintOf(ast)
+      run.unfit++
+      const value = yield* attempt(raw, tree, run)
+      if (value instanceof Refusal || stored === fingerprint) return value
+      return (yield* fits(ast, value, run)) ? value : new Refusal(() => schemaChanged)
+    })
+    return (tree, run) => tree instanceof Box && tree.type === unfitType ? unfit(tree.value, run) : convert(tree, run)
+  })

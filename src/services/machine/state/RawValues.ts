@@ -1,0 +1,130 @@
+/**
+ * Converts a value by what it is, instead of what its schema demands. An object with a class gets a
+ * box that names its *kind*: a standard type, or one that the schema declares.
+ */
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { allParts } from "../encoding/SchemaLayout.ts"
+import { isPlain } from "../json/JsonDraft.ts"
+import { absent, atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
+import * as SchemaCompiler from "./SchemaCompiler.ts"
+import { Box, type Properties } from "./Tree.ts"
+
+const { Unknown } = Schema
+
+const items = Schema.Array(Unknown).ast
+const properties = Schema.Record(Schema.String, Unknown).ast
+
+/** The names are stored. */
+const standardKinds = (): Readonly<Record<string, Schema.Constraint>> => ({
+  Map: Schema.ReadonlyMap(Unknown, Unknown),
+  Set: Schema.ReadonlySet(Unknown),
+  HashMap: Schema.HashMap(Unknown, Unknown),
+  HashSet: Schema.HashSet(Unknown),
+  Chunk: Schema.Chunk(Unknown),
+  Option: Schema.Option(Unknown),
+  Result: Schema.Result(Unknown, Unknown),
+  Exit: Schema.Exit(Unknown, Unknown, Unknown),
+  Redacted: Schema.Redacted(Unknown),
+  Duration: Schema.Duration,
+  BigDecimal: Schema.BigDecimal,
+  DateTimeUtc: Schema.DateTimeUtc,
+  DateTimeZoned: Schema.DateTimeZoned,
+  URL: Schema.URL
+})
+
+/** True for `Schema.Class` and its relatives, whose only parameter is also their encoded side. */
+export const isClass = (ast: SchemaAST.AST): boolean =>
+  ast._tag === "Declaration" && ast.encoding?.length === 1 && ast.encoding[0].to._tag === "Objects" &&
+  ast.typeParameters[0]?._tag === "Objects" && ast.annotations?.["~sentinels"] !== undefined
+
+const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
+  const fields = ast.encoding?.[0].to
+  return fields?._tag === "Objects" ? fields.propertySignatures.map(({ name }) => String(name)) : []
+}
+
+/** Keeps the fields of a class, as a snapshot of a valid instance does. */
+const instance = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
+  const { changed, strict } = SchemaCompiler
+  const encoding = ast.encoding?.map(({ transformation }) => new SchemaAST.Link(SchemaAST.unknown, transformation))
+  const construct = atOnce(strict.Reading, changed(SchemaAST.unknown, { encoding }))
+  const recognize = atOnce(strict.Reading, changed(ast, { encoding: undefined, checks: undefined }))
+  const names = namesOf(ast)
+  const open: Convert = (value, run) => {
+    if (recognize(value, run) instanceof Refusal) return expected("an instance")
+    const object = value as Properties
+    const keys = [...Object.keys(object), ...names].filter((key) => names.includes(key) && key in object)
+    const fields = Object.fromEntries(keys.map((key) => [key, object[key]]))
+    // A constructor that refuses the fields would make the snapshot unreadable.
+    const copy = construct({ ...fields }, run)
+    return copy instanceof Refusal ? copy : fields
+  }
+  return chain(compiler, [compiler.isWriting ? open : construct, compiler.of(properties)])
+}
+
+/** Unlike `Schema.Date`, this takes an invalid date. */
+const date = ({ isWriting }: Compiler): Convert =>
+  isWriting ? (value) => value instanceof Date ? value.getTime() : expected("Date") : (ms) => new Date(Number(ms))
+
+/** Returns the conversions by name, in the order in which a writer tries them. */
+const kindsOf = (compiler: Compiler, part: SchemaAST.AST, root: SchemaAST.AST): ReadonlyMap<string, Convert> => {
+  const kinds = new Map([["Date", date(compiler)]])
+  const add = (name: string, convert: Convert): void => {
+    if (kinds.has(name)) add(`${name}'`, convert)
+    else kinds.set(name, convert)
+  }
+  for (const [name, { ast }] of Object.entries(standardKinds())) add(name, compiler.of(ast))
+  // An instance also belongs to the classes that its own extends, which have fewer fields.
+  const classes = allParts(root).filter(isClass).toSorted((a, b) => namesOf(b).length - namesOf(a).length)
+  for (const ast of classes) add(`class ${String(ast.annotations?.["identifier"])}`, instance(compiler, ast))
+  const strict = SchemaCompiler.strict[compiler.isWriting ? "Ordered" : "Reading"]
+  for (const ast of allParts(part)) {
+    if (ast._tag === "Declaration" && !isClass(ast)) add("declared", strict.of(ast))
+  }
+  return kinds
+}
+
+const unstorable = (what: string): Error => new Error(`no snapshot can hold ${what}`)
+
+const make = (
+  purpose: "Ordered" | "Reading",
+  other: (compiler: Compiler) => Convert
+): Convert => {
+  const raw: Convert = (value, run) => {
+    if (typeof value === "function") throw unstorable("a function")
+    if (typeof value === "symbol" && value !== absent && Symbol.keyFor(value) === undefined) {
+      throw unstorable("a symbol that is not of Symbol.for")
+    }
+    if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value
+    return isPlain(value) ? compiler.of(Array.isArray(value) ? items : properties)(value, run) : ofKind(value, run)
+  }
+  const compiler = SchemaCompiler.make(
+    purpose,
+    (ast, convert) => ast._tag === "Unknown" && ast.encoding === undefined ? raw : convert
+  )
+  const ofKind = other(compiler)
+  return raw
+}
+
+/** The result converts any value in the place of `part`. It throws if no kind has the value. */
+export const writer = (part: SchemaAST.AST, root: SchemaAST.AST): Convert =>
+  make("Ordered", (compiler) => {
+    const kinds = kindsOf(compiler, part, root)
+    return inSlices(function*(value, run) {
+      for (const [name, convert] of kinds) {
+        let result = convert(value, run)
+        if (result instanceof Task) result = yield result
+        if (!(result instanceof Refusal)) return new Box(name, result)
+      }
+      throw unstorable(`this object of the class ${Object(value).constructor?.name}`)
+    })
+  })
+
+export const reader = (part: SchemaAST.AST, root: SchemaAST.AST): Convert =>
+  make("Reading", (compiler) => {
+    const kinds = kindsOf(compiler, part, root)
+    return (box, run) => {
+      const { type, value } = box as Box
+      return kinds.get(type)?.(value, run) ?? expected(`a schema with the stored type "${type}"`)
+    }
+  })
