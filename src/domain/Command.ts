@@ -165,6 +165,11 @@ export type Command =
    */
   | { readonly _tag: "ReportLearner"; readonly id: NodeId; readonly missing: number }
   /**
+   * The member `id` has acknowledged the log up to `matchIndex`, and no longer holds all of it. Its
+   * disk must not take part again (rule L11).
+   */
+  | { readonly _tag: "RefuseDisk"; readonly id: NodeId; readonly matchIndex: LogIndex }
+  /**
    * Another configuration is in force. `committed` is the latest configuration that is known to be
    * committed.
    */

@@ -20,6 +20,7 @@ import {
   needsSnapshot,
   type NodeState
 } from "./NodeState.ts"
+import { hasForgotten } from "./Progress.ts"
 
 /**
  * Reports that the algorithm or a peer has broken a guarantee that must always hold. The node
@@ -272,7 +273,7 @@ const checkLeadership = (before: NodeState, after: NodeState, found: Findings): 
       const next = after.role.progress.get(id)
       // A server that is added again may have another disk than the removed one of the same name.
       const isNew = !isMember(before.configuration.latest, id) && isMember(after.configuration.latest, id)
-      const isKept = isNew || (next?.matchIndex ?? Infinity) >= progress.matchIndex
+      const isKept = isNew || next === undefined || hasForgotten(next) || next.matchIndex >= progress.matchIndex
       checkThat(found, isKept, "matchIndex never falls in a leadership (L4)", id)
     }
   } else {

@@ -15,12 +15,18 @@
  */
 import type { LogIndex } from "./Entry.ts"
 
+/** A doubt that a follower still holds the entries that it has acknowledged (rule L11). */
+type Doubt =
+  /** The follower acknowledged `matchIndex` before `round` began. */
+  | { readonly _tag: "Open"; readonly matchIndex: LogIndex; readonly round: number }
+  | { readonly _tag: "Proved" }
+
 interface Known {
   /** The next entry to send. Always above `matchIndex`. */
   readonly nextIndex: LogIndex
   /**
    * The last entry that the follower has *proved* to hold durably. It never decreases within a
-   * leadership (rule L4).
+   * leadership (rule L4), unless the follower has forgotten entries.
    */
   readonly matchIndex: LogIndex
   /**
@@ -37,6 +43,7 @@ interface Known {
    * latest snapshot at the same time.
    */
   readonly needsState: boolean
+  readonly doubt?: Doubt | undefined
 }
 
 /**
@@ -81,6 +88,7 @@ export const initial = (lastIndex: LogIndex, nowMs: number): Progress => ({
   hasAnswered: false,
   ackedRound: 0,
   needsState: false,
+  doubt: undefined,
   awaitingResponse: false
 })
 
@@ -92,6 +100,7 @@ export const becomeProbe = (progress: Progress, nextIndex: LogIndex): Probe => (
   hasAnswered: progress.hasAnswered,
   ackedRound: progress.ackedRound,
   needsState: progress.needsState,
+  doubt: progress.doubt,
   awaitingResponse: false
 })
 
@@ -103,6 +112,7 @@ export const becomeReplicate = (progress: Progress): Replicate => ({
   hasAnswered: progress.hasAnswered,
   ackedRound: progress.ackedRound,
   needsState: progress.needsState,
+  doubt: progress.doubt,
   inflight: [],
   inflightBytes: 0
 })
@@ -115,8 +125,12 @@ export const becomeSnapshot = (progress: Progress, snapshotIndex: LogIndex): Sna
   hasAnswered: progress.hasAnswered,
   ackedRound: progress.ackedRound,
   needsState: progress.needsState,
+  doubt: progress.doubt,
   snapshotIndex
 })
+
+/** Returns true if the follower has forgotten entries. The leader ignores its answers then. */
+export const hasForgotten = ({ doubt }: Progress): boolean => doubt?._tag === "Proved"
 
 /** Records that the follower was heard now, and that it echoed `round`. */
 export const heard = (progress: Progress, round: number, nowMs: number): Progress => ({

@@ -5,6 +5,7 @@ import * as Configuration from "./Configuration.ts"
 import * as Divergence from "./Divergence.ts"
 import type { Entry, LogIndex } from "./Entry.ts"
 import * as FollowerReads from "./FollowerReads.ts"
+import * as ForgottenEntries from "./ForgottenEntries.ts"
 import { broken } from "./Invariants.ts"
 import * as Log from "./Log.ts"
 import * as Membership from "./Membership.ts"
@@ -169,9 +170,11 @@ export const onAppendEntriesResponse = (
   message: AppendEntriesResponse,
   turn: Turn.Turn
 ): NodeState => {
-  const known = state.role.progress.get(from)
+  const before = state.role.progress.get(from)
   const { result } = message
-  if (known === undefined || result._tag === "Stale") return state
+  if (before === undefined || result._tag === "Stale") return state
+  const known = ForgottenEntries.judge(state, from, before, message, turn)
+  if (Progress.hasForgotten(known)) return Pipeline.withProgress(state, from, known)
   const progress = Progress.heard(known, Math.min(message.round, state.role.round), turn.nowMs)
   if (result._tag === "Rejected") {
     return ReadIndex.confirmReads(onRejected(state, from, progress, result, turn), turn)

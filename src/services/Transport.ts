@@ -206,6 +206,12 @@ export class Transport extends Context.Service<Transport, {
     stayed?: ReadonlyArray<NodeId>,
     empty?: { readonly hasWaited: boolean }
   ) => Effect.Effect<void>
+  /**
+   * Called on the leader when the member `id` has forgotten entries that it had acknowledged.
+   * Returns at once. The transport then keeps that server out of the cluster until it is removed.
+   * Without this method, only this leader ignores the server.
+   */
+  readonly refuseDisk?: (id: NodeId) => Effect.Effect<void>
   /** Returns whether `Begins` is still to come. Absent if it never comes. */
   readonly isNew?: () => boolean
   /** Returns whether this server has found a cluster, and waits until a member adds it. */

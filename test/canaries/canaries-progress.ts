@@ -1,10 +1,12 @@
 /**
- * Durable copies, the progress of followers, and limits (rules L6 to L10).
+ * Durable copies, the progress of followers, and limits (rules L6 to L11).
  */
 import type { Canary } from "./canaries.ts"
 
 const commit = "test/domain/ReplicationCommit.test.ts"
 const repair = "test/domain/ReplicationRepair.test.ts"
+const forgotten = "test/domain/ForgottenEntries.test.ts"
+const disks = "test/layers/peer/membership/PeerDisks.test.ts"
 const pipeline = "test/domain/Pipeline.test.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -260,5 +262,59 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "{ from: state.commitIndex + 1, to: index }",
     caughtBy: "simulation",
     property: /^uncommittedBytes adds up \(L10\)/
+  },
+  {
+    id: "L11a",
+    rule: "L11",
+    bug: "a delayed rejection proves that a follower has forgotten entries",
+    file: "src/domain/ForgottenEntries.ts",
+    find: " || answer.round < doubt.round",
+    replace: "",
+    caughtBy: "simulation",
+    property: /^no honest server is accused \(L11\)/
+  },
+  {
+    id: "L11b",
+    rule: "L11",
+    bug: "a rejection is held against a later acknowledgement",
+    file: "src/domain/ForgottenEntries.ts",
+    find: "denies(answer, doubt.matchIndex)",
+    replace: "denies(answer, matchIndex)",
+    caughtBy: "tests",
+    tests: [forgotten],
+    property: /acknowledged after the round began/
+  },
+  {
+    id: "L11c",
+    rule: "L11",
+    bug: "an idle leader never settles a doubt",
+    file: "src/domain/ReadIndex.ts",
+    find: " && !ForgottenEntries.needsRound(state)",
+    replace: "",
+    caughtBy: "tests",
+    tests: [forgotten],
+    property: /is refused once/
+  },
+  {
+    id: "L11d",
+    rule: "L11",
+    bug: "the answers of a follower that has forgotten entries count",
+    file: "src/domain/Replication.ts",
+    find: "if (Progress.hasForgotten(known))",
+    replace: "if (false)",
+    caughtBy: "tests",
+    tests: [forgotten],
+    property: /counts for no commit/
+  },
+  {
+    id: "L11e",
+    rule: "L11",
+    bug: "only the leader refuses a disk that has forgotten entries",
+    file: "src/layers/peer/membership/PeerDisks.ts",
+    find: " || its === tombstoneOf(met)",
+    replace: "",
+    caughtBy: "tests",
+    tests: [disks],
+    property: /has heard of it/
   }
 ]

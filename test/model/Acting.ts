@@ -204,6 +204,9 @@ class Acting {
       }
       case "TakeSnapshot":
         return command.standsFor === undefined ? undefined : this.prepareSnapshot(command.standsFor)
+      case "RefuseDisk":
+        // No disk of the model loses what it has synced.
+        throw new Violation("no honest server is accused (rule L11)", `${this.id} refuses the disk of ${command.id}`)
       case "Accept":
       case "Refuse":
       case "Complete":

@@ -59,6 +59,8 @@ const votes = (out: Out, cast: Votes): void => {
 
 const progress = (out: Out, known: Progress): void => {
   out.push(known.nextIndex, known.matchIndex, known.ackedRound, known.needsState ? 1 : 0)
+  if (known.doubt?._tag === "Open") out.push(2, known.doubt.matchIndex, known.doubt.round)
+  else out.push(known.doubt === undefined ? 0 : 1)
   if (known._tag === "Probe") {
     out.push(0, known.awaitingResponse ? 1 : 0)
     return

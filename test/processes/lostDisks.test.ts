@@ -6,7 +6,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import { rmSync } from "node:fs"
+import { cpSync, readFileSync, rmSync } from "node:fs"
+import { join } from "node:path"
 import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
 import * as LocalCluster from "./LocalCluster.ts"
@@ -69,6 +70,52 @@ describe("a process whose data directory is lost", () => {
           yield* caughtUp({ ...cluster, urls: [leader.url, behind.url] })
         })
       ),
+    120_000
+  )
+})
+
+describe("a process that starts from an old copy of its data directory", () => {
+  it.live(
+    "stops with advice, and stays out after a restart and without the leader",
+    () =>
+      withCluster((cluster) =>
+        Effect.gen(function*() {
+          const store = Protocol.wire.on(yield* RaftClient)
+          const leader = yield* cluster.leader
+          yield* caughtUp(cluster)
+          const [old, other] = cluster.nodes.filter((node) => node !== leader)
+          if (old === undefined || other === undefined) return assert.fail("three nodes")
+          const copy = `${old.dataDir}.copy`
+          const rollBack = Effect.sync(() => {
+            rmSync(old.dataDir, { recursive: true })
+            cpSync(copy, old.dataDir, { recursive: true })
+          })
+          const stopsWith = Effect.fnUntraced(function*(text: string) {
+            const before = old.output().length
+            yield* old.start
+            assert.strictEqual(yield* old.ended, 1)
+            assert.include(old.output().slice(before), text)
+            assert.include(old.output().slice(before), `titan member replace ${old.id} NEW=URL`)
+          })
+          const soon = Effect.retry({ schedule: Schedule.spaced(25), times: 800 })
+          yield* old.stop("SIGTERM")
+          cpSync(old.dataDir, copy, { recursive: true })
+          yield* old.start
+          yield* store.propose({ _tag: "Put", key: "a", value: bytes("1") })
+          yield* soon(Effect.filterOrFail(
+            LocalCluster.status(leader.url),
+            ({ followers, lastLogIndex }) => followers.every(({ matchIndex }) => matchIndex === lastLogIndex)
+          ))
+          yield* old.stop("SIGKILL")
+          yield* rollBack
+          yield* stopsWith(`titan: ${old.id} has forgotten entries`)
+          yield* stopsWith("was refused as a copy")
+          const knownDisks = Effect.sync(() => readFileSync(join(other.dataDir, "disks"), "latin1"))
+          yield* soon(Effect.filterOrFail(knownDisks, (text) => text.includes("deaddead")))
+          yield* leader.stop("SIGKILL")
+          yield* rollBack
+          yield* stopsWith(`titan: ${old.id} has forgotten entries`)
+        }), LocalCluster.patient),
     120_000
   )
 })

@@ -118,7 +118,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     contacts: new ContactStatus(() => monotonicMs(clock)),
     traffic: new PeerTraffic()
   }
-  const { onAddresses, onCall, open, outboxes, send, ...levels } = Outboxes.make(state, scope)
+  const { onAddresses, onCall, open, outboxes, refuseDisk, send, ...levels } = Outboxes.make(state, scope)
   const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(function*(next, committed, stayed, empty) {
     yield* state.reconfigure(next, committed ?? next, stayed, empty)
     onAddresses()
@@ -136,7 +136,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const moved = (): ReadonlyMap<NodeId, string> => movedMembers(state, urls, outboxes)
   const { isNew, isWaiting } = state
   const service = { configure, send, inbound, reconfigure, isNew, isWaiting, moved, ...levels, contacts, traffic }
-  return Context.make(Transport, { ...service, useGrace }).pipe(
+  return Context.make(Transport, { ...service, refuseDisk, useGrace }).pipe(
     Context.add(PeerInbox, {
       id,
       clusterId: state.clusterId,
@@ -170,8 +170,8 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
  *
  * **Details**
  *
- * It never succeeds. It fails only if this server's disk was new when the process began, or is a
- * copy of a disk that is in use. `message` says what to do.
+ * It never succeeds. It fails only if this server's disk was new when the process began, is a
+ * copy of a disk that is in use, or has forgotten entries. `message` says what to do.
  *
  * **Example** (Running until the node has stopped or may not take part)
  *

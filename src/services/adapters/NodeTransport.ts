@@ -1,7 +1,7 @@
 /**
  * Adapts a program's `Transport` for its node: fills in defaults, and separates notes from Raft.
  */
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import { constFalse, constVoid } from "effect/Function"
 import type * as Scope from "effect/Scope"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -70,6 +70,7 @@ export const adapt = (given: Service): NodeTransport => {
     configure: transport.configure?.bind(transport) ?? constVoid,
     useGrace: transport.useGrace?.bind(transport) ?? constVoid,
     useLevels: transport.useLevels?.bind(transport) ?? constVoid,
+    refuseDisk: transport.refuseDisk?.bind(transport) ?? (() => Effect.void),
     isNew: transport.isNew?.bind(transport) ?? constFalse,
     isWaiting: transport.isWaiting?.bind(transport),
     traffic: transport.traffic?.bind(transport) ?? (() => []),

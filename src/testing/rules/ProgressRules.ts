@@ -1,7 +1,7 @@
 /**
  * Checks rules L4, L8 and L10 on every step: which entries a leader counts as matched, how long it
  * searches for the point where two logs agree, and how much it holds. Also checks how long any log
- * becomes.
+ * becomes, and that no leader accuses a follower of having forgotten entries (L11).
  */
 import * as Log from "../../domain/Log.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -21,6 +21,7 @@ export class ProgressRules {
   saw(observed: Observed): void {
     const { after, before } = observed
     this.#bounded(observed)
+    this.#accused(observed)
     if (!isLeader(after)) return
     const known = isLeader(before) ? before : undefined
     for (const [id, { matchIndex }] of after.role.progress) {
@@ -43,6 +44,16 @@ export class ProgressRules {
         holds(disk, { term: Log.termAt(leader.log, matchIndex), index: matchIndex }),
       "an entry that counts as matched is on the follower's disk (L4, L6)",
       () => `${leader.id} counts ${id} as matched up to ${matchIndex}`
+    )
+  }
+
+  /** No simulated disk loses what it has synced, so every accusation is wrong. */
+  #accused({ before, commands }: Observed): void {
+    const accusation = commands.find((command) => command._tag === "RefuseDisk")
+    demand(
+      accusation === undefined,
+      "no honest server is accused (L11)",
+      () => `${before.id} says that ${accusation?.id} has forgotten entries up to ${accusation?.matchIndex}`
     )
   }
 

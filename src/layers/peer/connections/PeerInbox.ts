@@ -21,7 +21,7 @@ import type { Greeting, MemberState, Refused, Welcome } from "./PeerRpc.ts"
  */
 export class DiskRefused extends Data.TaggedError("DiskRefused")<{
   readonly message: string
-  /** True if the server's data directory is a copy, and the original is running. */
+  /** True if the server's data directory is a copy: the original runs, or had more entries. */
   readonly isCopy?: boolean
 }> {}
 
@@ -104,7 +104,8 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    * Never succeeds. Fails if a server knows another disk under this server's name, and this
    * server's disk was new when the process began. The process must then stop. In a later life of
    * the disk this is only a warning, which is repeated every minute. Also fails if this server is a
-   * copy of one that runs, or is new and listens at the address of another server of its list.
+   * copy of one that runs, has forgotten entries, or is new and listens at the address of another
+   * server of its list.
    */
   readonly diskRefused: Effect.Effect<never, DiskRefused>
   /**

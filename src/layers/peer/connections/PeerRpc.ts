@@ -67,7 +67,10 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
   isMember: Schema.optionalKey(Schema.Boolean),
   /** The members of the called server, as `ID=URL`, if the ids differ. */
   servers: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** Present if another process has the caller's disk. True if the caller is the copy. */
+  /**
+   * Present if another process has the caller's disk, or if that disk has forgotten entries. True
+   * if the caller is the copy.
+   */
   isCopy: Schema.optionalKey(Schema.Boolean)
 }) {}
 

@@ -12,6 +12,9 @@
  * new itself, the disk of a new caller is tentative until it is reached there. Otherwise a second
  * server with the same id could lock out the right one by calling first.
  *
+ * A disk that has forgotten entries counts as lost: its id is replaced by a tombstone, which spreads
+ * with the reports about disks.
+ *
  * Only members are remembered, because the promises of other servers do not count. A server that
  * leaves the configuration for good is forgotten, and may be added again.
  */
@@ -20,12 +23,30 @@ import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import { isNodeId, type NodeId } from "../../../domain/NodeId.ts"
 import { type DiskId, isDiskId, type KnownDisks, type Storage, type StorageError } from "../../../services/Storage.ts"
+import { forgottenEntriesText } from "../../../services/text/ForgottenEntries.ts"
 
 /** A server has another disk than before. `message` says what that means and what to do. */
-export class OtherDisk extends Data.TaggedError("OtherDisk")<{ readonly message: string }> {}
+export class OtherDisk extends Data.TaggedError("OtherDisk")<{
+  readonly message: string
+  /** Present if it is an earlier state of the known disk. */
+  readonly isCopy?: true
+}> {}
+
+/**
+ * Returns the id that is remembered in place of a disk that has forgotten entries. It is a valid id,
+ * so earlier versions read it as another disk. It keeps half of the disk's id, so that a late report
+ * does not replace a later disk of the same server.
+ */
+export const tombstoneOf = (diskId: DiskId): DiskId => `deaddeaddeaddead${diskId.slice(16)}`
+
+/** Returns the error for `id`, which has the disk `actual`, while `by` remembers `known`. */
+export const otherDisk = (id: NodeId, actual: DiskId, by: NodeId, known: DiskId): OtherDisk =>
+  known === tombstoneOf(actual)
+    ? new OtherDisk({ message: forgottenEntriesText(id), isCopy: true })
+    : new OtherDisk({ message: lostDiskText(id, by) })
 
 /** Explains why nobody may talk to `id` after `by` has met it with another disk. */
-export const lostDiskText = (id: NodeId, by: NodeId): string =>
+const lostDiskText = (id: NodeId, by: NodeId): string =>
   `${by} knows ${id} with another disk: that one was lost, replaced or emptied. ${id} may have promised what it no longer knows, so it may not ` +
   `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id; or, where its old data is in another ` +
   `directory, start it with that (--data-dir). But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
@@ -90,8 +111,8 @@ export class PeerDisks {
 
   /**
    * Remembers that `id` has this disk, if it is a member, and its report about members that are not
-   * known yet. Returns once this is durable. Fails if `id` is known with another disk.
-   * `isNewCaller`: `id` has called this server, and is new.
+   * known yet or have forgotten entries. Returns once this is durable. Fails if `id` is known with
+   * another disk. `isNewCaller`: `id` has called this server, and is new.
    */
   meet(
     id: NodeId,
@@ -103,7 +124,7 @@ export class PeerDisks {
       const before = this.known.get(id)
       const isOpen = before === undefined || this.isTentative(id)
       if (!isOpen && before !== diskId && this.#isMember(id)) {
-        return Effect.fail(new OtherDisk({ message: lostDiskText(id, this.#id) }))
+        return Effect.fail(otherDisk(id, diskId, this.#id, before))
       }
       const disks = new Map(this.known)
       if (isOpen && id !== this.#id && this.#isMember(id)) {
@@ -111,12 +132,27 @@ export class PeerDisks {
         if (isNewCaller) this.#tentative.add(id)
       }
       for (const [one, its] of others) {
-        if (one !== this.#id && this.#isMember(one) && !disks.has(one)) disks.set(one, its)
+        const met = disks.get(one)
+        const isNews = met === undefined || its === tombstoneOf(met)
+        if (one !== this.#id && this.#isMember(one) && isNews) disks.set(one, its)
       }
-      const isSame = disks.size === this.known.size && disks.get(id) === before
+      const isSame = [...disks].every(([one, its]) => this.known.get(one) === its)
       const confirm = isNewCaller ? Effect.void : Effect.sync(() => void this.#tentative.delete(id))
       return Effect.andThen(isSame ? Effect.void : this.#remember({ ...this.#known, disks }), confirm)
     })
+  }
+
+  /**
+   * Refuses the disk that `id` has at the time of this call, even if the effect is retried later.
+   * Returns once this is durable.
+   */
+  refuse(id: NodeId): Effect.Effect<void, StorageError> {
+    const diskId = this.known.get(id)
+    return this.#oneByOne(() =>
+      diskId === undefined || this.known.get(id) !== diskId
+        ? Effect.void
+        : this.#remember({ ...this.#known, disks: new Map(this.known).set(id, tombstoneOf(diskId)) })
+    )
   }
 
   /** Remembers that this server's disk takes part. Returns once this is durable. */

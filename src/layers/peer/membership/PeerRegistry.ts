@@ -22,7 +22,7 @@ import { Admission } from "./Admission.ts"
 import { ClusterDiscovery, type EmptyLog } from "./ClusterDiscovery.ts"
 import * as DuplicateId from "./DuplicateId.ts"
 import { foreignProblem } from "./ForeignPeers.ts"
-import { lostDiskText, OtherDisk, PeerDisks, validDisks } from "./PeerDisks.ts"
+import { OtherDisk, otherDisk, PeerDisks, validDisks } from "./PeerDisks.ts"
 import { PeerLevels } from "./PeerLevels.ts"
 import { PeerProcesses } from "./PeerProcesses.ts"
 
@@ -54,6 +54,8 @@ export interface PeerRegistry {
     stayed?: ReadonlyArray<NodeId>,
     empty?: EmptyLog
   ) => Effect.Effect<void>
+  /** Refuses the disk of `peer`. Returns once this is durable, however long that takes. */
+  readonly refuseDisk: (peer: NodeId) => Effect.Effect<void>
   readonly diskRefused: PeerInbox["Service"]["diskRefused"]
   readonly standing: () => PeerRpc.MemberState
   readonly otherCluster: Effect.Effect<OtherCluster>
@@ -61,7 +63,7 @@ export interface PeerRegistry {
 
 const refuse = (reason: PeerRpc.Refused["reason"], message: string) => new PeerRpc.Refused({ reason, message })
 
-/** The wait before a failed write of this server's admission is tried again. */
+/** The wait before a failed write of the known disks is tried again. */
 const retryMs = 1000
 
 interface Options {
@@ -198,7 +200,7 @@ const remember = (
     known.disks.meet(peer, diskId, isReportTrusted(known, peer) ? others : undefined, isNewCaller),
     (error) =>
       error instanceof OtherDisk
-        ? refuse(whose, error.message)
+        ? new PeerRpc.Refused({ reason: whose, message: error.message, ...(error.isCopy ? { isCopy: true } : {}) })
         : refuse("NotRemembered", `${known.id} could not write down which disk ${peer} has: ${error.message}`)
   )
 
@@ -231,9 +233,11 @@ const greet = (known: Known): PeerRegistry["greet"] =>
     // disk.
     if (problem !== undefined && addresses.isMember(from)) return yield* refuse("ClusterId", problem)
     yield* rememberCaller(known, hello, diskId)
-    if ((others.get(id) ?? identity.diskId) !== identity.diskId) {
-      onOwnDiskRefused(known, from, lostDiskText(id, from))
-      return yield* refuse("CalledDisk", lostDiskText(id, from))
+    const reported = others.get(id) ?? identity.diskId
+    if (reported !== identity.diskId) {
+      const { isCopy, message } = otherDisk(id, identity.diskId, from, reported)
+      onOwnDiskRefused(known, from, message, isCopy)
+      return yield* refuse("CalledDisk", message)
     }
     if (problem !== undefined) return yield* refuse("ClusterId", problem)
     const tooLow = levels.refusalOf(from, hello.level)
@@ -394,6 +398,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
       return disks.isSettled(from, diskId) ? undefined : remember(known, from, diskId, "CallerDisk")
     },
     reconfigure: reconfigure(known),
+    refuseDisk: (peer) => Effect.ignore(Effect.retry(disks.refuse(peer), Schedule.spaced(retryMs))),
     diskRefused: Deferred.await(known.refused),
     standing: () => findMemberState(known),
     otherCluster: known.discovery.otherCluster

@@ -18,7 +18,7 @@ export interface Outbox {
   readonly sender: Eager.Loop
   /** Opens when the peer should be called immediately, without waiting for the next attempt. */
   readonly retryNow: Latch.Latch
-  /** Opens when an address other than `first` should be tried first. */
+  /** Opens to end the connection, such as when an address other than `first` should come first. */
   readonly moved: Latch.Latch
   first: string | undefined
   /** The address of the current or the latest attempt. */

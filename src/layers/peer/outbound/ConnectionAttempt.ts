@@ -25,7 +25,7 @@ import { annotations, logNews, reportLoss, type TransportState } from "../Transp
 import { compareAddresses } from "./AddressChecks.ts"
 import * as MessageSender from "./MessageSender.ts"
 
-/** The peer has a new address, or can't follow the cluster any more, so the connection ends. */
+/** The peer has a new address, can't follow the cluster any more, or needs a new `Hello`. */
 class Moved extends Data.TaggedError("Moved")<{ readonly message: string }> {}
 
 /** Returns true for refusals after which clients must not be redirected to that address either. */
@@ -90,7 +90,9 @@ export const attempt = Effect.fnUntraced(function*(state: TransportState, outbox
   let wasConnected = false
   const moved = Effect.flatMap(outbox.moved.await, () => {
     const tooLow = outbox.level === undefined ? undefined : state.levels.problemWith(outbox.peer, outbox.level)
-    return Effect.fail(new Moved({ message: tooLow?.message ?? "it has a new address" }))
+    const hasMoved = state.addresses.of(outbox.peer) !== outbox.first
+    const reason = hasMoved ? "it has a new address" : "this server calls again to report a change"
+    return Effect.fail(new Moved({ message: tooLow?.message ?? reason }))
   })
   const exit = yield* Effect.exit(
     Effect.raceFirst(connectAndSend(state, outbox, url, () => void (wasConnected = true)), moved)

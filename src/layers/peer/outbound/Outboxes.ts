@@ -87,6 +87,15 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
       if (outbox.level !== undefined && state.levels.isTooLow(outbox.level)) outbox.moved.openUnsafe()
     }
   }
+  /** Only `Hello` reports disks, so every peer is called again. */
+  const reportDisks = Effect.sync(() => {
+    for (const outbox of outboxes.values()) {
+      outbox.moved.openUnsafe()
+      outbox.retryNow.openUnsafe()
+    }
+  })
+  const refuseDisk = (peer: NodeId): Effect.Effect<void> =>
+    state.refuseDisk(peer).pipe(Effect.andThen(reportDisks), Effect.forkIn(scope), Effect.asVoid)
   /** Calls back a peer that has just called. */
   const onCall = (peer: NodeId): Effect.Effect<unknown> =>
     Effect.suspend(() => {
@@ -104,5 +113,5 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
         level === undefined ? [] : [[peer, machines]]
       )
     )
-  return { outboxes, open, send, onAddresses, onCall, useLevels, supportedLevels, supportedMachines }
+  return { outboxes, open, send, onAddresses, onCall, refuseDisk, useLevels, supportedLevels, supportedMachines }
 }

@@ -28,8 +28,8 @@ export const check = (directory: string, id: NodeId): Effect.Effect<void, Server
     const path = join(directory, fileName)
     if (!existsSync(path)) return Effect.void
     const message =
-      `${directory} was refused as a copy, because two processes ran as ${id}; ${path} has the details. ` +
-      `It lacks what the other one has stored since, so it must not run. Keep the other one, and delete this directory. ` +
-      `If the other one is gone too, start a server with a new id and run titan member replace ${id} NEW=URL`
+      `${directory} was refused as a copy, because two processes ran as ${id} or because it has forgotten entries; ${path} has the details. ` +
+      `It lacks what ${id} has stored since, so it must not run. If another process runs as ${id}, keep that one, and delete this directory. ` +
+      `Otherwise start a server with a new id and run titan member replace ${id} NEW=URL`
     return Effect.fail(new ServerError({ reason: "Directory", message }))
   })

@@ -7,6 +7,7 @@ import type { Event } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeTransport } from "../../adapters/NodeTransport.ts"
 import type { LeaderlessClock } from "../../status/LeaderlessClock.ts"
+import { forgottenEntriesText } from "../../text/ForgottenEntries.ts"
 import type { Applier } from "../apply/Applier.ts"
 import type { Compactor } from "../snapshots/Compactor.ts"
 import type { SnapshotSender } from "../snapshots/SnapshotSender.ts"
@@ -91,10 +92,18 @@ export const interpreter = (parts: Parts, persister: Persister) => (command: Com
       const fields = { node: parts.id, learner: command.id, missing: command.missing }
       return Effect.annotateLogs(Effect.logWarning(text), fields)
     }
+    case "RefuseDisk":
+      return refuseDisk(parts, command)
     default:
       return command satisfies never
   }
 }
+
+const refuseDisk = (parts: Parts, { id, matchIndex }: Extract<Command, { _tag: "RefuseDisk" }>): Effect.Effect<void> =>
+  Effect.logError(forgottenEntriesText(id)).pipe(
+    Effect.annotateLogs({ node: parts.id, peer: id, acknowledged: matchIndex }),
+    Effect.andThen(parts.transport.refuseDisk(id))
+  )
 
 const onRole = (
   { leaderless, requests }: Parts,

@@ -13,6 +13,7 @@ import * as Scope from "effect/Scope"
 import { make, ofVoters } from "../../../../src/domain/Configuration.ts"
 import { PeerInbox } from "../../../../src/layers/peer/connections/PeerInbox.ts"
 import * as PeerRpc from "../../../../src/layers/peer/connections/PeerRpc.ts"
+import { tombstoneOf } from "../../../../src/layers/peer/membership/PeerDisks.ts"
 import * as StorageMemory from "../../../../src/layers/storage/StorageMemory.ts"
 import { type KnownDisks, Storage } from "../../../../src/services/Storage.ts"
 import { heartbeat, listen, sendUntilReceived, takeUntil } from "../../../contracts/transport.ts"
@@ -290,3 +291,32 @@ for (const [kind, layer] of layers) {
     })
   })
 }
+
+describe("a disk that has forgotten entries", () => {
+  const n3 = (diskId: string) => ({ ...hello, from: "n3", diskId })
+  const report = { ...hello, from: "n1", disks: [["n3", tombstoneOf(disk("c"))] as const] }
+
+  it.live("is refused by a server that has heard of it, in an open conversation and after a restart", () =>
+    Effect.gen(function*() {
+      const own = yield* admittedDisk("n2")
+      yield* runAndStop(Effect.gen(function*() {
+        const n2 = yield* startCalled(own)
+        const { token } = yield* n2.hello(n3(disk("c")))
+        yield* n2.hello(report)
+        assert.strictEqual((yield* refusal(n2.deliver(token, 1))).reason, "CallerDisk")
+      }))
+      const n2 = yield* startCalled(own)
+      yield* n2.hello({ ...hello, from: "n1", disks: [["n3", disk("c")]] })
+      const { isCopy, message } = yield* refusal(n2.hello(n3(disk("c"))))
+      assert.isTrue(isCopy)
+      assert.include(message, "n3 has forgotten entries")
+    }))
+
+  it.live("does not exclude a later disk of the same name", () =>
+    Effect.gen(function*() {
+      const n2 = yield* startCalled(yield* admittedDisk("n2"))
+      yield* n2.hello(n3(disk("d")))
+      yield* n2.hello(report)
+      assert.isTrue((yield* n2.hello(n3(disk("d")))).isMember)
+    }))
+})

@@ -1,0 +1,52 @@
+/**
+ * Finds a follower that lacks entries which it has acknowledged, for example because it runs on an
+ * old copy of its disk (rule L11). It may have forgotten votes too, so it must not take part.
+ *
+ * One rejection proves nothing, because it may be older than the acknowledgement. So the leader
+ * notes the follower's `matchIndex`, and its next heartbeat begins a new round. An answer that
+ * echoes this round was written after the acknowledgement. Within a term, a follower never gives up
+ * an entry of its leader, so it has forgotten the entry if that answer denies it too.
+ */
+import * as Configuration from "./Configuration.ts"
+import type { LogIndex } from "./Entry.ts"
+import type { AppendEntriesResponse } from "./Message.ts"
+import type { NodeId } from "./NodeId.ts"
+import type { LeaderState } from "./NodeState.ts"
+import * as Progress from "./Progress.ts"
+import type * as Turn from "./Turn.ts"
+
+/** Returns true if the answer says that the follower lacks an entry up to `index`. */
+const denies = ({ result }: AppendEntriesResponse, index: LogIndex): boolean => {
+  if (result._tag !== "Rejected") return false
+  // The end of the follower's log counts too, because a compacted leader can't ask for `index`.
+  const lacked = result.conflict.term === undefined ? result.conflict.index : result.prevIndex
+  return lacked <= index
+}
+
+/** Returns the follower's progress, with the doubt that `answer` raises, ends or proves. */
+export const judge = (
+  state: LeaderState,
+  from: NodeId,
+  progress: Progress.Progress,
+  answer: AppendEntriesResponse,
+  turn: Turn.Turn
+): Progress.Progress => {
+  const { ackedRound, doubt, matchIndex } = progress
+  if (doubt === undefined) {
+    return answer.round >= ackedRound && denies(answer, matchIndex)
+      ? { ...progress, doubt: { _tag: "Open", matchIndex, round: state.role.round + 1 } }
+      : progress
+  }
+  if (doubt._tag === "Proved" || answer.round < doubt.round) return progress
+  // The name of a removed server may belong to a new one by now.
+  const isProved = denies(answer, doubt.matchIndex) && Configuration.isMember(state.configuration.latest, from)
+  if (!isProved) return { ...progress, doubt: undefined }
+  turn.commands.push({ _tag: "RefuseDisk", id: from, matchIndex: doubt.matchIndex })
+  // From now on, every rule sees a silent server that holds nothing.
+  const silentSinceMs = turn.nowMs - state.settings.electionTimeoutMsMax
+  return { ...Progress.initial(state.log.lastIndex, silentSinceMs), hasAnswered: true, doubt: { _tag: "Proved" } }
+}
+
+/** Returns true if a doubt waits for a round that has not begun. */
+export const needsRound = ({ role }: LeaderState): boolean =>
+  [...role.progress.values()].some(({ doubt }) => doubt?._tag === "Open" && doubt.round > role.round)
