@@ -43,6 +43,7 @@ const within: ReadonlyArray<readonly [id: string, bound: string, property: RegEx
   ["D4b", "elections", /^merged writes have the same result as separate ones/],
   ["D4c", "elections", /^(?:merged writes have the same result as separate ones|no promise is broken)/],
   ["R1a", "crashes", /^reads see the own term's no-op \(R1\)/],
+  ["L11a", "late-rejections", /^no honest server is accused/],
   ["R2a", "reads", /^a read sees everything committed before it \(rules R1, R2\)/],
   ["M1a", "removals", /^the configuration changes when what came before is committed/],
   ["M1b", "removals", /^the configuration changes when what came before is committed/],

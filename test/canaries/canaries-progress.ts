@@ -270,8 +270,9 @@ export const canaries: ReadonlyArray<Canary> = [
     file: "src/domain/ForgottenEntries.ts",
     find: " || answer.round < doubt.round",
     replace: "",
-    caughtBy: "simulation",
-    property: /^no honest server is accused \(L11\)/
+    caughtBy: "tests",
+    tests: [forgotten],
+    property: /a delayed and repeated rejection/
   },
   {
     id: "L11b",

@@ -100,6 +100,21 @@ const withoutSnapshots: ReadonlyArray<Bounds> = [
     inTests: true
   }),
   custom({
+    name: "late-rejections",
+    about: "two servers, and rejections that arrive after later acknowledgements",
+    nodes: 2,
+    terms: 1,
+    log: 3,
+    messages: 4,
+    proposals: 2,
+    duplicates: 1,
+    heartbeats: 2,
+    inflightMessagesMax: 2,
+    disks: "waited for",
+    sometimes: asked,
+    inTests: true
+  }),
+  custom({
     name: "reads",
     about: "a read at any leader at any time, and late answers",
     messages: 5,
