@@ -12,8 +12,8 @@
  * new itself, the disk of a new caller is tentative until it is reached there. Otherwise a second
  * server with the same id could lock out the right one by calling first.
  *
- * A disk that has forgotten entries counts as lost: its id is replaced by a tombstone, which spreads
- * with the reports about disks.
+ * A disk that has forgotten entries counts as lost: its id is replaced by a tombstone, which
+ * spreads with the reports about disks.
  *
  * Only members are remembered, because the promises of other servers do not count. A server that
  * leaves the configuration for good is forgotten, and may be added again.
@@ -33,9 +33,9 @@ export class OtherDisk extends Data.TaggedError("OtherDisk")<{
 }> {}
 
 /**
- * Returns the id that is remembered in place of a disk that has forgotten entries. It is a valid id,
- * so earlier versions read it as another disk. It keeps half of the disk's id, so that a late report
- * does not replace a later disk of the same server.
+ * Returns the id that is remembered in place of a disk that has forgotten entries. It is a valid
+ * id, so earlier versions read it as another disk. It keeps half of the disk's id, so that a late
+ * report does not replace a later disk of the same server.
  */
 export const tombstoneOf = (diskId: DiskId): DiskId => `deaddeaddeaddead${diskId.slice(16)}`
 
