@@ -4,14 +4,14 @@
  */
 import type { Traffic } from "../../services/observation/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
-import { isStoring } from "../../services/status/ClusterHealth.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
 import { statesLimitName } from "../../services/status/LimitAdvice.ts"
 import { ready } from "../../services/status/Readiness.ts"
-import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
+import { version } from "../../services/status/ServerStatus.ts"
 import * as ArchiveMetrics from "./ArchiveMetrics.ts"
 import * as BackupMetrics from "./BackupMetrics.ts"
 import * as DatabaseMetrics from "./DatabaseMetrics.ts"
+import { failuresTolerated } from "./FailuresTolerated.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
 import * as ProcessMetrics from "./ProcessMetrics.ts"
 import type { Family } from "./PrometheusText.ts"
@@ -36,16 +36,6 @@ const ofDifferences = (kind: "diverged" | "disputed"): Read => ({ status }) =>
   (status.comparison?.[kind] ?? []).map(({ index, machine }) => ({ labels: { machine }, value: index }))
 
 const seconds = (ms: number | undefined): number | undefined => ms === undefined ? undefined : ms / 1000
-
-const silentMs = 5000
-
-const failuresTolerated: Read = ({ status }) => {
-  const { configuration: { learners, voters }, followers, id, role } = status
-  if (role !== "Leader") return undefined
-  const heard = new Set(followers.flatMap(({ contactAgeMs = Infinity, id }) => contactAgeMs <= silentMs ? [id] : []))
-  const active = voters.filter((voter) => (voter === id || heard.has(voter)) && isStoring(status, voter)).length
-  return Math.max(0, active - faultTolerance(voters, learners).quorum)
-}
 
 const roles = ["Follower", "PreCandidate", "Candidate", "Leader"] as const
 
