@@ -73,8 +73,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PG8",
     bug: "a follower that restarts forgets the pages of an interrupted transfer",
     file: "src/layers/storage/pages/Claims.ts",
-    find: "#searched = 0",
-    replace: "#searched = Infinity",
+    find: "if (entries === undefined) return",
+    replace: "if (true) return",
     property: /after an interruption/
   },
   {

@@ -215,6 +215,7 @@ const recover = Effect.fnUntraced(function*(
       for (const path of found.stale) yield* File.unlink(path)
       yield* DisksFile.clean(directory)
       yield* SnapshotRecovery.clean(directory, files, snapshot)
+      yield* snapshots.recoverTransfer
       yield* writer.deleteOld
     }),
     () => writer.close

@@ -1,4 +1,4 @@
-/** Tests that no failed sync of a directory is ignored or repeated. */
+/** Tests that no failed sync is ignored or repeated. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fs from "node:fs"
@@ -8,7 +8,7 @@ import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
 import { noKnownDisks, type Storage, type StorageError } from "../../../src/services/Storage.ts"
 import { idOf, receive, sent } from "../../contracts/sentSnapshots.ts"
 import { entryAt, reopen, session, writeOf } from "../../contracts/storage.ts"
-import { failing, quietly, temporaryDirectory } from "../storageDirectory.ts"
+import { failing, quietly, temporaryDirectory, watchChanges } from "../storageDirectory.ts"
 
 const layerOf = (directory: string) =>
   StorageFile.layer({ directory, clusterId: "c1", nodeId: "n1", segmentBytes: 5120 })
@@ -58,3 +58,13 @@ describe.each(["EIO", "ENOSPC"])("a sync of a directory that fails with %s", (co
       assert.include((yield* Effect.flip(ClusterName.ifPossible(ClusterName.write(directory, "a")))).message, code)
     }))
 })
+
+it.live("a start writes the log's version again, because a failed change may be only in the cache", () =>
+  Effect.gen(function*() {
+    const directory = yield* temporaryDirectory
+    yield* reopen(layerOf(directory))
+    const opening = Fs.readFileSync(Path.join(directory, "000000000000001.wal")).subarray(0, 16)
+    const changes = yield* watchChanges
+    yield* reopen(layerOf(directory))
+    assert.isTrue(changes.some((one) => one._tag === "Write" && opening.equals(one.bytes)))
+  }))

@@ -1,23 +1,25 @@
 /**
  * Keeps pages for a snapshot that a leader is about to send: those that the leader has asked for,
- * and those of interrupted transfers. After a restart it finds the latter in the free slots.
+ * and those of interrupted transfers. A restart keeps only the pages that `KeptFile.ts` lists.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
 import { Buffer } from "node:buffer"
+import * as Path from "node:path"
 import { eachInSlices } from "../../../services/scheduling/Slices.ts"
 import { keyBytes } from "../../../services/snapshot-content/SharedPages.ts"
+import type { StorageError } from "../../../services/Storage.ts"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
+import { unsyncedBytesMax } from "../Limits.ts"
+import { KeptFile } from "./KeptFile.ts"
 import { type PageStore, slicePages } from "./PageStore.ts"
-import { keyOf, pageBytes } from "./Slots.ts"
-
-/** One request reads so many slots, so that the leader gets an answer before it asks again. */
-const searchedMax = 2048
+import { pageBytes } from "./Slots.ts"
 
 /** So many slots are looked at between two yields. */
 const sliceSlots = 16 << 10
 
-/** A transfer still counts as running for so long after a question or an interruption. */
+/** A transfer still counts as running for so long after a question, an interruption or a start. */
 const pauseMsMax = 10_000
 
 const nowMs = Effect.clockWith((clock) => Effect.succeed(monotonicMs(clock)))
@@ -25,8 +27,12 @@ const nowMs = Effect.clockWith((clock) => Effect.succeed(monotonicMs(clock)))
 export class Claims {
   readonly #store: PageStore
   #transfer = { name: "", number: 1 }
-  /** The free slots from here on are still unknown. */
-  #searched = 0
+  readonly #file: KeptFile
+  /** Held while the file changes, so that it never lists a free slot. */
+  readonly #listing = Semaphore.makeUnsafe(1)
+  /** The kept slots whose pages a leader has sent. The first `#syncedCount` have had their sync. */
+  #received: Array<number> = []
+  #syncedCount = 0
   /** `Fresh` if a page was kept since the last `dropIfIdle`. */
   #pins: "None" | "Fresh" | "Old" = "None"
   /** The number of open scopes of `protect`, and the time at which the last one closed. */
@@ -35,46 +41,63 @@ export class Claims {
 
   constructor(store: PageStore) {
     this.#store = store
+    this.#file = new KeptFile(Path.dirname(store.path))
   }
 
-  /** Keeps the pages in these free slots. */
-  #adopt(fd: number, free: ReadonlyArray<number>): Effect.Effect<void> {
-    const { slots } = this.#store
-    for (const slot of free) slots.hold(slot)
-    const adopting = Effect.map(this.#store.readUnverified(fd, free), (pages) => {
-      for (const [slot, page] of pages) {
-        if (page.length < pageBytes) continue
-        slots.fill(slot, keyOf(page), "Verified")
-        this.keep(slot)
-      }
-    })
-    return Effect.ensuring(adopting, Effect.sync(() => free.forEach((slot) => slots.release(slot))))
-  }
-
-  /** Returns true once all free slots are known. Later calls then search nothing. */
-  readonly #search = Effect.fnUntraced(function*(this: Claims, fd: number) {
+  /** Keeps the pages that an earlier process has listed. Run it before any page is written. */
+  readonly recover: Effect.Effect<void, StorageError> = Effect.scoped(Effect.gen({ self: this }, function*() {
     const store = this.#store
-    for (let count = 0; count < searchedMax && this.#searched < store.fileSlots;) {
-      const end = Math.min(store.fileSlots, this.#searched + sliceSlots)
-      const free: Array<number> = []
-      for (; this.#searched < end && free.length < slicePages; this.#searched++) {
-        if (store.slots.isFree(this.#searched)) free.push(this.#searched)
-      }
-      count += free.length
-      yield* Effect.andThen(this.#adopt(fd, free), Effect.yieldNow)
+    const entries = yield* this.#file.read
+    if (entries === undefined) return
+    yield* this.protect
+    // Opening measures the file.
+    yield* Effect.ignore(store.openToWrite)
+    for (const { key, slot } of entries) {
+      if (slot >= store.fileSlots || !store.slots.isFree(slot)) continue
+      this.#keep(slot)
+      store.slots.fill(slot, key, "Listed")
+      this.#syncedCount = this.#received.push(slot)
     }
-    if (this.#searched >= store.fileSlots) this.#searched = Infinity
-    return this.#searched === Infinity
-  })
+    yield* this.#file.remove
+    yield* this.#list(this.#received)
+  }))
+
+  /** Leaves out the pages of failed syncs, which count as damaged. */
+  #list(synced: ReadonlyArray<number>): Effect.Effect<void> {
+    const { slots } = this.#store
+    return this.#file.add(synced.filter((slot) => !slots.damaged.has(slot)), slots)
+  }
+
+  /** Keeps pages that a leader has sent, and records them every few MiB. */
+  keepReceived(slots: ReadonlyArray<number>, fd: number): Effect.Effect<void, StorageError> {
+    const keeping = Effect.sync(() => {
+      for (const slot of slots) this.#keep(slot)
+      return this.#received.push(...slots) - this.#syncedCount
+    })
+    return Effect.flatMap(
+      this.#listing.withPermit(keeping),
+      (count) => count * pageBytes < unsyncedBytesMax ? Effect.void : this.record(fd)
+    )
+  }
+
+  /** Syncs the received pages, and then lists them for a restart. */
+  record(fd: number): Effect.Effect<void, StorageError> {
+    return this.#listing.withPermit(Effect.uninterruptible(Effect.gen({ self: this }, function*() {
+      const fresh = this.#received.slice(this.#syncedCount)
+      if (fresh.length === 0) return
+      yield* this.#store.sync(fd)
+      this.#syncedCount += fresh.length
+      yield* this.#list(fresh)
+    })))
+  }
 
   /** See `PageStorage.claim`. Without its file, a server has no pages. */
-  claim(transfer: string, keys: Uint8Array): Effect.Effect<Uint8Array | undefined> {
+  claim(transfer: string, keys: Uint8Array): Effect.Effect<Uint8Array> {
     const store = this.#store
     const has = new Uint8Array(Math.floor(keys.length / keyBytes))
     const claiming = Effect.gen({ self: this }, function*() {
       yield* this.protect
       const fd = yield* store.openToWrite
-      if (!(yield* this.#search(fd))) return undefined
       if (transfer !== this.#transfer.name) this.#transfer = { name: transfer, number: this.#transfer.number + 1 }
       const slotOf = (i: number): number | undefined =>
         store.slots.find(Buffer.from(keys.buffer, keys.byteOffset + i * keyBytes, keyBytes))
@@ -84,7 +107,7 @@ export class Claims {
         for (const i of slice) {
           const slot = slotOf(i)
           if (slot === undefined || store.slots.stateOf(slot) !== "Verified") continue
-          this.keep(slot)
+          this.#keep(slot)
           has[i] = 1
         }
       }
@@ -94,16 +117,26 @@ export class Claims {
   }
 
   /** Keeps a page until a later transfer doesn't need it. */
-  keep(slot: number): void {
+  #keep(slot: number): void {
     this.#pins = "Fresh"
     this.#store.slots.pin(slot, this.#transfer.number)
   }
 
+  /** The pages stay if their list can't be deleted. */
   #dropBefore(transfer: number): Effect.Effect<void> {
     const { slots } = this.#store
-    if (this.#pins === "None") return Effect.void
-    if (transfer === Infinity) this.#pins = "None"
-    return Effect.uninterruptible(eachInSlices(slots.end, sliceSlots, (slot) => slots.unpinBefore(slot, transfer)))
+    const dropping = Effect.gen({ self: this }, function*() {
+      if (this.#pins === "None") return
+      yield* this.#file.remove
+      if (transfer === Infinity) this.#pins = "None"
+      yield* eachInSlices(slots.end, sliceSlots, (slot) => slots.unpinBefore(slot, transfer))
+      const isKept = (slot: number): boolean => slots.isPinned(slot)
+      const synced = this.#received.slice(0, this.#syncedCount).filter(isKept)
+      this.#received = synced.concat(this.#received.slice(this.#syncedCount).filter(isKept))
+      this.#syncedCount = synced.length
+      yield* this.#list(synced)
+    })
+    return this.#listing.withPermit(Effect.uninterruptible(Effect.ignore(dropping)))
   }
 
   /** Frees the pages that the latest transfer has not asked for. Run it when that one begins. */
@@ -125,17 +158,6 @@ export class Claims {
   #isRunning(atMs: number): boolean {
     return this.#userCount > 0 || atMs < this.#usedAtMs + pauseMsMax
   }
-
-  /** Notes that the last restart may have interrupted a transfer. Only the first call counts. */
-  readonly expectLeader: Effect.Effect<void> = Effect.map(nowMs, (atMs) => {
-    if (this.#usedAtMs === -Infinity) this.#usedAtMs = atMs
-  })
-
-  /** Returns true while a running transfer may still find its pages in the free slots. */
-  readonly needsFreeSlots: Effect.Effect<boolean> = Effect.map(
-    nowMs,
-    (atMs) => this.#searched !== Infinity && this.#isRunning(atMs)
-  )
 
   /** Frees all kept pages, unless a transfer runs, or has kept one since this last ran. */
   readonly dropIfIdle: Effect.Effect<void> = Effect.flatMap(nowMs, (atMs) => {

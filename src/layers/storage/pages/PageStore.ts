@@ -11,7 +11,6 @@ import * as Semaphore from "effect/Semaphore"
 import { Buffer } from "node:buffer"
 import { constants } from "node:fs"
 import * as Path from "node:path"
-import { crc32 } from "node:zlib"
 import type { StorageError } from "../../../services/Storage.ts"
 import { checkedBytesPerSecond, unsyncedBytesMax } from "../Limits.ts"
 import * as File from "../wal/File.ts"
@@ -48,7 +47,9 @@ export class PageStore {
   /** The length of the file in slots, once it was opened for writing or measured. */
   fileSlots = 0
   #unsynced: Array<number> = []
-  /** Keeps `truncate` from cutting off a write. */
+  /** The error of the latest sync that has failed. */
+  failedSync: StorageError | undefined
+  /** Keeps `truncate` from cutting off a write, and lets each sync know exactly its pages. */
   readonly #writing = Semaphore.makeUnsafe(1)
 
   constructor(directory: string) {
@@ -73,7 +74,7 @@ export class PageStore {
   })
 
   /** Returns the content of each slot. It is short if the file ends, or the disk can't read it. */
-  readonly readUnverified = Effect.fnUntraced(function*(this: PageStore, fd: number, slots: Iterable<number>) {
+  readonly #readUnverified = Effect.fnUntraced(function*(this: PageStore, fd: number, slots: Iterable<number>) {
     const pages = new Map<number, Buffer>()
     const readGroup = (group: ReadonlyArray<number>): Effect.Effect<void> => {
       const first = group[0] ?? 0
@@ -91,7 +92,7 @@ export class PageStore {
   read(fd: number, slots: ReadonlyArray<number>): Effect.Effect<ReadonlyMap<number, Buffer>> {
     const verify = (pages: Map<number, Buffer>): ReadonlyMap<number, Buffer> => {
       for (const [slot, page] of pages) {
-        const isIntact = page.length === pageBytes && crc32(page) === this.slots.crcOf(slot)
+        const isIntact = this.slots.matches(slot, page)
         this.slots.judge(slot, isIntact)
         if (!isIntact) pages.delete(slot)
       }
@@ -104,14 +105,14 @@ export class PageStore {
     }
     return Effect.acquireUseRelease(
       Effect.sync(hold),
-      (held) => Effect.map(this.readUnverified(fd, held), verify),
+      (held) => Effect.map(this.#readUnverified(fd, held), verify),
       (held) => Effect.sync(() => held.forEach((slot) => this.slots.release(slot)))
     )
   }
 
   /** Reads those of the slots that this process has not seen yet, so that their state is known. */
   verify(fd: number, slots: ReadonlyArray<number>): Effect.Effect<unknown> {
-    return Effect.suspend(() => this.read(fd, slots.filter((slot) => this.slots.stateOf(slot) === "Unverified")))
+    return Effect.suspend(() => this.read(fd, slots.filter((slot) => this.slots.isUnread(slot))))
   }
 
   /** Writes pages into the empty slots that the caller holds. */
@@ -126,21 +127,27 @@ export class PageStore {
       this.fileSlots = Math.max(this.fileSlots, (group.at(-1) ?? 0) + 1)
       return File.write(fd, this.path, bytes, (group[0] ?? 0) * pageBytes)
     }
-    yield* this.#writing.withPermit(Effect.forEach(neighbours(pages.keys(), 0), writeGroup, together))
-    for (const [slot, { key }] of pages) {
-      this.slots.fill(slot, key, "Verified")
-      this.#unsynced.push(slot)
+    const note = (): void => {
+      for (const [slot, { key }] of pages) {
+        this.slots.fill(slot, key, "Verified")
+        this.#unsynced.push(slot)
+      }
     }
+    yield* this.#writing.withPermit(Effect.map(Effect.forEach(neighbours(pages.keys(), 0), writeGroup, together), note))
     if (this.#unsynced.length * pageBytes >= unsyncedBytesMax) yield* this.sync(fd)
   })
 
   /** After a failed sync the system may show pages that the disk lacks, so none is trusted. */
   sync(fd: number): Effect.Effect<void, StorageError> {
-    return Effect.uninterruptible(Effect.suspend(() => {
+    return this.#writing.withPermit(Effect.uninterruptible(Effect.suspend(() => {
       const written = this.#unsynced.splice(0)
-      const distrust = (): void => [...written, ...this.#unsynced].forEach((slot) => this.slots.judge(slot, false))
-      return Effect.tapError(File.syncData(fd, this.path), () => Effect.sync(distrust))
-    }))
+      if (written.length === 0) return Effect.void
+      const distrust = (error: StorageError): void => {
+        this.failedSync = error
+        for (const slot of written) this.slots.judge(slot, false)
+      }
+      return Effect.tapError(File.syncData(fd, this.path), (error) => Effect.sync(() => distrust(error)))
+    })))
   }
 
   /** Gives the free slots at the end back to the disk. A failure only wastes room. */

@@ -17,8 +17,11 @@ export const keyOf = (page: Uint8Array, crc: number = crc32(page)): Buffer => {
   return key
 }
 
-/** `Unverified` is a page that this process has neither written nor read. */
-const states = ["Empty", "Unverified", "Verified", "Damaged"] as const
+/**
+ * This process has neither written nor read a page that is `Unverified` or `Listed`. The key of the
+ * first is from a snapshot, and that of the second from `KeptFile.ts`, which may be outdated.
+ */
+const states = ["Empty", "Unverified", "Listed", "Verified", "Damaged"] as const
 export type State = typeof states[number]
 
 /** The number is fixed, because enlarging a hash table of millions would block the server. */
@@ -106,12 +109,22 @@ export class Slots {
   }
 
   /** Notes the page of an empty slot that is in use. */
-  fill(slot: number, key: Buffer, state: "Unverified" | "Verified"): void {
+  fill(slot: number, key: Buffer, state: "Unverified" | "Listed" | "Verified"): void {
     const first = this.#first ??= new Uint32Array(buckets)
     this.#groupOf(slot).keys.set(key, keyAt(slot))
     this.#set(slot, fields.state, states.indexOf(state))
     this.#set(slot, fields.next, first[this.#bucketOf(slot)] ?? 0)
     first[this.#bucketOf(slot)] = slot + 1
+  }
+
+  /** Returns true if `page` is the one that belongs into the slot. */
+  matches(slot: number, page: Uint8Array): boolean {
+    if (page.length !== pageBytes) return false
+    return this.stateOf(slot) === "Listed" ? keyOf(page).equals(this.keyOf(slot)) : crc32(page) === this.crcOf(slot)
+  }
+
+  isUnread(slot: number): boolean {
+    return this.stateOf(slot) === "Unverified" || this.stateOf(slot) === "Listed"
   }
 
   /** Notes the result of reading a slot. Damage lasts until the slot is free. */
@@ -159,8 +172,12 @@ export class Slots {
     return this.#lowestFree
   }
 
+  isPinned(slot: number): boolean {
+    return this.#get(slot, fields.pin) !== 0
+  }
+
   pin(slot: number, transfer: number): void {
-    if (this.#get(slot, fields.pin) === 0) this.hold(slot)
+    if (!this.isPinned(slot)) this.hold(slot)
     this.#set(slot, fields.pin, transfer)
   }
 

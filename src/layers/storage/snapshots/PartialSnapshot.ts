@@ -51,6 +51,7 @@ export class PartialSnapshot {
   #unsyncedBytes = 0
   #checksums: Checksums | undefined
   #pagesFd: number | undefined
+  readonly #earlierFailedSync: StorageError | undefined
   readonly #runs: Array<SharedSnapshot.Placed> = []
   /** Present from the first run on. `crc` covers the bytes written so far. */
   #sharing: { readonly opening: Uint8Array; crc: number } | undefined
@@ -60,6 +61,7 @@ export class PartialSnapshot {
   constructor({ isInBlocks, path, store }: Options, fd: number, scope: Scope.Scope) {
     this.path = path
     this.store = store
+    this.#earlierFailedSync = store.failedSync
     this.#fd = fd
     this.#scope = scope
     this.#checksums = isInBlocks ? new Checksums() : undefined
@@ -67,6 +69,11 @@ export class PartialSnapshot {
 
   get runs(): ReadonlyArray<SharedSnapshot.Placed> {
     return this.#runs
+  }
+
+  /** The descriptor of the file `pages`, if `openPages` has run. */
+  get pagesFd(): number | undefined {
+    return this.#pagesFd
   }
 
   readonly openPages: Effect.Effect<number, StorageError> = Effect.suspend(() =>
@@ -157,6 +164,9 @@ export class PartialSnapshot {
       const slots = yield* SharedSnapshot.slotsOf(this.#runs, this.store.slots)
       shared = { opening: sharing.opening, plainBytes: this.#position, runs: this.#runs, slots }
       yield* this.store.sync(yield* this.openPages)
+      // A sync for another snapshot covers the pages of this one too, and may have dropped them.
+      const { failedSync } = this.store
+      if (failedSync !== undefined && failedSync !== this.#earlierFailedSync) return yield* failedSync
       for (const piece of SharedSnapshot.encodeTable(shared, this.store.slots)) yield* this.addPlain(piece)
       yield* this.flush
       yield* this.addPlain(SnapshotFormat.trailerOf(this.#position - contentAt, sharing.crc))

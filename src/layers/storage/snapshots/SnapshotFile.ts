@@ -8,6 +8,7 @@
  * - `<index>-<term>.<n>.partial`: still being written.
  * - `<index>-<term>.checksums`: lets a server with databases skip parts (`SnapshotBlocks.ts`).
  * - `pages`: the pages of databases, which these files share (`pages/PageStore.ts`).
+ * - `pages.kept`: the synced pages of an unfinished transfer (`pages/KeptFile.ts`).
  *
  * Each file is written as `.partial`, synced and renamed, and then the directory is synced. Only
  * after that are older snapshots deleted. So a crash leaves either the old or the new snapshot as
@@ -20,7 +21,7 @@
  * has to complete the reset (`SnapshotRecovery.decide`).
  *
  * A damaged or unreadable snapshot is never used. Its file stays until a later one is durable,
- * because it may help to repair the disk. A transfer from the leader uses its intact pages.
+ * because it may help to repair the disk. If only pages are damaged, a transfer uses the others.
  *
  * If an older, intact snapshot has not been deleted yet, the server
  * uses that one. If the log is complete, the state can be rebuilt from it. Otherwise this server
@@ -29,7 +30,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type * as Scope from "effect/Scope"
+import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import * as Path from "node:path"
@@ -71,6 +72,8 @@ const begin = (
 
 /** The snapshots of a directory, after recovery. */
 export interface Snapshots {
+  /** See `Claims.recover`. */
+  readonly recoverTransfer: Effect.Effect<void, StorageError>
   readonly latest: () => Snapshot | undefined
   readonly save: Storage["Service"]["saveSnapshot"]
   /**
@@ -109,8 +112,11 @@ interface State {
   names: ReadonlyArray<string>
   readonly received: Map<string, Complete>
   partials: number
-  /** True if the start found an unfinished file. A transfer may have been writing it. */
-  readonly wasInterrupted: boolean
+  /**
+   * The pages of a damaged snapshot, held until another replaces it. A page that was written into a
+   * damaged slot, and whose sync failed, would make that snapshot look intact at the next start.
+   */
+  incomplete: SharedSnapshot.Shared | undefined
   readonly store: PageStore
   readonly claims: Claims
   readonly known: SnapshotSaving.KnownRuns | undefined
@@ -149,6 +155,8 @@ const publish = Effect.fnUntraced(function*(
   state.latest = complete
   // Only now may the slots of the previous snapshot be written again.
   yield* release(previous)
+  if (state.incomplete !== undefined) yield* SharedSnapshot.release(state.incomplete)
+  state.incomplete = undefined
   const old = state.names.filter((name) => isOlder(name, snapshot.last))
   state.names = [...new Set([...state.names.filter((name) => !old.includes(name)), Path.basename(path)])]
   const removeOld = (older: string): Effect.Effect<void> =>
@@ -202,6 +210,12 @@ const saveBy = (state: State, name: typeof publish): Snapshots["save"] =>
     (saving) => freeingIfFull(state, saving)
   )
 
+/** Ends the log if the disk fails in work that has no caller to tell. */
+const inBackground = ({ fail }: State, work: Effect.Effect<void, StorageError>): Effect.Effect<void> =>
+  Effect.ignore(
+    Effect.tapError(work, (error) => error.reason === "Failed" ? fail?.(error) ?? Effect.void : Effect.void)
+  )
+
 /** Writes the latest snapshot again with its pages in the lowest slots, and shortens their file. */
 const shrink = (state: State): Effect.Effect<void> =>
   Effect.gen(function*() {
@@ -221,8 +235,7 @@ const shrink = (state: State): Effect.Effect<void> =>
     yield* whileLatest(Effect.uninterruptible(rename(state, publish, file, { ...latest, layout })))
   }).pipe(
     Effect.scoped,
-    Effect.tapError((error) => error.reason === "Failed" ? state.fail?.(error) ?? Effect.void : Effect.void),
-    Effect.ignore,
+    (work) => inBackground(state, work),
     Effect.andThen(state.store.truncate),
     (shrinking) => state.closingGaps.withPermit(shrinking)
   )
@@ -230,13 +243,10 @@ const shrink = (state: State): Effect.Effect<void> =>
 /** See `PageStorage.shrink`. */
 const shrinkOnRequest = Effect.fnUntraced(function*(state: State) {
   const { claims, partials, store } = state
-  if (partials === 0 && store.slots.end > 0) {
-    // Opening measures the file. This process has written nothing, so further slots are older.
-    yield* Effect.ignore(Effect.scoped(store.openToWrite))
-    if (state.wasInterrupted || store.fileSlots > store.slots.end) yield* claims.expectLeader
-  }
+  // Opening measures the file, which an earlier process may have left too long.
+  if (partials === 0 && store.slots.end > 0) yield* Effect.ignore(Effect.scoped(store.openToWrite))
   yield* claims.dropIfIdle
-  if (!(yield* claims.needsFreeSlots)) yield* shrink(state)
+  yield* shrink(state)
 })
 
 /** Frees the room that a new snapshot leaves. Returns the fiber that finishes this. */
@@ -283,7 +293,11 @@ const checkFound = (state: State): Snapshots["check"] => {
 const receive = (state: State): Snapshots["receive"] =>
   Effect.fnUntraced(function*(snapshot) {
     yield* state.claims.protect
-    const file = yield* begin(state, snapshot.last)
+    // The files get a scope of their own, so that they are still open for the last sync.
+    const file = yield* Scope.provide(begin(state, snapshot.last), yield* Scope.fork(yield* Effect.scope))
+    yield* Effect.addFinalizer(() =>
+      file.pagesFd === undefined ? Effect.void : inBackground(state, state.claims.record(file.pagesFd))
+    )
     const receiving = SnapshotReceiving.make(file, snapshot.sizeBytes, state.claims)
     let isFinished = false
     let { sizeBytes } = snapshot
@@ -368,20 +382,19 @@ export const make = (
   const names = found.names.filter((name) => !isOlder(name, latest?.last ?? origin))
   const naming = Semaphore.makeUnsafe(1)
   const complete = latest && { snapshot: latest, layout: found.layout }
-  const store = latest === undefined ? new PageStore(options.directory) : found.store
+  const incomplete = latest === undefined ? found.incomplete : undefined
+  const store = latest === undefined ? incomplete?.store ?? new PageStore(options.directory) : found.store
   const claims = new Claims(store)
   const pages = {
     store,
     claims,
-    // Closing gaps writes the latest snapshot again, so an unfinished copy of it is no transfer.
-    wasInterrupted: found.leftovers.some((name) =>
-      name.endsWith(".partial") && !name.startsWith(fileStem(latest?.last ?? origin))
-    ),
+    incomplete: incomplete?.shared,
     closingGaps: Semaphore.makeUnsafe(1),
     known: options.isInBlocks === true ? new WeakMap() : undefined
   }
   const state: State = { ...options, ...pages, naming, latest: complete, names, received: new Map(), partials: 0 }
   return {
+    recoverTransfer: claims.recover,
     latest: () => state.latest?.snapshot,
     save: (of, content) => Effect.tap(saveBy(state, publish)(of, content), tidy(state, "Own")),
     prepare: saveBy(state, keepReceived),

@@ -49,7 +49,7 @@ class ReceivedDifference implements Receiving {
     const fd = yield* openPages
     const run = new Run(store.slots, pages.length)
     const filling = fill(run, pages, { store, fd, limit: Infinity })
-    const keep = Effect.sync(() => run.slots.forEach((slot) => this.#claims.keep(slot)))
+    const keep = Effect.suspend(() => this.#claims.keepReceived(run.slots, fd))
     yield* Effect.ensuring(Effect.andThen(filling, keep), Effect.sync(() => run.release()))
   })
 

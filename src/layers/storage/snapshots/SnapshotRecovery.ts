@@ -102,6 +102,13 @@ export interface Examined {
   readonly store: PageStore
 }
 
+/** A snapshot whose own file is intact, but not all of its pages. */
+export interface Incomplete {
+  readonly problem: string
+  readonly shared: SharedSnapshot.Shared
+  readonly store: PageStore
+}
+
 /**
  * Adds the pages of a shared file. A start that may skip them does so, because it can repair a
  * damaged one later from the database's file.
@@ -112,9 +119,10 @@ const withPages = Effect.fnUntraced(
     const blocks = new SnapshotBlocks.Blocks(path, read, layout.checksums)
     const shared = yield* SharedSnapshot.load(blocks.reading(), snapshot.sizeBytes, store.slots)
     const isReadable = maySkip || (yield* Effect.isSuccess(store.check(false)))
-    if (!isReadable) return `${path} needs ${store.path}, which is missing or can't be opened`
+    const incomplete = (problem: string): Incomplete => ({ problem, shared, store })
+    if (!isReadable) return incomplete(`${path} needs ${store.path}, which is missing or can't be opened`)
     const [damaged] = store.slots.damaged
-    if (damaged !== undefined) return SharedSnapshot.describeDamage(store, damaged)
+    if (damaged !== undefined) return incomplete(SharedSnapshot.describeDamage(store, damaged))
     const sizeBytes = SharedSnapshot.sizeOf(shared)
     return { head, snapshot: { ...snapshot, sizeBytes }, layout: { ...layout, shared }, store } satisfies Examined
   }
@@ -139,9 +147,15 @@ const checkFile = Effect.fnUntraced(function*(fd: number, path: string, inBlocks
     : file
 })
 
+const openAndCheck = (path: string, inBlocks?: InBlocks): Effect.Effect<Examined | Incomplete | string, StorageError> =>
+  Effect.acquireUseRelease(File.open(path, "r"), (fd) => checkFile(fd, path, inBlocks), File.close)
+
+const isIncomplete = (checked: object | string): checked is Incomplete =>
+  typeof checked !== "string" && "problem" in checked
+
 /** Returns the snapshot at `path`, or a description of its damage. */
 export const checkPath = (path: string, inBlocks?: InBlocks): Effect.Effect<Examined | string, StorageError> =>
-  Effect.acquireUseRelease(File.open(path, "r"), (fd) => checkFile(fd, path, inBlocks), File.close)
+  Effect.map(openAndCheck(path, inBlocks), (checked) => isIncomplete(checked) ? checked.problem : checked)
 
 /** The snapshots in a directory. Examining them changes nothing on disk. */
 export interface Found {
@@ -151,6 +165,8 @@ export interface Found {
   readonly layout?: Layout | undefined
   /** The pages of `latest`. */
   readonly store: PageStore
+  /** The latest snapshot that only lacks pages, if it is later than `latest`. */
+  readonly incomplete?: Incomplete | undefined
   /** Why each snapshot later than `latest` can't be used. */
   readonly problems: ReadonlyArray<string>
   /** The names of all snapshot files. */
@@ -178,8 +194,8 @@ export const unsupported = (path: string, version: number): StorageError =>
 
 /** Returns the snapshot at `path`, or a description of the problem if it can't be used. */
 const examineOne = Effect.fnUntraced(function*(path: string, identity: Identity, inBlocks: InBlocks | undefined) {
-  const checked = yield* checkPath(path, inBlocks)
-  if (typeof checked === "string") return checked
+  const checked = yield* openAndCheck(path, inBlocks)
+  if (typeof checked === "string" || isIncomplete(checked)) return checked
   const { head, layout, snapshot, store } = checked
   if (head.clusterId !== identity.clusterId) return yield* foreign(path, head.clusterId, identity)
   return `${fileStem(snapshot.last)}.snapshot` === Path.basename(path)
@@ -201,6 +217,7 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   // A start deletes older snapshots, so the latest one must be known to be intact.
   const careful = inBlocks !== undefined && names.length > 1 ? { maySkip: () => false } : inBlocks
   let latest: Omit<Examined, "head"> | undefined
+  let incomplete: Incomplete | undefined
   for (const name of names.toReversed()) {
     const path = Path.join(directory, name)
     const found = yield* Effect.catchIf(
@@ -208,6 +225,11 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
       (error) => error.reason === "Failed" || error.reason === "Corrupt",
       (error) => Effect.succeed(error.message)
     )
+    if (isIncomplete(found)) {
+      incomplete ??= found
+      problems.push(found.problem)
+      continue
+    }
     if (typeof found !== "string") {
       latest = found
       break
@@ -217,7 +239,15 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   const kept = latest && SnapshotBlocks.pathOf(`${fileStem(latest.snapshot.last)}.snapshot`)
   const leftovers = all.filter((name) => isLeftover(name) && name !== kept)
   const store = latest?.store ?? new PageStore(directory)
-  return { latest: latest?.snapshot, layout: latest?.layout, store, problems, names, leftovers } satisfies Found
+  return {
+    latest: latest?.snapshot,
+    layout: latest?.layout,
+    store,
+    incomplete,
+    problems,
+    names,
+    leftovers
+  } satisfies Found
 })
 
 /** The relation between the log and the snapshots of a directory. */

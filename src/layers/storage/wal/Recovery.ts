@@ -223,7 +223,8 @@ export const endOfContent = (bytes: Buffer, from: number): number => {
 /**
  * Overwrites the torn tail with zeros, rewrites the last record and syncs. The rewrite is necessary
  * because a sync may have failed before the restart. The record may then be only in the page cache,
- * marked as clean, so that the bytes that were read are not on the disk.
+ * marked as clean, so that the bytes that were read are not on the disk. The same holds for the
+ * version in the header, which changes in place.
  */
 const cutTornTail = Effect.fnUntraced(function*(fd: number, path: string, state: Replay, end: number) {
   if (end > state.position) {
@@ -235,6 +236,7 @@ const cutTornTail = Effect.fnUntraced(function*(fd: number, path: string, state:
       )
     yield* File.write(fd, path, Buffer.alloc(end - state.position), state.position)
   }
+  yield* File.write(fd, path, yield* File.read(fd, path, Segment.versionEnd), 0)
   if (state.last !== undefined) yield* File.write(fd, path, state.last, state.lastAt)
   yield* File.sync(fd, path)
 })

@@ -324,7 +324,7 @@ export const open = Effect.fnUntraced(function*(
 })
 
 /** The bytes of a header that depend on its version. They are in one sector. */
-const versionEnd = 16
+export const versionEnd = 16
 
 /**
  * Gives a segment version 4, durably. Call this before an entry that raises the feature level is

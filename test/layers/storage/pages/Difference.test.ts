@@ -121,7 +121,8 @@ describe("a follower", () => {
         Effect.gen(function*() {
           yield* leaveGaps(follower)
           const { bytes, snapshot } = yield* differenceFor(leader, follower)
-          yield* (yield* follower.receiveSnapshot(snapshot)).write(bytes.subarray(0, 70 * 4096))
+          const receiving = follower.receiveSnapshot(snapshot)
+          yield* Effect.scoped(Effect.flatMap(receiving, ({ write }) => write(bytes.subarray(0, 70 * 4096))))
           return imageOf(directory)
         }))
       restore(directory, crashed)

@@ -1,0 +1,86 @@
+/**
+ * The file `pages.kept` lists the pages of an unfinished transfer that a restart may use.
+ *
+ * ```
+ * file = "TITANKPT" · version u32 · (slot u32 · key)…                                  (big-endian)
+ * ```
+ *
+ * After a failed sync, the page cache shows bytes that the disk lacks, so reading proves nothing.
+ * A page is therefore listed only after its sync, and the file is deleted before a slot is freed.
+ *
+ * The file itself needs no sync. A power loss can leave it outdated or torn, but also empties the
+ * cache, and each listed page is compared with its whole key before it is used.
+ */
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import * as Path from "node:path"
+import { keyBytes } from "../../../services/snapshot-content/SharedPages.ts"
+import type { StorageError } from "../../../services/Storage.ts"
+import * as File from "../wal/File.ts"
+import * as WholeFile from "../wal/WholeFile.ts"
+import type { Slots } from "./Slots.ts"
+
+const name = "pages.kept"
+const head = Buffer.from("TITANKPT\0\0\0\x01")
+const entryBytes = 4 + keyBytes
+const bytesMax = 1 << 30
+
+/** One write has so many entries. */
+const sliceEntries = 4096
+
+interface Entry {
+  readonly slot: number
+  readonly key: Buffer
+}
+
+function* decode(bytes: Buffer): Generator<Entry> {
+  if (!head.equals(bytes.subarray(0, head.length))) return
+  for (let at = head.length; at + entryBytes <= bytes.length; at += entryBytes) {
+    yield { slot: bytes.readUInt32BE(at), key: bytes.subarray(at + 4, at + entryBytes) }
+  }
+}
+
+const encode = (listed: ReadonlyArray<number>, slots: Slots): Buffer => {
+  const bytes = Buffer.alloc(listed.length * entryBytes)
+  listed.forEach((slot, i) => bytes.set(slots.keyOf(slot), bytes.writeUInt32BE(slot, i * entryBytes)))
+  return bytes
+}
+
+export class KeptFile {
+  readonly #directory: string
+  readonly #path: string
+  #position = head.length
+
+  constructor(directory: string) {
+    this.#directory = directory
+    this.#path = Path.join(directory, name)
+  }
+
+  /** Returns `undefined` without a file. An unreadable file, or another version, has no entries. */
+  readonly read: Effect.Effect<Iterable<Entry> | undefined> = Effect.suspend(() =>
+    Effect.match(WholeFile.read(this.#directory, name, bytesMax), {
+      onSuccess: (bytes) => bytes && decode(bytes),
+      onFailure: () => []
+    })
+  )
+
+  /** Lists synced pages. After a failure, a restart only has to fetch them again. */
+  add(synced: ReadonlyArray<number>, slots: Slots): Effect.Effect<void> {
+    const adding = Effect.gen({ self: this }, function*() {
+      const isNew = this.#position === head.length
+      const fd = yield* Effect.acquireRelease(File.open(this.#path, isNew ? "w" : "r+"), File.close)
+      if (isNew) yield* File.write(fd, this.#path, head, 0)
+      for (let first = 0; first < synced.length; first += sliceEntries) {
+        const bytes = encode(synced.slice(first, first + sliceEntries), slots)
+        yield* File.write(fd, this.#path, bytes, this.#position)
+        this.#position += bytes.length
+      }
+    })
+    return synced.length === 0 ? Effect.void : Effect.ignore(Effect.scoped(adding))
+  }
+
+  readonly remove: Effect.Effect<void, StorageError> = Effect.gen({ self: this }, function*() {
+    if ((yield* File.list(this.#directory)).includes(name)) yield* File.unlink(this.#path)
+    this.#position = head.length
+  })
+}
