@@ -105,7 +105,8 @@ describe("shared pages", () => {
       const step = databaseBytes / 4
       yield* during(Effect.gen(function*() {
         yield* follower.start
-        yield* patiently(Transfers.hasSent(leader, step))
+        // The follower loses the pages after its last sync, which it makes at 8 MiB.
+        yield* patiently(Transfers.hasSent(leader, 1.5 * step))
         yield* Effect.andThen(follower.stop("SIGKILL"), follower.start)
         yield* until("a smaller transfer begins", () => transfers().some((bytes) => bytes < 3.3 * step))
         yield* patiently(Transfers.hasSent(leader, step))
