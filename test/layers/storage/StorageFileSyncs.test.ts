@@ -9,6 +9,7 @@ import { noKnownDisks, type Storage, type StorageError } from "../../../src/serv
 import { idOf, receive, sent } from "../../contracts/sentSnapshots.ts"
 import { entryAt, reopen, session, writeOf } from "../../contracts/storage.ts"
 import { failing, quietly, temporaryDirectory, watchChanges } from "../storageDirectory.ts"
+import { install, Model } from "./pages/model.ts"
 
 const layerOf = (directory: string) =>
   StorageFile.layer({ directory, clusterId: "c1", nodeId: "n1", segmentBytes: 5120 })
@@ -62,7 +63,10 @@ describe.each(["EIO", "ENOSPC"])("a sync of a directory that fails with %s", (co
 it.live("a start writes the log's version again, because a failed change may be only in the cache", () =>
   Effect.gen(function*() {
     const directory = yield* temporaryDirectory
-    yield* reopen(layerOf(directory))
+    const { bytes, of } = yield* new Model(1).capture
+    // A snapshot with a feature level changes the version.
+    const snapshot = { ...of, sizeBytes: bytes.length }
+    yield* session(layerOf(directory), (storage) => install(storage, { snapshot, bytes }))
     const opening = Fs.readFileSync(Path.join(directory, "000000000000001.wal")).subarray(0, 16)
     const changes = yield* watchChanges
     yield* reopen(layerOf(directory))

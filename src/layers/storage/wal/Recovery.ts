@@ -226,7 +226,7 @@ export const endOfContent = (bytes: Buffer, from: number): number => {
  * marked as clean, so that the bytes that were read are not on the disk. The same holds for the
  * version in the header, which changes in place.
  */
-const cutTornTail = Effect.fnUntraced(function*(fd: number, path: string, state: Replay, end: number) {
+const cutTornTail = Effect.fnUntraced(function*(fd: number, { header, path }: Stored, state: Replay, end: number) {
   if (end > state.position) {
     yield* Effect.logWarning(
       "the write-ahead log ended in an incomplete record, as a crash during a write leaves it; the record was removed"
@@ -236,7 +236,7 @@ const cutTornTail = Effect.fnUntraced(function*(fd: number, path: string, state:
       )
     yield* File.write(fd, path, Buffer.alloc(end - state.position), state.position)
   }
-  yield* File.write(fd, path, yield* File.read(fd, path, Segment.versionEnd), 0)
+  if (header.hasLevels) yield* File.write(fd, path, yield* File.read(fd, path, Segment.versionEnd), 0)
   if (state.last !== undefined) yield* File.write(fd, path, state.last, state.lastAt)
   yield* File.sync(fd, path)
 })
@@ -354,7 +354,7 @@ export const settle = Effect.fnUntraced(function*({ end, log, state, stored: { h
   if (toClose !== undefined) yield* closeSegment(toClose, state.sequence + 1)
   const segment = yield* Effect.acquireUseRelease(
     File.openSynchronous(path, "existing"),
-    (fd) => Effect.as(cutTornTail(fd, path, state, end), { path, fd, header } satisfies Segment.Segment),
+    (fd) => Effect.as(cutTornTail(fd, { header, path }, state, end), { path, fd, header } satisfies Segment.Segment),
     (fd, exit) => exit._tag === "Success" ? Effect.void : File.close(fd)
   )
   return { ...log, segment, position: state.position, sequence: state.sequence } satisfies Recovery
