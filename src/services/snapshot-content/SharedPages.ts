@@ -37,6 +37,14 @@ export const ReuseOffer = Context.Reference<
   { readonly content: Stream.Stream<Uint8Array>; readonly reuse: Reuse } | undefined
 >("titan/PageReuseOffer", { defaultValue: () => undefined })
 
+/**
+ * A database provides this while it pulls a piece that it can do without. If that piece
+ * is damaged, the storage passes on the result, of the same length, instead of failing.
+ */
+export const Substitute = Context.Reference<((length: number) => Uint8Array) | undefined>("titan/PieceSubstitute", {
+  defaultValue: () => undefined
+})
+
 export interface Encoded<E> {
   readonly sizeBytes: number
   readonly read: (offset: number, length: number) => Effect.Effect<Uint8Array, E>

@@ -180,7 +180,7 @@ const log = (status: Status): Check => {
 /** Leaves out names and errors, because `/readyz` needs no token. */
 const databases = (status: Status): ReadonlyArray<Check> => {
   const states = databasesIn(status).map(({ unavailable }) => unavailable)
-  const loading = states.includes("Loading") ? `${status.id} is building the file of a database` : undefined
+  const loading = states.includes("Loading") ? `${status.id} is checking or building the file of a database` : undefined
   const problem = states.includes("Failing") ? `${status.id} cannot use a database` : loading
   return states.length === 0 ? [] : [unlessFull(status, "databases", problem, "available")]
 }

@@ -96,6 +96,53 @@ describe("a server with databases", () => {
       yield* Effect.provide(hasRows, server)
     }).pipe(silently))
 
+  it.live.each(["kept", "lost"])(
+    "loses only the history that is damaged, and tells watches (files %s)",
+    (files) =>
+      Effect.gen(function*() {
+        const { directory, removeFiles, server } = yield* makeServer
+        const writing = Effect.gen(function*() {
+          const shop = yield* Database.named("shop")
+          yield* shop.migrate("create table t (id integer primary key, note)")
+          const write = (n: number) => shop.run(`replace into t values (1, 'round ${n} ' || hex(randomblob(20000)))`)
+          const results = yield* Effect.forEach([0, 1, 2, 3, 4], write)
+          yield* takeSnapshot
+          return results.map(({ revision }) => revision)
+        })
+        const revisions = yield* Effect.provide(writing, server)
+        const path = join(directory, "pages")
+        // The text is in the blocks of the history, and in the bytes that packed changes refer to.
+        Fs.writeFileSync(path, Fs.readFileSync(path, "latin1").replaceAll("round 1 ", "round 9 "), "latin1")
+        if (files === "lost") yield* removeFiles
+        const reading = Effect.gen(function*() {
+          const shop = yield* Database.named("shop")
+          const watch = (round: number, count: number) =>
+            Stream.runCollect(Stream.take(shop.watch("t", { from: revisions[round] }), count))
+          assert.deepEqual(yield* shop.all("select substr(note, 1, 7) as note from t"), [{ note: "round 4" }])
+          assert.strictEqual((yield* Effect.flip(watch(0, 2)))._tag, "Compacted")
+          assert.strictEqual((yield* watch(4, 1))[0]?.revision, revisions[4])
+          yield* untilIntact
+        })
+        yield* Effect.provide(reading, server)
+      }).pipe(silently)
+  )
+
+  it.live("answers its first query with the true value, although its file has another", () =>
+    Effect.gen(function*() {
+      const { directory, removeFiles, server } = yield* makeServer
+      const script = "create table t (balance); insert into t values ('EUR 1000')"
+      const writing = Effect.flatMap(Database.named("shop"), (shop) => shop.migrate(script))
+      const reading = Effect.flatMap(Database.named("shop"), (shop) => shop.get("select balance from t"))
+      yield* Effect.provide(Effect.andThen(writing, takeSnapshot), server)
+      // A rebuild puts the row into the main file.
+      yield* Effect.andThen(removeFiles, Effect.provide(reading, server))
+      const path = join(directory, "sql", "shop.db")
+      const stored = Fs.readFileSync(path, "latin1")
+      assert.include(stored, "EUR 1000")
+      Fs.writeFileSync(path, stored.replace("EUR 1000", "EUR 9000"), "latin1")
+      assert.deepEqual(yield* Effect.provide(reading, server), { balance: "EUR 1000" })
+    }).pipe(silently))
+
   it.live("has lost its state if it needs the damaged pages, like a server without databases", () =>
     Effect.gen(function*() {
       const { removeFiles, server } = yield* damaged

@@ -148,9 +148,13 @@ export class PageFile {
     return this.#frameOf.get(number) === 0 && !this.#dirty.has(number)
   }
 
+  readUnverified(number: number): Buffer {
+    return this.#dirty.get(number) ?? readPage(this.descriptors, number, this.#frameOf.get(number))
+  }
+
   /** Reads a page from the disk. Throws `Damaged` if it is not the one of the ledger. */
   read(number: number, { checksums }: PageLedger): Buffer {
-    const page = this.#dirty.get(number) ?? readPage(this.descriptors, number, this.#frameOf.get(number))
+    const page = this.readUnverified(number)
     if (checksumOf(page) === checksums.get(number)) return page
     // The checkpoint may have moved the page to the main file, and emptied the WAL.
     const moved = this.isPaused ? readPage(this.descriptors, number, 0) : page

@@ -13,6 +13,7 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import * as Fs from "node:fs"
 import { dirname } from "node:path"
+import { orUndefined } from "../model/Messages.ts"
 import type { Position } from "../pages/PageLedger.ts"
 
 const format = 1
@@ -21,6 +22,11 @@ const pieceBytes = 256 << 10
 
 /** One long sync at the end of a restore would delay the syncs of the log. */
 const unsyncedBytesMax = 16 << 20
+
+/** A copy of a database must leave so much of the disk to the log. */
+export const spareBytes = 256 << 20
+
+const retired = ".retired"
 
 export class FileError extends Data.TaggedError("FileError")<{ readonly message: string; readonly isFatal: boolean }> {}
 
@@ -142,7 +148,22 @@ export class Files {
 
   /** Deletes the database. The main file goes first, because SQLite ignores a log without it. */
   remove(): Effect.Effect<void> {
-    return Effect.andThen(this.unlink(this.path, ["", "-wal", "-shm"]), this.#syncDirectory())
+    return Effect.andThen(this.unlink(this.path, ["", "-wal", "-shm", retired]), this.#syncDirectory())
+  }
+
+  /** Records that the database must not be used again, not even after a restart. */
+  retire(): Effect.Effect<void> {
+    return Effect.andThen(Effect.scoped(this.#open(this.path + retired, "w")), this.#syncDirectory())
+  }
+
+  isRetired(): boolean {
+    return Fs.existsSync(this.path + retired)
+  }
+
+  /** Returns true if a second file leaves the room that the node reserves for a database. */
+  hasRoomFor(bytes: number): boolean {
+    const disk = orUndefined(() => Fs.statfsSync(dirname(this.path)))
+    return disk !== undefined && disk.bavail * disk.bsize >= 3 * bytes + spareBytes
   }
 
   unlink(name: string, ends: ReadonlyArray<string>): Effect.Effect<unknown> {

@@ -106,6 +106,8 @@ export type Bytes = Encoded<StorageError>
 export interface Joined extends Bytes {
   /** Returns the end of the part that has this byte. */
   readonly endOfPart: (offset: number) => number
+  /** Returns the position of that part. */
+  readonly partAt: (offset: number) => number
 }
 
 /**
@@ -135,7 +137,7 @@ export const joined = (sizes: ReadonlyArray<number>, partOf: (i: number) => Byte
     }
     return all
   })
-  return { sizeBytes, read, endOfPart: (offset) => ends[partAt(offset)] ?? sizeBytes }
+  return { sizeBytes, read, partAt, endOfPart: (offset) => ends[partAt(offset)] ?? sizeBytes }
 }
 
 export const describeDamage = ({ path }: PageStore, slot: number): string =>
@@ -190,6 +192,10 @@ export const plainBefore = ({ readFile, shared }: Source, i: number): Bytes => {
     read: (offset, length) => Effect.map(readFile(from + offset, length), (bytes) => restored(bytes, from + offset))
   }
 }
+
+/** Returns true if a run begins at this byte of the result of `whole`. */
+export const beginsRun = ({ endOfPart, partAt }: Joined, offset: number): boolean =>
+  partAt(offset) % 2 === 1 && endOfPart(offset - 1) === offset
 
 /** Returns the snapshot as it was saved. */
 export const whole = (source: Source): Joined => {

@@ -100,8 +100,15 @@ const sharedReader = Effect.fnUntraced(function*(source: SharedSnapshot.Source, 
   const end = all.sizeBytes - trailerBytes
   // A start reads no page beyond those that it needs, because one of them may be damaged.
   const endOfPiece = (at: number): number => Math.min(all.endOfPart(at), at + 2 * pieceBytes)
+  const readPiece: Read = (at, length) =>
+    Effect.flatMap(SharedPages.Substitute, (substitute) => {
+      if (substitute === undefined || !SharedSnapshot.beginsRun(all, at)) return read(at, length)
+      const runBytes = all.endOfPart(at) - at
+      const substituted = Effect.sync(() => substitute(runBytes))
+      return Effect.catchIf(read(at, runBytes), ({ reason }) => reason === "Corrupt", () => substituted)
+    })
   const ending = (bytes: number): SnapshotReader["content"] =>
-    between(read, Math.max(contentAt, end - bytes), end, endOfPiece)
+    between(readPiece, Math.max(contentAt, end - bytes), end, endOfPiece)
   return { content: SnapshotSeek.attach(ending(Infinity), ending), read }
 })
 

@@ -81,7 +81,7 @@ shopTest(
       })
     )
     yield* cluster.restart("n1")
-    assert.deepEqual(yield* healthAfter(given, 2000), ["n1 is building the file of a database", undefined])
+    assert.deepEqual(yield* healthAfter(given, 2000), ["n1 is checking or building the file of a database", undefined])
     assert.deepEqual(yield* healthAfter(given, 8000), healthy)
   }),
   single

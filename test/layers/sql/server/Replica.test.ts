@@ -6,13 +6,16 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import Fs from "node:fs"
 import { DatabaseSync } from "node:sqlite"
+import { onTestFinished, vi } from "vitest"
 import { Checkpointer } from "../../../../src/layers/sql/engine/Checkpointer.ts"
+import { Files } from "../../../../src/layers/sql/server/Files.ts"
+import { ReplicaFile } from "../../../../src/layers/sql/server/replica/ReplicaFile.ts"
 import { StorageError } from "../../../../src/services/Storage.ts"
 import { opened } from "../engine/opened.ts"
 import { contentOfFile } from "../engine/plain.ts"
 import { linesOf, workOf } from "../engine/work.ts"
 import { large, marked, prepared, running, schema } from "./follower.ts"
-import { newPath, spoil, start } from "./rig.ts"
+import { flipBit, newPath, spoil, start } from "./rig.ts"
 
 describe("after a restart", () => {
   const stopped = Effect.tap(running, ({ replica }) => replica.close)
@@ -26,6 +29,31 @@ describe("after a restart", () => {
       yield* Effect.andThen(catchUp, isRight)
       assert.deepEqual([aheadIndex, isKept(), errors], [5, true, []])
       assert.deepEqual(replica.pages.history.chunksAfter(0n, Infinity), leader.chunksAfter(0n))
+    }))
+
+  it.effect.each([0, 1])(
+    "a file with %i damaged pages is verified without a quorum",
+    (count) =>
+      Effect.gen(function*() {
+        const { path, stored } = yield* stopped
+        if (count > 0) spoil(path, 3)
+        const { errors, replica } = yield* start(stored)
+        yield* replica.shown
+        using file = new DatabaseSync(path, { readOnly: true })
+        assert.deepEqual(file.prepare("select n from quiet").all(), [{ n: "a quiet row" }])
+        assert.lengthOf(errors, count)
+      })
+  )
+
+  it.effect("commands are applied during the check of the file, and nothing reads it", () =>
+    Effect.gen(function*() {
+      const { leader, stored } = yield* stopped
+      const check = vi.spyOn(ReplicaFile.prototype, "check").mockReturnValue(Effect.never)
+      onTestFinished(() => check.mockRestore())
+      leader.write("insert into t values (6)")
+      const { applyTo, replica } = yield* start(stored)
+      yield* applyTo(6)
+      assert.deepEqual([replica.revision, replica.present.isOpen(), replica.current.show()], [6, false, undefined])
     }))
 
   const replaced = (path: string, other: ReturnType<typeof opened>): void => {
@@ -44,6 +72,8 @@ describe("after a restart", () => {
     "has lost its end": (path) => Fs.truncateSync(path, 8192),
     "is no database": (path) => Fs.writeFileSync(path, "damaged".repeat(999)),
     "has a damaged schema": (path) => spoil(path, 1, 100),
+    "has a damaged row": (path) => spoil(path, 3),
+    "has two errors that cancel in its stamp": (path) => [2, 3].forEach((page) => flipBit(path, page * 4096 - 1)),
     "has a damaged stamp": (path) => spoil(path, 1, 72),
     "is older than the snapshot": (path) => replaced(path, opened(schema)),
     "has other rows at the index of the snapshot": ofOther(3),
@@ -185,20 +215,26 @@ describe("a snapshot", () => {
 
   const corrupt = new StorageError({ reason: "Corrupt", path: "1.snapshot", message: "1.snapshot is damaged" })
 
-  it.effect("with damaged pages stops a server that needs them, and then fails its start", () =>
-    Effect.gen(function*() {
-      const { replica, stored, takeSnapshot } = yield* running
-      const { content, index } = yield* takeSnapshot
-      const cut = Stream.map(content, (bytes) => bytes.subarray(0, -100))
-      stored.snapshot = { index, content: Stream.concat(cut, Stream.fail(corrupt)) }
-      yield* replica.close
-      const again = yield* start(stored)
-      again.replica.pages.rebuild("a test")
-      assert.strictEqual(
-        Cause.squash(yield* Effect.flip(Effect.sandbox(Deferred.await(again.replica.halted)))),
-        corrupt
-      )
-      yield* again.replica.close
-      assert.strictEqual(yield* Effect.flip(start(stored)), corrupt)
-    }))
+  it.effect.each([true, false])(
+    "with damaged pages stops a rebuild and the next start, and the old file stays (room: %s)",
+    (hasRoom) =>
+      Effect.gen(function*() {
+        const { isRight, replica, stored, takeSnapshot } = yield* running
+        const room = vi.spyOn(Files.prototype, "hasRoomFor").mockReturnValue(hasRoom)
+        onTestFinished(() => room.mockRestore())
+        const { content, index } = yield* takeSnapshot
+        const cut = Stream.map(content, (bytes) => bytes.subarray(0, -100))
+        stored.snapshot = { index, content: Stream.concat(cut, Stream.fail(corrupt)) }
+        yield* replica.close
+        const again = yield* start(stored)
+        again.replica.pages.rebuild("a test")
+        assert.strictEqual(
+          Cause.squash(yield* Effect.flip(Effect.sandbox(Deferred.await(again.replica.halted)))),
+          corrupt
+        )
+        yield* again.replica.close
+        assert.strictEqual(yield* Effect.flip(start(stored)), corrupt)
+        yield* isRight
+      })
+  )
 })

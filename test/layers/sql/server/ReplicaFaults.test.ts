@@ -10,6 +10,7 @@ import { syncBuiltinESMExports } from "node:module"
 import { DatabaseSync } from "node:sqlite"
 import { onTestFinished, vi } from "vitest"
 import { Checkpointer } from "../../../../src/layers/sql/engine/Checkpointer.ts"
+import { checkMs } from "../../../../src/layers/sql/server/replica/PageChecks.ts"
 import { SnapshotPostponed } from "../../../../src/services/machine/interface/SnapshotPostponed.ts"
 import { contentOfFile } from "../engine/plain.ts"
 import { large, marked, prepared, running } from "./follower.ts"
@@ -126,7 +127,7 @@ describe("a server rebuilds its file", () => {
       const { errors, isRight, path, replica } = yield* restarted(false)
       spoil(path, 3)
       const { copy } = replica.pages
-      yield* TestClock.adjust("10 seconds")
+      yield* TestClock.adjust(checkMs)
       yield* Effect.promise(() => vi.waitUntil(() => replica.pages.copy !== copy, { timeout: 30_000, interval: 5 }))
       yield* Effect.andThen(replica.shown, isRight)
       wasDamaged(errors)

@@ -338,7 +338,11 @@ export class DatabaseLeader {
   #awaitFile(): Effect.Effect<void> {
     const { pages, present } = this.#parts.replica
     const waited = Effect.timeoutOption(present.await, pages.rebuildCause === undefined ? handOverMs : 0)
-    return Effect.andThen(waited, () => present.isOpen() ? Effect.void : this.#giveWay(present.await))
+    return Effect.andThen(waited, () => {
+      if (present.isOpen()) return Effect.void
+      // A check is no reason to hand over, which would delay the writes of keys too.
+      return pages.copy === undefined ? this.#giveWay(present.await) : Effect.asVoid(this.#refuseAll)
+    })
   }
 
   #perform(work: Work | undefined): Effect.Effect<void, unknown> {

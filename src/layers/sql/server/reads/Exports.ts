@@ -9,14 +9,12 @@ import { rmSync } from "node:fs"
 import { type FileHandle, open, rm, statfs } from "node:fs/promises"
 import { SubscriptionFailed } from "../../../../services/errors/RaftErrors.ts"
 import { exportHeads } from "../../model/Messages.ts"
+import { spareBytes } from "../Files.ts"
 import type { Replica } from "../Replica.ts"
 import { inProcess } from "../SqliteProcess.ts"
 
 /** Each piece takes a round trip to the client. */
 const pieceBytes = 1 << 20
-
-/** A copy must leave so much of the disk to the log. */
-const spareBytes = 256 << 20
 
 /** The pause between two looks at a server that is behind. */
 const pauseMs = 20

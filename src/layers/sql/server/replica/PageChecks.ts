@@ -4,12 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import type * as Latch from "effect/Latch"
 import { pageBytes } from "../../pages/ChangedPages.ts"
 import type { PageLedger } from "../../pages/PageLedger.ts"
 import type { ReplicaFile } from "./ReplicaFile.ts"
 
-/** The pages are checked after a start, and then after pauses, at 13 MB per second. */
-const firstCheckMs = 10_000
+/** The pages are checked after each such pause, at 13 MB per second. */
 export const checkMs = 600_000
 const slicePauseMs = 20
 
@@ -19,12 +19,13 @@ const trustMs = 60_000
 /** A database of this size is checked whenever its writer opens, which takes about 25 ms. */
 export const smallBytesMax = 32 << 20
 
-/** A new leader whose file has passed an earlier check delays writes by at most so long. */
+/** A new leader delays writes by at most so long, because the regular checks are recent. */
 export const delayMsMax = 1500
 
 export interface Parts {
   readonly isInThread: boolean
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
+  readonly present: Latch.Latch
   readonly copy: () => ReplicaFile | undefined
   readonly ledger: () => PageLedger
   readonly onDamage: (copy: ReplicaFile, error: unknown) => void
@@ -39,16 +40,16 @@ interface CheckForTerm {
 
 export class PageChecks {
   readonly #parts: Parts
-  /** The file that has passed a whole check. The regular checks keep that result recent. */
-  #passed: ReplicaFile | undefined
+  /** The file from before the start, until its check has ended. */
+  #found: { readonly copy: ReplicaFile; check?: Fiber.Fiber<unknown> } | undefined
   #suspicion: Fiber.Fiber<unknown> | undefined
   #announced: CheckForTerm | undefined
   #leading: CheckForTerm | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
-    const regular = Effect.andThen(this.#checkAll(Effect.sleep(slicePauseMs)), Effect.sleep(checkMs))
-    if (!parts.isInThread) parts.fork(Effect.delay(Effect.forever(regular), firstCheckMs))
+    const regular = Effect.delay(this.#checkAll(Effect.sleep(slicePauseMs)), checkMs)
+    if (!parts.isInThread) parts.fork(Effect.forever(regular))
   }
 
   get isSmall(): boolean {
@@ -71,7 +72,30 @@ export class PageChecks {
   }
 
   #checkAll(pause: Effect.Effect<void> = Effect.yieldNow): Effect.Effect<unknown> {
-    return this.#run((copy) => Effect.map(copy.check(this.#parts.ledger, pause), () => this.#passed = copy))
+    return this.#run((copy) => copy.check(this.#parts.ledger, pause))
+  }
+
+  /** Notes a file that this process has not written. */
+  onFound(copy: ReplicaFile): void {
+    this.#found = { copy }
+  }
+
+  /**
+   * Opens `present`, for which all users of the file wait. A file from before the start must pass a
+   * check first. Commands are applied meanwhile, because they verify each page that they change.
+   */
+  admit(copy: ReplicaFile): void {
+    const { fork, ledger, onDamage, present } = this.#parts
+    const found = this.#found
+    if (found?.copy !== copy) return void present.openUnsafe()
+    const checked = Effect.catchDefect(
+      Effect.suspend(() => copy.check(ledger, Effect.yieldNow)),
+      (error) => Effect.sync(() => onDamage(copy, error))
+    )
+    found.check ??= fork(Effect.map(checked, () => {
+      this.#found = undefined
+      if (copy === this.#parts.copy()) present.openUnsafe()
+    }))
   }
 
   /** Checks the pages that checkpoints have copied, because SQLite copies damaged frames too. */
@@ -109,8 +133,10 @@ export class PageChecks {
     const copy = this.#comparable()
     const fits = (check: CheckForTerm | undefined): boolean => check?.term === term && check.copy === copy
     if (copy === undefined || this.isSmall || fits(this.#leading)) return
+    // Writes wait for the check of the start anyway.
+    if (this.#found?.copy === copy) return void (this.#leading = { term, copy, ended: Effect.void })
     const whole = fits(this.#announced) ? this.announcedCheck : Fiber.await(fork(this.#checkAll()))
-    const waited = this.#passed === copy ? Effect.timeoutOption(whole, delayMsMax) : whole
+    const waited = Effect.timeoutOption(whole, delayMsMax)
     this.#leading = { term, copy, ended: Fiber.await(fork(waited)) }
   }
 

@@ -18,13 +18,13 @@ import { keyOf } from "../../model/Changes.ts"
 import { isTransferNotice, replies, storeCommandOf, type Version, withRevision } from "../../model/Messages.ts"
 import { pageBytes, partPages } from "../../pages/ChangedPages.ts"
 import { ChangeHistory } from "../../pages/ChangeHistory.ts"
-import { Damaged, type PageFile } from "../../pages/PageFile.ts"
+import type { PageFile } from "../../pages/PageFile.ts"
 import { PageLedger, type Position } from "../../pages/PageLedger.ts"
 import { Files } from "../Files.ts"
 import type { HostError } from "../SqliteProcess.ts"
 import { PageChecks } from "./PageChecks.ts"
 import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
-import { deletion, ReplicaFile } from "./ReplicaFile.ts"
+import { deletion, foreign, ReplicaFile } from "./ReplicaFile.ts"
 import { attemptsPerLine, cannotWrite, type Parts, pauseMs, type ReplicaKind } from "./ReplicaKind.ts"
 import * as SnapshotContent from "./SnapshotContent.ts"
 import { applyPart } from "./StoreParts.ts"
@@ -39,8 +39,6 @@ export const again = replies.encode({ _tag: "Again" })
 
 /** Clients of level 3 send a write again after it. */
 const conflict = replies.encode({ _tag: "Conflict" })
-
-const foreign = new Damaged("the file does not match this server's log; it may belong to another database or cluster")
 
 const received = Reply.success(new Uint8Array())
 
@@ -120,10 +118,12 @@ export class PageReplica implements ReplicaKind {
     return Effect.uninterruptible(this.#dropping.withPermit(closed))
   })
 
-  #attempt(node: NodeAccess): Effect.Effect<void, unknown> {
+  #attempt(node: NodeAccess, isFirst: boolean): Effect.Effect<void, unknown> {
     let made: ReplicaFile | undefined
     const given = { node, files: this.#files, applied: () => this.#applied, open: () => made = this.openCopy() }
-    const rebuilt = rebuild(given, ({ revision, staged, stamp }) => {
+    // An earlier attempt may have met a quota, which the free space doesn't show.
+    const hasRoom = isFirst && this.#files.hasRoomFor(this.ledger.size * pageBytes)
+    const rebuilt = rebuild({ ...given, hasRoom }, ({ revision, staged, stamp }) => {
       const { ledger } = this
       if (revision !== ledger.revision || stamp.sum !== ledger.stamp.sum || staged?.index !== ledger.staged?.index) {
         throw new Error("the log lacks commands")
@@ -150,16 +150,19 @@ export class PageReplica implements ReplicaKind {
       return Effect.annotateLogs(Effect.logError(text), { path, problem: cause })
     }
     const attempt = (count: number): Effect.Effect<void> =>
-      Effect.catchCause(Effect.flatMap(Deferred.await(node), (access) => this.#attempt(access)), (cause) => {
-        const error = Cause.squash(cause)
-        // The next start has no file, so it verifies the snapshot, and then does without it.
-        if (error instanceof StorageError && error.reason === "Corrupt") {
-          return Effect.asVoid(Deferred.die(halted, error))
+      Effect.catchCause(
+        Effect.flatMap(Deferred.await(node), (access) => this.#attempt(access, count === 0)),
+        (cause) => {
+          const error = Cause.squash(cause)
+          // The file is retired, so the next start verifies the snapshot, and then does without it.
+          if (error instanceof StorageError && error.reason === "Corrupt") {
+            return Effect.asVoid(Deferred.die(halted, error))
+          }
+          const line = count % attemptsPerLine === 0 ? log(cannotWrite, Object(error).message) : Effect.void
+          const paused = Effect.all([line, this.#shrinkPages(), Effect.sleep(pauseMs)])
+          return Effect.andThen(paused, () => attempt(count + 1))
         }
-        const line = count % attemptsPerLine === 0 ? log(cannotWrite, Object(error).message) : Effect.void
-        const paused = Effect.all([line, this.#shrinkPages(), Effect.sleep(pauseMs)])
-        return Effect.andThen(paused, () => attempt(count + 1))
-      })
+      )
     const dropped = fork(this.drop)
     const text =
       "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
@@ -248,10 +251,10 @@ export class PageReplica implements ReplicaKind {
 
   /** A file that was ahead at the start must meet the ledger at the command of its stamp. */
   #compareStamps(index: number): void {
-    const { copy, ledger: { stamp } } = this
-    if (copy === undefined || !this.ledger.isShared || copy.file.stamp.index > index) return
-    const own = copy.file.stamp
-    if (own.index !== stamp.index || own.sum !== stamp.sum) this.#lose(copy, foreign)
+    const { copy, ledger } = this
+    if (copy === undefined || !ledger.isShared || copy.file.stamp.index > index) return
+    const difference = copy.meet(ledger)
+    if (difference !== undefined) this.#lose(copy, difference)
   }
 
   #requestSnapshot(isWanted: (node: NodeAccess) => boolean = () => true): void {
@@ -355,6 +358,7 @@ export class PageReplica implements ReplicaKind {
   /** Takes the file that a start has found. See `StateMachine.reopen`. */
   reopen(copy: ReplicaFile, isInLog: (entry: Position) => boolean): number {
     this.copy = copy
+    this.checks.onFound(copy)
     this.#isInLog = isInLog(copy.file.stamp)
     return this.#isInLog ? copy.file.stamp.index : 0
   }
@@ -381,13 +385,13 @@ export class PageReplica implements ReplicaKind {
     const isAhead = own !== undefined && this.#isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
     const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index &&
       own.sum === ledger.stamp.sum
-    return isAhead || isSame
+    return (isAhead || isSame) && !this.#files.isRetired()
   }
 
   /** Goes on from `ledger`. The file is rebuilt unless it fits. */
   #use(ledger: PageLedger): void {
     const { copy } = this
-    const { fork, node, present } = this.#parts
+    const { fork, node } = this.#parts
     this.ledger = ledger
     ledger.versions.beginWith(ledger.size)
     this.#applied = []
@@ -396,7 +400,9 @@ export class PageReplica implements ReplicaKind {
     if (copy === undefined || !this.#fits(ledger)) return this.rebuild()
     const { index } = copy.file.stamp
     copy.file.discard()
-    present.openUnsafe()
+    this.#compareStamps(ledger.stamp.index)
+    if (copy !== this.copy) return
+    this.checks.admit(copy)
     this.#tend()
     // The stamp of another database's file names a command that this one never gets.
     fork(Effect.map(Deferred.await(node), ({ commandAt }) => {

@@ -50,11 +50,40 @@ export const applyStep = (
 export interface Parts {
   readonly node: NodeAccess
   readonly files: Files
+  /** True if the new file fits beside the old one. */
+  readonly hasRoom: boolean
   /** The indices of the commands that have taken effect, as far back as the log reaches. */
   readonly applied: () => ReadonlyArray<number>
   /** Opens the new file. The caller closes it after a failure. */
   readonly open: () => ReplicaFile
 }
+
+/** The log has all pages since the change from statements, so a snapshot before it isn't needed. */
+const readPages = (
+  node: NodeAccess,
+  ledger: PageLedger,
+  onPages: (pages: Uint8Array) => Effect.Effect<void>
+): Effect.Effect<void, StorageError> =>
+  node.readSnapshot((content) =>
+    SnapshotContent.byFormat(
+      content,
+      (format, whole) =>
+        SnapshotContent.hasPages(format) ? SnapshotContent.readAll(whole, ledger, onPages) : Effect.void
+    )
+  )
+
+/**
+ * The old file has the last copy of the rows if the snapshot is damaged. So it leaves its room to
+ * the new one only if it must, and only after the snapshot has proved intact.
+ */
+const retire = Effect.fnUntraced(function*({ files, hasRoom, node }: Parts) {
+  if (!files.exists()) return yield* files.remove()
+  if (hasRoom) return yield* files.retire()
+  // A full disk may refuse even an empty file.
+  yield* Effect.catchDefect(files.retire(), () => Effect.void)
+  yield* readPages(node, new PageLedger(), () => Effect.void)
+  yield* files.remove()
+})
 
 /** Writes the pages of the snapshot, or those of an empty database if it has none. */
 const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, ledger: PageLedger) {
@@ -68,16 +97,9 @@ const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, l
       copy?.file.stagePage(ledger.staged?.pages.get(count - ledger.size) ?? 0, pages.subarray(at, at + pageBytes))
     }
     copy?.file.spill()
-    if (count === ledger.size) copy = yield* Effect.map(target.finish, open)
+    if (count === ledger.size) copy = yield* Effect.map(Effect.andThen(files.remove(), target.finish), open)
   })
-  // The log has all pages since the change from statements, so a snapshot before it isn't needed.
-  yield* node.readSnapshot((content) =>
-    SnapshotContent.byFormat(
-      content,
-      (format, whole) =>
-        SnapshotContent.hasPages(format) ? SnapshotContent.readAll(whole, ledger, onPages) : Effect.void
-    )
-  )
+  yield* readPages(node, ledger, onPages)
   if (count === 0) yield* onPages(firstPage())
   return copy as ReplicaFile
 })
@@ -91,7 +113,7 @@ export const rebuild = Effect.fnUntraced(function*(
   onDone: (ledger: PageLedger) => void
 ): Effect.fn.Return<void, StorageError> {
   const ledger = new PageLedger()
-  yield* given.files.remove()
+  yield* retire(given)
   const copy = yield* Effect.scopedWith((scope) => Scope.provide(fromSnapshot(given, ledger), scope))
   let pages = 0
   for (let next = given.applied().findLastIndex((index) => index <= ledger.revision) + 1;; next++) {

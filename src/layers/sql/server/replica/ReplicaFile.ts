@@ -31,6 +31,10 @@ export const deletion = "one of its files was deleted"
 
 const deleted = Effect.die(new Damaged(deletion))
 
+export const foreign = new Damaged(
+  "the file does not match this server's log; it may belong to another database or cluster"
+)
+
 const abandoned = "a large transaction was abandoned during this snapshot; the next one will succeed"
 
 const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageBytes, (i + 1) * pageBytes)
@@ -60,6 +64,8 @@ export class ReplicaFile {
   #mayCloseDescriptors = false
   /** The size of the WAL after the last checkpoint, or 0 if a hold has prevented that one. */
   #checkedBytes = 0
+  /** The checksums that `check` has computed while the file was ahead, from page 1 on. */
+  readonly #computed: Array<number> = []
 
   constructor(files: Files, isInThread: boolean) {
     const { path } = files
@@ -155,23 +161,31 @@ export class ReplicaFile {
     })
   }
 
-  /** Compares all pages with their checksums. Dies with `Damaged` if one differs. */
+  #isAheadOf({ stamp }: PageLedger): boolean {
+    return this.file.stamp.index > stamp.index
+  }
+
+  #checkPage(number: number, inMain: Buffer, ledger: PageLedger): void {
+    const checksum = checksumOf(this.file.isInMain(number) ? inMain : this.file.readUnverified(number))
+    if (this.#isAheadOf(ledger)) this.#computed[number - 1] = checksum
+    // A checkpoint may have changed the page since, so `read` decides.
+    else if (number <= ledger.size && checksum !== ledger.checksums.get(number)) this.file.read(number, ledger)
+  }
+
+  /**
+   * Compares all pages with their checksums. Dies with `Damaged` if one differs. A file that is
+   * ahead is compared with its own stamp, because the ledger can't catch up without a quorum.
+   */
   check(ledger: () => PageLedger, pause: Effect.Effect<void>): Effect.Effect<void> {
     if (this.file.isDeleted) return deleted
     this.file.renewIndex()
     const room = Buffer.alloc(slicePages * pageBytes)
     const checkSlice = ([first, count]: readonly [number, number]): Effect.Effect<void> =>
       Effect.map(this.#readMain(first, count, room), (slice) => {
-        const now = ledger()
-        for (let number = first; number < first + count && number <= now.size && !this.#isClosed; number++) {
-          // A checkpoint may have changed the page since, so `read` decides.
-          const isRight = this.file.isInMain(number) &&
-            checksumOf(pageIn(slice, number - first)) === now.checksums.get(number)
-          if (!isRight) this.file.read(number, now)
-        }
+        for (let i = 0; i < count && !this.#isClosed; i++) this.#checkPage(first + i, pageIn(slice, i), ledger())
       })
-    return Effect.forEach(
-      slices(ledger().size, 1),
+    const checked = Effect.forEach(
+      slices(this.file.size, 1),
       (slice) =>
         Effect.andThen(
           Effect.acquireUseRelease(this.hold, () => this.#isClosed ? Effect.void : checkSlice(slice), Effect.sync),
@@ -179,6 +193,18 @@ export class ReplicaFile {
         ),
       { discard: true }
     )
+    return Effect.map(checked, () => {
+      if (this.#isClosed || !this.#isAheadOf(ledger())) return
+      const sum = this.#computed.reduce((all, checksum) => all ^ checksum, 0) >>> 0
+      if (sum !== this.file.stamp.sum) throw new Damaged("its pages do not match their combined checksum")
+    })
+  }
+
+  /** Compares the file with a ledger that has caught up with it. Returns the first difference. */
+  meet({ checksums, stamp }: PageLedger): Damaged | undefined {
+    if (this.file.stamp.index !== stamp.index || this.file.stamp.sum !== stamp.sum) return foreign
+    const wrong = this.#computed.splice(0).findIndex((checksum, i) => checksum !== checksums.get(i + 1))
+    return wrong < 0 ? undefined : new Damaged(`page ${wrong + 1} has a wrong checksum`)
   }
 
   /** Does the same for `file.moved`. */

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { Incoming } from "../../../../services/snapshot-content/ContentFrames.ts"
-import { Reuse } from "../../../../services/snapshot-content/SharedPages.ts"
+import { Reuse, Substitute } from "../../../../services/snapshot-content/SharedPages.ts"
 import { toBuffer } from "../../../wire/Buffers.ts"
 import { bytes, count, flag, type Format, struct, type TypeOf, union } from "../../../wire/Encoding.ts"
 import { Output } from "../../../wire/MessageBytes.ts"
@@ -151,19 +151,19 @@ export const write = (
   return Stream.succeed(head).pipe(Stream.concat(Stream.unwrap(state)), Stream.concat(pages))
 }
 
-const nextPiece = Effect.fnUntraced(function*<E>(incoming: Incoming<E>) {
-  if ((yield* incoming.peek(1)).length === 0) return undefined
-  // A copy, because the frame may be the storage's own memory.
-  return [pieces.decode(Buffer.from(yield* incoming.frame)), incoming] as const
-})
+/** Stands for a damaged piece of the history. No piece begins with a zero. */
+const lostFrame = (length: number): Uint8Array => {
+  const frame = Buffer.alloc(length)
+  frame.writeUInt32BE(length - 4)
+  return frame
+}
 
-const piecesIn = <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Piece, E> =>
-  Stream.unwrap(Effect.gen(function*() {
-    const incoming = new Incoming<E>(yield* Stream.toPull(content))
-    // Passes the format.
-    yield* incoming.take(1)
-    return Stream.unfold(incoming, nextPiece<E>)
-  }))
+/** Returns true if the pieces up to `last` prove that the rest of the state serves only watches. */
+const isInHistory = (last: Piece["_tag"] | undefined, { checksums, size, staged }: PageLedger): boolean => {
+  if (last !== "Numbers") return last === "StagedChanges" || last === "Recent" || last === "Changes"
+  if (staged === undefined) return checksums.length > size
+  return staged.pages.length > 0 && staged.checksums.length === staged.pages.length
+}
 
 const take = (
   ledger: PageLedger,
@@ -194,17 +194,46 @@ const take = (
   }
 }
 
+/**
+ * Ends after the state unless it has `onPages`. It skips damaged pieces of the history. Watches
+ * notice that, because each block names its predecessor, and packed changes have a checksum.
+ */
+const readInto = <E>(
+  content: Stream.Stream<Uint8Array, E>,
+  ledger: PageLedger,
+  history: ChangeHistory | undefined,
+  onPages?: (pages: Uint8Array) => Effect.Effect<void>
+): Effect.Effect<void, E> =>
+  Effect.scoped(Effect.gen(function*() {
+    const incoming = new Incoming<E>(yield* Stream.toPull(content))
+    // Passes the format.
+    yield* incoming.take(1)
+    let last: Piece["_tag"] | undefined
+    for (;;) {
+      const substitute = isInHistory(last, ledger) ? lostFrame : undefined
+      if ((yield* Effect.provideService(incoming.peek(1), Substitute, substitute)).length === 0) return
+      const frame = yield* incoming.frame
+      if (frame[0] === 0 && substitute !== undefined) {
+        // The piece may belong to this transaction. An empty one marks its changes as incomplete.
+        ledger.staged?.changes.push(new Uint8Array())
+        continue
+      }
+      // A copy, because the frame may be the storage's own memory.
+      const one = pieces.decode(Buffer.from(frame))
+      last = one._tag
+      if (one._tag === "Pages") yield* onPages?.(one.bytes) ?? Effect.void
+      else take(ledger, history, one)
+      if (last === "LastChange" && onPages === undefined) return
+    }
+  }))
+
 /** Reads the state into `history` and the ledger that it returns, and leaves the pages unread. */
 export const readState = <E>(
   content: Stream.Stream<Uint8Array, E>,
   history: ChangeHistory
 ): Effect.Effect<PageLedger, E> => {
   const ledger = new PageLedger()
-  const state = Stream.takeUntil(piecesIn(content), ({ _tag }) => _tag === "LastChange")
-  return Effect.as(
-    Stream.runForEach(state, (one) => Effect.sync(() => one._tag === "Pages" || take(ledger, history, one))),
-    ledger
-  )
+  return Effect.as(readInto(content, ledger, history), ledger)
 }
 
 /** Reads the state into `ledger`, and then passes the pages to `onPages`. */
@@ -212,11 +241,7 @@ export const readAll = <E>(
   content: Stream.Stream<Uint8Array, E>,
   ledger: PageLedger,
   onPages: (pages: Uint8Array) => Effect.Effect<void>
-): Effect.Effect<void, E> =>
-  Stream.runForEach(
-    piecesIn(content),
-    (one) => one._tag === "Pages" ? onPages(one.bytes) : Effect.sync(() => take(ledger, undefined, one))
-  )
+): Effect.Effect<void, E> => readInto(content, ledger, undefined, onPages)
 
 /** Passes the format, and then the whole content, to `read`. */
 export const byFormat = <E>(

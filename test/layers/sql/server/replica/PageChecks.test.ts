@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
+import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
 import { onTestFinished, vi } from "vitest"
 import { PageLedger } from "../../../../../src/layers/sql/pages/PageLedger.ts"
@@ -22,20 +23,27 @@ const ofLargeFile = Effect.gen(function*() {
   const copy = { file, check, checkMoved: () => Effect.void } as unknown as ReplicaFile
   const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
   const onDamage = () => file.found++
-  const checks = new PageChecks({ isInThread: true, fork, copy: () => copy, ledger: () => ledger, onDamage })
+  const present = Latch.makeUnsafe(false)
+  const checks = new PageChecks({ isInThread: true, fork, present, copy: () => copy, ledger: () => ledger, onDamage })
   const delayIn = (term: number) =>
     Effect.flatMap(
       Effect.forkChild(timeOf(checks.beforeWriting(term))),
       (fiber) => Effect.andThen(TestClock.adjust(checkMs), Fiber.join(fiber))
     )
-  return { checks, delayIn, file }
+  return { checks, copy, delayIn, file, present }
 })
 
 describe("the new leader of a large database", () => {
-  it.effect("waits for its first check, and for no further one in the same term", () =>
+  it.effect("waits for the check of its start, and for no further one in the same term", () =>
     Effect.gen(function*() {
-      const { delayIn } = yield* ofLargeFile
-      assert.deepEqual([yield* delayIn(1), yield* delayIn(1)], [checkMs, 0])
+      const { checks, copy, delayIn, present } = yield* ofLargeFile
+      checks.onFound(copy)
+      checks.admit(copy)
+      checks.onLeading(1)
+      yield* TestClock.adjust(checkMs - 1)
+      assert.isFalse(present.isOpen())
+      yield* TestClock.adjust(1)
+      assert.deepEqual([present.isOpen(), yield* delayIn(1)], [true, 0])
     }))
 
   it.effect("relies on an earlier check after a short wait, and finishes the new one", () =>
