@@ -17,7 +17,7 @@ import { verdict } from "./canaries/verdict.ts"
 const sourceOf = ({ file }: Canary): string => readFileSync(join(root, file), "utf8")
 
 /**
- * The rules that are not implemented yet, out of thirty-three. A rule that enters the glossary
+ * The rules that are not implemented yet, out of thirty-six. A rule that enters the glossary
  * leaves this list and gets a canary.
  */
 const later: ReadonlyArray<string> = []
@@ -54,7 +54,7 @@ describe("the list of canaries", () => {
     const expected = [...implemented, "D1", "D2", "D3", "D4", "D5"]
     assert.deepStrictEqual(expected.filter((rule) => !rules.has(rule)), [])
     assert.deepStrictEqual(later.filter((rule) => rules.has(rule) || implemented.includes(rule)), [])
-    assert.strictEqual(implemented.length + later.length, 33)
+    assert.strictEqual(implemented.length + later.length, 36)
   })
 })
 
