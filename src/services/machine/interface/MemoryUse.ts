@@ -7,7 +7,7 @@ import type { Demand } from "./DiskUse.ts"
 export interface MemoryUser {
   /** Returns the latest known size, without any work. */
   readonly bytes: () => number
-  /** Updates `bytes`, or is `BySnapshot` if a snapshot does. Absent if `bytes` is always current. */
+  /** Updates `bytes`, or is `BySnapshot` if a snapshot does. Absent if it is always current. */
   readonly weigh?: Effect.Effect<void> | "BySnapshot"
   /** Called only when room is short. `bytesMax` is the limit for all states together. */
   readonly demandOf?: (command: Uint8Array, bytesMax: number) => Demand

@@ -16,9 +16,10 @@ export const topic: PeerNotes.Topic<{ readonly bytesMax: number }> = PeerNotes.t
 /** Notes may be lost, and a server that restarts forgets them. */
 const repeatMs = 5000
 
-/** The pause after a forced garbage collection: at least, and as a multiple of its time. */
+/** The pause after a forced garbage collection is a bounded multiple of its time. */
 const collectionPauseMsMin = 5000
-const collectionPause = 200
+const collectionPauseMsMax = 60_000
+const collectionPause = 50
 
 export interface Parts {
   readonly transport: Pick<NodeTransport, "sendNote">
@@ -74,7 +75,8 @@ export class ServerLimits {
     const isDecisive = this.otherBytes > this.#heap.bytesMax / 4 && stateBytes > 0.9 * this.#own
     if (!isDecisive || beganMs < this.#nextCollectionMs) return
     this.#heap.collect()
-    this.#nextCollectionMs = now() + Math.max(collectionPauseMsMin, collectionPause * (now() - beganMs))
+    const pauseMs = Math.max(collectionPauseMsMin, collectionPause * (now() - beganMs))
+    this.#nextCollectionMs = now() + Math.min(pauseMs, collectionPauseMsMax)
   }
 
   /** Only the result of a garbage collection lowers the limit, so garbage never does. */
