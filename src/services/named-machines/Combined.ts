@@ -342,7 +342,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     ...filesOf(all),
     hasFixedRules: all.every(({ hasFixedRules }) => hasFixedRules === true),
     disk: diskUseOf(store, parts, all),
-    sharedMemory: memoryOf(store, parts),
+    statesInHeap: memoryOf(store, parts),
     ...earlyWorkOf(parts),
     ...stateChecksOf(store, parts),
     clocks: clocksOf(parts),

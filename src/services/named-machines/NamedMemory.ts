@@ -5,10 +5,10 @@ import type { Claim, MemoryUse, MemoryUser } from "../machine/interface/MemoryUs
 import type { NamedMachine } from "./NamedMachine.ts"
 
 export const memoryOf = (store: Service, parts: ReadonlyMap<string, NamedMachine>): MemoryUse => {
-  const users = new Map<MemoryUser, string>(store.memory && [[store.memory, "store"]])
+  const users = new Map<MemoryUser, string>(store.stateInHeap && [[store.stateInHeap, "store"]])
   for (const { memory, name } of parts.values()) if (memory !== undefined) users.set(memory, `machine:${name}`)
   const ofStore = (command: Uint8Array | undefined): Claim | undefined =>
-    command && store.memory && { user: store.memory, command, shrinks: store.shrinks }
+    command && store.stateInHeap && { user: store.stateInHeap, command, shrinks: store.shrinks }
   return {
     users,
     claimOf: (command) => {

@@ -269,7 +269,7 @@ export const make = (
     whileLeading: (leader) => onDisk.whileLeading(leader, localWork.whileLeading?.(leader) ?? Effect.never),
     hasFixedRules: true,
     disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
-    memory: inHeap(store, usage, onDisk, grows),
+    stateInHeap: inHeap(store, usage, onDisk, grows),
     apply: Eager.lazy(applying(store, extension, old)),
     query: PromptQueries.make((query, read) => {
       if (!isNew(query)) return answerOld(store, query, undefined, read, respond)

@@ -32,7 +32,7 @@ export interface MemoryUse {
 }
 
 interface Machine {
-  readonly memory?: MemoryUser
+  readonly stateInHeap?: MemoryUser
   readonly isFullFor?: unknown
   readonly reopen?: unknown
 }
@@ -44,7 +44,10 @@ const snapshotExpansion = 2
  * Returns the state of a machine. The node knows a hand-written machine only by its snapshots, and
  * leaves it alone if it has its own limit or its own files.
  */
-export const userOf = ({ isFullFor, memory, reopen }: Machine, snapshotBytes: () => number): MemoryUser | undefined =>
-  memory !== undefined || isFullFor !== undefined || reopen !== undefined
-    ? memory
+export const userOf = (
+  { isFullFor, reopen, stateInHeap }: Machine,
+  snapshotBytes: () => number
+): MemoryUser | undefined =>
+  stateInHeap !== undefined || isFullFor !== undefined || reopen !== undefined
+    ? stateInHeap
     : { bytes: () => snapshotExpansion * snapshotBytes(), weigh: "BySnapshot" }

@@ -74,13 +74,13 @@ export interface NodeHooks {
    *
    * @internal
    */
-  readonly memory?: MemoryUser
+  readonly stateInHeap?: MemoryUser
   /**
    * The same for the store together with the machines beside it.
    *
    * @internal
    */
-  readonly sharedMemory?: MemoryUse
+  readonly statesInHeap?: MemoryUse
   /**
    * For a machine whose leader runs commands before the log.
    *

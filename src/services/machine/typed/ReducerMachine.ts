@@ -125,7 +125,7 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
       held.state = held.audit.copyOf(held.state)
       held.observe = observe
     },
-    memory: StateSize.userOf(held, timers),
+    stateInHeap: StateSize.userOf(held, timers),
     ...(isFullFor && { isFullFor: TypedGrowth.overBytes(codecs.command, (command) => isFullFor(command, held.state)) }),
     stateHashing: hashingOf(definition, held, timers),
     inspect: StateInspection.make(schemas, codecs, held),

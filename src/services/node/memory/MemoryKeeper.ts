@@ -5,7 +5,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import { isLeader } from "../../../domain/NodeState.ts"
 import type { NodeMachine } from "../../adapters/NodeMachine.ts"
 import type { Demand } from "../../machine/interface/DiskUse.ts"
 import { type Claim, type MemoryUse, type MemoryUser, userOf } from "../../machine/interface/MemoryUse.ts"
@@ -33,7 +32,7 @@ const shortFrom = 0.9
 const historyShare = 1 / 32
 
 const useOf = ({ machine, state }: Parts): MemoryUse => {
-  if (machine.sharedMemory !== undefined) return machine.sharedMemory
+  if (machine.statesInHeap !== undefined) return machine.statesInHeap
   const user = userOf(machine, () => state().snapshot.sizeBytes)
   return {
     users: new Map(user && [[user, user.parts === undefined ? "machine" : "store"]]),
@@ -52,8 +51,6 @@ export class MemoryKeeper {
   readonly #accounts = new Map<MemoryUser, StateAccount>()
   readonly #hasCommands = Latch.makeUnsafe()
   #heapBytes = 0
-  /** The latest term in which this server has weighed all states as the leader. */
-  #weighedTerm = 0
   /** The free bytes at the latest refusal. */
   #refusedAt = -Infinity
 
@@ -118,28 +115,29 @@ export class MemoryKeeper {
     const { unweighedBytes, user: { weigh } } = account
     const room = this.#room()
     const isShort = room.used > shortFrom * room.max || this.#refusedAt > -Infinity
-    const usual: Urgency = isDoubtful || isShort ? "Soon" : "Rarely"
+    const state = this.#parts.state()
+    const term = isSettled(state) ? state.term : undefined
+    const isOutdated = term !== undefined && term !== account.term
+    const usual: Urgency = isDoubtful || isOutdated || isShort ? "Soon" : "Rarely"
     const urgency = 2 * unweighedBytes > MemoryPlan.unweighedMax(room) ? "Now" : usual
     if (weigh === undefined || !account.isDue(urgency)) return Effect.void
     const waitingBytes = this.#parts.waitingBytes()
-    if (weigh !== "BySnapshot") return account.weigh(weigh, waitingBytes)
-    // A snapshot is expensive, and tells nothing new if the whole heap is within the limit.
+    if (weigh !== "BySnapshot") return account.weigh(weigh, waitingBytes, term)
     const isLarge = 2 * room.states * this.#bytesOf(account.user) > room.max
-    if (urgency !== "Now" && !(isShort && isLarge && unweighedBytes > 0)) return Effect.void
-    return account.weigh(this.#heapBytes < shortFrom * room.max ? Effect.void : this.#parts.takeSnapshot, waitingBytes)
+    if (urgency !== "Now" && !(isShort && isLarge && (isOutdated || unweighedBytes > 0))) return Effect.void
+    // A snapshot is expensive, and can wait while the whole heap is within the limit.
+    if (this.#heapBytes < shortFrom * room.max) return account.weigh(Effect.void, waitingBytes, undefined)
+    return account.weigh(this.#parts.takeSnapshot, waitingBytes, term)
   }
 
   readonly #measure: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     this.#hasCommands.closeUnsafe()
-    const state = this.#parts.state()
-    const isNewLeader = isLeader(state) && isSettled(state) && state.term !== this.#weighedTerm
-    if (isNewLeader) this.#weighedTerm = state.term
     const collected = this.#heap.takeCollected()
     const before = this.#room()
     const unexplained = (collected ?? 0) - before.used - this.servers.otherBytes
     this.#heapBytes = this.#heap.usedBytes()
     for (const account of this.#accounts.values()) {
-      yield* this.#weigh(account, isNewLeader || unexplained > MemoryPlan.unweighedMax(before))
+      yield* this.#weigh(account, unexplained > MemoryPlan.unweighedMax(before))
     }
     this.servers.measure(this.#room().used, collected)
     yield* this.servers.announce

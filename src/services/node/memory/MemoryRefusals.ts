@@ -6,8 +6,8 @@ import type { Team } from "../../scheduling/Teams.ts"
 import { describe, type Limit, statesAdvice, withParts } from "../../status/LimitAdvice.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */
-export const ofMachine = ({ memory, sharedMemory }: Service, command: Uint8Array, team: Team): DiskFull => {
-  const user = sharedMemory === undefined ? memory : sharedMemory.claimOf(command)?.user
+export const ofMachine = ({ stateInHeap, statesInHeap }: Service, command: Uint8Array, team: Team): DiskFull => {
+  const user = statesInHeap === undefined ? stateInHeap : statesInHeap.claimOf(command)?.user
   const parts = team === undefined ? user?.parts?.() ?? [] : []
   if (parts.length === 0) return new DiskFull({ isStoreFull: true })
   return new DiskFull({ isStoreFull: true, detail: withParts(storeFullText, parts) })

@@ -1,5 +1,6 @@
 /** Follows the size of one state between the times at which it is weighed. */
 import * as Effect from "effect/Effect"
+import type { Term } from "../../../domain/Entry.ts"
 import type { MemoryUser } from "../../machine/interface/MemoryUse.ts"
 
 /** The least growth that is expected from each byte of a command. */
@@ -13,6 +14,8 @@ export type Urgency = keyof typeof pauses
 export class StateAccount {
   readonly user: MemoryUser
   readonly name: string
+  /** The term of the latest weighing, if this server led. Only a leader counts later commands. */
+  term: Term | undefined
   readonly #now: () => number
   /** The bytes of the accepted commands whose effect has not been weighed. */
   #commandBytes = 0
@@ -39,7 +42,7 @@ export class StateAccount {
   }
 
   /** Runs `weighing`. Up to `waitingBytes` of the accepted commands are not applied yet. */
-  weigh(weighing: Effect.Effect<unknown>, waitingBytes: number): Effect.Effect<void> {
+  weigh(weighing: Effect.Effect<unknown>, waitingBytes: number, term: Term | undefined): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
       const beganMs = this.#now()
       const before = this.user.bytes()
@@ -47,9 +50,10 @@ export class StateAccount {
       yield* weighing
       this.#commandBytes -= Math.max(0, accepted - waitingBytes)
       // A short command may add much data, so the latest growth predicts the next.
-      if (accepted > 0) {
+      if (accepted > 0 && term !== undefined && term === this.term) {
         this.#expansion = Math.max(expansionMin, this.#expansion / 2, (this.user.bytes() - before) / accepted)
       }
+      this.term = term
       this.#weighedMs = this.#now()
       this.#costMs = this.#weighedMs - beganMs
     })

@@ -1,5 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueProtocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
@@ -7,7 +9,7 @@ import { visibleStatus } from "../../../../src/services/client/VisibleStatus.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import { type Heap, HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { CurrentTeam } from "../../../../src/services/scheduling/Teams.ts"
-import { requestTo } from "../../../../src/services/StateMachine.ts"
+import { requestTo, StateMachine } from "../../../../src/services/StateMachine.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others, settled } from "../../cluster.ts"
 import { bytes, journal } from "../../journal.ts"
@@ -138,4 +140,71 @@ it.effect("isFullFor of a plain object sees the state, can't change it, and may 
     assert.strictEqual((yield* fill(() => add(1))).count, 2)
     yield* whileTimePasses(add(0))
     assert.include(PlainMachine.problem({ ...texts, shrinks: true }), "shrinks must be a function")
+  }))
+
+/** A hand-written machine that grows by each command. A command of one byte empties it. */
+const pile = (members: (size: () => number) => object = () => ({})) =>
+  Layer.sync(StateMachine, () => {
+    let size = 0
+    return StateMachine.of({
+      apply: (commands) =>
+        Effect.sync(() =>
+          commands.map(({ command: { length } }) => {
+            size = length === 1 ? 0 : size + length
+            return bytes("ok")
+          })
+        ),
+      query: Effect.succeed,
+      snapshot: Effect.sync(() => Stream.succeed(new Uint8Array(size))),
+      restore: (content) => Effect.map(Stream.mkUint8Array(content), ({ length }) => void (size = length)),
+      shrinks: ({ length }) => length === 1,
+      ...members(() => size)
+    })
+  })
+
+const ofLength = (length: number) => bytes("x".repeat(length))
+
+it.effect("a hand-written machine may have its own member named memory", () =>
+  Effect.gen(function*() {
+    const { node } = yield* setup(pile(() => ({ memory: new Map() })))
+    assert.strictEqual((yield* fill(() => node.propose(ofLength(100_000)))).count, 5)
+  }))
+
+it.effect("a new leader doesn't refuse by a snapshot from before the state shrank", () =>
+  Effect.gen(function*() {
+    const { cluster, leader, node } = yield* setup(pile())
+    const [next = ""] = others(cluster, leader)
+    yield* fill(() => node.propose(ofLength(100_000)))
+    yield* whileTimePasses(cluster.node(next).takeSnapshot)
+    yield* whileTimePasses(node.propose(ofLength(1)))
+    yield* whileTimePasses(node.transferLeadership(next))
+    assert.strictEqual((yield* fill(() => cluster.node(next).propose(ofLength(100_000)))).count, 5)
+  }))
+
+it.effect("garbage doesn't bring back the refusals of a hand-written machine that has shrunk", () =>
+  Effect.gen(function*() {
+    const { heapOf, leader, node } = yield* setup(pile())
+    yield* fill(() => node.propose(ofLength(100_000)))
+    heapOf(leader).used = 800_000
+    yield* whileTimePasses(node.propose(ofLength(1)))
+    yield* TestClock.adjust(300)
+    heapOf(leader).used = 3_700_000
+    assert.strictEqual((yield* fill(() => node.propose(ofLength(100_000)))).count, 5)
+  }))
+
+it.effect("a new leader doesn't blame its first command for the growth under the previous one", () =>
+  Effect.gen(function*() {
+    const { cluster, leader, node } = yield* setup(pile((size) => {
+      let weighed = 0
+      const weigh = Effect.delay(Effect.sync(() => void (weighed = size())), 100)
+      return { stateInHeap: { bytes: () => weighed, weigh } }
+    }))
+    const [next = ""] = others(cluster, leader)
+    yield* TestClock.adjust(1000)
+    yield* whileTimePasses(node.propose(ofLength(300_000)))
+    yield* whileTimePasses(node.transferLeadership(next))
+    const send = whileTimePasses(cluster.node(next).propose(ofLength(10)))
+    yield* send
+    yield* TestClock.adjust(500)
+    yield* Effect.replicateEffect(send, 20)
   }))
