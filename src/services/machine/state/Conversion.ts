@@ -68,6 +68,8 @@ export const inSlices = (worker: Worker): Convert => (value, run) => new Task(wo
 export interface Compiler {
   readonly isWriting: boolean
   readonly isSorted: boolean
+  /** True if a record refuses a key that does not fit. Effect's parser drops such an entry. */
+  readonly refusesKeys: boolean
   /** True if the encoded side is a tree, and false if a transformation uses it. */
   readonly isStored: boolean
   readonly of: (ast: SchemaAST.AST) => Convert

@@ -37,9 +37,18 @@ const unfitType = "Unfit"
 
 const { strict } = SchemaCompiler
 
+const outlineOf = (ast: SchemaAST.AST): string => {
+  if (ast._tag === "Objects") return ast.propertySignatures.map(({ name }) => String(name)).join()
+  return ast._tag === "Literal" ? String(ast.literal) : ast._tag
+}
+
 /** Uses the hash of field ids, which never changes. */
-const fingerprintOf = (ast: SchemaAST.AST): number =>
-  findFieldId(JSON.stringify(describe(Schema.make(ast))), SchemaAST.unknown)
+const fingerprintOf = (ast: SchemaAST.AST): number => {
+  const encoded = JSON.stringify(describe(Schema.make(ast)))
+  // A raw value has the decoded form, which can change while the encoded one stays.
+  const decoded = hasTransformation(ast) ? allParts(ast).map(outlineOf).join(";") : ""
+  return findFieldId(encoded + decoded, SchemaAST.unknown)
+}
 
 const takesUnfitParts = (ast: SchemaAST.AST): boolean =>
   (ast.checks ?? ast.encoding) === undefined &&
@@ -62,9 +71,9 @@ function* copyOf(tree: unknown): Work {
 }
 
 /** Converts a value as a whole. A transformation may refuse to read what it has written. */
-const whole = (form: "Ordered" | "Sorted", ast: SchemaAST.AST): Convert => {
+const whole = (form: "Exact" | "Sorted", ast: SchemaAST.AST): Convert => {
   const write = strict[form].of(ast)
-  const readsBack = form === "Ordered" &&
+  const readsBack = form === "Exact" &&
     allParts(ast).some((part) => part.encoding !== undefined && !RawValues.isClass(part))
   const slowly = inSlices(function*(value, run) {
     try {
@@ -105,7 +114,7 @@ const orElse = (convert: Convert, otherwise: Convert): Convert => {
 }
 
 const checking: SchemaCompiler.Around = (ast, convert) => {
-  const checked = takesUnfitParts(ast) ? convert : whole("Ordered", ast)
+  const checked = takesUnfitParts(ast) ? convert : whole("Exact", ast)
   // A record would take a map for an empty object.
   return ast._tag === "Objects"
     ? (value, run) => isCollection(value) ? expected("object") : checked(value, run)
@@ -113,7 +122,7 @@ const checking: SchemaCompiler.Around = (ast, convert) => {
 }
 
 /** Refuses the first unfit part of a state. */
-export const checker: Compiler = SchemaCompiler.make("Ordered", checking)
+export const checker: Compiler = SchemaCompiler.make("Exact", checking)
 
 /**
  * An unfit object may have properties outside its schema, which a restarted server has lost before.
@@ -127,7 +136,7 @@ export const sorter: Compiler = SchemaCompiler.make("Sorted", (ast, convert) =>
   ))
 
 export const writer = (root: SchemaAST.AST): Compiler =>
-  SchemaCompiler.make("Ordered", (ast, convert) => {
+  SchemaCompiler.make("Exact", (ast, convert) => {
     let raw: Convert | undefined
     let fingerprint: number | undefined
     const unfit = inSlices(function*(value, run) {

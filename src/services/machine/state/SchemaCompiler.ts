@@ -189,12 +189,15 @@ export type Around = (ast: SchemaAST.AST, convert: Convert) => Convert
 
 const unchanged: Around = (_, convert) => convert
 
-export const make = (purpose: "Ordered" | "Sorted" | "Reading", around = unchanged, isStored = true): Compiler => {
+type Purpose = "Ordered" | "Exact" | "Sorted" | "Reading"
+
+export const make = (purpose: Purpose, around = unchanged, isStored = true): Compiler => {
   const made = new WeakMap<SchemaAST.AST, Convert>()
   const inner = isStored ? make(purpose, unchanged, false) : undefined
   const compiler: Compiler = {
     isWriting: purpose !== "Reading",
     isSorted: purpose === "Sorted",
+    refusesKeys: purpose === "Exact",
     isStored,
     inner: () => inner ?? compiler,
     of: (ast) => {
@@ -207,4 +210,9 @@ export const make = (purpose: "Ordered" | "Sorted" | "Reading", around = unchang
 }
 
 /** These compilers refuse every value that its schema refuses. */
-export const strict = { Ordered: make("Ordered"), Sorted: make("Sorted"), Reading: make("Reading") }
+export const strict = {
+  Ordered: make("Ordered"),
+  Exact: make("Exact"),
+  Sorted: make("Sorted"),
+  Reading: make("Reading")
+}

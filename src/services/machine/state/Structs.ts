@@ -99,7 +99,7 @@ class Shape {
   }
 
   other(given: string, run: Run): Property | Refusal | undefined {
-    const { isStored, isWriting } = this.#compiler
+    const { isStored, isWriting, refusesKeys } = this.#compiler
     const isEscaped = isStored && !isWriting && isMarked(given)
     if (isEscaped && isId(given)) return undefined
     for (const { convert, key } of this.#rest) {
@@ -108,7 +108,7 @@ class Shape {
       if (typeof to !== "string") continue
       return { to: isStored && isWriting && isMarked(to) ? `\0${to}` : to, convert, isOptional: true }
     }
-    return undefined
+    return refusesKeys && this.#rest.length > 0 ? expected("a key that fits the record's schema") : undefined
   }
 
   /** Returns the keys in the order that Effect's parser gives them. */

@@ -39,6 +39,8 @@ const unfit: ReadonlyArray<[string, AnySchema, unknown]> = [
   ["a broken pattern", Text.check(Schema.isPattern(/^a/)), "\ud83d"],
   ["a check that throws", Int.check(Schema.makeFilter((n) => positive(n) > 0)), -1],
   ["a long array", Schema.Array(Schema.Date).check(Schema.isMaxLength(0)), [new Date(1), new Date(NaN)]],
+  ["a refused key", Schema.Record(Schema.NonEmptyString, Int), { "": 1, a: 2 }],
+  ["a refused key in a union", Schema.NullOr(Schema.Record(Int, Int)), { 4.5: 1 }],
   ["a hole", Schema.Array(Int), Object.assign([], { 2: 1 })],
   ["undefined", Int, undefined],
   ["another type", Text, new Map([[1n, Option.some(new Set([1]))]])],
@@ -92,6 +94,23 @@ describe("the exact form", () => {
     assert.deepStrictEqual(readBy(Struct({ n: Int, more: Schema.optionalKey(Text) })), { n: 4.5 })
     assert.deepStrictEqual(readBy(Struct({ n: Schema.Finite })), { n: 4.5 })
     for (const n of [Text, Schema.FiniteFromString]) assert.throws(() => readBy(Struct({ n })), "schema has changed")
+  })
+
+  it("never lets an unfit part skip a new conversion of the same stored form", () => {
+    const old = Struct({ cents: Int })
+    const renamed = (name: string) => Struct({ [name]: Int }).pipe(Schema.encodeKeys({ [name]: "cents" }))
+    const doubled = Int.pipe(
+      Schema.decodeTo(Schema.Number, SchemaTransformation.transform({ decode: (n) => n * 2, encode: (n) => n / 2 }))
+    )
+    const changes: ReadonlyArray<[AnySchema, unknown, AnySchema]> = [
+      [Int, 4.5, doubled],
+      [old, { cents: 4.5 }, Account],
+      [old, { cents: 4.5 }, renamed("total")],
+      [renamed("sum"), { sum: 4.5 }, renamed("total")]
+    ]
+    for (const [before, state, after] of changes) {
+      assert.throws(() => copyOf(Schema.NullOr(before), state, Schema.NullOr(after)), "schema has changed")
+    }
   })
 
   it("has sorted bytes that tell unfit numbers apart, also in a class", () => {
