@@ -309,7 +309,7 @@ groups:
           severity: warning
         annotations:
           summary: "A snapshot of {{ $labels.instance }} has failed in the last 15 minutes, and its log grows"
-          action: "Its log names the cause. After 'no room for a snapshot', free space for two snapshots; the server tries again by itself. After 'the state machine cannot write its state', install a version whose apply returns states that fit the schema."
+          action: "Its log names the cause. After 'no room for a snapshot', free space for two snapshots; the server tries again by itself. After 'the state machine cannot write its state', remove the value that the log names by a command."
 
       - alert: TitanOutcomesUnknown
         expr: increase(titan_requests_unknown_total[5m]) > 30

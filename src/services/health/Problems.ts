@@ -329,12 +329,12 @@ export const problems = {
   stateUnfit: {
     ...warn("snapshots", "strain"),
     text: "the state of {machine} on {servers} does not fit its schema{detail}",
-    advice: "snapshots keep it as it is; correct the value by a command, and fix apply"
+    advice: "nothing is lost; correct the value by a command, and take snapshots before you fix apply"
   },
   stateUnstorable: {
     ...fail("snapshots", "strain"),
     text: "the state of {machine} on {servers} cannot be stored{detail}",
-    advice: "all writes stop when the log is full; remove the value by a command, and fix apply"
+    advice: "a full log stops writes; remove the value by a command, and take snapshots before you fix apply"
   },
   snapshotFailed: {
     ...warn("snapshots", "strain"),

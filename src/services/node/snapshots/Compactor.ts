@@ -104,9 +104,8 @@ const defer = ({ state, users }: Parts, jobs: Queue.Queue<Job>): Effect.Effect<u
 
 const reports = {
   StorageError: "no room for a snapshot, so the log keeps growing: free some disk space",
-  SnapshotFailed:
-    "the state machine cannot write its state, so there is no snapshot and the log keeps growing. Make apply return states that the state's schema accepts, and "
-    + "restart this server, which then applies its log again"
+  SnapshotFailed: "the state machine cannot write its state, so there is no snapshot and the log keeps growing. "
+    + "Remove the value by a command, and take snapshots on all servers before you change apply"
 }
 
 const postponed = "a database cannot be copied into a snapshot at the moment, and this server tries again by itself"

@@ -141,7 +141,7 @@ describe("the compact loop", () => {
         compactor.offer({ _tag: "TakeSnapshot" })
         yield* TestClock.adjust("10 seconds")
       }
-      assert.deepStrictEqual(lines.map((line) => line.includes("Make apply")), [false, true])
+      assert.deepStrictEqual(lines.map((line) => line.includes("Remove the value")), [false, true])
     }).pipe(Effect.provide(Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))])))
   })
 
