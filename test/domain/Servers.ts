@@ -207,6 +207,10 @@ export abstract class Servers {
       case "HandedOver":
         this.reply(command.requestId, { _tag: "Completed" })
         return
+      case "RefuseDisk":
+        return this.watch(() => {
+          throw new Violation("no honest server is accused (L11)", `${id} refuses ${command.id}`)
+        })
       case "AnnounceRole":
       case "AnnounceConfiguration":
       case "ReportLearner":
