@@ -60,13 +60,11 @@ const isOutpaced = (state: LeaderState, index: LogIndex, ownMs: number): boolean
   return Quorum.reachedByQuorum(state.configuration.latest, (id) => Number(isFaster(id))) === 1
 }
 
-/** Returns true if the leader's disk keeps commits waiting, and a majority of others is faster. */
-export const delaysCommits = (state: LeaderState, nowMs: number): boolean => {
-  const { id, role: { diskWaits, slowSpell } } = state
-  if (slowSpell?.hasLasted === true) return true
-  const own = diskWaits?.get(id)
-  return own?.sinceMs !== undefined && isStalled(state, id, nowMs) && isOutpaced(state, own.index, nowMs - own.sinceMs)
-}
+/**
+ * Returns true if the leader's disk keeps commits waiting, and a majority of others is faster. Rule
+ * L9 handles a write that never ends, with grace for pauses of the process.
+ */
+export const delaysCommits = ({ role }: LeaderState): boolean => role.slowSpell?.hasLasted === true
 
 /** Counts a write of the leader that has just become durable. */
 const withWrite = (state: LeaderState, index: LogIndex, sinceMs: number, nowMs: number): SlowSpell | undefined => {

@@ -289,8 +289,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L13",
     bug: "a leader with a slow disk stays in office",
     file: "src/domain/DiskWaits.ts",
-    find: "if (slowSpell?.hasLasted === true) return true",
-    replace: "",
+    find: "role.slowSpell?.hasLasted === true",
+    replace: "false",
     caughtBy: "tests",
     tests: [monitor],
     property: /hands over once/

@@ -33,7 +33,7 @@ const write = (cluster: PureCluster, ids: ReadonlyArray<string>, ms: number, cou
 const stalled = (cluster: PureCluster): ReadonlyArray<string> =>
   cluster.ids.filter((id) => DiskWaits.isStalled(cluster.leaderState("n1"), id, cluster.nowMs))
 
-const delays = (cluster: PureCluster): boolean => DiskWaits.delaysCommits(cluster.leaderState("n1"), cluster.nowMs)
+const delays = (cluster: PureCluster): boolean => DiskWaits.delaysCommits(cluster.leaderState("n1"))
 
 describe("a server that answers heartbeats but stores nothing", () => {
   it.each(["n1", "n2"])("stops counting after an entry has waited 2 s, until it has stored it: %s", (id) => {
@@ -76,17 +76,19 @@ it("the faster of two servers with the whole log becomes the successor", () => {
 })
 
 describe("a leader's disk", () => {
-  it("delays commits once it has been slow or hung for 2 s", () => {
+  it("delays commits once it has been slow for 2 s", () => {
     const cluster = write(led(), ["n1"], 20, 99)
     assert.isFalse(delays(cluster))
     assert.isTrue(delays(write(cluster, ["n1"], 20)))
-    assert.isTrue(delays(hang(led(), ["n1"], 2000)))
+  })
+
+  it("is not blamed for one long wait, which may be a pause of the process", () => {
+    assert.isFalse(delays(hang(led(), ["n1"], 2000)))
   })
 
   it("is not blamed unless a majority of others is faster", () => {
     assert.isFalse(delays(write(led(), ["n3", "n2", "n1"], 300, 10)))
     assert.isFalse(delays(write(led(), ["n2", "n1"], 300, 10)))
-    assert.isFalse(delays(hang(led(), ["n2", "n1"], 3000)))
   })
 
   it("is not blamed for hiccups or small differences", () => {

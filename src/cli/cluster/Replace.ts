@@ -44,7 +44,11 @@ const findRole = ({ members }: ServerStatus, id: string): string | undefined =>
   members.find((member) => member.id === id)?.role
 
 /** Returns why the replacement can't be made. Running it again after it has succeeded is fine. */
-const replacementProblem = (status: ServerStatus, old: string, { address, id }: Successor): string | undefined => {
+export const replacementProblem = (
+  status: ServerStatus,
+  old: string,
+  { address, id }: Successor
+): string | undefined => {
   const known = status.members.find((member) => member.id === id)
   const isThere = findRole(status, old) !== undefined
   if (!isThere && known?.role !== "voter") {

@@ -22,6 +22,9 @@ interface Parts {
 
 export class DiskMonitor {
   readonly #parts: Parts
+  #observedMs = -Infinity
+  /** The end of the latest pause of this process, in which a write may have ended unnoticed. */
+  #resumedMs = -Infinity
   #loggedMs = 0
   #handedOverMs = -Infinity
   #pauseMs = pauseMsMin
@@ -32,14 +35,17 @@ export class DiskMonitor {
 
   /** Returns the duration of a write that hangs. A wait for room has its own reports. */
   hungMs(state: NodeState, nowMs: number): number | undefined {
-    const ms = nowMs - this.#parts.writingSinceMs()
+    const ms = nowMs - Math.max(this.#parts.writingSinceMs(), this.#resumedMs)
     return ms >= DiskWaits.stalledAfterMs(state) && this.#parts.hasRoom() ? Math.round(ms) : undefined
   }
 
   /** Call it after each turn. */
   observe(state: NodeState, nowMs: number): void {
+    // Heartbeats and election timeouts cause turns more often than this.
+    if (nowMs - this.#observedMs > DiskWaits.stalledAfterMs(state) / 2) this.#resumedMs = nowMs
+    this.#observedMs = nowMs
     this.#logHang(state, nowMs)
-    if (isLeader(state) && DiskWaits.delaysCommits(state, nowMs)) this.#handOver(state, nowMs)
+    if (isLeader(state) && DiskWaits.delaysCommits(state)) this.#handOver(state, nowMs)
   }
 
   /** Logs a hang when it begins, and again whenever its duration has doubled. */

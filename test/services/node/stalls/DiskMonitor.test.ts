@@ -4,12 +4,15 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import { replacementProblem } from "../../../../src/cli/cluster/Replace.ts"
 import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import * as Metrics from "../../../../src/layers/metrics/Metrics.ts"
 import { judge } from "../../../../src/services/health/Judge.ts"
+import { DiskMonitor } from "../../../../src/services/node/stalls/DiskMonitor.ts"
 import { RaftNode } from "../../../../src/services/RaftNode.ts"
 import { type ClusterAnswers, failuresTolerated } from "../../../../src/services/status/ClusterHealth.ts"
 import { report } from "../../../../src/services/status/ServerStatus.ts"
+import { node } from "../../../domain/Given.ts"
 import { type Cluster, during, leaderOf, on, others, settled } from "../../cluster.ts"
 import { Register } from "../../register.ts"
 
@@ -74,6 +77,18 @@ describe("a leader with a slow disk", () => {
     }))
 })
 
+it("a pause of the process does not count as a hang of its disk", () => {
+  const state = node({})
+  let warnings = 0
+  const run = (): void => void warnings++
+  const monitor = new DiskMonitor({ writingSinceMs: () => 0, hasRoom: () => true, handOver: Effect.void, run })
+  monitor.observe(state, 0)
+  monitor.observe(state, 15_000)
+  assert.deepStrictEqual([monitor.hungMs(state, 15_000), warnings], [undefined, 0])
+  for (let nowMs = 15_100; nowMs <= 17_000; nowMs += 100) monitor.observe(state, nowMs)
+  assert.deepStrictEqual([monitor.hungMs(state, 17_000), warnings], [2000, 1])
+})
+
 describe("a follower with a hung disk", () => {
   it.effect("counts in neither the status nor the metric, and says why", () => {
     const lines: Array<string> = []
@@ -96,6 +111,19 @@ describe("a follower with a hung disk", () => {
       assert.strictEqual(failuresTolerated(yield* survey(cluster)), 1)
     }).pipe(Effect.provide(Logger.layer([logger])))
   })
+
+  it.effect("can be replaced by a server that already votes, unlike a healthy one", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled()
+      const leader = yield* leaderOf(cluster)
+      const [hung = "", healthy = ""] = others(cluster, leader)
+      slowOnly(cluster, [hung], never)
+      yield* during(on(cluster, leader).propose("a"), 2100)
+      const status = report(yield* cluster.node(leader).status, () => undefined)
+      const successor = { id: leader, address: undefined }
+      assert.isUndefined(replacementProblem(status, hung, successor))
+      assert.include(replacementProblem(status, healthy, successor), "would only remove")
+    }))
 
   it.effect("sends subscribers to another server", () =>
     Effect.gen(function*() {
