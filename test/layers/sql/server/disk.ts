@@ -51,7 +51,7 @@ export class Disk {
 
   #look(): void {
     const listing = new Map<string, File>()
-    for (const end of ["", "-wal", ".new", ".new-wal"]) {
+    for (const end of ["", "-wal", ".new", ".new-wal", ".retired"]) {
       const inode = Fs.statSync(this.#path + end, { throwIfNoEntry: false })?.ino
       if (inode === undefined) continue
       const file = this.#files.get(inode) ?? { descriptor: Fs.openSync(this.#path + end, "r"), versions: [Buffer.of()] }

@@ -360,7 +360,7 @@ export class PageReplica implements ReplicaKind {
     this.copy = copy
     this.checks.onFound(copy)
     this.#isInLog = isInLog(copy.file.stamp)
-    return this.#isInLog ? copy.file.stamp.index : 0
+    return this.#isInLog && !this.#files.isRetired() ? copy.file.stamp.index : 0
   }
 
   readonly open: Effect.Effect<void> = Effect.sync(() => {
