@@ -6,7 +6,7 @@ import { join } from "node:path"
 import type { Storage } from "../../../../src/services/Storage.ts"
 import { session } from "../../../contracts/storage.ts"
 import { failing, imageOf, restore } from "../../storageDirectory.ts"
-import { damage, defined, differenceFor, install, layerOf, Model, slotsIn, withLeader } from "./model.ts"
+import { damage, defined, differenceFor, install, latestOf, layerOf, Model, slotsIn, withLeader } from "./model.ts"
 
 const firstBytes = 70 * 4096
 
@@ -153,6 +153,33 @@ describe("a follower that restarts during a transfer", () => {
       restore(directory, crashed)
       assert.strictEqual(yield* sentAfterRestart(leader, directory), 1153 - 1024)
       assert.strictEqual(yield* sentAfterRestart(leader, directory), 1153 - 1024)
+    })))
+
+  // Version 0.4.0 has written this directory, in `begin`.
+  const stored = imageOf(join(import.meta.dirname, "../../../fixtures/kept-1"))
+
+  it.effect("reads a list of version 1", () =>
+    withLeader(Effect.fnUntraced(function*({ directory, leader }) {
+      restore(directory, stored)
+      assert.strictEqual(yield* sentAfterRestart(leader, directory), 193 - 64)
+    })))
+
+  it.effect("uses no listed slot that an earlier version of Titan has written since", () =>
+    withLeader(Effect.fnUntraced(function*({ directory, leader }) {
+      const own = new Model(20)
+      for (let page = 1; page <= 20; page++) own.set(page, `other ${page}`)
+      const { bytes, of } = yield* own.capture
+      const whole = { snapshot: { ...of, sizeBytes: bytes.length }, bytes }
+      yield* session(layerOf(directory), (follower) => install(follower, whole))
+      // Some of the listed slots belong to that snapshot, and the others are free.
+      Fs.appendFileSync(join(directory, "pages"), Buffer.alloc(64 * 4096, "free"))
+      Fs.writeFileSync(join(directory, "pages.kept"), defined(stored.get("pages.kept")))
+      yield* session(layerOf(directory), (follower) =>
+        Effect.gen(function*() {
+          assert.strictEqual((yield* differenceFor(leader, follower)).sentPages, 193)
+          assert.isUndefined(defined(follower.pages).damage())
+          assert.isTrue(bytes.equals(yield* latestOf(follower)))
+        }))
     })))
 
   it.effect.each([
