@@ -191,10 +191,7 @@ export abstract class Servers {
         return void this.disk(id).received.delete(command.last.index)
       case "Accept":
         command.requestIds.forEach((requestId, i) =>
-          this.reply(requestId, {
-            _tag: "Accepted",
-            id: { term: command.first.term, index: command.first.index + i }
-          })
+          this.reply(requestId, { _tag: "Accepted", id: { term: command.first.term, index: command.first.index + i } })
         )
         return
       case "ServeRead":
@@ -205,12 +202,9 @@ export abstract class Servers {
         return
       case "Complete":
       case "HandedOver":
-        this.reply(command.requestId, { _tag: "Completed" })
-        return
+        return this.reply(command.requestId, { _tag: "Completed" })
       case "RefuseDisk":
-        return this.watch(() => {
-          throw new Violation("no honest server is accused (L11)", `${id} refuses ${command.id}`)
-        })
+        throw new Violation("no honest server is accused (L11)", `${id} refuses ${command.id}`)
       case "AnnounceRole":
       case "AnnounceConfiguration":
       case "ReportLearner":
