@@ -30,6 +30,8 @@
  *   syncs of the same bytes
  * - `minimal`: the same load on three processes that only read, write and sync, as an upper bound
  * - `failover`: the time from the kill of the leader to the next acknowledged put
+ * - `slow-disk`: the time of a put before and 5 s after the leader's or a follower's disk becomes
+ *   slower by 20 ms or 300 ms, or hangs, and the puts that fail
  * - `busy`: the elections of Titan and etcd beside 64 busy processes
  * - `idle`: the processor time of three processes without requests
  * - `catch-up`: how fast a follower that was down catches up, and the effect on puts
@@ -104,6 +106,7 @@ import * as Pages from "./pages.ts"
 import * as Restart from "./restart.ts"
 import * as Rolling from "./rolling.ts"
 import * as Scaling from "./scaling.ts"
+import * as SlowDisk from "./slowDisk.ts"
 import * as Snapshot from "./snapshot.ts"
 import * as Sql from "./sql.ts"
 import * as Start from "./start.ts"
@@ -205,6 +208,7 @@ const benches = {
   "test-cluster": TestCluster.bench,
   limits: Limits.bench(options),
   failover: Failover.bench(options),
+  "slow-disk": SlowDisk.bench(options),
   busy: Busy.bench(options),
   idle: Idle.bench(options),
   import: Import.bench({ ...options, megabytes: Number(flags.megabytes), nodes: Number(flags.nodes) }),
