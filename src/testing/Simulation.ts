@@ -290,6 +290,7 @@ export const format = (
       }`
     ),
     ...actLines(plan),
+    ...plan.drill === undefined ? [] : [`fault ${plan.drill.number}, at the end: slow or hung disks, and then crashes`],
     ...eventLines(trace, lines),
     "",
     `again: ${options.replay}`

@@ -22,7 +22,7 @@ export interface Disk {
   readonly identity: Identity
   /**
    * The duration of a sync, in milliseconds of Effect's Clock; 0 for none. It may be changed
-   * between syncs.
+   * between syncs. With `Infinity`, syncs hang until it is changed.
    */
   syncDelayMs: number
   /** While false, the storage reports that it has room only for the next write. */
@@ -242,8 +242,11 @@ export const misuse = (disk: MemoryDisk, reason: StorageError["reason"], message
   return error
 }
 
+const hungPollMs = 50
+
 /** Waits for a sync of the layer that opened the disk as `holder`, then runs `makeDurable`. */
 export const sync = Effect.fnUntraced(function*(disk: MemoryDisk, holder: object, makeDurable: () => void) {
+  while (disk.syncDelayMs === Infinity && disk.holder === holder) yield* Effect.sleep(hungPollMs)
   if (disk.syncDelayMs > 0) yield* Effect.sleep(disk.syncDelayMs)
   if (disk.holder !== holder) return yield* Effect.never
   const reason = disk.nextFailure

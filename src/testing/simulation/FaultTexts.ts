@@ -65,7 +65,7 @@ export const faultText = (fault: Fault, node: NodeId | undefined): string => {
     case "SlowApply":
       return `${name} needs ${ms(fault.applyMs)} to apply commands`
     case "SlowDisk":
-      return `${name}'s disk needs ${ms(fault.syncMs)} to sync`
+      return fault.syncMs === Infinity ? `${name}'s disk hangs` : `${name}'s disk needs ${ms(fault.syncMs)} to sync`
     case "FailedSync":
       return `${name}'s disk fails to sync`
     case "FullDisk":

@@ -5,6 +5,7 @@
  * @since 0.1.0
  */
 import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
 import { isVoter } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
@@ -68,6 +69,7 @@ export type Fault =
   /** The state machine takes `applyMs` for every batch of commands. */
   | { readonly _tag: "SlowApply"; readonly node: Target; readonly applyMs: number }
   // Disks
+  /** With a `syncMs` of `Infinity`, the disk hangs until the fault ends. */
   | { readonly _tag: "SlowDisk"; readonly node: Target; readonly syncMs: number }
   | { readonly _tag: "FailedSync"; readonly node: Target }
   | { readonly _tag: "FullDisk"; readonly node: Target }
@@ -231,15 +233,20 @@ export class Injector {
     Effect.gen({ self: this }, function*() {
       yield* Effect.sleep(planned.fromMs)
       const active: Active = { fault: planned.fault, node: yield* this.#nodeOf(planned.fault) }
-      this.#tell(`fault ${planned.number} begins: ${activeText(active)}`)
-      this.#onFault?.("FaultBegins", active.fault, active.node)
-      this.#active.add(active)
-      yield* this.#begin(active)
+      yield* this.#begin(planned.number, active)
       yield* this.#last(active, planned)
-      this.#active.delete(active)
-      this.#onFault?.("FaultEnds", active.fault, active.node)
-      this.#tell(`fault ${planned.number} ends: ${activeText(active)}`)
-      yield* this.#end(active)
+      yield* this.#end(planned.number, active)
+    })
+
+  /**
+   * Injects a fault until the scope closes. `Busy` needs the times of `inject`.
+   *
+   * @internal
+   */
+  readonly injectScoped = (number: number, fault: Fault): Effect.Effect<void, never, Scope.Scope> =>
+    Effect.flatMap(this.#nodeOf(fault), (node) => {
+      const active: Active = { fault, node }
+      return Effect.acquireRelease(this.#begin(number, active), () => this.#end(number, active))
     })
 
   /**
@@ -260,8 +267,11 @@ export class Injector {
       : Effect.succeed(fault.node)
   }
 
-  #begin(active: Active): Effect.Effect<void> {
+  #begin(number: number, active: Active): Effect.Effect<void> {
     const { fault, node } = active
+    this.#tell(`fault ${number} begins: ${activeText(active)}`)
+    this.#onFault?.("FaultBegins", fault, node)
+    this.#active.add(active)
     if (fault._tag === "Reconnect") return Effect.sync(() => this.#cluster.network.reconnect(fault.a, fault.b))
     if (node === undefined) return this.#settle()
     const process = this.#cluster.processes.get(node)
@@ -301,7 +311,11 @@ export class Injector {
     })
   }
 
-  #end({ fault, node }: Active): Effect.Effect<void> {
+  #end(number: number, active: Active): Effect.Effect<void> {
+    const { fault, node } = active
+    this.#active.delete(active)
+    this.#onFault?.("FaultEnds", fault, node)
+    this.#tell(`fault ${number} ends: ${activeText(active)}`)
     const settled = this.#settle()
     return fault._tag !== "Pause" || node === undefined ? settled : Effect.andThen(settled, this.#resume(node))
   }

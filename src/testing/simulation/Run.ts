@@ -23,6 +23,7 @@ import type { Observed } from "../rules/Observed.ts"
 import * as TestCluster from "../TestCluster.ts"
 import * as Clients from "./Clients.ts"
 import { Deployment } from "./Deployment.ts"
+import * as FailureDrill from "./FailureDrill.ts"
 import { Injector } from "./Faults.ts"
 import { recordFaults } from "./FaultTexts.ts"
 import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "./LivenessCheck.ts"
@@ -105,6 +106,22 @@ const endTimeouts = 1000
 const electionMs = ({ settings }: Plan): number =>
   settings.electionTimeoutMsMax ?? Settings.defaults.electionTimeoutMsMax
 
+/**
+ * Checks that all members and subscribers have everything. It is a plain generator, because a
+ * further effect would change the order of fibers that a seed decides.
+ */
+function* checkEnd(running: Running, caughtUp: Effect.Effect<void> | undefined): Effect.fn.Return<void, Violation> {
+  const { cluster } = running
+  if (caughtUp !== undefined) yield* caughtUp
+  const { leader } = yield* becomeWhole(running)
+  for (const id of members(leader.configuration)) {
+    const { lastApplied } = yield* cluster.node(id).status
+    cluster.guard(() => cluster.figure3.sawEnd(id, lastApplied))
+    // Taking a snapshot checks the node's table of sessions.
+    yield* Effect.ignore(cluster.node(id).takeSnapshot)
+  }
+}
+
 /** Runs the clients and faults, then the recovery. Returns how long the recovery took. */
 const scenario = Effect.fnUntraced(function*(
   running: Running & { readonly injector: Injector; readonly deployment: Deployment | undefined },
@@ -141,13 +158,11 @@ const scenario = Effect.fnUntraced(function*(
   note("the faults have ended")
   const recovered = yield* recover(running, Fiber.join(operating), draws.fork())
   yield* answered(running, Fiber.join(asking))
-  if (caughtUp !== undefined) yield* caughtUp
-  const { leader } = yield* becomeWhole(running)
-  for (const id of members(leader.configuration)) {
-    const { lastApplied } = yield* cluster.node(id).status
-    cluster.guard(() => cluster.figure3.sawEnd(id, lastApplied))
-    // Taking a snapshot checks the node's table of sessions.
-    yield* Effect.ignore(cluster.node(id).takeSnapshot)
+  yield* checkEnd(running, caughtUp)
+  if (plan.drill !== undefined) {
+    yield* FailureDrill.run(running, injector, plan.drill)
+    yield* becomeWhole(running)
+    yield* checkEnd(running, caughtUp)
   }
   return recovered
 }, Effect.scoped)

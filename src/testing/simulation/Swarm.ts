@@ -12,6 +12,7 @@ import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
+import { drawDrill, type Drill } from "./DrillPlan.ts"
 import type { Calm, Fault, Kind, Planned, Target } from "./Faults.ts"
 import { actKinds, type OperatorPlan, type PlannedAct } from "./Operator.ts"
 
@@ -72,6 +73,8 @@ export interface Plan extends TestedLayers {
   readonly operator: OperatorPlan | undefined
   /** The first term and index of the new cluster. Default: from 1. */
   readonly numbering?: Numbering
+  /** After the recovery, disks become slow or hang, and as many servers crash as may fail. */
+  readonly drill?: Drill | undefined
 }
 
 /**
@@ -363,17 +366,18 @@ const drawActs = (
  */
 export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
   const kept = new Set(numbers)
-  const { faults, operator } = plan
+  const { drill, faults, operator } = plan
   const isKept = ({ number }: { readonly number: number }): boolean => kept.has(number)
   return {
     ...plan,
     faults: faults.filter(isKept),
+    drill: drill !== undefined && isKept(drill) ? drill : undefined,
     operator: operator === undefined ? undefined : { ...operator, acts: operator.acts.filter(isKept) }
   }
 }
 
 /**
- * Returns the numbers of all faults and operator actions of a plan.
+ * Returns the numbers of all faults and operator actions of a plan, and of its drill.
  *
  * **Example** (Leaving out the first fault)
  *
@@ -388,8 +392,8 @@ export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
  * @category getters
  * @since 0.1.0
  */
-export const numbersOf = ({ faults, operator }: Plan): ReadonlyArray<number> =>
-  [...faults, ...operator?.acts ?? []].map(({ number }) => number)
+export const numbersOf = ({ drill, faults, operator }: Plan): ReadonlyArray<number> =>
+  [...faults, ...operator?.acts ?? [], ...drill === undefined ? [] : [drill]].map(({ number }) => number)
 
 /**
  * Draws `promotionLagEntriesMax`, which has no effect any more, and limits under which sessions
@@ -519,6 +523,7 @@ export const plan = (seed: number, overrides: Overrides = {}): Plan => {
   const logEntriesMax = isSnapshotting ? drawLogEntriesMax(seed, settings) : undefined
   const operator = spares === 0 ? undefined : drawOperator(changing, { electionMs, faults, faultyMs, spares })
   const limited = logEntriesMax === undefined ? settings : { ...settings, logEntriesMax }
-  const whole: Plan = { ...most, settings: limited, faults, operator }
+  const drill = drawDrill(seed, faults.length + (operator?.acts.length ?? 0) + 1, overrides)
+  const whole: Plan = { ...most, settings: limited, faults, operator, drill }
   return overrides.keep === undefined ? whole : keeping(whole, overrides.keep)
 }

@@ -1,0 +1,27 @@
+/** Decides which runs end with the drill of `FailureDrill.ts`. */
+import type { TestedLayers } from "../cluster/ClusterOptions.ts"
+import { Draws } from "../Draws.ts"
+import type { Kind } from "./Faults.ts"
+
+export interface Drill {
+  /** The number by which it is kept or left out, like a fault. It is the last of its run. */
+  readonly number: number
+  /** Decides its faults and requests, which depend on the voters at the end of the run. */
+  readonly seed: number
+}
+
+const ratio = 0.2
+
+const neededKinds: ReadonlyArray<Kind> = ["SlowDisk", "Crash"]
+
+/** Draws from a stream of its own, so that a run is the same until its drill begins. */
+export const drawDrill = (
+  seed: number,
+  number: number,
+  { kinds = neededKinds, storage }: TestedLayers & { readonly kinds?: ReadonlyArray<Kind> }
+): Drill | undefined => {
+  // The simulation can't slow down a user's storage.
+  if (storage !== undefined || !neededKinds.every((kind) => kinds.includes(kind))) return undefined
+  const draws = new Draws(Math.imul(seed, 0x2c1b3c6d) ^ 0x297a2d39)
+  return draws.happens(ratio) ? { number, seed: draws.below(2 ** 32) } : undefined
+}

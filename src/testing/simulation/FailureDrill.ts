@@ -1,0 +1,98 @@
+/**
+ * Checks that "N may fail" is true, at the end of a run. The disks of a minority become slow or
+ * hang, and the cluster must go on committing. Then as many healthy voters crash as `titan status`
+ * allows, and it must still commit.
+ */
+import * as Effect from "effect/Effect"
+import type { NodeId } from "../../domain/NodeId.ts"
+import * as Settings from "../../domain/Settings.ts"
+import { failuresTolerated } from "../../services/status/ClusterHealth.ts"
+import { faultTolerance, report } from "../../services/status/ServerStatus.ts"
+import { Draws } from "../Draws.ts"
+import { Violation } from "../rules/Violation.ts"
+import * as Clients from "./Clients.ts"
+import type { Drill } from "./DrillPlan.ts"
+import type { Fault, Injector } from "./Faults.ts"
+import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
+
+/** The status may count a hung disk for this long after the first entry that it lacks. */
+const noticeMs = (electionMs: number): number => Math.max(5000, 5 * electionMs)
+
+const electionMsOf = ({ plan }: Running): number =>
+  plan.settings.electionTimeoutMsMax ?? Settings.defaults.electionTimeoutMsMax
+
+const highest = ({ cluster }: Running, index: "commitIndex" | "lastLogIndex"): Effect.Effect<number> =>
+  Effect.map(cluster.statuses, (statuses) => Math.max(...statuses.map((status) => status[index])))
+
+/** Makes one write, and pauses. Returns true if it was answered. */
+const write = Effect.fnUntraced(function*(running: Running, draws: Draws) {
+  const { cluster, session } = running
+  const electionMs = electionMsOf(running)
+  const ask = Clients.askNode(cluster, yield* cluster.leader, 4 * electionMs)
+  const outcome = yield* session.request({ number: 0, draws, isBurst: false, ask }, false)
+  yield* Effect.sleep(draws.between(1, 2 * electionMs))
+  return outcome._tag === "Done"
+})
+
+/**
+ * Writes until a new entry is committed. Answers prove less, because a state machine may refuse
+ * every command. Returns false if the workload's writes are answered without entries.
+ */
+const mustCommit = Effect.fnUntraced(function*(running: Running, draws: Draws, otherwise: Violation) {
+  const { plan, simulator } = running
+  const before = yield* highest(running, "lastLogIndex")
+  const untilMs = simulator.nowMs + noticeMs(electionMsOf(running)) + patienceMs(plan)
+  for (;;) {
+    const isAnswered = yield* write(running, draws)
+    if ((yield* highest(running, "commitIndex")) > before) return true
+    if (simulator.nowMs <= untilMs) continue
+    if (isAnswered && (yield* highest(running, "lastLogIndex")) === before) return false
+    return yield* Effect.fail(otherwise)
+  }
+})
+
+/** Returns the number of voters that may fail, as `titan status` and the dashboard compute it. */
+const promisedFailures = Effect.fnUntraced(function*({ cluster }: Running, voters: ReadonlyArray<NodeId>) {
+  const leader = yield* cluster.awaitLeader
+  const statuses = (yield* cluster.statuses).map((status) => report(status, () => undefined))
+  return failuresTolerated({
+    leader: statuses.find(({ id }) => id === leader),
+    servers: statuses
+      .filter(({ id }) => voters.includes(id))
+      .map((status) => ({ id: status.id, url: undefined, member: "voter", answer: { status } }))
+  })
+})
+
+/** A slow disk must still store a vote within an election timeout (paper §5.6). */
+const drawDisk = ({ plan }: Running, draws: Draws, node: NodeId): Fault => {
+  const { electionTimeoutMsMin } = { ...Settings.defaults, ...plan.settings }
+  const slowMs = plan.calm.syncDelayMs + draws.between(1, Math.ceil(electionTimeoutMsMin / 3))
+  return { _tag: "SlowDisk", node, syncMs: draws.pick([slowMs, Infinity]) }
+}
+
+/** Runs the drill on a cluster that has recovered. All its faults have ended when it returns. */
+export const run = Effect.fnUntraced(function*(running: Running, injector: Injector, { number, seed }: Drill) {
+  const { simulator } = running
+  const draws = new Draws(seed)
+  const { voters } = (yield* becomeWhole(running)).leader.configuration
+  const { mayFail } = faultTolerance(voters, [])
+  if (mayFail === 0) return
+
+  const impaired = draws.shuffled(voters).slice(0, draws.between(1, mayFail))
+  const disks = `slow or hung disks on ${impaired.join(", ")}`
+  for (const node of impaired) yield* injector.injectScoped(number, drawDisk(running, draws, node))
+  const stopped = new Violation("a minority of disks stops no writes", `nothing is committed with ${disks}`)
+  if (!(yield* mustCommit(running, draws, stopped))) return
+  const noticedMs = simulator.nowMs + noticeMs(electionMsOf(running))
+  while (simulator.nowMs < noticedMs) yield* write(running, draws)
+
+  const promised = yield* promisedFailures(running, voters)
+  const untrue = (fact: string) =>
+    new Violation("as many servers may fail as the status says", `it says ${promised} with ${disks}, but ${fact}`)
+  const healthy = voters.filter((id) => !impaired.includes(id))
+  if (promised < mayFail - impaired.length) return yield* Effect.fail(untrue(`${healthy.join(", ")} are healthy`))
+  const crashed = draws.shuffled(healthy).slice(0, promised)
+  for (const node of crashed) yield* injector.injectScoped(number, { _tag: "Crash", node, keepUnits: 0 })
+  const failed = promised === 0 ? stopped : untrue(`nothing is committed without ${crashed.join(", ")}`)
+  yield* mustCommit(running, draws, failed)
+}, Effect.scoped)
