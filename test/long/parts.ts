@@ -86,6 +86,7 @@ export const parts: ReadonlyArray<Part> = [
     commands: tagged("long/faults")
   },
   { name: "limits", about: "tests that reach the largest sizes and counts", commands: tagged("long/limits") },
+  { name: "memory", about: "real servers whose small heap is filled in every way", commands: tagged("long/memory") },
   { name: "cli", about: "more cases of the command line, with real processes", commands: tagged("long/cli") },
   {
     name: "growth",

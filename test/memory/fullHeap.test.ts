@@ -1,0 +1,148 @@
+/**
+ * Fills the small heaps of three real servers until the leader refuses more. They must then still
+ * restart, send and receive a snapshot, grant locks, and let the data be deleted.
+ *
+ * @module-tag long/memory
+ */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Predicate from "effect/Predicate"
+import * as Schedule from "effect/Schedule"
+import { join } from "node:path"
+import * as RaftClientHttp from "../../src/layers/client-protocol/RaftClientHttp.ts"
+import { connect, type TitanClient } from "../../src/promise.ts"
+import { RaftClient } from "../../src/services/RaftClient.ts"
+import * as LocalCluster from "../processes/LocalCluster.ts"
+import { caughtUp, temporaryDirectory } from "../processes/withCluster.ts"
+import { type Data, type Way, ways } from "./ways.ts"
+
+const nodeOptions = ["--max-old-space-size=128", "--max-semi-space-size=4"]
+
+/** Requests outlast a restart of all servers. */
+const deadlineMs = 60_000
+
+/** This many rounds of any way exceed the heap. */
+const roundsMax = 3000
+
+const patiently = { schedule: Schedule.spaced(100), times: 300 }
+
+const connected = ({ urls }: LocalCluster.LocalCluster) =>
+  Effect.acquireRelease(
+    Effect.sync(() => connect({ endpoints: urls, deadlineMs })),
+    (titan) => Effect.promise(() => titan.close())
+  )
+
+const takeLock = (titan: TitanClient): Effect.Effect<void> =>
+  Effect.promise((signal) => titan.lock("bystander", () => {}, { signal, ttl: deadlineMs }))
+
+let names = 0
+
+/** Returns the number of new items, which is 0 after a refusal. */
+const grow = (data: Data): Effect.Effect<number> =>
+  Effect.promise(() =>
+    data.grow(String(names++)).catch((error: unknown) => {
+      if (!Predicate.isTagged(error, "DiskFull")) throw error
+      assert.propertyVal(error, "outcome", "not-applied")
+      return 0
+    })
+  )
+
+/** Grows until ten attempts in a row are refused, because a server may find room again. */
+const fill = Effect.fnUntraced(function*(data: Data) {
+  let acknowledged = 0
+  for (let round = 0, refusals = 0; refusals < 10; round++) {
+    assert.isBelow(round, roundsMax, "growth is never refused")
+    const added = yield* grow(data)
+    acknowledged += added
+    refusals = added > 0 ? 0 : refusals + 1
+    if (added === 0) yield* Effect.sleep(100)
+  }
+  return acknowledged
+})
+
+const kill = (node: LocalCluster.LocalNode): Effect.Effect<unknown> =>
+  Effect.suspend(() => {
+    assert.isTrue(node.isRunning(), `${node.id} has crashed`)
+    return node.stop("SIGKILL")
+  })
+
+/** A follower that holds the full state receives another copy of it. Returns that follower. */
+const catchUpBySnapshot = Effect.fnUntraced(function*(cluster: LocalCluster.LocalCluster, titan: TitanClient) {
+  const leader = yield* cluster.leader
+  const follower = cluster.nodes.find((node) => node !== leader) ?? assert.fail("no follower")
+  yield* kill(follower)
+  const { lastLogIndex } = yield* LocalCluster.status(leader.url)
+  yield* Effect.repeat(takeLock(titan), { times: 5 })
+  yield* Effect.promise(async () => {
+    const response = await fetch(`${leader.url}/v1/snapshot`, { method: "POST" })
+    assert.strictEqual(response.status, 200, await response.text())
+  })
+  const isCompacted = ({ prevLogIndex }: LocalCluster.Status): boolean => prevLogIndex > lastLogIndex
+  assert.isTrue(isCompacted(yield* Effect.repeat(LocalCluster.status(leader.url), { ...patiently, until: isCompacted })))
+  yield* follower.start
+  yield* caughtUp(cluster)
+  return follower
+})
+
+const fillAndFree = Effect.fnUntraced(function*(cluster: LocalCluster.LocalCluster, chosen: ReadonlyArray<Way>) {
+  const titan = yield* connected(cluster)
+  const raft = yield* RaftClient
+  const kinds = chosen.map((way) => way({ titan, raft }))
+  const counts = Effect.forEach(kinds, ({ count }) => Effect.promise(count))
+
+  const acknowledged = yield* Effect.forEach(kinds, fill, { concurrency: "unbounded" })
+  const full = yield* counts
+  for (const [i, count] of acknowledged.entries()) {
+    assert.isAbove(count, 0)
+    // A refused round may have added some of its items.
+    assert.isAtLeast(full[i] ?? 0, count)
+  }
+  console.log("DBG", full, JSON.stringify(((yield* LocalCluster.status((yield* cluster.leader).url)) as any).limits.filter((l: any) => /store|mem|heap/.test(l.name))))
+
+  yield* Effect.forEach(cluster.nodes, kill)
+  yield* Effect.forEach(cluster.nodes, ({ start }) => start)
+  assert.deepStrictEqual(yield* counts, full)
+  yield* caughtUp(cluster)
+
+  // A restart must not make the servers forget how full they are.
+  yield* Effect.forEach(kinds, fill, { concurrency: "unbounded" })
+  const refilled = yield* counts
+  console.log("DBG", refilled)
+  const follower = yield* catchUpBySnapshot(cluster, titan)
+  yield* Effect.retry(raft.transferLeadership(follower.id), patiently)
+  assert.deepStrictEqual(yield* counts, refilled)
+
+  yield* Effect.forEach(kinds, ({ free }) => Effect.promise(free))
+  assert.deepStrictEqual(yield* counts, kinds.map(() => 0))
+  for (const data of kinds) {
+    const added = yield* Effect.repeat(grow(data), { ...patiently, until: (count) => count > 0 })
+    assert.isAbove(added, 0, "growth is still refused after all data was deleted")
+  }
+  yield* caughtUp(cluster)
+})
+
+const check = Effect.fnUntraced(function*(chosen: ReadonlyArray<Way>) {
+  const program = join(import.meta.dirname, "server.ts")
+  const cluster = yield* LocalCluster.make({ size: 3, root: yield* temporaryDirectory, nodeOptions, program })
+  const bystander = yield* connected(cluster)
+  yield* Effect.gen(function*() {
+    yield* takeLock(bystander)
+    const work = yield* Effect.forkChild(fillAndFree(cluster, chosen))
+    // The bystander awaits each lock, so one that never comes fails the test too.
+    while (work.pollUnsafe() === undefined) {
+      yield* takeLock(bystander)
+      yield* Effect.timeoutOption(Fiber.join(work), 1000)
+    }
+    yield* Fiber.join(work)
+  }).pipe(
+    Effect.provide(RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs })),
+    Effect.onError(() => Effect.logError(cluster.nodes.map((node) => node.output().slice(-3000)).join("\n")))
+  )
+}, Effect.scoped)
+
+describe("servers grant locks, restart, catch up and become free again", { timeout: 240_000 }, () => {
+  for (const [name, way] of Object.entries(ways)) it.live(`with a heap full of ${name}`, () => check([way]))
+
+  it.live("with a heap full of a mixture", () => check(Object.values(ways)))
+})

@@ -1,0 +1,55 @@
+/** State machines that grow with every text, until a command empties them. */
+import * as Schema from "effect/Schema"
+import * as StateMachine from "titan-raft/StateMachine"
+import type { CommandContext } from "titan-raft/promise"
+
+/** A batch of texts, or `null` to delete all. */
+type Command = ReadonlyArray<string> | null
+
+const shrinks = (command: Command): boolean => command === null
+
+const Texts = Schema.Array(Schema.String)
+
+export const typed = StateMachine.make({
+  command: Schema.NullOr(Texts),
+  result: Schema.Void,
+  query: Schema.Void,
+  answer: Schema.Int,
+  state: Schema.Array(Texts),
+  initial: [],
+  apply: (batches, texts) => ({ state: texts === null ? [] : [...batches, texts], result: undefined }),
+  respond: (batches) => batches.reduce((sum, { length }) => sum + length, 0),
+  shrinks
+})
+
+interface Rows {
+  batches: Array<ReadonlyArray<{ readonly text: string; readonly tags: ReadonlyArray<object> }>>
+}
+
+/** Its small objects take several times as much memory as its commands and its snapshot. */
+export const plain = {
+  initial: { batches: [] },
+  apply: (state: Rows, texts: Command): void => {
+    if (texts === null) state.batches = []
+    else state.batches.push(texts.map((text, place) => ({ text, tags: [{ place }] })))
+  },
+  query: ({ batches }: Rows): number => batches.reduce((sum, { length }) => sum + length, 0),
+  shrinks
+}
+
+const dayMs = 86_400_000
+
+/** Its state stays small, because only its timers hold the texts. */
+export const timers = {
+  initial: { count: 0 },
+  usesTime: true as const,
+  apply: (state: { count: number }, texts: Command, at: CommandContext<Command>): void => {
+    if (texts === null) {
+      while (state.count > 0) at.cancelTimer(`timer ${--state.count}`)
+    } else {
+      for (const text of texts) at.setTimer(`timer ${state.count++}`, at.timeMs + dayMs, [text])
+    }
+  },
+  query: ({ count }: { count: number }): number => count,
+  shrinks
+}

@@ -1,0 +1,28 @@
+/** A server from `dist` with the default limits. It takes the arguments of `LocalCluster`. */
+import * as Effect from "effect/Effect"
+import { parseArgs } from "node:util"
+import * as Server from "titan-raft/Server"
+import { patientTimeoutMs } from "../processes/LocalCluster.ts"
+import { plain, timers, typed } from "./machines.ts"
+
+const { values } = parseArgs({
+  args: process.argv.slice(3),
+  options: {
+    id: { type: "string", default: "" },
+    listen: { type: "string" },
+    "data-dir": { type: "string", default: "" },
+    peer: { type: "string", multiple: true, default: [] }
+  }
+})
+
+const server = Server.layer({
+  id: values.id,
+  directory: values["data-dir"],
+  peers: Object.fromEntries(values.peer.map((peer) => peer.split("="))),
+  machines: { plain, timers, typed },
+  electionTimeoutMs: patientTimeoutMs,
+  // A server that has missed a few entries then needs a snapshot.
+  logTailEntries: 2
+})
+
+await Effect.runPromise(Effect.provide(Server.running, server))
