@@ -16,7 +16,20 @@ export const options = defineConfig({
     isolate: false,
     tags: [
       { name: "slow", description: "Takes about a second or more. `npm test` leaves it out." },
-      ...["model", "seeds", "etcd", "libsql", "upgrades", "faults", "limits", "memory", "cli", "package", "tutorials", "tools"]
+      ...[
+        "model",
+        "seeds",
+        "etcd",
+        "libsql",
+        "upgrades",
+        "faults",
+        "limits",
+        "memory",
+        "cli",
+        "package",
+        "tutorials",
+        "tools"
+      ]
         .map((part) => ({
           name: `long/${part}`,
           description: `Only \`npm run test:long -- ${part}\` runs it.`

@@ -11,6 +11,16 @@ const pipeline = "test/domain/Pipeline.test.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
   {
+    id: "hung-disk-counts",
+    rule: "L11",
+    bug: "a voter whose disk hangs counts as healthy, because it answers heartbeats",
+    file: "src/services/status/ClusterHealth.ts",
+    find: "isUp(answers, one) && isStoring(answers.leader, one.id)",
+    replace: "isUp(answers, one)",
+    caughtBy: "simulation",
+    property: /^as many servers may fail as the status says/
+  },
+  {
     id: "L6a",
     rule: "L6",
     bug: "a follower acknowledges entries before they are on disk",

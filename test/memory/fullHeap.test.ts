@@ -79,7 +79,9 @@ const catchUpBySnapshot = Effect.fnUntraced(function*(cluster: LocalCluster.Loca
     assert.strictEqual(response.status, 200, await response.text())
   })
   const isCompacted = ({ prevLogIndex }: LocalCluster.Status): boolean => prevLogIndex > lastLogIndex
-  assert.isTrue(isCompacted(yield* Effect.repeat(LocalCluster.status(leader.url), { ...patiently, until: isCompacted })))
+  assert.isTrue(
+    isCompacted(yield* Effect.repeat(LocalCluster.status(leader.url), { ...patiently, until: isCompacted }))
+  )
   yield* follower.start
   yield* caughtUp(cluster)
   return follower
@@ -98,7 +100,15 @@ const fillAndFree = Effect.fnUntraced(function*(cluster: LocalCluster.LocalClust
     // A refused round may have added some of its items.
     assert.isAtLeast(full[i] ?? 0, count)
   }
-  console.log("DBG", full, JSON.stringify(((yield* LocalCluster.status((yield* cluster.leader).url)) as any).limits.filter((l: any) => /store|mem|heap/.test(l.name))))
+  console.log(
+    "DBG",
+    full,
+    JSON.stringify(
+      ((yield* LocalCluster.status((yield* cluster.leader).url)) as any).limits.filter((l: any) =>
+        /store|mem|heap/.test(l.name)
+      )
+    )
+  )
 
   yield* Effect.forEach(cluster.nodes, kill)
   yield* Effect.forEach(cluster.nodes, ({ start }) => start)

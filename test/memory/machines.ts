@@ -1,7 +1,7 @@
 /** State machines that grow with every text, until a command empties them. */
 import * as Schema from "effect/Schema"
-import * as StateMachine from "titan-raft/StateMachine"
 import type { CommandContext } from "titan-raft/promise"
+import * as StateMachine from "titan-raft/StateMachine"
 
 /** A batch of texts, or `null` to delete all. */
 type Command = ReadonlyArray<string> | null

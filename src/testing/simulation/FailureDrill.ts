@@ -16,13 +16,13 @@ import type { Fault, Injector } from "./Faults.ts"
 import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
 
 /** The status may count a hung disk for this long after the first entry that it lacks. */
-const noticeMs = (electionMs: number): number => Math.max(5000, 5 * electionMs)
+const noticeMs = (electionMs: number): number => Math.max(2500, 3 * electionMs)
 
 const electionMsOf = ({ plan }: Running): number =>
   plan.settings.electionTimeoutMsMax ?? Settings.defaults.electionTimeoutMsMax
 
-const highest = ({ cluster }: Running, index: "commitIndex" | "lastLogIndex"): Effect.Effect<number> =>
-  Effect.map(cluster.statuses, (statuses) => Math.max(...statuses.map((status) => status[index])))
+const highest = ({ cluster }: Running, field: "commitIndex" | "lastLogIndex"): Effect.Effect<number> =>
+  Effect.map(cluster.statuses, (statuses) => Math.max(...statuses.map((status) => status[field])))
 
 /** Makes one write, and pauses. Returns true if it was answered. */
 const write = Effect.fnUntraced(function*(running: Running, draws: Draws) {
@@ -51,9 +51,21 @@ const mustCommit = Effect.fnUntraced(function*(running: Running, draws: Draws, o
   }
 })
 
+/** Writes until one leader has had the time to notice a hung disk. Each leader measures anew. */
+const writeUntilNoticed = Effect.fnUntraced(function*(running: Running, draws: Draws) {
+  const { cluster, simulator } = running
+  const { leaders } = cluster.figure3
+  let sinceMs = simulator.nowMs
+  while (simulator.nowMs < sinceMs + noticeMs(electionMsOf(running))) {
+    const before = leaders.size
+    yield* write(running, draws)
+    if (leaders.size > before || (yield* cluster.leader) === undefined) sinceMs = simulator.nowMs
+  }
+})
+
 /** Returns the number of voters that may fail, as `titan status` and the dashboard compute it. */
 const promisedFailures = Effect.fnUntraced(function*({ cluster }: Running, voters: ReadonlyArray<NodeId>) {
-  const leader = yield* cluster.awaitLeader
+  const leader = yield* cluster.leader
   const statuses = (yield* cluster.statuses).map((status) => report(status, () => undefined))
   return failuresTolerated({
     leader: statuses.find(({ id }) => id === leader),
@@ -72,7 +84,6 @@ const drawDisk = ({ plan }: Running, draws: Draws, node: NodeId): Fault => {
 
 /** Runs the drill on a cluster that has recovered. All its faults have ended when it returns. */
 export const run = Effect.fnUntraced(function*(running: Running, injector: Injector, { number, seed }: Drill) {
-  const { simulator } = running
   const draws = new Draws(seed)
   const { voters } = (yield* becomeWhole(running)).leader.configuration
   const { mayFail } = faultTolerance(voters, [])
@@ -83,8 +94,7 @@ export const run = Effect.fnUntraced(function*(running: Running, injector: Injec
   for (const node of impaired) yield* injector.injectScoped(number, drawDisk(running, draws, node))
   const stopped = new Violation("a minority of disks stops no writes", `nothing is committed with ${disks}`)
   if (!(yield* mustCommit(running, draws, stopped))) return
-  const noticedMs = simulator.nowMs + noticeMs(electionMsOf(running))
-  while (simulator.nowMs < noticedMs) yield* write(running, draws)
+  yield* writeUntilNoticed(running, draws)
 
   const promised = yield* promisedFailures(running, voters)
   const untrue = (fact: string) =>

@@ -234,6 +234,19 @@ describe("a disk fault", () => {
       assert.deepStrictEqual(delays(), [3, 3, 3])
     }))
 
+  it.effect("SlowDisk without a limit stores nothing until its end, and then everything", () =>
+    Effect.gen(function*() {
+      const on = yield* stage({ size: 1 })
+      const stored = () => diskOf(on, "n1").durable().entries.length
+      const before = stored()
+      yield* inject(on, { _tag: "SlowDisk", node: "n1", syncMs: Infinity }, 500)
+      yield* Effect.forkChild(onServer(on.cluster, "n1").propose("x"))
+      yield* TestClock.adjust(490)
+      assert.strictEqual(stored(), before)
+      yield* TestClock.adjust(100)
+      assert.strictEqual(stored(), before + 1)
+    }))
+
   it.effect("FailedSync stops the node at its next write, and the node is restarted", () =>
     Effect.gen(function*() {
       const on = yield* stage({ size: 1 })
