@@ -17,7 +17,7 @@ import * as LocalCluster from "../processes/LocalCluster.ts"
 import { caughtUp, temporaryDirectory } from "../processes/withCluster.ts"
 import { type Data, type Way, ways } from "./ways.ts"
 
-const nodeOptions = ["--max-old-space-size=128", "--max-semi-space-size=4"]
+const nodeOptions = ["--max-old-space-size=96", "--max-semi-space-size=4"]
 
 /** Requests outlast a restart of all servers. */
 const deadlineMs = 60_000
@@ -93,22 +93,14 @@ const fillAndFree = Effect.fnUntraced(function*(cluster: LocalCluster.LocalClust
   const kinds = chosen.map((way) => way({ titan, raft }))
   const counts = Effect.forEach(kinds, ({ count }) => Effect.promise(count))
 
+  assert.notInclude(yield* Effect.forEach(kinds, grow), 0)
+  const first = yield* counts
   const acknowledged = yield* Effect.forEach(kinds, fill, { concurrency: "unbounded" })
   const full = yield* counts
   for (const [i, count] of acknowledged.entries()) {
-    assert.isAbove(count, 0)
     // A refused round may have added some of its items.
-    assert.isAtLeast(full[i] ?? 0, count)
+    assert.isAtLeast((full[i] ?? 0) - (first[i] ?? 0), count)
   }
-  console.log(
-    "DBG",
-    full,
-    JSON.stringify(
-      ((yield* LocalCluster.status((yield* cluster.leader).url)) as any).limits.filter((l: any) =>
-        /store|mem|heap/.test(l.name)
-      )
-    )
-  )
 
   yield* Effect.forEach(cluster.nodes, kill)
   yield* Effect.forEach(cluster.nodes, ({ start }) => start)
@@ -118,7 +110,6 @@ const fillAndFree = Effect.fnUntraced(function*(cluster: LocalCluster.LocalClust
   // A restart must not make the servers forget how full they are.
   yield* Effect.forEach(kinds, fill, { concurrency: "unbounded" })
   const refilled = yield* counts
-  console.log("DBG", refilled)
   const follower = yield* catchUpBySnapshot(cluster, titan)
   yield* Effect.retry(raft.transferLeadership(follower.id), patiently)
   assert.deepStrictEqual(yield* counts, refilled)
