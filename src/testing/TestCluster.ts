@@ -29,7 +29,7 @@ import { StateMachine } from "../services/StateMachine.ts"
 import type { StorageError } from "../services/Storage.ts"
 import * as TestHooks from "../services/time/TestHooks.ts"
 import { inSimulatedTime, layerProblem } from "./cluster/ClusterLayer.ts"
-import type { LayerOptions, Options } from "./cluster/ClusterOptions.ts"
+import type { LayerOptions, NodeChanges, Options } from "./cluster/ClusterOptions.ts"
 import { ClusterPicture } from "./cluster/ClusterPicture.ts"
 import { connect, type Nodes as RunningNodes } from "./cluster/Connection.ts"
 import { IdleTime } from "./cluster/IdleTime.ts"
@@ -47,7 +47,7 @@ import { Draws } from "./Draws.ts"
 import { CurrentRecorder, type Recorder } from "./picture/Recorder.ts"
 import { Figure3, type Violation } from "./rules/Figure3.ts"
 
-export type { LayerOptions, Options, TestedLayers } from "./cluster/ClusterOptions.ts"
+export type { LayerOptions, NodeChanges, Options, TestedLayers } from "./cluster/ClusterOptions.ts"
 export type { Observed } from "./rules/Observed.ts"
 export { type Invariant, withInvariant } from "./rules/StateInvariants.ts"
 
@@ -115,6 +115,11 @@ export interface TestCluster {
    * that.
    */
   readonly restart: (id: NodeId) => Effect.Effect<void, StorageError>
+  /**
+   * Restarts a node with another version of your program: the cluster's options with these changes.
+   * A node that is up crashes first. It keeps the version in later restarts, and `{}` rolls it back.
+   */
+  readonly restartWith: (id: NodeId, changes: NodeChanges) => Effect.Effect<void, StorageError>
   /**
    * Every configuration that may be in force: the committed one, and later ones that running nodes
    * already use.
@@ -251,6 +256,21 @@ const faultsOf = (nodes: Nodes, { network, processes }: Pick<TestCluster, "netwo
   restart: nodes.start
 } satisfies Partial<TestCluster>)
 
+const restarting = (
+  nodes: Nodes,
+  options: Options,
+  { stateMachineOf }: Pick<Program.Program, "stateMachineOf">
+): TestCluster["restartWith"] =>
+(id, changes) =>
+  Effect.suspend(() => {
+    const { client: _client, databases: _databases, ...names } = ServerOptions.names
+    KnownOptions.check(changes, { ...names, stateMachine: true }, "restartWith")
+    const changed = { ...options, ...changes }
+    const checked = ServerOptions.check(changed)
+    const { node, settings } = checked
+    return nodes.restartWith(id, { ...changed, node, settings, stateMachine: stateMachineOf(changed, checked) })
+  })
+
 /**
  * Starts a cluster that runs until the scope of the test closes.
  *
@@ -346,6 +366,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     violation: () => watch.violation,
     takeViolation: Effect.sync(() => watch.take()),
     ...faultsOf(nodes, { network, processes }),
+    restartWith: restarting(nodes, options, server),
     mayBeInForce: Effect.map(nodes.statuses, (statuses) => [
       figure3.committedConfiguration ?? first,
       ...laterConfigurations(statuses, figure3.committed.length)

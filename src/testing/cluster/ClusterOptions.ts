@@ -93,6 +93,14 @@ export interface Options extends SharedOptions, TestedLayers {
   readonly numbering?: Numbering
 }
 
+/**
+ * The options in which a node differs from its cluster after `restartWith`.
+ *
+ * @category options
+ * @since 0.4.0
+ */
+export interface NodeChanges extends Omit<SharedOptions, "client">, Pick<Options, "machines" | "stateMachine"> {}
+
 /** Options whose `settings` have all given settings of Raft, as numbers. */
 export interface CheckedOptions extends Options {
   readonly settings?: Partial<Settings>

@@ -104,7 +104,6 @@ const withStoredInitial = (machine: StateMachine["Service"]): StateMachine["Serv
 
 /** Returns a function that builds a node within a scope. */
 const makeStart = (
-  options: Options,
   parts: {
     readonly first: Configuration.Configuration
     readonly network: TransportMemory.Network
@@ -116,13 +115,11 @@ const makeStart = (
 ) => {
   const { diskOf, first, idle, network, processOf, watch } = parts
   const step = idle === undefined ? watch.step : withSteps(idle, watch.step)
-  const member = nodeLayer(options, first, step)
-  const spare = nodeLayer(options, Configuration.unknown, step)
-  const begun = options.numbering === undefined ? withStoredInitial : identity
   let cluster: OwnLayers.Cluster | undefined
-  return (id: NodeId, scope: Scope.Scope) => {
+  return (id: NodeId, options: Options, scope: Scope.Scope) => {
     cluster ??= { clusterId: diskOf(id).identity.clusterId }
-    const raft = Configuration.isMember(first, id) ? member : spare
+    const raft = nodeLayer(options, Configuration.isMember(first, id) ? first : Configuration.unknown, step)
+    const begun = options.numbering === undefined ? withStoredInitial : identity
     const memory = StorageMemory.layer({ disk: diskOf(id) })
     const storage = Layer.effect(Storage, Effect.map(Storage, (storage) => watch.storage(id)(bound(storage)))).pipe(
       Layer.provide(options.storage === undefined ? memory : OwnLayers.storage(options.storage(id, memory, cluster)))
@@ -177,6 +174,8 @@ export class Nodes {
   readonly #options: Options
   readonly #parts: Parts
   readonly #build: ReturnType<typeof makeStart>
+  /** The options of the nodes that have another program than the cluster began with. */
+  readonly #replaced = new Map<NodeId, Options>()
   #starts = 0
 
   constructor(options: Options, parts: Parts) {
@@ -184,7 +183,7 @@ export class Nodes {
     this.#parts = parts
     const diskOf = (id: NodeId) => this.of(parts.disks, id)
     const processOf = (id: NodeId) => this.of(parts.processes, id)
-    this.#build = makeStart(options, { ...parts, diskOf, processOf })
+    this.#build = makeStart({ ...parts, diskOf, processOf })
   }
 
   /** Returns the node's value in `map`, and throws if the node has none. */
@@ -216,6 +215,17 @@ export class Nodes {
       )
     })
 
+  /** Crashes a node, and starts it with these options from now on. */
+  restartWith(id: NodeId, options: Options): Effect.Effect<void, StorageError> {
+    return Effect.gen({ self: this }, function*() {
+      this.#replaced.set(this.known(id), options)
+      const under = this.#starting.get(id)
+      yield* this.crash(id)
+      if (under !== undefined) yield* Deferred.await(under.done)
+      yield* this.start(id)
+    })
+  }
+
   #bringUp(id: NodeId, mine: Starting): Effect.Effect<void, StorageError> {
     const { disks, parent, processes, watch } = this.#parts
     return Effect.gen({ self: this }, function*() {
@@ -225,7 +235,7 @@ export class Nodes {
       watch.started(id, process.nowMs)
       // Start in a separate fiber, so that a crash can interrupt it.
       const fiber = yield* Effect.forkDetach(
-        this.#build(id, scope).pipe(
+        this.#build(id, this.#replaced.get(id) ?? this.#options, scope).pipe(
           Random.withSeed(`${this.#options.seed} ${id} ${++this.#starts}`),
           Effect.provideService(NumberingAt, () => this.#options.numbering ?? countingFromOne),
           Effect.provideService(StartingNode, id),

@@ -19,9 +19,11 @@ import type { Options } from "./ClusterOptions.ts"
 import { StartingNode } from "./Nodes.ts"
 import * as ServerOptions from "./ServerOptions.ts"
 
-interface Program {
+export interface Program {
   readonly node: Assembly.NodeOptions
   readonly stateMachine: Layer.Layer<StateMachine>
+  /** Returns the state machine for other options, with the same databases. */
+  readonly stateMachineOf: (options: Options, checked: ServerOptions.Checked) => Layer.Layer<StateMachine>
   readonly databaseFile: (id: NodeId, name: string) => string
   /**
    * Begins the migrations. Returns a client whose statements wait for them, and get random numbers
@@ -42,8 +44,12 @@ const temporaryDirectory = Effect.acquireRelease(
 const storeWith = (machines: Store.Machines, { description }: ServerOptions.Checked): Layer.Layer<StateMachine> =>
   Store.layerWithMachines(machines, Assembly.storeLimits(description.values))
 
+const withoutDatabases: Program["stateMachineOf"] = ({ machines = {}, stateMachine }, checked) =>
+  stateMachine ?? storeWith(machines, checked)
+
 const withDatabases = Effect.fnUntraced(
-  function*({ client: limits, machines = {}, seed }: Options, checked: ServerOptions.Checked) {
+  function*(options: Options, checked: ServerOptions.Checked) {
+    const { client: limits, machines = {}, seed } = options
     const { databases, values } = checked.description
     const described = yield* Effect.provideService(
       DatabaseSettings.check(values, databases),
@@ -59,11 +65,14 @@ const withDatabases = Effect.fnUntraced(
     let draw = { value: 0, state: seed >>> 0 }
     const seeds = (length: number): Uint8Array =>
       Uint8Array.from({ length }, () => (draw = Random.nextInt(draw.state, { min: 0, max: 256 })).value)
+    const stateMachineOf: Program["stateMachineOf"] = ({ machines }, checked) =>
+      Layer.unwrap(
+        Effect.map(StartingNode, (id) => storeWith({ ...machines, ...inThread(join(directory, id)) }, checked))
+      )
     const program: Program = {
       node: checked.node,
-      stateMachine: Layer.unwrap(
-        Effect.map(StartingNode, (id) => storeWith({ ...machines, ...inThread(join(directory, id)) }, checked))
-      ),
+      stateMachine: stateMachineOf(options, checked),
+      stateMachineOf,
       databaseFile: (id, name) => names.includes(name) ? Databases.fileOf(join(directory, id), name) : noDatabase(name),
       prepare: (given, migrator = given) => {
         const client = { ...migrator, seeds }
@@ -83,7 +92,8 @@ export const make = (
 ): Effect.Effect<Program, never, Scope.Scope> =>
   checked.description.values.databases !== undefined ? withDatabases(options, checked) : Effect.succeed({
     node: checked.node,
-    stateMachine: options.stateMachine ?? storeWith(options.machines ?? {}, checked),
+    stateMachine: withoutDatabases(options, checked),
+    stateMachineOf: withoutDatabases,
     databaseFile: (_, name) => noDatabase(name),
     prepare: Effect.succeed
   })
