@@ -353,7 +353,7 @@ const declaredIn = <C, R, Q, A>(
 ): Pick<StateMachine["Service"], "levels" | "roleFor" | "shrinks"> => ({
   ...CommandLevels.of(options),
   ...TypedRoles.of(codecs, options),
-  ...(options.shrinks && { shrinks: TypedGrowth.overBytes(codecs.command, options.shrinks) })
+  ...(options.shrinks && { shrinks: TypedGrowth.overBytes("shrinks", codecs.command, options.shrinks) })
 })
 
 /**

@@ -50,6 +50,11 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   outOfReach: withThird(down("n3", 0)),
   hangs: withThird(blocked("n3", "Timeout")),
   down: withThird(down("n3", 9000)),
+  forgotten: view([
+    up("n1", { followers: [{ id: "n3", progress: "Probe", matchIndex: 0, contactAgeMs: 9000, hasForgotten: true }] }),
+    up("n2"),
+    { ...up("n3"), silentMs: 9000 }
+  ]),
   cutOff: withThird({ ...up("n3"), silentMs: 9000 }),
   notStoring: withLeader({ notStoring: [{ id: "n3", ms: 2000 }] }),
   oldLeader: withThird(up("n3", { role: "Leader" })),

@@ -89,7 +89,7 @@ const swap = (old: string, { id }: Successor): ReadonlyArray<Change> => [
 const withAdvice = ({ old }: Flags, { id }: Successor) => (error: CommandFailed): CommandFailed =>
   error.exitCode === notMet
     ? ClusterChanges.refused(
-      `${error.message}. ${old} was not removed: check that ${id} runs, and run this command again; --timeout-ms allows more time`
+      `${error.message}. ${old} was not removed: check that ${id} runs and was started with --join, and run this command again; --timeout-ms allows more time`
     )
     : error
 

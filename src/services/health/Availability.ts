@@ -78,6 +78,7 @@ const causes: ReadonlyArray<readonly [Name, (failure: Explanation, found: Found,
   ]
 
 const causeOf = (answers: ClusterAnswers, found: Found): Name | undefined => {
+  if (answers.leader?.followers.some(({ hasForgotten, id }) => hasForgotten && id === found.id)) return "forgotten"
   const failure = failureOf(found)
   if (failure === undefined) return found.member !== undefined && !isUp(answers, found) ? "cutOff" : undefined
   const isCommand = answers.viewedFrom === undefined
@@ -116,6 +117,7 @@ export const silence = (answers: ClusterAnswers): ReadonlyArray<Finding> =>
     return finding(name, silent.map(({ id, url }) => id ?? url ?? "-"), {
       for: forTime(Math.min(...silent.map((one) => silentMs(answers, one)))),
       outlook: describeOutlook(answers, silent),
+      old: silent[0]?.id ?? "OLD",
       leader: answers.leader?.id ?? ""
     })
   })

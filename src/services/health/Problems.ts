@@ -14,6 +14,7 @@ import { lagEntriesWarn } from "../status/FollowerLag.ts"
 import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
 import { listed } from "../text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
+import * as UnfitProblems from "./UnfitProblems.ts"
 
 export interface Problem {
   /** "fail" makes `titan doctor` exit with 1, so no step of an upgrade may cause it. */
@@ -194,6 +195,11 @@ export const problems = {
     text: "{servers} {have} not answered the leader {leader}{for}{outlook}",
     advice: `if this lasts, ${checkNetwork}`
   },
+  forgotten: {
+    ...warn("servers", "server-down"),
+    text: "{servers} {have} forgotten acknowledged entries, and may not come back{outlook}",
+    advice: "start a server with a new id and --join, and then run titan member replace {old} NEW=URL"
+  },
   notStoring: {
     ...warn("servers", "behind"),
     text: "{servers} {have} kept entries waiting{for}{outlook}",
@@ -326,16 +332,7 @@ export const problems = {
     advice: "this passes after a start or a burst of writes; if it lasts, make apply faster, or write less",
     alerts: ["TitanApplyLags"]
   },
-  stateUnfit: {
-    ...warn("snapshots", "strain"),
-    text: "the state of {machine} on {servers} does not fit its schema{detail}",
-    advice: "nothing is lost; correct the value by a command, and take snapshots before you fix apply"
-  },
-  stateUnstorable: {
-    ...fail("snapshots", "strain"),
-    text: "the state of {machine} on {servers} cannot be stored{detail}",
-    advice: "a full log stops writes; remove the value by a command, and take snapshots before you fix apply"
-  },
+  ...UnfitProblems.problems,
   snapshotFailed: {
     ...warn("snapshots", "strain"),
     text: `a snapshot of {servers} has failed ${lately("snapshotsFailed")}`,

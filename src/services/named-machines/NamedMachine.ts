@@ -1,6 +1,7 @@
 /** One of the state machines that share a log with the key-value store. */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
+import * as References from "effect/References"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../domain/Numbering.ts"
@@ -243,7 +244,15 @@ export class NamedMachine {
   }
 
   get snapshot(): StateMachine["Service"]["snapshot"] {
-    return Effect.map(this.machine.snapshot, (content) => this.#counted(content))
+    return Effect.map(
+      this.machine.snapshot,
+      (content) =>
+        Stream.updateService(
+          this.#counted(content),
+          References.CurrentLogAnnotations,
+          (others) => ({ ...others, machine: this.name })
+        )
+    )
   }
 
   /** Replaces the state. Dies with a `StorageError` if this program can't read it. */
@@ -256,7 +265,7 @@ export class NamedMachine {
         Effect.orDie(stateChangesSince(state === undefined ? {} : { state }, format)),
         (changes) => restoring(this.machine, format, (machine) => machine.restore(content), changes?.lost)
       )
-    return Effect.map(restored, () => {
+    return Effect.map(Effect.annotateLogs(restored, { machine: this.name }), () => {
       const opened = { level, index, writers: writersOf(command) }
       this.#use(opened)
       this.#tellLevel(opened)

@@ -11,6 +11,7 @@ export const memoryOf = (store: Service, parts: ReadonlyMap<string, NamedMachine
     command && store.stateInHeap && { user: store.stateInHeap, command, shrinks: store.shrinks }
   return {
     users,
+    withShrinks: new Set([...parts.values()].flatMap(({ machine, memory }) => (machine.shrinks && memory) ?? [])),
     claimOf: (command) => {
       if (!NamedRequests.isNamed(command)) return ofStore(command)
       if (NamedRequests.isOpening(command)) return undefined

@@ -156,7 +156,7 @@ export const reducerOf = (
     shrinks: given.shrinks?.bind(given),
     // The draft drops what the function changes by mistake.
     isFullFor: given.isFullFor &&
-      ((command, state) => given.isFullFor?.(command, JsonDraft.make(state, mode.isLegacy)) === true),
+      ((command, state) => given.isFullFor?.(command, JsonDraft.make(state, mode.isLegacy)) as boolean),
     apply: wrapping(
       given,
       (before: object, command: unknown, { index, timeMs }: { readonly index: number; readonly timeMs?: number }) => {

@@ -10,6 +10,8 @@ export interface LimitPart {
   readonly bytes: number
   /** The name of its own largest part. */
   readonly mostly?: string
+  /** Present for a state machine. */
+  readonly hasShrinks?: boolean
 }
 
 export interface Limit {
@@ -28,8 +30,15 @@ export interface Limit {
 /** The limit for the store and all state machines in the heap. */
 export const statesLimitName = "state-memory-bytes"
 
-export const statesAdvice =
-  "delete keys or jobs, send commands that the state machine marks with shrinks, or restart the servers one by one with a higher --max-old-space-size"
+/** Returns the way out for the largest state. */
+export const statesAdvice = ({ parts: [largest] = [] }: Limit): string => {
+  const restart = "restart the servers one by one with a higher --max-old-space-size"
+  if (largest === undefined) return `remove data, or ${restart}`
+  if (largest.hasShrinks === undefined) return `delete keys or jobs, or ${restart}`
+  return largest.hasShrinks
+    ? `send commands that the state machine marks with shrinks, or ${restart}`
+    : `${restart}, or with a state machine that has the option shrinks; without it, even commands that remove data are refused`
+}
 
 /** The settings that advice mentions, with their flags. The whole table would be slow to load. */
 export const flags = {
@@ -68,11 +77,6 @@ const kinds: Readonly<Record<string, Kind>> = {
       `a full store ${whenStoreFull}, also if they replace a value: delete keys and run titan compact, or raise ${
         name("storeBytesMax")
       } and Node's heap on every server`
-  },
-  [statesLimitName]: {
-    of: "the memory for replicated state",
-    warnFrom: usual,
-    advice: () => `at the limit, the leader refuses growth: ${statesAdvice}`
   },
   // The oldest changes are deleted all the time, so a full history is normal.
   "history-bytes": { of: "the history", warnFrom: Infinity, advice: () => "" },
@@ -147,6 +151,12 @@ const kinds: Readonly<Record<string, Kind>> = {
   }
 }
 
+const states = (limit: Limit): Kind => ({
+  of: "the memory for replicated state",
+  warnFrom: usual,
+  advice: () => `at the limit, the leader refuses growth, and later holds back timers: ${statesAdvice(limit)}`
+})
+
 const database = (name: string): Kind => ({
   of: `the database ${name}`,
   warnFrom: 0.8,
@@ -181,6 +191,7 @@ export const databaseLimitedBy = ({ name }: Limit): string | undefined => /^sql\
 
 export const findKind = (limit: Limit): Kind => {
   const { name } = limit
+  if (name === statesLimitName) return states(limit)
   const ofDatabase = databaseLimitedBy(limit)
   const part = partLimitedBy(limit)
   if (part !== undefined) return quota(part)

@@ -5,7 +5,7 @@ import type { LogIndex, Term } from "../../domain/Entry.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as NodeState from "../../domain/NodeState.ts"
-import type { Progress } from "../../domain/Progress.ts"
+import { hasForgotten, type Progress } from "../../domain/Progress.ts"
 import type { Role } from "../../domain/Role.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import type { Contact } from "../Transport.ts"
@@ -233,6 +233,8 @@ export interface FollowerStatus {
   readonly id: NodeId
   readonly progress: Progress["_tag"]
   readonly matchIndex: LogIndex
+  /** True if it has forgotten entries that it had acknowledged, and must be replaced. */
+  readonly hasForgotten?: boolean
   /** Milliseconds since it last answered the leader; `undefined` if it hasn't yet. */
   readonly contactAgeMs: number | undefined
 }
@@ -240,14 +242,13 @@ export interface FollowerStatus {
 const describeFollowers = (state: NodeState.NodeState, nowMs: number): ReadonlyArray<FollowerStatus> => {
   const { role } = state
   if (role._tag !== "Leader") return []
-  return Array.from(role.progress)
-    .filter(([id]) => id !== state.id)
-    .map(([id, { _tag, hasAnswered, lastContactMs, matchIndex }]) => ({
-      id,
-      progress: _tag,
-      matchIndex,
-      contactAgeMs: hasAnswered ? Math.max(0, Math.round(nowMs - lastContactMs)) : undefined
-    }))
+  return Array.from(role.progress, ([id, progress]) => ({
+    id,
+    progress: progress._tag,
+    matchIndex: progress.matchIndex,
+    ...(hasForgotten(progress) && { hasForgotten: true }),
+    contactAgeMs: progress.hasAnswered ? Math.max(0, Math.round(nowMs - progress.lastContactMs)) : undefined
+  })).filter(({ id }) => id !== state.id)
 }
 
 const describeWaits = (state: NodeState.NodeState, nowMs: number): Pick<Status, "notStoring"> => {

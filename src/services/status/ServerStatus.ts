@@ -147,7 +147,12 @@ const addedFields = {
       isReached: Schema.optionalKey(Schema.Boolean),
       parts: Schema.optionalKey(
         Schema.Array(
-          Schema.Struct({ name: Schema.String, bytes: Schema.Finite, mostly: Schema.optionalKey(Schema.String) })
+          Schema.Struct({
+            name: Schema.String,
+            bytes: Schema.Finite,
+            mostly: Schema.optionalKey(Schema.String),
+            hasShrinks: Schema.optionalKey(Schema.Boolean)
+          })
         )
       ),
       server: Schema.optionalKey(Schema.String)
@@ -209,6 +214,7 @@ export const ServerStatus = Schema.Struct({
     id: Schema.String,
     progress: Schema.Literals(["Probe", "Replicate", "Snapshot"]),
     matchIndex: Schema.Int,
+    hasForgotten: Schema.optionalKey(Schema.Boolean),
     contactAgeMs: Schema.NullOr(Schema.Int)
   })),
   /** On a leader: the target of a leadership transfer. */

@@ -64,7 +64,8 @@ export const view = (
     id,
     progress: "Replicate" as const,
     matchIndex: status?.lastLogIndex ?? 0,
-    contactAgeMs: silentMs === null ? null : silentMs + 12
+    contactAgeMs: silentMs === null ? null : silentMs + 12,
+    hasForgotten: servers.some((one) => one.status?.followers.some((known) => known.id === id && known.hasForgotten))
   }))
   const complete = (server: ServerView): ServerView =>
     server.status === null ? server : {

@@ -48,7 +48,7 @@ export const otherDisk = (id: NodeId, actual: DiskId, by: NodeId, known: DiskId)
 /** Explains why nobody may talk to `id` after `by` has met it with another disk. */
 const lostDiskText = (id: NodeId, by: NodeId): string =>
   `${by} knows ${id} with another disk: that one was lost, replaced or emptied. ${id} may have promised what it no longer knows, so it may not ` +
-  `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id; or, where its old data is in another ` +
+  `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id that runs with --join; or, where its old data is in another ` +
   `directory, start it with that (--data-dir). But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
 
 /** An upper bound on the servers of a cluster. */

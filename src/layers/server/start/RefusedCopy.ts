@@ -30,6 +30,6 @@ export const check = (directory: string, id: NodeId): Effect.Effect<void, Server
     const message =
       `${directory} was refused as a copy, because two processes ran as ${id} or because it has forgotten entries; ${path} has the details. ` +
       `It lacks what ${id} has stored since, so it must not run. If another process runs as ${id}, keep that one, and delete this directory. ` +
-      `Otherwise start a server with a new id and run titan member replace ${id} NEW=URL`
+      `Otherwise start a server with a new id and --join, and run titan member replace ${id} NEW=URL`
     return Effect.fail(new ServerError({ reason: "Directory", message }))
   })

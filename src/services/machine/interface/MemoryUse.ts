@@ -28,6 +28,8 @@ export interface Claim {
 export interface MemoryUse {
   /** The states with their names, such as `store` or `machine:orders`. */
   readonly users: ReadonlyMap<MemoryUser, string>
+  /** The states whose machines have `shrinks`. */
+  readonly withShrinks: ReadonlySet<MemoryUser>
   readonly claimOf: (command: Uint8Array) => Claim | undefined
 }
 

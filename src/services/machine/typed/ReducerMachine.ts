@@ -44,6 +44,7 @@ const clockOf = <C>(timers: Timers<C>, usesTime: boolean): MachineClock => ({
   usesTime,
   timeMs: () => timers.timeMs ?? 0,
   dueMs: () => timers.dueMs,
+  sampleDue: (timeMs) => timers.sampleDue(timeMs),
   addressed: identity,
   commandIn: identity
 })
@@ -126,7 +127,8 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
       held.observe = observe
     },
     stateInHeap: StateSize.userOf(held, timers),
-    ...(isFullFor && { isFullFor: TypedGrowth.overBytes(codecs.command, (command) => isFullFor(command, held.state)) }),
+    ...(isFullFor &&
+      { isFullFor: TypedGrowth.overBytes("isFullFor", codecs.command, (command) => isFullFor(command, held.state)) }),
     stateHashing: hashingOf(definition, held, timers),
     inspect: StateInspection.make(schemas, codecs, held),
     format: {

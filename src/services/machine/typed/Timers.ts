@@ -55,6 +55,7 @@ export class Timers<C> implements Part {
   #heap = new Heap(isBefore)
   #serial = 0
   #bytes = 0
+  #sampledUpTo = 0
   /** A timer that sets itself in the past would otherwise keep all others from firing. */
   #earliestMs = 0
   /** Is `undefined` until the log has a time. */
@@ -75,6 +76,15 @@ export class Timers<C> implements Part {
 
   get dueMs(): number {
     return this.#heap.first?.atMs ?? Infinity
+  }
+
+  /** See `MachineClock.sampleDue`. */
+  sampleDue(timeMs: number): ReadonlyArray<Uint8Array> {
+    const from = this.#sampledUpTo < this.size ? this.#sampledUpTo : 0
+    this.#sampledUpTo = from + firedTimersMax
+    const { entries } = this.#heap
+    const sample = new Set([...entries.slice(0, 1), ...entries.slice(from, this.#sampledUpTo)])
+    return [...sample].filter(({ atMs }) => atMs <= timeMs).map(({ command }) => command)
   }
 
   limits(): ReadonlyArray<Limit> {

@@ -1,4 +1,9 @@
 /** Lets typed state machines tell the leader which commands need room. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Result from "effect/Result"
+import * as Reply from "../encoding/Reply.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 
 export interface Shrinking<C> {
@@ -17,19 +22,43 @@ export interface OwnLimit<S, C> {
   readonly isFullFor?: ((command: C, state: S) => boolean) | undefined
 }
 
+const isPlainFunction = (value: unknown): boolean => Object.prototype.toString.call(value) === "[object Function]"
+
 /** Returns the problem of these options, if there is one. */
 export const problem = (options: { readonly shrinks?: unknown; readonly isFullFor?: unknown }): string | undefined => {
   const names = ["shrinks", "isFullFor"] as const
-  const wrong = names.find((name) => options[name] !== undefined && typeof options[name] !== "function")
-  return wrong && `${wrong} must be a function that returns true or false for a command`
+  const wrong = names.find((name) => options[name] !== undefined && !isPlainFunction(options[name]))
+  return wrong && `${wrong} must be a function that returns true or false for a command, and cannot be async`
 }
 
-/** Returns `test` for encoded commands. An exception counts as false: it must not stop a leader. */
-export const overBytes = <C>({ decode }: Codec<C>, test: (command: C) => boolean) => (bytes: Uint8Array): boolean => {
-  try {
-    const answer: unknown = test(decode(bytes))
-    return answer === true
-  } catch {
+/**
+ * Returns `test` for encoded commands. A failure counts as false: it must not stop a leader. The
+ * first one goes to the logger of the layer that builds the machine.
+ */
+export const overBytes = <C>(
+  name: string,
+  { decode }: Codec<C>,
+  test: (command: C) => unknown
+): (bytes: Uint8Array) => boolean => {
+  const run = Effect.runForkWith(Fiber.getCurrent()?.context ?? Context.empty())
+  const warning = Effect.logWarning(`${name} of a state machine has failed, which counts as false`)
+  let hasWarned = false
+  const failed = (reason: string): false => {
+    if (!hasWarned) run(Effect.annotateLogs(warning, { problem: reason }))
+    hasWarned = true
     return false
+  }
+  return (bytes) => {
+    const command = Result.try(() => decode(bytes))
+    if (Result.isFailure(command)) return false
+    try {
+      const answer = test(command.success)
+      if (typeof answer === "boolean") return answer
+      // An unhandled rejection would end the process.
+      if (answer instanceof Promise) answer.catch(() => {})
+      return failed(`it must return true or false, but its result has the type ${typeof answer}`)
+    } catch (cause) {
+      return failed(Reply.describe(cause))
+    }
   }
 }

@@ -96,7 +96,7 @@ export class StateHashes {
 
   #hashCopy({ exact, machine, sorted, version }: Copy): Effect.Effect<ReadonlyArray<MachineHash>> {
     return Effect.gen({ self: this }, function*() {
-      const hash = yield* this.#digest(exact)
+      const hash = yield* Effect.annotateLogs(this.#digest(exact), { machine })
       const content = sorted === undefined ? hash : yield* this.#digest(sorted)
       this.#failing.delete(machine)
       return [{ machine, version: newHash().update(version).digest("base64url"), exact: hash, content }]

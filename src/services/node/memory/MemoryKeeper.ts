@@ -31,11 +31,14 @@ const shortFrom = 0.9
 /** The share of the limit that the history of keys may then keep. */
 const historyShare = 1 / 32
 
+const holdsTimers = "the timers of a state machine wait, because the memory for replicated state is full"
+
 const useOf = ({ machine, state }: Parts): MemoryUse => {
   if (machine.statesInHeap !== undefined) return machine.statesInHeap
   const user = userOf(machine, () => state().snapshot.sizeBytes)
   return {
     users: new Map(user && [[user, user.parts === undefined ? "machine" : "store"]]),
+    withShrinks: new Set(user && machine.shrinks && [user]),
     claimOf: (command) => user && { user, command, shrinks: machine.shrinks }
   }
 }
@@ -50,6 +53,8 @@ export class MemoryKeeper {
   readonly #use: MemoryUse
   readonly #accounts = new Map<MemoryUser, StateAccount>()
   readonly #hasCommands = Latch.makeUnsafe()
+  /** The states whose timers have waited since the memory is full, and whether that is logged. */
+  readonly #held = new Map<string, boolean>()
   #heapBytes = 0
   /** The free bytes at the latest refusal. */
   #refusedAt = -Infinity
@@ -88,9 +93,41 @@ export class MemoryKeeper {
       demand: () => demandOf(claim, room.max)
     })
     if (verdict === "Fits") account.accept(commandBytes)
-    if (verdict === "Full" && 2 * room.used > room.max) this.#refusedAt = room.max - room.used
+    if (verdict === "Full") this.#onRefusal(room)
     if (commandBytes > 0) this.#hasCommands.openUnsafe()
     return verdict
+  }
+
+  /**
+   * Decides about a time entry that only fires timers. They fire in order, so one that shrinks the
+   * state lets the other due ones pass too.
+   */
+  admitTimers(entry: Uint8Array, due: () => ReadonlyArray<Uint8Array>): boolean {
+    const claim = this.#use.claimOf(entry)
+    const account = claim && this.#accounts.get(claim.user)
+    if (claim === undefined || account === undefined) return true
+    const room = this.#room()
+    const verdict = MemoryPlan.decideTimers(room, {
+      stateBytes: this.#bytesOf(claim.user),
+      unweighedBytes: account.unweighedBytes,
+      commandBytes: entry.length
+    })
+    this.#hasCommands.openUnsafe()
+    if (verdict === "Fits" || (claim.shrinks !== undefined && due().some(claim.shrinks))) {
+      account.accept(entry.length)
+      return true
+    }
+    if (verdict === "Full") {
+      this.#onRefusal(room)
+      if (!this.#held.has(account.name)) this.#held.set(account.name, false)
+    }
+    return false
+  }
+
+  #onRefusal({ max, used }: MemoryPlan.Room): void {
+    if (2 * used <= max) return
+    this.#refusedAt = max - used
+    this.servers.onRefusal()
   }
 
   /** The memory counts as full from a refusal until clearly more of it is free. */
@@ -99,6 +136,7 @@ export class MemoryKeeper {
     const parts = [...this.#accounts.values()].map(({ name, user }): LimitPart => {
       const mostly = user.parts?.()[0]?.name
       const bytes = this.#bytesOf(user)
+      if (user.parts === undefined) return { name, bytes, hasShrinks: this.#use.withShrinks.has(user) }
       return mostly === undefined ? { name, bytes } : { name, bytes, mostly }
     })
     return {
@@ -143,7 +181,11 @@ export class MemoryKeeper {
     yield* this.servers.announce
     const { max, used } = this.#room()
     if (max - used > this.#refusedAt + max / 16) this.#refusedAt = -Infinity
-    if (used < shortFrom * max) return
+    if (used < shortFrom * max) return this.#held.clear()
+    for (const [state, isLogged] of this.#held) {
+      if (!isLogged) yield* Effect.annotateLogs(Effect.logWarning(holdsTimers), { node: this.#parts.state().id, state })
+      this.#held.set(state, true)
+    }
     for (const { release } of this.#accounts.keys()) yield* release?.(historyShare * max) ?? Effect.void
   })
 

@@ -13,7 +13,7 @@ const guaranteedShare = 1 / 16
 /** The share of the limit that is kept beyond it for small states, all together. */
 const smallShare = 1 / 8
 
-/** The share of the limit that is kept beyond it for coordination and for the ends of jobs. */
+/** The share of the limit that is kept beyond it for coordination, timers and the ends of jobs. */
 const reserveShare = 1 / 4
 
 /** The share of the limit that commands of unknown effect may always take. */
@@ -59,4 +59,10 @@ export const decide = (room: Room, { commandBytes, demand, stateBytes, unweighed
     case "Growth":
       return excess <= 0 ? "Later" : "Full"
   }
+}
+
+/** Timers may use the reserve. They wait for a weighing, because no client limits their rate. */
+export const decideTimers = (room: Room, request: Omit<Request, "demand">): Verdict => {
+  const verdict = decide(room, { ...request, demand: () => "Reserve" })
+  return verdict === "Fits" && request.unweighedBytes > unweighedMax(room) ? "Later" : verdict
 }

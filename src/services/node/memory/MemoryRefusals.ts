@@ -14,6 +14,6 @@ export const ofMachine = ({ stateInHeap, statesInHeap }: Service, command: Uint8
 }
 
 export const ofHeap = (limit: Limit, team: Team): DiskFull => {
-  const advice = withParts(statesAdvice, team === undefined ? limit.parts : [])
+  const advice = withParts(statesAdvice(limit), team === undefined ? limit.parts : [])
   return new DiskFull({ isStoreFull: true, detail: `the command has no room, because ${describe(limit)}; ${advice}` })
 }

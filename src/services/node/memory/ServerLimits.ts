@@ -8,13 +8,16 @@ import * as PeerNotes from "../cluster/PeerNotes.ts"
 import type { Heap } from "./Heap.ts"
 import { limitOf } from "./MemoryPlan.ts"
 
-export const topic: PeerNotes.Topic<{ readonly bytesMax: number }> = PeerNotes.topic(
+export const topic: PeerNotes.Topic<{ readonly bytesMax: number; readonly isRefusing?: boolean }> = PeerNotes.topic(
   "memory",
-  Schema.Struct({ bytesMax: Schema.Int.check(Schema.isGreaterThan(0)) })
+  Schema.Struct({ bytesMax: Schema.Int.check(Schema.isGreaterThan(0)), isRefusing: Schema.optionalKey(Schema.Boolean) })
 )
 
 /** Notes may be lost, and a server that restarts forgets them. */
 const repeatMs = 5000
+
+/** A refusal counts for so long, which lets a note tell of it. */
+const refusalMs = 2 * repeatMs
 
 /** The pause after a forced garbage collection is a bounded multiple of its time. */
 const collectionPauseMsMin = 5000
@@ -36,6 +39,8 @@ export class ServerLimits {
   readonly #peers = new Map<NodeId, number>()
   #sent = { bytesMax: 0, term: 0, atMs: -Infinity }
   #nextCollectionMs = -Infinity
+  #refusingUntilMs = -Infinity
+  #peerRefusingUntilMs = -Infinity
   #stateBytes = 0
   #wasCopying = false
   /** The live bytes of the heap that belong to no state. */
@@ -65,7 +70,12 @@ export class ServerLimits {
   receive(from: NodeId, note: Note): void {
     const told = topic.decode(note)
     if (told !== undefined) this.#peers.set(from, told.bytesMax)
+    if (told?.isRefusing === true) this.#peerRefusingUntilMs = this.#parts.now() + refusalMs
     this.#findLowest()
+  }
+
+  onRefusal(): void {
+    this.#refusingUntilMs = this.#parts.now() + refusalMs
   }
 
   /** An idle program may free memory that no collection finds, and refusals would then last. */
@@ -73,7 +83,8 @@ export class ServerLimits {
     const { now } = this.#parts
     const beganMs = now()
     const isDecisive = this.otherBytes > this.#heap.bytesMax / 4 && stateBytes > 0.9 * this.#own
-    if (!isDecisive || beganMs < this.#nextCollectionMs) return
+    const isReached = stateBytes >= this.#own || beganMs < Math.max(this.#refusingUntilMs, this.#peerRefusingUntilMs)
+    if (!isReached || !isDecisive || beganMs < this.#nextCollectionMs) return
     this.#heap.collect()
     const pauseMs = Math.max(collectionPauseMsMin, collectionPause * (now() - beganMs))
     this.#nextCollectionMs = now() + Math.min(pauseMs, collectionPauseMsMax)
@@ -101,7 +112,7 @@ export class ServerLimits {
     const isKnown = term === sent.term && Math.abs(bytesMax - sent.bytesMax) < bytesMax / 16
     if (commitIndex === 0 || (isKnown && now() < sent.atMs + repeatMs)) return Effect.void
     this.#sent = { bytesMax, term, atMs: now() }
-    const note = topic.encode({ bytesMax })
+    const note = topic.encode({ bytesMax, isRefusing: now() < this.#refusingUntilMs })
     return Effect.forEach(listPeers(state()), (id) => transport.sendNote(id, note), { discard: true })
   })
 }

@@ -15,6 +15,9 @@ import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 /** The shortest time between two entries for timers, which limits the cost of one that loops. */
 const firingPauseMs = 5
 
+/** The pause before timers that had no room in memory are tried again. */
+const heldMs = 50
+
 /** Clients try again for so long while members don't connect, as in a cluster that is starting. */
 const absenceMsMax = 3000
 
@@ -35,6 +38,8 @@ interface Parts {
   readonly now: () => number
   /** Called when a timer may be due. */
   readonly onDue: () => void
+  /** See `MemoryKeeper.admitTimers`. */
+  readonly admit: (entry: Uint8Array, due: () => ReadonlyArray<Uint8Array>) => boolean
 }
 
 /** The time of one machine, as this server would write it. */
@@ -43,6 +48,7 @@ class LeaderTime {
   readonly #parts: Parts
   /** The time of the machine at the monotonic time `atMs`. */
   #anchor: { readonly timeMs: number; readonly atMs: number } | undefined
+  #heldUntilMs = -Infinity
 
   constructor(machine: TimeEntries.MachineClock, parts: Parts) {
     this.machine = machine
@@ -68,7 +74,15 @@ class LeaderTime {
     const dueMs = this.machine.dueMs()
     if (dueMs === Infinity) return Infinity
     const { rate, timeMs } = this.read()
-    return Math.min((dueMs - timeMs) / rate, sleepMsMax)
+    return Math.max(Math.min((dueMs - timeMs) / rate, sleepMsMax), this.#heldUntilMs - this.#parts.now())
+  }
+
+  /** Returns true if timers are due and have room in memory. */
+  admitDue(): boolean {
+    if (this.leftMs() > 0) return false
+    const fits = this.#parts.admit(this.entry().bytes, () => this.machine.sampleDue(this.read().timeMs))
+    if (!fits) this.#heldUntilMs = this.#parts.now() + heldMs
+    return fits
   }
 
   entry(): OwnEntry {
@@ -118,7 +132,7 @@ export class MachineClocks implements Source {
       const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
       // These commands have arrived just before this server began to lead.
       if (hasCommands && this.#parts.levels.titanLevel(state) < firstLevel.ownMachines) return "TooEarly"
-      if ((hasCommands && time.machine.usesTime) || (hasAsked && time.leftMs() <= 0)) entries.push(time.entry())
+      if ((hasCommands && time.machine.usesTime) || (hasAsked && time.admitDue())) entries.push(time.entry())
     }
     return entries
   }

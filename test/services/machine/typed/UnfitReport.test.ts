@@ -1,12 +1,16 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Path from "node:path"
+import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import { StateMachine } from "../../../../src/services/StateMachine.ts"
 import { firstFailure, ready } from "../../../../src/services/status/Readiness.ts"
+import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { Fees, withFees } from "../../../fixtures/unfit.ts"
 import { clientOf, start } from "../../../layers/soleServer.ts"
 import { imageOf, quietly, restore, temporaryDirectory } from "../../../layers/storageDirectory.ts"
+import { leaderOf, settled } from "../../cluster.ts"
 import { assertAgreed, compared, inCluster, settings } from "../../node/comparedCluster.ts"
 
 const unaudited = Layer.effect(StateMachine, Effect.map(StateMachine, (machine) => ({ ...machine, audit: () => {} })))
@@ -51,6 +55,17 @@ describe("a state that its schema refuses", () => {
       assert.include(firstFailure(ready(yield* node.status)), "its log is full and its snapshots fail")
     })
   )
+
+  it.effect("is logged with the name of its machine", () => {
+    const lines: Array<string> = []
+    return Effect.gen(function*() {
+      const cluster = yield* settled({ stateMachine: KeyValueStore.layerWithMachines({ fees: options.stateMachine }) })
+      const node = cluster.node(yield* leaderOf(cluster))
+      yield* whileTimePasses(Fees.on(node, "fees").propose(150))
+      yield* whileTimePasses(node.takeSnapshot)
+      assert.include(lines.find((line) => line.includes("does not fit")), "machine=fees")
+    }).pipe(Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))])))
+  })
 
   it.live("is read from unfit-2, and reported from the start", () =>
     Effect.gen(function*() {

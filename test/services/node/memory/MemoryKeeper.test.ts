@@ -1,11 +1,13 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueProtocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import { visibleStatus } from "../../../../src/services/client/VisibleStatus.ts"
+import type { CommandContext } from "../../../../src/services/named-machines/PlainContext.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import { type Heap, HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { CurrentTeam } from "../../../../src/services/scheduling/Teams.ts"
@@ -207,4 +209,76 @@ it.effect("a new leader doesn't blame its first command for the growth under the
     yield* send
     yield* TestClock.adjust(500)
     yield* Effect.replicateEffect(send, 20)
+  }))
+
+const loggingTo = (lines: Array<string>) =>
+  Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))]))
+
+it.effect.each(["client", "timer"])("a growing timer waits until a %s shrinks the state", (by) => {
+  const lines: Array<string> = []
+  const orders: PlainMachine.PlainMachine<
+    { all: Array<string>; fired: number },
+    number,
+    void,
+    null,
+    number,
+    CommandContext
+  > = {
+    initial: { all: [], fired: 0 },
+    usesTime: true,
+    apply(state, length, at) {
+      state.all = length === 0 ? [] : [...state.all, "x".repeat(length)]
+      if (length === 0) return
+      if (state.fired++ === 0 && by === "timer") at.setTimer("clear", at.timeMs + 4000, 0)
+      at.setTimer("grow", at.timeMs + 100, length)
+    },
+    query: ({ fired }) => fired,
+    shrinks: (length) => length === 0
+  }
+  return Effect.gen(function*() {
+    const { add, limit, node } = yield* setup(KeyValueStore.layerWithMachines({ orders }))
+    const wait = Effect.replicateEffect(TestClock.adjust(50), 60)
+    const fired = Effect.andThen(wait, whileTimePasses(PlainMachine.on(node, "orders").read(null)))
+    yield* whileTimePasses(add(200_000))
+    assert.strictEqual(yield* fired, 7)
+    assert.deepInclude(yield* limit, { isReached: true })
+    assert.lengthOf(lines.filter((line) => /timers .* wait.*machine:orders/.test(line)), 1)
+    if (by === "client") yield* whileTimePasses(add(0))
+    assert.strictEqual(yield* fired, 15)
+  }).pipe(loggingTo(lines))
+})
+
+it.effect("shrinks can't be async, and a rejected promise is logged once", () => {
+  const lines: Array<string> = []
+  return Effect.gen(function*() {
+    assert.include(PlainMachine.problem({ ...texts, shrinks: async () => true }), "cannot be async")
+    const orders = { ...texts, isFullFor: () => Promise.reject(new Error("a bug")) as never }
+    const { add } = yield* setup(KeyValueStore.layerWithMachines({ orders }))
+    yield* Effect.replicateEffect(whileTimePasses(add(1)), 3)
+    assert.lengthOf(lines.filter((line) => line.includes("isFullFor of a state machine has failed")), 1)
+  }).pipe(loggingTo(lines))
+})
+
+it.effect("the advice for a machine without shrinks is to add it", () =>
+  Effect.gen(function*() {
+    const { node } = yield* setup(journal())
+    const { message } = yield* fill(() => node.propose(ofLength(100_000)))
+    assert.include(message, "has the option shrinks")
+    assert.notMatch(message, /delete keys|send commands/)
+  }))
+
+it.effect("a follower near its limit forces a collection only after a refusal", () =>
+  Effect.gen(function*() {
+    const { add, cluster, heapOf, leader, limit } = yield* setup()
+    const heap = heapOf(others(cluster, leader)[0] ?? "")
+    heap.live = 3_500_000
+    heap.collect()
+    yield* whileTimePasses(add(225_000))
+    yield* TestClock.adjust(500)
+    heap.live = 0
+    yield* TestClock.adjust("6 seconds")
+    assert.deepInclude(yield* limit, { max: 234_375 })
+    yield* Effect.flip(PlainMachine.on(cluster.node(leader), "orders").propose("x".repeat(20_000)))
+    yield* TestClock.adjust("6 seconds")
+    assert.deepInclude(yield* limit, { max: 1_000_000 })
   }))

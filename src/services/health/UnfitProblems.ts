@@ -1,0 +1,18 @@
+/** The problems of states that don't fit their schemas, a part of `Problems.ts`. */
+
+export const problems = {
+  stateUnfit: {
+    severity: "warn",
+    check: "snapshots",
+    topic: "strain",
+    text: "the state of {machine} on {servers} does not fit its schema{detail}",
+    advice: "nothing is lost; correct the value by a command, and take snapshots before you fix apply"
+  },
+  stateUnstorable: {
+    severity: "fail",
+    check: "snapshots",
+    topic: "strain",
+    text: "the state of {machine} on {servers} cannot be stored{detail}",
+    advice: "a full log stops writes; remove the value by a command, and take snapshots before you fix apply"
+  }
+} as const
