@@ -10,6 +10,7 @@
 import type { LogIndex } from "../../domain/Entry.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
+import { bugIn } from "../rules/Bugs.ts"
 import type { Outcome } from "./Outcome.ts"
 import { type Applied, attempted, replay, type Replayed } from "./Replay.ts"
 
@@ -72,7 +73,10 @@ class Judge<S, C, R, Q, A> {
 
   constructor(options: Options<S, C, R, Q, A>) {
     this.#options = options
-    this.#replayed = replay(options.reducer, options.log, options.commands)
+    let bug: string | undefined
+    this.#replayed = replay(options.reducer, options.log, options.commands, (...thrown) => {
+      bug ??= bugIn(...thrown)
+    })
     for (const { id, index, timeMs } of options.log) {
       if (timeMs === undefined && !options.commands.has(id)) {
         this.found.push(`every command in the log comes from a client: entry ${index} does not`)
@@ -80,6 +84,7 @@ class Judge<S, C, R, Q, A> {
     }
     const first = options.log.find(({ id }) => options.commands.has(id))
     if (first !== undefined && this.#replayed.length === 0) this.#explainFailure(first)
+    if (bug !== undefined) this.found.push(bug)
     for (const [i, { id, index }] of this.#replayed.entries()) {
       if (id === undefined) continue
       if (this.#positions.has(id)) {

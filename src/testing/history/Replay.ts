@@ -26,10 +26,11 @@ export interface Replayed<S, R> {
  * Returns `undefined` if the reducer throws. Such a command changes nothing, and its caller hears
  * that it was not applied.
  */
-export const attempted = <A>(apply: () => A): A | undefined => {
+export const attempted = <A>(apply: () => A, onError?: (error: unknown) => void): A | undefined => {
   try {
     return apply()
-  } catch {
+  } catch (error) {
+    onError?.(error)
     return undefined
   }
 }
@@ -37,15 +38,17 @@ export const attempted = <A>(apply: () => A): A | undefined => {
 export const replay = <S, C, R, Q, A>(
   reducer: Reducer<S, C, R, Q, A>,
   log: ReadonlyArray<Applied>,
-  commands: ReadonlyMap<number, C>
+  commands: ReadonlyMap<number, C>,
+  onError?: (error: unknown, index: LogIndex, state: S, command: C) => void
 ): ReadonlyArray<Replayed<S, R>> => {
   let { initial: state } = reducer
   let timeMs: number | undefined
   const timers = new Map<string, { readonly atMs: number; readonly command: C }>()
   const replayed: Array<Replayed<S, R>> = []
   const apply = (command: C, { index, term }: Applied, id?: number): void => {
-    const next = attempted(() =>
-      reducer.apply(state, command, timeMs === undefined ? { index, term } : { index, term, timeMs })
+    const next = attempted(
+      () => reducer.apply(state, command, timeMs === undefined ? { index, term } : { index, term, timeMs }),
+      (error) => onError?.(error, index, state, command)
     )
     if (next === undefined) return
     state = next.state

@@ -30,6 +30,7 @@ import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "
 import { Operator } from "./Operator.ts"
 import { Deadlock, Livelock, Simulator } from "./Simulator.ts"
 import type { Plan } from "./Swarm.ts"
+import { TimeJumps } from "./TimeJumps.ts"
 import type { Workload } from "./Workload.ts"
 
 export { recoveryMsMax } from "./LivenessCheck.ts"
@@ -132,6 +133,7 @@ const scenario = Effect.fnUntraced(function*(
   const { clients, faults, faultyMs } = plan
   yield* Effect.forEach(cluster.ids, injector.watch, { discard: true })
   const caughtUp = session.subscribe && (yield* session.subscribe(cluster.client))
+  const jumps = new TimeJumps(running, note)
   // The last requests may still be waiting for answers when the recovery begins.
   const asking = yield* Effect.forkChild(Clients.run(
     cluster,
@@ -144,7 +146,10 @@ const scenario = Effect.fnUntraced(function*(
       needsNoEntry: session.needsNoEntry
     },
     draws.fork(),
-    (client) => session.request(client, !client.isBurst && client.draws.happens(clients.readRatio))
+    (client) => {
+      jumps.onRequest()
+      return session.request(client, !client.isBurst && client.draws.happens(clients.readRatio))
+    }
   ))
   const happening = Effect.forEach(faults, injector.inject, { concurrency: "unbounded", discard: true })
   // The operator may still be waiting for the answer to its last action.
@@ -158,6 +163,7 @@ const scenario = Effect.fnUntraced(function*(
   note("the faults have ended")
   const recovered = yield* recover(running, Fiber.join(operating), draws.fork())
   yield* answered(running, Fiber.join(asking))
+  yield* jumps.finish()
   yield* checkEnd(running, caughtUp)
   if (plan.drill !== undefined) {
     yield* FailureDrill.run(running, injector, plan.drill)

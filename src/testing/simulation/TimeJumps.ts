@@ -1,0 +1,64 @@
+/**
+ * Lets the timers of state machines fire, although a run lasts only seconds: it sets the date of
+ * all nodes forward to the earliest timer. A run without timers takes no further step.
+ */
+import * as Effect from "effect/Effect"
+import type { Violation } from "../rules/Violation.ts"
+import { becomeWhole, type Running } from "./LivenessCheck.ts"
+
+const jumpsDuringFaults = 8
+
+/** A timer may set itself again for ever. */
+const jumpsAtEndMax = 20
+
+/** A timer that is more than ten years away stands for "never". */
+const jumpMsMax = 10 * 366 * 86_400_000
+
+/** Longer than a heartbeat of most runs, at which the leader notices the new date. */
+const firingMs = 100
+
+export class TimeJumps {
+  readonly #running: Running
+  readonly #tell: (line: string) => void
+  #lastMs = 0
+
+  constructor(running: Running, tell: (line: string) => void) {
+    this.#running = running
+    this.#tell = tell
+  }
+
+  /** Returns the time until the latest leader's earliest timer, if it has one. */
+  #leftMs(): number | undefined {
+    const { figure3, machine, processes, running } = this.#running.cluster
+    const leader = figure3.leaders.get(Math.max(...figure3.leaders.keys()))
+    if (leader === undefined || !running().includes(leader)) return undefined
+    const dueMs = Math.min(...(machine(leader).clocks ?? []).map((clock) => clock.dueMs()))
+    const leftMs = Math.ceil(dueMs - (processes.get(leader)?.wallMs ?? 0))
+    return leftMs <= jumpMsMax ? leftMs : undefined
+  }
+
+  #jump(ms: number): void {
+    this.#tell(`the date moves ${ms} ms ahead, to the next timer`)
+    for (const process of this.#running.cluster.processes.values()) process.setWallClock(ms)
+  }
+
+  /** Jumps now and then, so that timers fire between commands and under faults. */
+  onRequest(): void {
+    const { plan: { faultyMs }, simulator: { nowMs } } = this.#running
+    if (nowMs < this.#lastMs + faultyMs / jumpsDuringFaults) return
+    this.#lastMs = nowMs
+    const leftMs = this.#leftMs()
+    if (leftMs !== undefined && leftMs > faultyMs) this.#jump(leftMs)
+  }
+
+  /** Fires the timers that still wait after the faults. */
+  *finish(): Effect.fn.Return<void, Violation> {
+    for (let jumps = 0; jumps < jumpsAtEndMax; jumps++) {
+      const leftMs = this.#leftMs()
+      if (leftMs === undefined) return
+      if (leftMs > 0) this.#jump(leftMs)
+      yield* Effect.sleep(firingMs)
+      yield* becomeWhole(this.#running)
+    }
+  }
+}
