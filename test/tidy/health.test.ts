@@ -95,6 +95,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   timeouts: withLeader({ electionTimeoutMsMax: 500 }),
   versions: withLeader({ version: "0.1.0" }),
   level: withLeader({ level: 1, supportedLevels: { n1: 2, n2: 2, n3: 1 } }),
+  upgradesHeld: withLeader({ upgradesHeldBy: ["n2"] }),
   jointChange: withThird({ ...up("n3"), member: "leaving" })
 }
 

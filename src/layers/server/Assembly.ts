@@ -15,6 +15,7 @@ export interface Options {
   readonly valueBytesMax?: number | undefined
   /** The longest command of another state machine. */
   readonly commandBytesMax?: number | undefined
+  readonly holdUpgrades?: boolean | undefined
   readonly limits: Pick<Complete, "waitingBytesMax" | "waitingRequestsMax">
 }
 
@@ -34,6 +35,7 @@ const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
 
 export const nodeOptions = (options: Options): NodeOptions => ({
   settings: options.settings,
+  holdUpgrades: options.holdUpgrades ?? false,
   commandBytesMax: longestCommand(options),
   waitingRequestsMax: options.limits.waitingRequestsMax,
   waitingBytesMax: options.limits.waitingBytesMax

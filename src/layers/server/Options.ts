@@ -85,6 +85,11 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly allowedHosts?: ReadonlyArray<string> | undefined
   /** Forwards HTTP requests without a token to the leader too, instead of redirecting them. */
   readonly forwardAll?: boolean | undefined
+  /**
+   * Keeps the cluster at its feature levels and versions of machines, so that the previous program
+   * can come back. One member with this option is enough. Default false.
+   */
+  readonly holdUpgrades?: boolean | undefined
   /** Settings of Raft, such as the election timeout. */
   readonly settings?: ByteSize.WithUnits<Partial<Settings>> | undefined
   /** Time limits of the clients in this program. */

@@ -304,6 +304,7 @@ const pendingLevel = (suffix: string, level = 0, supportedLevels: ServerStatus["
 }
 
 const level = (leader: ServerStatus): Findings => [
+  ...ifAny("upgradesHeld", leader.upgradesHeldBy ?? []),
   ...pendingLevel("", leader.level, leader.supportedLevels),
   ...pendingLevel(" of Titan", leader.titanLevel, leader.supportedTitanLevels)
 ]

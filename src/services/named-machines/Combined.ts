@@ -157,16 +157,19 @@ const describe = (parts: Parts): NamedMachines => {
       if (asked === undefined) return undefined
       const { name, part, request } = asked
       const level = part?.levelFor(request) ?? 0
-      return { name, level, isReady: part?.isReadyFor(level) ?? false }
+      return { name, level, isReady: part?.isReadyFor(level) ?? false, isInForce: level <= (part?.opened?.level ?? -1) }
     },
     refusalOf: (command) => {
       if (NamedRequests.isOpening(command)) return Reply.unreadable
       const asked = partFor(command)
       return asked?.part?.refusalOf(asked.request)
     },
-    opening: (members) => {
+    opening: (members, demanded) => {
       for (const [name, part] of parts) {
-        const opening = part.due(() => members().map((supported) => NamedRequests.levelIn(supported, name)))
+        const opening = part.due(
+          () => members().map((supported) => NamedRequests.levelIn(supported, name)),
+          demanded?.get(name)
+        )
         if (opening !== undefined) return NamedRequests.encodeOpening(opening)
       }
       return undefined

@@ -124,11 +124,12 @@ export class NamedMachine {
     if (opened.level !== before?.level) this.#tellLevel(opened)
   }
 
-  /** Returns the opening that is due, given the level that each member supports. */
-  due(levels: () => ReadonlyArray<number | undefined>): Opening | undefined {
+  /** Returns the opening that is due, given the members' levels and the one that commands need. */
+  due(levels: () => ReadonlyArray<number | undefined>, demanded = 0): Opening | undefined {
     const opened = this.#opened
-    if (opened !== undefined && this.#isCurrent && opened.level >= this.supported) return undefined
-    const supported = levels().reduce((least: number, level = -1) => Math.min(least, level), this.supported)
+    const wanted = opened !== undefined && this.machine.levels?.risesOnDemand === true ? demanded : this.supported
+    if (opened !== undefined && this.#isCurrent && opened.level >= wanted) return undefined
+    const supported = levels().reduce((least: number, level = -1) => Math.min(least, level), wanted)
     const level = Math.max(supported, opened?.level ?? -1)
     if (level < 0 || (opened !== undefined && this.#isCurrent && level === opened.level)) return undefined
     const initial = opened === undefined ? this.#format?.initial?.encoded() : undefined

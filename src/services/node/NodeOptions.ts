@@ -45,6 +45,11 @@ export interface Options {
    * Default 50,000.
    */
   readonly subscriptionsMax?: number
+  /**
+   * Keeps the cluster at its feature levels and versions of machines, so that the previous program
+   * can come back. One member with this option is enough. Default false.
+   */
+  readonly holdUpgrades?: boolean
 }
 
 /** Options whose sizes may be text, such as `"4MiB"`. */
@@ -75,7 +80,8 @@ export const defaults = {
 const numbers = Object.keys(defaults) as ReadonlyArray<keyof typeof defaults>
 
 const findProblems = (options: Options & typeof defaults): ReadonlyArray<string> => {
-  const unknown = KnownOptions.problem<object>(options, { ...defaults, configuration: true, settings: true }, "a node")
+  const known = { ...defaults, configuration: true, settings: true, holdUpgrades: true }
+  const unknown = KnownOptions.problem<object>(options, known, "a node")
   const { membersMax = Settings.defaults.membersMax } = options.settings ?? {}
   const members = Configuration.members(options.configuration).length
   const configuration = Configuration.isSame(options.configuration, Configuration.unknown)
@@ -83,6 +89,7 @@ const findProblems = (options: Options & typeof defaults): ReadonlyArray<string>
     : Configuration.problem(options.configuration)
   return [
     ...(unknown === undefined ? [] : [unknown]),
+    ...(typeof options.holdUpgrades === "boolean" ? [] : ["holdUpgrades must be true or false"]),
     ...numbers
       .filter((name) => !(Number.isSafeInteger(options[name]) && options[name] > 0))
       .map((name) => `${name} must be a whole number above 0, but is ${options[name]}`),
@@ -107,7 +114,7 @@ const logBytesMax = ({ snapshotBytes = 0 }: Partial<Settings.Settings>): number 
 
 export const check = (given: WithUnits): Effect.Effect<Checked, SettingsError> => {
   const settings = ByteSize.allNormalized<Partial<Settings.Settings>>(given.settings ?? {})
-  const options = { ...defaults, ...ByteSize.allNormalized<Options>({ ...given, settings }) }
+  const options = { ...defaults, holdUpgrades: false, ...ByteSize.allNormalized<Options>({ ...given, settings }) }
   const isSmall = logBytesMax(settings) < Settings.defaults.logBytesMax
   const made = Settings.make(isSmall ? { logBytesMax: logBytesMax(settings), ...settings } : settings)
   const problems = [...("problems" in made ? made.problems : []), ...findProblems(options)]

@@ -95,6 +95,7 @@ export const make = ({
       peers,
       supportedLevels: levels.announced,
       ...levels.reportTitan(state()),
+      ...levels.hold.report(state()),
       timeMs,
       isStopped: isStopped(),
       timeline: machine.timelines?.idIn(clusterId),

@@ -58,6 +58,8 @@ export interface Status {
   readonly titanLevel?: number
   /** Like `supportedLevels`, for `titanLevel`. */
   readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
+  /** The members whose setting `holdUpgrades` is in effect, if there are any. */
+  readonly upgradesHeldBy?: ReadonlyArray<NodeId>
   /** On a leader: the progress of every other member, including one that is being removed. */
   readonly followers: ReadonlyArray<FollowerStatus>
   /**

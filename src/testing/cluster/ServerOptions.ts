@@ -45,7 +45,13 @@ const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.
   return {
     ...described,
     settings,
-    node: Assembly.nodeOptions({ settings, valueBytesMax, commandBytesMax, limits: values })
+    node: Assembly.nodeOptions({
+      settings,
+      valueBytesMax,
+      commandBytesMax,
+      limits: values,
+      holdUpgrades: values.holdUpgrades
+    })
   }
 })
 

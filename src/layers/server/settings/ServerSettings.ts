@@ -76,6 +76,13 @@ const cluster = {
     type: "text",
     default: "titan",
     meaning: "Name of the cluster; a new cluster's id is derived from this name and the peers"
+  },
+  holdUpgrades: {
+    flag: "hold-upgrades",
+    type: "switch",
+    default: false,
+    meaning:
+      "Keep the cluster at its feature levels and versions of machines, so that a deployment can be rolled back; one server with it is enough"
   }
 } as const satisfies Group
 

@@ -102,6 +102,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
     allowedHosts,
     forwardAll: values.forwardAll,
+    holdUpgrades: values.holdUpgrades,
     settings: raft,
     valueBytesMax,
     logSegmentBytes,

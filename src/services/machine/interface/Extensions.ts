@@ -239,14 +239,24 @@ export interface NamedMachines {
    */
   readonly neededFor: (
     command: Uint8Array
-  ) => { readonly name: string; readonly level: number; readonly isReady: boolean } | undefined
+  ) => {
+    readonly name: string
+    readonly level: number
+    readonly isReady: boolean
+    /** True if the machine is open at this level, even if its schema has yet to be declared. */
+    readonly isInForce?: boolean
+  } | undefined
   /** Returns the reply to a command that a leader must not append for a client. */
   readonly refusalOf: (command: Uint8Array) => Uint8Array | undefined
   /**
    * Returns a command that opens a machine, raises its level or declares its schema, if this is
-   * due. `members` returns what each member supports.
+   * due. `members` returns what each member supports. `demanded` has the levels that commands
+   * have needed, by machine.
    */
-  readonly opening: (members: () => ReadonlyArray<Readonly<Record<string, number>>>) => Uint8Array | undefined
+  readonly opening: (
+    members: () => ReadonlyArray<Readonly<Record<string, number>>>,
+    demanded?: ReadonlyMap<string, number>
+  ) => Uint8Array | undefined
   /**
    * Returns the reason why this program would lose or misread one of these commands after the
    * present state. Throws a `StorageError` if it lacks a machine.
@@ -288,6 +298,11 @@ export interface Levels {
    * bytes, and not only ignore a part of them.
    */
   readonly neededFor: (command: Uint8Array) => number
+  /**
+   * Raises the level only when a command needs it, so that the previous program can come back until
+   * then. A new cluster starts at the highest level all the same.
+   */
+  readonly risesOnDemand?: boolean
   /**
    * Called when entry `index` has raised the level, between the commands before and after it. After
    * each `restore` of a state with a level above 0, called again with the level in force there and

@@ -53,7 +53,7 @@ export const marking = <C>(codec: Codec<C>, { levels = [] }: AddedCommands<C>): 
 /** Returns the feature levels of a machine whose codec marks the added commands. */
 export const of = <C>({ levels = [] }: AddedCommands<C>): Pick<StateMachine["Service"], "levels"> =>
   levels.length === 0 ? {} : {
-    levels: { supported: levels.length, neededFor: (command) => read(command).level }
+    levels: { supported: levels.length, neededFor: (command) => read(command).level, risesOnDemand: true }
   }
 
 const never = (): boolean => false

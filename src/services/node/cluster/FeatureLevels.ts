@@ -17,6 +17,7 @@ import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { StorageError } from "../../Storage.ts"
 import type { Announcing } from "./LevelExchange.ts"
+import { adviceOnHold, type UpgradeHold } from "./UpgradeHold.ts"
 
 type Machine = StateMachine["Service"]
 
@@ -92,12 +93,13 @@ const withoutNotes = "from which messages arrive but no feature level (a Transpo
 
 /**
  * Returns the advice for members that don't support something yet. `announced` has the connected
- * ones.
+ * ones, and `holders` those that hold upgrades.
  */
 export const listToUpgrade = (
   servers: ReadonlyArray<NodeId>,
   announced: ReadonlyMap<NodeId, unknown>,
-  { exchange }: Announcing
+  { exchange }: Announcing,
+  holders: ReadonlyArray<NodeId> = []
 ): string => {
   const absent = servers.filter((id) => !announced.has(id))
   const silent = servers.filter((id) => exchange?.isSilent(id) === true)
@@ -105,7 +107,8 @@ export const listToUpgrade = (
   return [
     ...(earlier.length === 0 ? [] : [`upgrade ${earlier.join(" ")}`]),
     ...(silent.length === 0 ? [] : [`upgrade ${silent.join(" ")}, ${withoutNotes}`]),
-    ...(absent.length === 0 ? [] : [`connect ${absent.join(" ")}, which this leader can't reach`])
+    ...(absent.length === 0 ? [] : [`connect ${absent.join(" ")}, which this leader can't reach`]),
+    ...(holders.length === 0 ? [] : [adviceOnHold(holders)])
   ].join(", and ")
 }
 
@@ -118,12 +121,16 @@ export class FeatureLevels {
   readonly #machine: Machine
   readonly #transport: Announcing
   readonly #offer: (event: Event) => void
+  readonly hold: UpgradeHold
   #known: Levels.Levels | undefined
+  /** The highest level that a command has needed while nothing kept it from rising. */
+  #demanded = 0
 
-  constructor(id: NodeId, machine: Machine, transport: Announcing, offer: (event: Event) => void) {
+  constructor(id: NodeId, machine: Machine, transport: Announcing, hold: UpgradeHold, offer: (event: Event) => void) {
     this.#id = id
     this.#machine = machine
     this.#transport = transport
+    this.hold = hold
     this.#offer = offer
   }
 
@@ -139,10 +146,14 @@ export class FeatureLevels {
   observe(state: NodeState): void {
     const { levels } = state
     if (levels !== this.#known) this.#use(levels)
+    this.hold.observe(state)
     if (state.role._tag !== "Leader") return
+    const isOnDemand = this.#machine.levels?.risesOnDemand === true && !this.hold.isFounder
+    const wanted = isOnDemand ? this.#demanded : supportedBy(this.#machine)
     const titanInForce = Levels.ofTitan(Levels.logged(levels))
     // This costs nothing unless the program is newer than what the cluster uses.
-    if (supportedBy(this.#machine) <= Levels.latest(levels) && this.#titanSupported <= titanInForce) return
+    if (wanted <= Levels.latest(levels) && this.#titanSupported <= titanInForce) return
+    if (this.hold.holders(state).length > 0) return
     const ofTitan = this.#announcedOfTitan
     const titan = Math.max(
       titanInForce,
@@ -150,15 +161,15 @@ export class FeatureLevels {
     )
     // A rise of one level must not lower the other.
     const both = (level: number): number => Levels.combined(Math.max(level, Levels.latest(levels)), titan)
-    const announced = new Map(Array.from(this.announced, ([id, level]) => [id, both(level)]))
+    const announced = new Map(Array.from(this.announced, ([id, level]) => [id, both(Math.min(level, wanted))]))
     if (LevelChange.next(state, announced) === undefined) return
     if (this.#transport.exchange?.confirm(state.role.progress.keys()) === false) return
     this.#offer({ _tag: "RaiseLevel", announced })
   }
 
-  /** Returns the advice for members that lack a level. */
-  adviceFor(servers: ReadonlyArray<NodeId>): string {
-    return listToUpgrade(servers, this.announced, this.#transport)
+  /** Returns the advice for members that lack a level, or hold it back. */
+  adviceFor(servers: ReadonlyArray<NodeId>, holders: ReadonlyArray<NodeId>): string {
+    return listToUpgrade(servers, this.announced, this.#transport, holders)
   }
 
   /** Is 0 unless a user's machine runs alone and needs Titan's level. */
@@ -204,7 +215,9 @@ export class FeatureLevels {
 
   /** Does the same for anything that needs this level. */
   refusalOfLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
-    return this.#refusal(state, needed, Levels.latest(state.levels), () => this.announced)
+    const refusal = this.#refusal(state, needed, Levels.latest(state.levels), () => this.announced)
+    if (refusal === "Soon") this.#demanded = Math.max(this.#demanded, needed)
+    return refusal
   }
 
   #refusal(
@@ -216,11 +229,12 @@ export class FeatureLevels {
     if (needed <= inForce || state.role._tag !== "Leader") return undefined
     const announced = supported()
     const servers = lacking(state.role.progress.keys(), announced, needed)
-    if (servers.length === 0) return "Soon"
+    const holders = this.hold.holders(state)
+    if (servers.length + holders.length === 0) return "Soon"
     const message =
       `this command ${phrases.levelTooLow} ${needed}, and the cluster uses level ${inForce} until all members ` +
-      `support a higher one: ${listToUpgrade(servers, announced, this.#transport)}`
-    return Reply.tooNew({ message, servers })
+      `support a higher one: ${listToUpgrade(servers, announced, this.#transport, holders)}`
+    return Reply.tooNew({ message, servers: [...new Set([...servers, ...holders])] })
   }
 
   #use(levels: Levels.Levels): void {
@@ -231,9 +245,10 @@ export class FeatureLevels {
     this.#transport.useLevels({
       supported: supportedBy(this.#machine),
       inForce: Levels.latest(levels),
-      machines: this.#titanSupported === 0
-        ? this.#machine.machines?.supported ?? {}
-        : { [titanName]: this.#titanSupported }
+      machines: {
+        ...(this.#titanSupported === 0 ? this.#machine.machines?.supported : { [titanName]: this.#titanSupported }),
+        ...this.hold.announcement
+      }
     })
   }
 }

@@ -8,22 +8,29 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import { type LeaderState, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import { levelIn } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
+import type { NamedMachines } from "../../machine/interface/Extensions.ts"
 import type { StateMachine } from "../../machine/interface/Machine.ts"
 import { databaseSetting, wordsFor } from "../../machine/interface/MachineNames.ts"
 import { listToUpgrade } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import type { Announcing } from "../cluster/LevelExchange.ts"
+import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
 import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
 interface Parts {
   readonly machine: StateMachine["Service"]
   readonly transport: Announcing
+  readonly hold: UpgradeHold
 }
+
+type Needed = NonNullable<ReturnType<NamedMachines["neededFor"]>>
 
 export class MachineOpenings implements Source {
   readonly #parts: Parts
   /** The opening that all members support, until the next batch takes it. */
   #confirmed: Array<OwnEntry> = []
+  /** For each machine, the highest level that a command has needed while it could rise. */
+  readonly #demanded = new Map<string, number>()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -36,14 +43,16 @@ export class MachineOpenings implements Source {
   }
 
   needsBatch(state: LeaderState): boolean {
-    const { machine: { levels, machines }, transport } = this.#parts
+    const { hold, machine: { levels, machines }, transport } = this.#parts
     if (machines === undefined || mustMove(state)) return false
     // The format of an initial state depends on the level that the machine has applied.
     if ((state.levels.at(-1)?.index ?? 0) > state.lastApplied) return false
     const command = machines.opening(() => {
+      // A member that holds upgrades counts as one without machines. Schemas are still declared.
+      if (hold.holders(state).length > 0) return [{}]
       const announced = this.#announced(state)
       return Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})
-    })
+    }, this.#demanded)
     if (command === undefined || (levels?.neededFor(command) ?? 0) > Levels.latest(state.levels)) return false
     if (transport.exchange?.confirm(state.role.progress.keys()) === false) return false
     this.#confirmed = [{ bytes: command }]
@@ -63,20 +72,26 @@ export class MachineOpenings implements Source {
     return needed.isReady ? undefined : this.#refusal(state, needed)
   }
 
-  #refusal(state: LeaderState, { level, name }: { readonly name: string; readonly level: number }) {
+  #refusal(state: LeaderState, { isInForce, level, name }: Needed): TooNew {
     const announced = this.#announced(state)
-    const servers = [...state.role.progress.keys()].filter((id) => (levelIn(announced.get(id), name) ?? -1) < level)
-    if (servers.length === 0) return "Soon"
+    const lacking = [...state.role.progress.keys()].filter((id) => (levelIn(announced.get(id), name) ?? -1) < level)
+    const holders = isInForce === true ? [] : this.#parts.hold.holders(state)
+    if (lacking.length + holders.length === 0) {
+      this.#demanded.set(name, Math.max(level, this.#demanded.get(name) ?? 0))
+      return "Soon"
+    }
+    const servers = [...new Set([...lacking, ...holders])]
     const words = wordsFor(name)
     const what = `${level === 0 ? "" : `feature level ${level} of `}the ${words.kind} ${words.name}`
-    const how = words.name === name ? "" : `; each needs ${databaseSetting(words.name)}`
-    const advice = listToUpgrade(servers, announced, this.#parts.transport)
+    const how = words.name === name || lacking.length === 0 ? "" : `; each needs ${databaseSetting(words.name)}`
+    const advice = listToUpgrade(lacking, announced, this.#parts.transport, holders)
     const message = `${what} takes commands once every member has it: ${advice}${how}`
     if ([...announced.values()].some((supported) => levelIn(supported, name) !== undefined)) {
       return Reply.tooNew({ message, servers })
     }
     // The name is more likely wrong than new.
-    const all = [...new Set([...announced.values()].flatMap(Object.keys))].toSorted().map(wordsFor)
+    const names = [...announced.values()].flatMap(Object.keys).filter((one) => !one.startsWith("titan/"))
+    const all = [...new Set(names)].toSorted().map(wordsFor)
     const others = all.flatMap((one) => one.kind === words.kind ? [one.name] : []).join(", ") || "none"
     const unknown = `no server has a ${words.kind} ${JSON.stringify(words.name)}; the servers have ${others}`
     return Reply.tooNew({ message: `${unknown}. Check the name. If it is new, ${message}`, servers })

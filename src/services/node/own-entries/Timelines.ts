@@ -148,7 +148,8 @@ export class Timelines implements Source {
     if (this.#hasBegun) return false
     // The timeline begins at once.
     if (Levels.latest(state.levels) >= this.#level) return true
-    const { announced } = this.#parts.levels
+    const { announced, hold } = this.#parts.levels
+    if (hold.holders(state).length > 0) return false
     return members(state.configuration.latest).every((id) => (announced.get(id) ?? this.#level) >= this.#level)
   }
 

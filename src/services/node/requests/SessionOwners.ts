@@ -30,7 +30,7 @@ import * as TimelineRequests from "./TimelineRequests.ts"
 interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "windows"> {
   readonly all: NodeRequests
   readonly openSessionOf: CommandRequests["openSessionOf"]
-  readonly levels: Pick<FeatureLevels, "adviceFor" | "announced">
+  readonly levels: Pick<FeatureLevels, "adviceFor" | "announced" | "hold">
   readonly timelines: Timelines
 }
 
@@ -87,9 +87,10 @@ const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
   if (!isLeader(state) || Levels.latest(state.levels) >= firstLevel.sessionOwners) return undefined
   const { announced } = levels
   const servers = lacking(state.role.progress.keys(), announced, firstLevel.sessionOwners)
-  if (servers.length === 0) return undefined
+  const holders = levels.hold.holders(state)
+  if (servers.length + holders.length === 0) return undefined
   if (servers.includes(state.id)) return needsEverything("write")
-  const part = `${untilLevelPart} ${firstLevel.sessionOwners}: ${levels.adviceFor(servers)}`
+  const part = `${untilLevelPart} ${firstLevel.sessionOwners}: ${levels.adviceFor(servers, holders)}`
   return new Forbidden({ needed: "write", part })
 }
 

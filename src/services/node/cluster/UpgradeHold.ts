@@ -1,0 +1,56 @@
+/**
+ * The setting `holdUpgrades`. While any member has it, the leader appends no entry that the
+ * previous program would refuse: it raises no level, and neither opens nor switches a machine.
+ */
+import { members } from "../../../domain/Configuration.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { NodeState } from "../../../domain/NodeState.ts"
+import type { Status } from "../../status/NodeStatus.ts"
+import type { Announcing } from "./LevelExchange.ts"
+
+/** Servers announce the setting among their machines, under a name that no machine can have. */
+const holdName = "titan/hold"
+
+/** The announced value says how the server has started. */
+const Start = { Empty: 0, WithData: 1 } as const
+
+export const adviceOnHold = (holders: ReadonlyArray<NodeId>): string =>
+  `upgrades are held, so restart ${holders.join(" ")} without --hold-upgrades (holdUpgrades)`
+
+export class UpgradeHold {
+  readonly #transport: Pick<Announcing, "supportedMachines">
+  readonly #wasEmpty: boolean
+  #isFounder = false
+  /** This server's addition to the machines that it announces. */
+  readonly announcement: Readonly<Record<string, number>>
+
+  constructor(isSet: boolean, initial: NodeState, transport: Pick<Announcing, "supportedMachines">) {
+    this.#transport = transport
+    this.#wasEmpty = initial.log.lastIndex === 0
+    this.announcement = isSet ? { [holdName]: this.#wasEmpty ? Start.Empty : Start.WithData } : {}
+  }
+
+  /** Called after each turn. A server that joins later gets its first entries as committed ones. */
+  observe({ commitIndex, log }: NodeState): void {
+    this.#isFounder ||= this.#wasEmpty && commitIndex === 0 && log.lastIndex > 0
+  }
+
+  /** True if the cluster began with this process, and so has no earlier program to go back to. */
+  get isFounder(): boolean {
+    return this.#isFounder
+  }
+
+  /** Returns the members that hold upgrades. The first program of a cluster is no upgrade. */
+  holders({ configuration, id, log }: NodeState): ReadonlyArray<NodeId> {
+    const announced = new Map(this.#transport.supportedMachines()).set(id, this.announcement)
+    return members(configuration.latest).filter((member) => {
+      const start = announced.get(member)?.[holdName]
+      return start === Start.WithData || (start === Start.Empty && !this.#isFounder && log.lastIndex > 0)
+    })
+  }
+
+  report(state: NodeState): Pick<Status, "upgradesHeldBy"> {
+    const upgradesHeldBy = this.holders(state)
+    return upgradesHeldBy.length === 0 ? {} : { upgradesHeldBy }
+  }
+}
