@@ -75,7 +75,7 @@ export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts
 
 export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"
 export type { CommandContext } from "./services/named-machines/PlainContext.ts"
-export type { PlainMachine } from "./services/named-machines/PlainMachine.ts"
+export { type PlainMachine, upgrade } from "./services/named-machines/PlainMachine.ts"
 
 // ---- For tests
 

@@ -19,6 +19,8 @@ export const firstLevel = {
   ownMachines: 5,
   /** A state that its schema refuses is stored without the schema (`state/ExactState.ts`). */
   exactStates: 6,
+  /** An entry switches a machine to its next version (`VersionEntries.ts`). */
+  machineVersions: 6,
 
   // The key-value store
 

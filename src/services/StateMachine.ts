@@ -8,6 +8,7 @@
  *
  * @since 0.1.0
  */
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
@@ -25,11 +26,12 @@ import { StateMachine } from "./machine/interface/Machine.ts"
 import * as StateContent from "./machine/state/StateContent.ts"
 import * as TypedSubscriptions from "./machine/subscriptions/TypedSubscriptions.ts"
 import { makeFormat } from "./machine/typed/CommandFormat.ts"
+import * as Definition from "./machine/typed/Definition.ts"
 import * as MachineSpans from "./machine/typed/MachineSpans.ts"
-import * as ReducerMachine from "./machine/typed/ReducerMachine.ts"
 import * as TypedGrowth from "./machine/typed/TypedGrowth.ts"
 import * as TypedMachine from "./machine/typed/TypedMachine.ts"
 import * as TypedRoles from "./machine/typed/TypedRoles.ts"
+import * as VersionedMachine from "./machine/typed/VersionedMachine.ts"
 import * as CommandLevels from "./machine/versions/CommandLevels.ts"
 import * as KnownOptions from "./options/KnownOptions.ts"
 import type { Consistency, StaleAnswer } from "./options/Reads.ts"
@@ -66,6 +68,7 @@ export {
 } from "./machine/interface/Requests.ts"
 export type { StateHashing } from "./machine/interface/StateHashing.ts"
 export type { Emitted, EventOptions, Positioned, Subscriptions } from "./machine/subscriptions/TypedSubscriptions.ts"
+export type { Conversions } from "./machine/typed/Definition.ts"
 export type { NeededRoles } from "./machine/typed/TypedRoles.ts"
 
 /**
@@ -313,7 +316,11 @@ export const protocol = <C, R, Q, A, E = never>(
   }
 }
 
-type Declarations<C, Q> = AddedCommands<C> & TypedRoles.NeededRoles<C, Q> & TypedGrowth.Shrinking<C>
+type Declarations<C, Q> =
+  & AddedCommands<C>
+  & TypedRoles.NeededRoles<C, Q>
+  & TypedGrowth.Shrinking<C>
+  & Definition.Numbered
 
 /** A program can pass the same options to `make` and `protocol`. */
 const optionNames = {
@@ -327,6 +334,7 @@ const optionNames = {
   respond: true,
   usesTime: true,
   event: true,
+  version: true,
   levels: true,
   roles: true,
   shrinks: true,
@@ -336,7 +344,7 @@ const optionNames = {
 /** Returns the codecs of a state machine, after a check of the names of its options. */
 const makeCodecs = <C, R, Q, A>(schemas: Schemas<C, R, Q, A> & Declarations<C, Q>): Codecs<C, R, Q, A> => {
   KnownOptions.check<object>(schemas, optionNames, "a state machine")
-  const problem = TypedGrowth.problem(schemas)
+  const problem = TypedGrowth.problem(schemas) ?? Definition.versionProblem(schemas.version)
   if (problem !== undefined) throw new TypeError(problem)
   return {
     command: CommandLevels.marking(codec(schemas.command), schemas),
@@ -450,6 +458,26 @@ export interface Machine<S, C, R, Q, A, E = unknown> extends LiveProtocol<C, R, 
   readonly reducer: Reducer<S, C, R, Q, A>
 }
 
+/** Returns the machine of these versions, with the types of the newest. */
+const machineOf = <S, C, R, Q, A, E>(chain: Definition.Chain): Machine<S, C, R, Q, A, E> => {
+  const { codecs, reducer, schemas, usesTime } = Arr.lastNonEmpty(chain)
+  const { apply } = reducer
+  const machine: Machine<unknown, unknown, unknown, unknown, unknown> = {
+    ...liveProtocol(codecs, schemas),
+    reducer: {
+      ...reducer,
+      // Throws for the same commands that fail on a server.
+      apply: (state, command, at) => {
+        const next = apply(state, command, usesTime ? { timeMs: 0, ...at } : at)
+        codecs.result.encode(next.result)
+        return next
+      }
+    },
+    layer: Layer.fresh(Layer.sync(StateMachine, () => wrappable(VersionedMachine.make(chain))))
+  }
+  return Definition.withDefinitions(machine, chain) as Machine<S, C, R, Q, A, E>
+}
+
 /**
  * Any value. As a constraint it makes the compiler keep literal types, so that results need no `as
  * const`.
@@ -489,7 +517,7 @@ type Value = string | number | bigint | boolean | symbol | {} | null | undefined
  * Later versions of a program may add optional fields and members of unions to `command` and
  * `state`. A server refuses to start with schemas that would lose or misread what it has stored.
  * `initial` counts only for a new cluster. Declare new commands and fields as `levels`
- * ({@link AddedCommands}).
+ * ({@link AddedCommands}). Any other change, also of a rule, needs {@link upgrade}.
  *
  * **Example** (A replicated counter)
  *
@@ -562,37 +590,74 @@ export const make = <
     & TypedGrowth.OwnLimit<NoInfer<S>, NoInfer<C>>
 ): Machine<S, C, R, Q, A, E> => {
   const codecs = makeCodecs(options)
-  const content = StateContent.make(options.state)
-  const usesTime = options.usesTime === true
   // `apply` gets the time whenever its type asks for it.
   const { apply, initial, respond } = options as unknown as Reducer<S, C, R, Q, A>
-  const reducer: Reducer<S, C, R, Q, A> = {
-    initial,
-    respond,
-    // Throws for the same commands that fail on a server.
-    apply: (state, command, at) => {
-      const next = apply(state, command, usesTime ? { timeMs: 0, ...at } : at)
-      codecs.result.encode(next.result)
-      return next
-    }
+  const definition: Definition.Definition<S, C, R, Q, A> = {
+    version: options.version ?? 1,
+    schemas: options,
+    codecs,
+    content: StateContent.make(options.state),
+    reducer: { apply, initial, respond },
+    usesTime: options.usesTime === true,
+    isFullFor: options.isFullFor,
+    declared: () => declaredIn(options, codecs)
   }
-  return {
-    ...liveProtocol(codecs, options),
-    reducer,
-    layer: Layer.fresh(Layer.sync(StateMachine, () =>
-      wrappable({
-        ...ReducerMachine.make({
-          schemas: options,
-          codecs,
-          content,
-          reducer: { apply, initial, respond },
-          usesTime,
-          isFullFor: options.isFullFor
-        }),
-        ...declaredIn(options, codecs)
-      })))
-  }
+  return machineOf([definition as Definition.Definition])
 }
+
+/**
+ * Makes the next version of a state machine, for a cluster that runs the previous one.
+ *
+ * **When to use**
+ *
+ * Use it to change a rule, a name or a type.
+ *
+ * **Details**
+ *
+ * Servers run `previous` until all members have `next`. One entry of the log then switches, and
+ * every server converts its state there. Each entry is applied by the version of its time, also
+ * after a restart. If a conversion throws, `previous` keeps running, and `titan status` says why.
+ *
+ * The result has the types of `next`, and can be upgraded again. `state` is required unless every
+ * old state has the new type too.
+ *
+ * **Gotchas**
+ *
+ * Leave `previous` unchanged until `titan status` says that it can leave the program. Then give
+ * `next` its number, such as `version: 2`.
+ *
+ * **Example** (A balance that can no longer become negative, with a new name)
+ *
+ * ```ts
+ * import { Schema } from "effect"
+ * import { StateMachine } from "titan-raft"
+ *
+ * const First = StateMachine.reducer({
+ *   command: Schema.Int,
+ *   state: Schema.Struct({ total: Schema.Int }),
+ *   initial: { total: 0 },
+ *   apply: ({ total }, add) => ({ total: total + add })
+ * })
+ *
+ * const Second = StateMachine.reducer({
+ *   command: Schema.Int,
+ *   state: Schema.Struct({ balance: Schema.Int }),
+ *   initial: { balance: 0 },
+ *   apply: ({ balance }, add) => ({ balance: Math.max(0, balance + add) })
+ * })
+ *
+ * const Account = StateMachine.upgrade(First, Second, { state: ({ total }) => ({ balance: total }) })
+ * ```
+ *
+ * @category constructors
+ * @since 0.4.0
+ */
+export const upgrade = <S1, C1, R1, Q1, A1, E1, S, C, R, Q, A, E>(
+  previous: Machine<S1, C1, R1, Q1, A1, E1>,
+  next: Machine<S, C, R, Q, A, E>,
+  ...[conversions]: Definition.ConversionsArgument<S1, S, C1, C, E1, E>
+): Machine<S, C, R, Q, A, E> =>
+  machineOf(Definition.joined(previous, next, (conversions ?? {}) as Definition.Conversions))
 
 /**
  * Makes a state machine whose commands and queries return the state.
@@ -643,6 +708,7 @@ export const reducer = <const S extends Value, C>(
   KnownOptions.check<object>(options, names, "a state machine")
   return make<S, C, S, void, S>({
     ...(options.levels === undefined ? {} : { levels: options.levels }),
+    version: options.version,
     roles: options.roles,
     shrinks: options.shrinks,
     isFullFor: options.isFullFor,

@@ -74,9 +74,9 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "B2d",
     rule: "snapshot",
     bug: "a snapshot of a reducer contains another state than that at the time of taking it",
-    file: "src/services/machine/typed/ReducerMachine.ts",
+    file: "src/services/machine/typed/RunningVersion.ts",
     find: "const state = content.write(held.state,",
-    replace: "const state = content.write(reducer.initial,",
+    replace: "const state = content.write(this.current.definition.reducer.initial,",
     caughtBy: "tests",
     tests: ["test/services/StateMachine.test.ts"],
     property: /snapshot/

@@ -10,7 +10,9 @@ import * as DeepJson from "../machine/json/DeepJson.ts"
 import { guard } from "../machine/json/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/json/JsonDraft.ts"
 import { asJsonText } from "../machine/state/StateContent.ts"
+import * as Definition from "../machine/typed/Definition.ts"
 import * as TypedGrowth from "../machine/typed/TypedGrowth.ts"
+import { calling } from "../machine/typed/VersionConversion.ts"
 import * as StateMachine from "../StateMachine.ts"
 import * as PlainContext from "./PlainContext.ts"
 
@@ -74,6 +76,8 @@ export interface PlainMachine<
 > {
   /** The state before the first command: an object or an array. */
   readonly initial: S
+  /** The number of this version. State it when the earlier versions leave the program. */
+  readonly version?: number
   /** Gives `apply` the leader's time, and lets it set timers. */
   readonly usesTime?: boolean
   /** Lets `apply` emit events. */
@@ -113,14 +117,14 @@ const protocol = StateMachine.protocol(schemas)
 
 /** Returns the reason why an object is no machine, if there is one. */
 export const problem = (given: object): string | undefined => {
-  const { apply, initial, isFullFor, query, shrinks, usesEvents = false, usesTime = false, ...others }: {
+  const { apply, initial, isFullFor, query, shrinks, usesEvents = false, usesTime = false, version, ...others }: {
     readonly [name: string]: unknown
   } = { ...given }
   const [other] = Object.keys(others)
   if (other !== undefined) {
     return `has no option ${
       JSON.stringify(other)
-    }; a machine has initial, apply and query, and may have usesTime, usesEvents, shrinks and isFullFor`
+    }; a machine has initial, apply and query, and may have version, usesTime, usesEvents, shrinks and isFullFor`
   }
   if (typeof usesTime !== "boolean") return "usesTime must be true or false"
   if (typeof usesEvents !== "boolean") return "usesEvents must be true or false"
@@ -129,7 +133,7 @@ export const problem = (given: object): string | undefined => {
   if (typeof initial !== "object" || initial === null) return "initial must be an object or an array, such as {}"
   try {
     JsonDraft.finish(initial, "initial")
-    return TypedGrowth.problem({ isFullFor, shrinks })
+    return TypedGrowth.problem({ isFullFor, shrinks }) ?? Definition.versionProblem(version)
   } catch (error) {
     return String(error instanceof JsonDraft.NoJson ? error.message : error)
   }
@@ -137,13 +141,17 @@ export const problem = (given: object): string | undefined => {
 
 const finished = (state: object, name: string): object => Object(JsonDraft.finish(state, name))
 
-/** Returns a plain object as a reducer, which reads and updates `mode` at each command. */
-export const reducerOf = (
-  given: PlainMachine,
-  mode = { isLegacy: false, hasApplied: false }
-): StateMachine.Machine<object, unknown, unknown, unknown, unknown> =>
+interface Mode {
+  isLegacy: boolean
+  hasApplied: boolean
+}
+
+type JsonMachine = StateMachine.Machine<object, unknown, unknown, unknown, unknown>
+
+const oneVersionOf = (given: PlainMachine, mode: Mode): JsonMachine =>
   StateMachine.make({
     ...schemas,
+    version: given.version,
     // Below the strict level, a state with a draft in it has no snapshot, as in earlier versions.
     // A server that started from one would answer later commands differently than the others.
     state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)).annotate(asJsonText) as Schema.Codec<
@@ -174,6 +182,72 @@ export const reducerOf = (
       return JsonDraft.finish(guard(() => given.query?.(draft, question)), "answer")
     }
   })
+
+/** Registered, because a program may load two copies of this module. */
+const origin = Symbol.for("titan/PlainUpgrade")
+
+interface Origin {
+  readonly previous: PlainMachine
+  readonly conversions: Definition.Conversions
+}
+
+/** Refuses results that JSON would change. */
+const inJson = ({ command, event, state }: Definition.Conversions): Definition.Conversions<object, object> => ({
+  command: command && ((old) => JsonDraft.finish(command(old), "command")),
+  event: event && ((old) => JsonDraft.finish(event(old), "event")),
+  state: state && function*(old) {
+    const result = yield* calling(state, old)
+    if (typeof result !== "object" || result === null) throw new TypeError("it must return an object or an array")
+    return finished(result, "state")
+  }
+})
+
+/** Returns a plain object as a reducer, which reads and updates `mode` at each command. */
+export const reducerOf = (given: PlainMachine, mode: Mode = { isLegacy: false, hasApplied: false }): JsonMachine => {
+  const from: Origin | undefined = Reflect.get(given, origin)
+  const newest = oneVersionOf(given, mode)
+  if (from === undefined) return newest
+  return StateMachine.upgrade(reducerOf(from.previous, mode), newest, inJson(from.conversions))
+}
+
+type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ...Array<unknown>] ? S : M["initial"]
+
+/**
+ * Makes the next version of a plain state machine, for a cluster that runs the previous one.
+ *
+ * **Details**
+ *
+ * Servers run `previous` until all members have `next`, and then convert their states at the same
+ * entry of the log. Leave `previous` unchanged until `titan status` says that it can leave the
+ * program. Then give `next` its number, such as `version: 2`.
+ *
+ * **Example** (A field with a new name)
+ *
+ * ```ts
+ * import { upgrade } from "titan-raft/promise"
+ *
+ * const first = { initial: { n: 0 }, apply: (state: { n: number }) => ++state.n }
+ * const second = { initial: { visits: 0 }, apply: (state: { visits: number }) => ++state.visits }
+ *
+ * export const counter = upgrade(first, second, { state: ({ n }) => ({ visits: n }) })
+ * ```
+ *
+ * @category constructors
+ * @since 0.4.0
+ */
+export const upgrade = <P extends PlainMachine, N extends PlainMachine>(
+  previous: P,
+  next: N,
+  ...[given]: Definition.ConversionsArgument<State<P>, State<N>, Command<P>, Command<N>, Event<P>, Event<N>>
+): N => {
+  for (const [name, machine] of Object.entries({ previous, next })) {
+    const found = problem(machine)
+    if (found !== undefined) throw new TypeError(`the ${name} version: ${found}`)
+  }
+  const conversions = (given ?? {}) as Definition.Conversions
+  const chain = Definition.joined(reducerOf(previous), reducerOf(next), conversions)
+  return { ...next, version: chain.at(-1)?.version, [origin]: { previous, conversions } satisfies Origin }
+}
 
 const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> => {
   const mode = { isLegacy: true, hasApplied: false }

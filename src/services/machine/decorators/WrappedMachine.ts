@@ -3,9 +3,10 @@
  * commands, so the checks concern the bytes that reach the inner `apply`, and not those of the log.
  */
 import * as Effect from "effect/Effect"
-import { firstLevel } from "../../../domain/Features.ts"
+import { hasFeature } from "../../../domain/Features.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
+import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
@@ -20,15 +21,17 @@ const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effe
     return Effect.ensuring(Effect.suspend(apply), Effect.sync(() => void (gate.admit = undefined)))
   })
 
-/** Voids a time entry that a client has packed into a command. */
-const withoutTime = (committed: Committed): Committed =>
-  TimeEntries.isMarked(committed.command) ? { ...committed, command: TimeEntries.voided } : committed
+/** Voids an entry of the time or of a version that a client has packed into a command. */
+const withoutOwnEntry = (committed: Committed): Committed =>
+  TimeEntries.isMarked(committed.command) || VersionEntries.isMarked(committed.command)
+    ? { ...committed, command: TimeEntries.voided }
+    : committed
 
 class CheckedWrapper implements Wrapper {
   readonly #outer: Service
   readonly #inner: Format
   readonly #gate: Gate
-  hasLevel = false
+  level = 0
   check: (commands: ReadonlyArray<Committed>) => void = () => {}
 
   constructor(outer: Service, inner: Format, gate: Gate) {
@@ -37,13 +40,19 @@ class CheckedWrapper implements Wrapper {
     this.#gate = gate
   }
 
+  get hasLevel(): boolean {
+    return hasFeature(this, "ownMachines")
+  }
+
   get snapshot(): Service["snapshot"] {
     return this.#outer.snapshot
   }
 
   /** No client has packed Titan's own entries, so the wrapper must not unpack them. */
   readonly #isOfTitan = ({ command }: Committed): boolean =>
-    (this.hasLevel && TimeEntries.isMarked(command)) || SchemaNotes.declared(command) !== undefined
+    (this.hasLevel && TimeEntries.isMarked(command))
+    || (hasFeature(this, "machineVersions") && VersionEntries.isMarked(command))
+    || SchemaNotes.declared(command) !== undefined
 
   readonly #applyChecked: Service["apply"] = (commands, store) => {
     let verdict: Effect.Effect<void> = Effect.void
@@ -53,7 +62,7 @@ class CheckedWrapper implements Wrapper {
       } catch (defect) {
         verdict = Effect.die(defect)
       }
-      return Effect.as(verdict, arrived.map(withoutTime))
+      return Effect.as(verdict, arrived.map(withoutOwnEntry))
     }
     // The node must stop even if the wrapper catches the defect.
     return Effect.tap(admitting(this.#gate, admit, () => this.#outer.apply(commands, store)), () => verdict)
@@ -103,7 +112,7 @@ export const adopted = (given: Service): Service => {
     format: { ...format, apply, wrapper, isReadable: () => true },
     ...(onTitanLevel === undefined ? {} : {
       onTitanLevel: (level, index) => {
-        wrapper.hasLevel = level >= firstLevel.ownMachines
+        wrapper.level = level
         onTitanLevel(level, index)
       }
     })

@@ -2,18 +2,20 @@
  * The snapshot of a machine of `make`: its timers and events, and then its state.
  *
  * ```
- * content = "\0parts 1" · part × … · end · state           from `firstLevel.ownMachines` on
- *         | state                                          see `StateContent.ts`
- * part    = name · piece × … · end                         each is a frame; `end` is empty
+ * content = "\0parts 2" · version · part × … · end · state   for other versions of a machine than 1
+ *         | "\0parts 1" · part × … · end · state             from `firstLevel.ownMachines` on
+ *         | state                                            see `StateContent.ts`
+ * part    = name · piece × … · end                           each is a frame; `end` is empty
+ * version = a frame with decimal digits
  * ```
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import type * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { framed, Incoming } from "../../snapshot-content/ContentFrames.ts"
 import * as SchemaChanges from "./SchemaChanges.ts"
 import type { SchemaLayout } from "./SchemaLayout.ts"
-import { isSame } from "./SchemaNotes.ts"
+import { areSame, isSame } from "./SchemaNotes.ts"
 import type { Codec } from "./ValueCodec.ts"
 
 /** Something that a machine keeps beside its state. */
@@ -24,6 +26,14 @@ export interface Part {
   /** Gets no pieces if the snapshot lacks this part. */
   restore(pieces: ReadonlyArray<Uint8Array>): SlicedWork.Steps<void>
 }
+
+/** Everything that precedes the state. */
+export interface Head {
+  readonly version: number
+  readonly parts: ReadonlyMap<string, ReadonlyArray<Uint8Array>>
+}
+
+const versionedMark = new TextEncoder().encode("\0parts 2")
 
 const mark = new TextEncoder().encode("\0parts 1")
 
@@ -73,9 +83,11 @@ export const rewriter = <A>(
 }
 
 function* frames(
-  parts: ReadonlyArray<{ readonly name: string; readonly pieces: Iterable<Uint8Array> }>
+  parts: ReadonlyArray<{ readonly name: string; readonly pieces: Iterable<Uint8Array> }>,
+  version: number
 ): Generator<Uint8Array> {
-  yield mark.slice()
+  yield (version === 1 ? mark : versionedMark).slice()
+  if (version !== 1) yield framed(new TextEncoder().encode(String(version)))
   for (const { name, pieces } of parts) {
     yield framed(new TextEncoder().encode(name))
     for (const piece of pieces) yield framed(piece)
@@ -85,42 +97,33 @@ function* frames(
 }
 
 /** Captures the parts now, and returns the content. */
-export const write = (parts: ReadonlyArray<Part>, state: Stream.Stream<Uint8Array>): Stream.Stream<Uint8Array> =>
-  Stream.fromIterable(frames(parts.map((part) => ({ name: part.name, pieces: part.capture() }))), { chunkSize: 1 })
-    .pipe(
-      Stream.tap(() => Effect.yieldNow),
-      Stream.concat(state)
-    )
+export const write = (
+  parts: ReadonlyArray<Part>,
+  state: Stream.Stream<Uint8Array>,
+  version = 1
+): Stream.Stream<Uint8Array> => {
+  const captured = parts.map((part) => ({ name: part.name, pieces: part.capture() }))
+  return Stream.fromIterable(frames(captured, version), { chunkSize: 1 }).pipe(
+    Stream.tap(() => Effect.yieldNow),
+    Stream.concat(state)
+  )
+}
 
-/** Returns the pieces of each part, and the content of the state. */
+/** Returns the version, the pieces of each part, and the content of the state. */
 export const split = Effect.fnUntraced(function*<E>(content: Stream.Stream<Uint8Array, E>) {
   const incoming = new Incoming<E>(yield* Stream.toPull(content))
   const parts = new Map<string, ReadonlyArray<Uint8Array>>()
-  const beginning = yield* incoming.peek(mark.length)
-  if (mark.every((byte, i) => beginning[i] === byte)) {
+  const beginning = (yield* incoming.peek(mark.length)).subarray(0, mark.length)
+  const isVersioned = areSame(beginning, versionedMark)
+  let version = 1
+  if (isVersioned || areSame(beginning, mark)) {
     yield* incoming.take(mark.length)
+    if (isVersioned) version = Number(new TextDecoder().decode(yield* incoming.frame))
     for (let name = yield* incoming.frame; name.length > 0; name = yield* incoming.frame) {
       const pieces: Array<Uint8Array> = []
       for (let piece = yield* incoming.frame; piece.length > 0; piece = yield* incoming.frame) pieces.push(piece)
       parts.set(new TextDecoder().decode(name), pieces)
     }
   }
-  return { parts, state: incoming.rest }
+  return { version, parts, state: incoming.rest }
 })
-
-/** Reads the state, and then restores the parts in order. Nothing else runs after the last one. */
-export const read = <S, E>(
-  content: Stream.Stream<Uint8Array, E>,
-  readState: (content: Stream.Stream<Uint8Array, E>) => Effect.Effect<S, E>,
-  parts: ReadonlyArray<Part>,
-  onState: (state: S) => void
-): Effect.Effect<void, E> =>
-  Effect.scoped(Effect.gen(function*() {
-    const stored = yield* split(content)
-    const state = yield* readState(stored.state)
-    function* restoring(): SlicedWork.Steps<void> {
-      for (const part of parts) yield* part.restore(stored.parts.get(part.name) ?? [])
-      onState(state)
-    }
-    yield* SlicedWork.run(restoring())
-  }))

@@ -6,6 +6,7 @@ import type { UnfitState } from "../../status/UnfitState.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
 import type { DiskUse } from "./DiskUse.ts"
 import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
+import type { MachineVersions } from "./MachineVersions.ts"
 import type { MemoryUse, MemoryUser } from "./MemoryUse.ts"
 import type { RequestKind } from "./Requests.ts"
 import type { Caller } from "./Rights.ts"
@@ -32,6 +33,12 @@ export interface NodeHooks {
    * @internal
    */
   readonly onTitanLevel?: (level: number, index: LogIndex) => void
+  /**
+   * The versions of a machine of `make`.
+   *
+   * @internal
+   */
+  readonly versions?: MachineVersions
   /**
    * One clock for each machine that uses time or has events.
    *

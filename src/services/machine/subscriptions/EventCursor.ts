@@ -9,6 +9,7 @@ export class EventCursor {
   /** Events that have left the history unread. One batch can emit more than the history holds. */
   #unread: Array<Emitted> = []
   #unreadBytes = 0
+  #generation = 0
   /** The subscriber has got all events up to this index. */
   position: LogIndex
 
@@ -17,8 +18,17 @@ export class EventCursor {
     this.position = after
   }
 
+  /** Drops unread events that may have the encoding of another version. */
+  #dropOutdated(): void {
+    if (this.#generation === this.#history.generation) return
+    this.#generation = this.#history.generation
+    this.#unread = []
+    this.#unreadBytes = 0
+  }
+
   /** Keeps an entry that the history is about to drop. Cursors share its memory. */
   readonly keep = (oldest: Emitted): void => {
+    this.#dropOutdated()
     const kept = this.#unread.at(-1)?.index ?? this.position
     if (oldest.index <= kept || this.#history.lostUpTo(kept) !== undefined) return
     this.#unread.push(oldest)
@@ -30,6 +40,7 @@ export class EventCursor {
 
   /** Returns `undefined` if the subscriber has all events. */
   readonly next = (): Message | undefined => {
+    this.#dropOutdated()
     const unread = this.#unread.splice(0, firstMessage(this.#unread, 0).length)
     for (const one of unread) this.#unreadBytes -= sizeOf(one)
     const lost = unread.length > 0 ? undefined : this.#history.lostUpTo(this.position)

@@ -3,6 +3,7 @@
  * `firstLevel.ownMachines`.
  */
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax, renumbered, type Renumbering } from "../../../domain/Numbering.ts"
@@ -13,6 +14,7 @@ import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import { type Emitted, emitted } from "../encoding/SubscriptionMessages.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import { commandEventBytesMax, eventOverheadBytes, historyBytesMax } from "../Limits.ts"
+import { overBytes } from "../typed/Definition.ts"
 
 const Head = Schema.Struct({
   index: Schema.Int,
@@ -36,9 +38,15 @@ function* encoded(head: Head, all: ReadonlyArray<Emitted>): Generator<Uint8Array
   for (const group of inGroups(all, sizeOf)) yield emitted.encode(group)
 }
 
+type EventSchema = Schema.Codec<unknown, unknown> | undefined
+
+type Encoding = { readonly codec: Codec<unknown>; readonly layout: SchemaLayout } | undefined
+
+const encodingOf = (event: EventSchema): Encoding => event && { codec: codec(event), layout: describe(event) }
+
 export class EventHistory implements Part {
   readonly name = "events"
-  readonly #event: { readonly codec: Codec<unknown>; readonly layout: SchemaLayout } | undefined
+  #event: Encoding
   readonly #waiting = new Set<() => void>()
   /** These functions get each entry that leaves the history. */
   readonly beforeDrop = new Set<(oldest: Emitted) => void>()
@@ -53,9 +61,11 @@ export class EventHistory implements Part {
   #gaps: Head["gaps"] = []
   /** The machine's last entry. */
   index: LogIndex = 0
+  /** Changes when the events get the encoding of another version or snapshot. */
+  generation = 0
 
-  constructor(event: Schema.Codec<unknown, unknown> | undefined) {
-    this.#event = event && { codec: codec(event), layout: describe(event) }
+  constructor(event: EventSchema) {
+    this.#event = encodingOf(event)
   }
 
   get hasEvents(): boolean {
@@ -158,15 +168,52 @@ export class EventHistory implements Part {
     this.publish()
   }
 
+  #replace(event: Encoding, all: Array<Emitted>): void {
+    this.#event = event
+    this.#all = all
+    this.#bytes = all.reduce((sum, one) => sum + sizeOf(one), 0)
+    this.generation++
+  }
+
+  /**
+   * Encodes the history for the next version. It then begins after the last event that can't be
+   * converted. That must not fail the switch, because servers keep different events.
+   */
+  *convert(schema: EventSchema, convert: ((old: unknown) => unknown) | undefined): Steps<void> {
+    const from = this.#event
+    const to = encodingOf(schema)
+    const rewrite = from && to &&
+      (convert ? overBytes(from.codec, to.codec, convert) : rewriter(from.layout, to.layout, to.codec, "an event"))
+    let all: Array<Emitted> = []
+    let floor = this.#floor
+    for (const group of inGroups(this.#all, sizeOf)) {
+      for (const { events, index } of group) {
+        const converted = rewrite && Result.getOrUndefined(Result.try(() => events.map(rewrite)))
+        if (converted !== undefined) all.push({ index, events: converted })
+        else {
+          all = []
+          floor = index
+        }
+      }
+      yield
+    }
+    this.#replace(to, all)
+    this.#floor = floor
+  }
+
   capture(): Iterable<Uint8Array> {
     const head = { index: this.index, floor: this.#floor, gaps: this.#gaps }
     return encoded(this.#event === undefined ? head : { ...head, event: this.#event.layout }, [...this.#all])
   }
 
   /** Returns `undefined` if the events were not kept, or the present schema can't read them. */
-  *#decoded(stored: SchemaLayout | undefined, pieces: ReadonlyArray<Uint8Array>): Steps<Array<Emitted> | undefined> {
-    if (stored === undefined || this.#event === undefined) return undefined
-    const rewrite = rewriter(stored, this.#event.layout, this.#event.codec, "an event")
+  *#decoded(
+    stored: SchemaLayout | undefined,
+    event: Encoding,
+    pieces: ReadonlyArray<Uint8Array>
+  ): Steps<Array<Emitted> | undefined> {
+    if (stored === undefined || event === undefined) return undefined
+    const rewrite = rewriter(stored, event.layout, event.codec, "an event")
     const all: Array<Emitted> = []
     for (const piece of pieces) {
       try {
@@ -179,11 +226,12 @@ export class EventHistory implements Part {
     return all
   }
 
-  *restore([first, ...pieces]: ReadonlyArray<Uint8Array>): Steps<void> {
+  /** `schemas` are those of the snapshot's version. */
+  *restore([first, ...pieces]: ReadonlyArray<Uint8Array>, schemas?: { readonly event?: EventSchema }): Steps<void> {
     const head: Head = first === undefined ? { index: 0, floor: 0, gaps: [] } : jsonBytes(Head).decode(first)
-    const all = yield* this.#decoded(head.event, pieces)
-    this.#all = all ?? []
-    this.#bytes = this.#all.reduce((sum, one) => sum + sizeOf(one), 0)
+    const event = schemas === undefined ? this.#event : encodingOf(schemas.event)
+    const all = yield* this.#decoded(head.event, event, pieces)
+    this.#replace(event, all ?? [])
     this.#floor = all === undefined ? head.index : head.floor
     this.#gaps = head.gaps
     this.index = head.index

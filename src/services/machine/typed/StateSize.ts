@@ -81,13 +81,13 @@ export function* bytesOf(state: unknown, seen?: Array<Set<object>>): SlicedWork.
 }
 
 /** Returns the size of a machine's present state and its timers, for the node. */
-export const userOf = (held: { readonly state: unknown }, timers: { readonly heapBytes: number }): MemoryUser => {
+export const userOf = (present: () => unknown, timerBytes: () => number): MemoryUser => {
   let bytes = 0
   let weighed: WeakRef<object> | undefined
   return {
-    bytes: () => bytes + timers.heapBytes,
+    bytes: () => bytes + timerBytes(),
     weigh: Effect.gen(function*() {
-      const { state } = held
+      const state = present()
       if (weighed?.deref() === Object(state)) return
       // A proxy in the state may throw, which must not stop the server.
       bytes = yield* Effect.catchDefect(SlicedWork.run(bytesOf(state)), () => Effect.succeed(bytes))

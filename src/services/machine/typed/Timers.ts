@@ -11,7 +11,7 @@ import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import { firedTimersMax, timerBytesMax, timersMax } from "../Limits.ts"
 
 const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Finite, command: Schema.Uint8Array })
-type Timer = typeof Timer.Type
+export type Timer = typeof Timer.Type
 
 interface Waiting extends Timer {
   /** Timers of the same time fire in the order in which they were set. */
@@ -26,7 +26,7 @@ const sizeOf = (timer: Timer | undefined): number => timer === undefined ? 0 : t
 /** The memory of a timer besides its name and its command. */
 const overheadBytes = 320
 
-const bytesOf = (timers: ReadonlyArray<Timer>): number => timers.reduce((sum, timer) => sum + sizeOf(timer), 0)
+export const bytesOf = (timers: ReadonlyArray<Timer>): number => timers.reduce((sum, timer) => sum + sizeOf(timer), 0)
 
 const isBefore = (a: Waiting, b: Waiting): boolean => a.atMs === b.atMs ? a.serial < b.serial : a.atMs < b.atMs
 
@@ -151,16 +151,34 @@ export class Timers<C> implements Part {
     this.#earliestMs = 0
   }
 
+  all(): ReadonlyArray<Timer> {
+    return [...this.#byName.values()]
+  }
+
+  clear(): void {
+    this.#byName.clear()
+    this.#heap = new Heap(isBefore)
+    this.#bytes = 0
+  }
+
+  /** Takes over the time and the converted timers of the previous version. */
+  *replace(timeMs: number | undefined, timers: ReadonlyArray<Timer>): Steps<void> {
+    this.clear()
+    this.timeMs = timeMs
+    for (const group of inGroups(timers, sizeOf)) {
+      for (const timer of group) this.#add(timer)
+      yield
+    }
+  }
+
   capture(): Iterable<Uint8Array> {
     const { timeMs } = this
-    return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, [...this.#byName.values()])
+    return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, this.all())
   }
 
   *restore([first, ...pieces]: ReadonlyArray<Uint8Array>): Steps<void> {
     const head = first && jsonBytes(Head).decode(first)
-    this.#byName.clear()
-    this.#heap = new Heap(isBefore)
-    this.#bytes = 0
+    this.clear()
     this.timeMs = head?.timeMs
     if (head === undefined) return
     const { decode } = codec(Schema.Array(Timer))

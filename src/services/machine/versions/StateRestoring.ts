@@ -39,6 +39,11 @@ export const restoring = <A, E>(
   if (initial === undefined) return restore(machine)
   return Effect.catchDefect(
     Effect.provideService(restore(machine), LostPart, lost),
-    (cause) => Effect.die(refused(`this program cannot read the stored state (${Reply.describe(cause)})`, keepState))
+    (cause) =>
+      Effect.die(
+        cause instanceof StorageError
+          ? cause
+          : refused(`this program cannot read the stored state (${Reply.describe(cause)})`, keepState)
+      )
   )
 }

@@ -1,0 +1,27 @@
+/** Shows the node the versions of a machine of `make`. `VersionEntries.ts` switches between them. */
+import type * as Effect from "effect/Effect"
+import type { Format } from "./Extensions.ts"
+
+/** The outcome of a conversion. Servers with equal states get equal hashes from a pure one. */
+export type Trial =
+  | { readonly _tag: "Converted"; readonly hash: string }
+  | { readonly _tag: "Failed"; readonly problem: string }
+
+export interface MachineVersions {
+  /** The program has all versions from `oldest` to `newest`. */
+  readonly oldest: number
+  readonly newest: number
+  /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
+  readonly running: () => number
+  /** Returns the schemas of a version. Commands must not go to the `apply` of the result. */
+  readonly formatOf: (version: number) => Format | undefined
+  /**
+   * Converts the present state and timers to the next version, in slices, and changes nothing. The
+   * switch uses the result if the state is still the same.
+   */
+  readonly tryNext: Effect.Effect<Trial>
+  /** Releases the result of `tryNext`. */
+  readonly discard: () => void
+  /** Returns the entry that starts a machine at `version`. The machine must have had no command. */
+  readonly beginning: (version: number) => Uint8Array
+}

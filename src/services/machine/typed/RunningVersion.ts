@@ -1,0 +1,196 @@
+/** Gives each entry to the version of its time, and changes that version by entries and snapshots. */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import * as ReducerContent from "../encoding/ReducerContent.ts"
+import * as Reply from "../encoding/Reply.ts"
+import * as SchemaNotes from "../encoding/SchemaNotes.ts"
+import * as TimeEntries from "../encoding/TimeEntries.ts"
+import * as VersionEntries from "../encoding/VersionEntries.ts"
+import type { Service } from "../interface/Machine.ts"
+import type { Trial } from "../interface/MachineVersions.ts"
+import type { Committed } from "../interface/Requests.ts"
+import { EventHistory } from "../subscriptions/EventHistory.ts"
+import { refused } from "../versions/StateRestoring.ts"
+import type { Chain } from "./Definition.ts"
+import * as ReducerMachine from "./ReducerMachine.ts"
+import * as VersionConversion from "./VersionConversion.ts"
+
+type Version = ReducerMachine.Version
+
+/** A snapshot has this number and no state if the machine has not begun, and lacks version 1. */
+const notBegun = 0
+
+const isSwitch = ({ command }: Committed): boolean => VersionEntries.isMarked(command)
+
+const isOfClient = ({ command }: Committed): boolean =>
+  !TimeEntries.isMarked(command) && SchemaNotes.declared(command) === undefined
+
+export class RunningVersion {
+  readonly history: EventHistory
+  readonly all: Arr.NonEmptyReadonlyArray<Version>
+  /** The oldest version stands in while `number` is 1 and the program lacks that version. */
+  current: Version
+  number = 1
+  /** True from `firstLevel.machineVersions` on. */
+  hasLevel = false
+  isSwitching = false
+  #tried: { readonly from: Version; readonly before: unknown; readonly after: unknown } | undefined
+
+  constructor(chain: Chain) {
+    const history = new EventHistory(chain[0].schemas.event)
+    this.history = history
+    this.all = Arr.map(chain, (definition) => ReducerMachine.make(definition, history))
+    this.current = this.all[0]
+  }
+
+  get #isMissing(): boolean {
+    return this.number !== this.current.definition.version
+  }
+
+  find(version: number): Version | undefined {
+    return this.all[version - this.all[0].definition.version]
+  }
+
+  #lacking(version: number, what: string): Effect.Effect<never> {
+    const oldest = this.all[0].definition.version
+    const present = this.all.length === 1
+      ? `version ${oldest}`
+      : `versions ${oldest} to ${oldest + this.all.length - 1}`
+    const advice = version < oldest
+      ? `Keep version ${version} in the program, with upgrade, until titan status says that it can leave`
+      : `Start a program that has version ${version}. If earlier versions have left this one, give the oldest `
+        + "remaining one its number in the option version"
+    return Effect.die(
+      refused(`${what} needs version ${version} of the state machine, but this program has only ${present}`, advice)
+    )
+  }
+
+  /** Runs in the same turn as the last change of the history, so that subscribers see both at once. */
+  #enter(next: Version, state: unknown, number: number): void {
+    if (next !== this.current) this.current.release()
+    next.held.state = state
+    this.current = next
+    this.number = number
+    this.discard()
+  }
+
+  readonly discard = (): void => {
+    this.#tried = undefined
+  }
+
+  readonly tryNext: Effect.Effect<Trial> = Effect.gen({ self: this }, function*() {
+    const from = this.current
+    const before = from.held.state
+    const next = this.find(this.number + 1)?.definition
+    if (next === undefined || this.#isMissing) {
+      return yield* Effect.fail(`this program has no upgrade from version ${this.number}`)
+    }
+    this.discard()
+    const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
+    const after = yield* VersionConversion.state(from.definition, next, before)
+    const hash = yield* VersionConversion.hashOf(next, after, timers)
+    this.#tried = { from, before, after }
+    return hash
+  }).pipe(Effect.match({
+    onFailure: (problem): Trial => ({ _tag: "Failed", problem }),
+    onSuccess: (hash): Trial => ({ _tag: "Converted", hash })
+  }))
+
+  #discardOutdated(): void {
+    if (this.#tried?.from !== this.current || !Object.is(this.#tried.before, this.current.held.state)) this.discard()
+  }
+
+  #stateFor({ definition, held }: Version, beginning: Uint8Array | undefined): Effect.Effect<unknown, string> {
+    if (beginning?.length === 0) return Effect.succeed(held.state)
+    if (beginning !== undefined) {
+      return Effect.try({ try: () => definition.content.decode(new Uint8Array(beginning)), catch: Reply.describe })
+    }
+    this.#discardOutdated()
+    return this.#tried === undefined
+      ? VersionConversion.state(this.current.definition, definition, this.current.held.state)
+      : Effect.succeed(this.#tried.after)
+  }
+
+  *#switching(next: Version, state: unknown, index: LogIndex): SlicedWork.Steps<void> {
+    const { conversions, schemas, version } = next.definition
+    yield* this.history.convert(schemas.event, conversions?.event)
+    this.#enter(next, state, version)
+    this.history.advance(index)
+    this.history.publish()
+  }
+
+  *#restoring(next: Version, state: unknown, { parts, version }: ReducerContent.Head): SlicedWork.Steps<void> {
+    yield* next.timers.restore(parts.get(next.timers.name) ?? [])
+    yield* this.history.restore(parts.get(this.history.name) ?? [], next.definition.schemas)
+    this.#enter(next, state, Math.max(version, 1))
+  }
+
+  #switchTo({ beginning, version }: VersionEntries.VersionEntry, index: LogIndex): Effect.Effect<void> {
+    // Several leaders may write the entry.
+    if (version <= this.number) return Effect.void
+    const next = this.find(version)
+    if (next === undefined) return this.#lacking(version, `entry ${index}`)
+    if (beginning === undefined && this.#isMissing) return this.#lacking(this.number, `entry ${index}`)
+    const { definition, timers } = this.current
+    return Effect.gen({ self: this }, function*() {
+      if (beginning === undefined && version > this.number + 1) yield* Effect.fail(`it has version ${this.number}`)
+      this.isSwitching = true
+      const waiting = yield* VersionConversion.timers(definition, next.definition, timers.all())
+      const state = yield* this.#stateFor(next, beginning)
+      yield* SlicedWork.run(next.timers.replace(timers.timeMs, waiting))
+      yield* SlicedWork.run(this.#switching(next, state, index))
+    }).pipe(
+      Effect.mapError((problem) =>
+        refused(
+          `entry ${index} switches to version ${version}, but this server cannot convert its state (${problem})`,
+          "Start it with the conversion that the cluster had at the switch, which must depend only on its argument"
+        )
+      ),
+      Effect.orDie,
+      Effect.ensuring(Effect.sync(() => void (this.isSwitching = false)))
+    )
+  }
+
+  #applyToCurrent(commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> {
+    const unknown = this.#isMissing ? commands.find(isOfClient) : undefined
+    if (unknown !== undefined) return this.#lacking(this.number, `entry ${unknown.index}`)
+    this.#discardOutdated()
+    return this.current.held.apply(commands)
+  }
+
+  readonly apply: Service["apply"] = (commands) =>
+    Effect.suspend(() => {
+      const place = this.hasLevel ? commands.findIndex(isSwitch) : -1
+      if (place < 0) return this.#applyToCurrent(commands)
+      const { command, index } = Arr.getUnsafe(commands, place)
+      return Effect.gen({ self: this }, function*() {
+        const before = yield* this.#applyToCurrent(commands.slice(0, place))
+        const entry = VersionEntries.decode(command)
+        if (entry !== undefined) yield* this.#switchTo(entry, index)
+        const reply = entry === undefined ? Reply.unreadable : Reply.success(new Uint8Array())
+        return [...before, reply, ...yield* this.apply(commands.slice(place + 1))]
+      })
+    })
+
+  readonly snapshot: Service["snapshot"] = Effect.sync(() => {
+    const { definition: { content }, held, timers } = this.current
+    const parts = [timers, this.history]
+    if (this.#isMissing) return ReducerContent.write(parts, Stream.empty, notBegun)
+    const state = content.write(held.state, held.form, held.unfit.observe)
+    return held.hasLevel || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state
+  })
+
+  readonly restore: Service["restore"] = (bytes) =>
+    Effect.scoped(Effect.gen({ self: this }, function*() {
+      const stored = yield* ReducerContent.split(bytes)
+      const next = stored.version === notBegun ? this.all[0] : this.find(stored.version)
+      if (next === undefined) return yield* this.#lacking(stored.version, "the snapshot")
+      const state = stored.version === notBegun
+        ? yield* Effect.as(Stream.runDrain(stored.state), next.held.state)
+        : yield* next.definition.content.read(stored.state, next.held.unfit.observe)
+      return yield* SlicedWork.run(this.#restoring(next, state, stored))
+    }))
+}

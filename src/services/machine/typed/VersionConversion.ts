@@ -1,0 +1,86 @@
+/** Converts a state and its timers to the next version, in slices. The old ones stay intact. */
+import * as Effect from "effect/Effect"
+import * as Predicate from "effect/Predicate"
+import * as Stream from "effect/Stream"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import * as Reply from "../encoding/Reply.ts"
+import { timerBytesMax } from "../Limits.ts"
+import { commandConverter, type Definition } from "./Definition.ts"
+import { bytesOf, type Timer } from "./Timers.ts"
+
+/** Turns an exception into the text of a problem. */
+const explained = <A>(what: string, work: Effect.Effect<A>): Effect.Effect<A, string> =>
+  Effect.catchDefect(work, (cause) => Effect.fail(`${what}: ${Reply.describe(cause)}`))
+
+const isGenerator = (value: unknown): value is Generator<unknown, unknown> =>
+  Object.prototype.toString.call(value) === "[object Generator]"
+
+/** Calls a program's conversion, which may be a generator. */
+export function* calling<A>(convert: (old: A) => unknown, old: A): Generator<void, unknown> {
+  const result = convert(old)
+  if (Predicate.isPromise(result)) {
+    // An unhandled rejection would end the process.
+    result.catch(() => {})
+    throw new Error("it must not be async")
+  }
+  if (!isGenerator(result)) return result
+  for (let step = result.next();; step = result.next()) {
+    if (step.done === true) return step.value
+    yield
+  }
+}
+
+const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown) =>
+  Effect.flatMap(
+    explained("the old state cannot be copied", content.read(content.write(old, "Exact"))),
+    (copy) => explained("the function state failed", SlicedWork.run(calling(convert, copy)))
+  )
+
+/** Returns the new state as a snapshot restores it, so that no field of the old schema stays in it. */
+export const state = (previous: Definition, next: Definition, old: unknown): Effect.Effect<unknown, string> => {
+  const { content, conversions, version } = next
+  const convert = conversions?.state
+  const unfit = convert === undefined
+    ? `the upgrade has no function state, and the state does not fit version ${version}`
+    : `the result of the function state does not fit version ${version}`
+  return Effect.flatMap(
+    convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old),
+    (value) => explained(unfit, content.read(content.write(value, "Ordered")))
+  )
+}
+
+function* convertingTimers(previous: Definition, next: Definition, old: ReadonlyArray<Timer>) {
+  if (old.length > 0 && !next.usesTime) throw new Error(`version ${next.version} needs usesTime: true`)
+  const convert = commandConverter(previous, next)
+  const pace = new SlicedWork.Pace()
+  const all: Array<Timer> = []
+  for (const { atMs, command, name } of old) {
+    try {
+      all.push({ name, atMs, command: convert(command) })
+    } catch (cause) {
+      throw new Error(`${JSON.stringify(name.slice(0, 100))}: ${Reply.describe(cause)}`, { cause })
+    }
+    if (pace.isDue(10 + command.length / 100)) yield
+  }
+  if (bytesOf(all) > Math.max(timerBytesMax, bytesOf(old))) throw new Error(`they would exceed ${timerBytesMax} bytes`)
+  return all
+}
+
+export const timers = (
+  previous: Definition,
+  next: Definition,
+  old: ReadonlyArray<Timer>
+): Effect.Effect<ReadonlyArray<Timer>, string> =>
+  explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
+
+export const hashOf = Effect.fnUntraced(function*({ content }: Definition, state: unknown, all: ReadonlyArray<Timer>) {
+  const hash = process.getBuiltinModule("node:crypto").createHash("sha256")
+  const hashing = Stream.runForEach(content.write(state, "Sorted"), (bytes) => Effect.sync(() => hash.update(bytes)))
+  yield* explained("the new state cannot be compared", hashing)
+  const pace = new SlicedWork.Pace()
+  for (const { command } of all) {
+    hash.update(command)
+    if (pace.isDue()) yield* Effect.yieldNow
+  }
+  return hash.digest("base64url")
+})

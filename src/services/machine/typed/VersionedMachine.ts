@@ -1,0 +1,117 @@
+/** Assembles the service of a machine of `make`, whose members follow the running version. */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import { identity } from "effect/Function"
+import { firstLevel } from "../../../domain/Features.ts"
+import * as Reply from "../encoding/Reply.ts"
+import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
+import type { MachineClock } from "../encoding/TimeEntries.ts"
+import * as VersionEntries from "../encoding/VersionEntries.ts"
+import type { Admission, Inspection } from "../interface/Extensions.ts"
+import type { Service } from "../interface/Machine.ts"
+import type { MachineVersions } from "../interface/MachineVersions.ts"
+import type { StateHashing } from "../interface/StateHashing.ts"
+import { initialBytesMax } from "../Limits.ts"
+import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
+import type { Chain } from "./Definition.ts"
+import { RunningVersion } from "./RunningVersion.ts"
+import * as StateSize from "./StateSize.ts"
+
+/** Another leader would need the same time for a conversion. */
+const switchPatienceMs = 600_000
+
+const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
+  usesTime,
+  timeMs: () => running.current.timers.timeMs ?? 0,
+  dueMs: () => running.current.timers.dueMs,
+  sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs),
+  addressed: identity,
+  commandIn: identity
+})
+
+const versionsOf = (running: RunningVersion): MachineVersions => ({
+  oldest: running.all[0].definition.version,
+  newest: Arr.lastNonEmpty(running.all).definition.version,
+  running: () => running.number,
+  formatOf: (version) => running.find(version)?.format,
+  tryNext: running.tryNext,
+  discard: running.discard,
+  beginning: (version) => {
+    const initial = running.find(version)?.format.initial?.encoded()
+    return VersionEntries.encode(version, initial && initial.length <= initialBytesMax ? initial : new Uint8Array())
+  }
+})
+
+/** Leaves out the members that no version has, so that the node need not call them. */
+const admissionOf = (running: RunningVersion): Admission => {
+  const has = (name: keyof Admission): boolean => running.all.some(({ admission }) => admission[name] !== undefined)
+  return {
+    ...(has("roleFor") && { roleFor: (kind, request) => running.current.admission.roleFor?.(kind, request) }),
+    ...(has("shrinks") && { shrinks: (command) => running.current.admission.shrinks?.(command) === true }),
+    ...(has("isFullFor") && { isFullFor: (command) => running.current.admission.isFullFor?.(command) === true })
+  }
+}
+
+const hashingOf = (running: RunningVersion): StateHashing => ({
+  get version() {
+    return running.current.hashing.version
+  },
+  isReady: () => running.current.held.hasLevel,
+  capture: Effect.suspend(() => running.current.hashing.capture),
+  captureSorted: Effect.suspend(() => running.current.hashing.captureSorted)
+})
+
+const inspectionOf = (running: RunningVersion): Inspection => ({
+  command: (bytes) => {
+    const entry = VersionEntries.decode(bytes)
+    return entry === undefined ? running.current.inspect.command(bytes) : { version: entry.version }
+  },
+  result: (reply) => running.current.inspect.result?.(reply),
+  state: () => running.current.inspect.state()
+})
+
+export const make = (chain: Chain): Service => {
+  const running = new RunningVersion(chain)
+  const { all, apply, history } = running
+  const { levels } = Arr.lastNonEmpty(chain).declared()
+  const usesTime = chain.some((definition) => definition.usesTime)
+  const hasEvents = chain.some(({ schemas }) => schemas.event !== undefined)
+  const answer: Service["query"] = (query) => Effect.sync(() => running.current.answer(query))
+  const position = Effect.sync(() => Reply.success(positions.encode(history.index)))
+  return {
+    apply,
+    query: (query) => isPositionQuery(query) ? position : answer(query),
+    subscribe: ServedSubscriptions.make(history, answer),
+    renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
+    snapshot: running.snapshot,
+    restore: running.restore,
+    unfitStates: () => Arr.fromNullishOr(running.current.held.unfit.latest),
+    onTitanLevel: (level, index) => {
+      running.hasLevel = level >= firstLevel.machineVersions
+      for (const { held } of all) {
+        held.hasLevel = level >= firstLevel.ownMachines
+        if (held.hasLevel) held.form = level >= firstLevel.exactStates ? "Exact" : "Ordered"
+      }
+      if (running.current.held.hasLevel) history.advance(index)
+      history.publish()
+    },
+    clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
+    ...(usesTime && { limits: () => running.current.timers.limits() }),
+    ...(levels && { levels }),
+    ...admissionOf(running),
+    audit: (report, observe, cluster) => {
+      for (const { audit } of all) audit(report, observe, cluster)
+    },
+    patienceMs: () => running.isSwitching ? switchPatienceMs : 0,
+    stateInHeap: StateSize.userOf(() => running.current.held.state, () => running.current.timers.heapBytes),
+    stateHashing: hashingOf(running),
+    inspect: inspectionOf(running),
+    versions: versionsOf(running),
+    format: {
+      ...all[0].format,
+      apply,
+      isReadable: (command) => running.current.format.isReadable(command),
+      reread: (command) => running.current.format.reread(command)
+    }
+  }
+}
