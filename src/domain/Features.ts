@@ -21,6 +21,8 @@ export const firstLevel = {
   exactStates: 6,
   /** An entry switches a machine to its next version (`VersionEntries.ts`). */
   machineVersions: 6,
+  /** Servers note checksums of results and states. Earlier versions would leave them outdated. */
+  checkedReplays: 6,
 
   // The key-value store
 

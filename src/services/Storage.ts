@@ -17,6 +17,7 @@ import type { Configuration } from "../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../domain/Entry.ts"
 import type { NodeId } from "../domain/NodeId.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
+import type { ChecksumNotes } from "./adapters/ChecksumNotes.ts"
 import * as ErrorIdentity from "./errors/ErrorIdentity.ts"
 import type { Writes } from "./observation/Measures.ts"
 import type { PageStorage } from "./snapshot-content/SharedPages.ts"
@@ -270,6 +271,18 @@ export class Storage extends Context.Service<Storage, {
     readonly read: Effect.Effect<Uint8Array | undefined, StorageError>
     readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
   }
+  /**
+   * Notes with the rules of `machineNotes`, by which a start checks its replay.
+   *
+   * @internal
+   */
+  readonly checksumNotes?: ChecksumNotes<StorageError>
+  /**
+   * Returns false for a simulated disk that has crashed, or that waits for the clock of a test.
+   *
+   * @internal
+   */
+  readonly canWriteAtStop?: () => boolean
   /**
    * Reads the stored data. Called once, before anything is persisted. In a new storage, this first
    * makes `initial` durable as the configuration. The log keeps the memory of the entries, so it

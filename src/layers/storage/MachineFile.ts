@@ -1,6 +1,6 @@
 /**
  * The file `machine` of a node's directory, with the node's notes about its state machine
- * (`Storage.machineNotes`). The file `verdict` (`Storage.verdictNotes`) has the same format.
+ * (`Storage.machineNotes`). The files `verdict` and `checksums` have the same format.
  *
  * ```
  * file = magic "TITANMAC" · version u32 = 1 · CRC u32 of the file's other bytes · id of the directory, 32 characters · notes   (integers are big-endian)
@@ -27,7 +27,7 @@ const notesAt = 48
 /** An upper bound for the size of schemas and an initial state. */
 const bytesMax = 64 << 20
 
-export type Name = "machine" | "verdict"
+export type Name = "machine" | "verdict" | "checksums"
 
 const damaged = (path: string, problem: string): StorageError =>
   new StorageError({

@@ -331,6 +331,7 @@ const notesIn = (
   identity: Storage["Service"]["identity"],
   opened: () => Opened | undefined
 ) => ({
+  path: Path.join(directory, name),
   read: MachineFile.read(directory, identity, name),
   write: (notes: Uint8Array) => besideLog(opened(), MachineFile.write(directory, identity, notes, name))
 })
@@ -391,6 +392,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     rememberDisks: (known) => besideLog(opened, DisksFile.write(directory, identity, known)),
     machineNotes: notesIn("machine", directory, identity, () => opened),
     verdictNotes: notesIn("verdict", directory, identity, () => opened),
+    checksumNotes: notesIn("checksums", directory, identity, () => opened),
     recover: (initial) => writing.withPermit(Effect.uninterruptible(recoverOnce(initial))),
     begin: (configuration) =>
       whenRecovered((opened) => writingThen(opened, Effect.suspend(() => begin(opened, directory, configuration)))),

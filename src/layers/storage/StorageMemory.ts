@@ -101,6 +101,8 @@ class Session {
         : Effect.never
     )
 
+  readonly canWriteAtStop = (): boolean => this.#disk.holder === this.#holder && this.#disk.syncDelayMs === 0
+
   readonly notesIn = (name: "machineNotes" | "verdictNotes") => ({
     read: Effect.sync(() => this.#disk[name]),
     write: (notes: Uint8Array): Effect.Effect<void, StorageError> =>
@@ -316,6 +318,7 @@ const make = Effect.fnUntraced(function*(disk: MemoryDisk) {
     rememberDisks,
     machineNotes: notesIn("machineNotes"),
     verdictNotes: notesIn("verdictNotes"),
+    canWriteAtStop: session.canWriteAtStop,
     recover,
     begin,
     persist,

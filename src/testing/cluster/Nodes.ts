@@ -26,6 +26,7 @@ import { bound } from "../../services/composition/BoundService.ts"
 import { adopted } from "../../services/machine/decorators/WrappedMachine.ts"
 import { HeapSource, ofProcess } from "../../services/node/memory/Heap.ts"
 import { NumberingAt } from "../../services/node/recovery/NewNumbering.ts"
+import { IsPlanned } from "../../services/node/snapshots/FinalSnapshot.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as Eager from "../../services/scheduling/Eager.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
@@ -78,7 +79,11 @@ const nodeLayer = (options: Options, configuration: Configuration.Configuration,
     // Tests step the clock by hand, so a failover must not take longer because of earlier faults.
     settings: { electionGraceMsMax: 0, ...settings },
     ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs })
-  }).pipe(Layer.provide(Layer.succeed(RaftNode.Core)(step)), Layer.provide(simulatedHeap))
+  }).pipe(
+    Layer.provide(Layer.succeed(RaftNode.Core)(step)),
+    Layer.provide(simulatedHeap),
+    Layer.provide(Layer.succeed(IsPlanned, false))
+  )
 }
 
 /** Makes a state machine take as long as the test says. */

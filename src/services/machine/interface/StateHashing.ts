@@ -3,6 +3,16 @@ import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { unnamed } from "../../status/StateComparison.ts"
 
+/** Lets a server compare a replay with its own past, also if the commands have another schema. */
+export interface ReplayHashing {
+  /** Covers the commands that have succeeded, and so no text of an error. */
+  readonly results: { readonly value: number }
+  readonly resultLayout: string
+  /** Copies the state as a snapshot keeps it, without order and timers. */
+  readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
+  readonly stateLayout: string
+}
+
 /**
  * Gives the node the bytes that it hashes, and compares with those of the other servers.
  *
@@ -31,6 +41,12 @@ export interface StateHashing {
    * @internal
    */
   readonly isReady?: () => boolean
+  /**
+   * Returns `undefined` below the feature level from which replays are checked.
+   *
+   * @internal
+   */
+  readonly replay?: () => ReplayHashing | undefined
   /**
    * The name of the machine in reports.
    *

@@ -26,7 +26,7 @@ export interface Version {
   readonly answer: (query: Uint8Array) => Uint8Array
   readonly admission: Admission
   readonly audit: NonNullable<Service["audit"]>
-  readonly hashing: Required<Pick<StateHashing, "version" | "capture" | "captureSorted">>
+  readonly hashing: Required<Pick<StateHashing, "version" | "capture" | "captureSorted" | "replay">>
   readonly inspect: Inspection
   readonly format: Format
   /** Frees the state and the timers when another version takes over. */
@@ -60,6 +60,13 @@ const hashingOf = <S, C, R, Q, A>(
 ): Version["hashing"] => ({
   // Raise the number when the bytes of an equal state change.
   version: JSON.stringify([1, describe(schemas.state), describe(schemas.command), usesTime]),
+  replay: () =>
+    held.results && {
+      results: held.results,
+      resultLayout: JSON.stringify([describe(schemas.result), usesTime]),
+      capture: Effect.sync(() => sortedCopy(content, held.state, held.form)),
+      stateLayout: JSON.stringify([describe(schemas.state), usesTime])
+    },
   capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, held.form, held.unfit.observe))),
   captureSorted: Effect.sync(() => ReducerContent.write([timers], sortedCopy(content, held.state, held.form)))
 })

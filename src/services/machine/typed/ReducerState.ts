@@ -12,6 +12,7 @@ import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
 import type { Form } from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
+import type { ResultSum } from "./ResultSum.ts"
 import type { Timers } from "./Timers.ts"
 import { decoded, shortOfResources } from "./TypedMachine.ts"
 import { UnfitReport } from "./UnfitReport.ts"
@@ -73,6 +74,8 @@ export class ReducerState<S, C, R> {
   hasLevel = false
   /** The form of the state in snapshots and hashes, which follows the feature level. */
   form: Form = "Whole"
+  /** Present from `firstLevel.checkedReplays` on. */
+  results: ResultSum | undefined
   readonly unfit = new UnfitReport()
   /** The checks that a test has turned on. */
   audit: Audit<S, R> | undefined
@@ -108,6 +111,7 @@ export class ReducerState<S, C, R> {
       if (next.timers !== undefined && usesTime) timers.change(next.timers)
       if (events !== undefined) history.add(events)
       this.state = next.state
+      this.results?.add(index, reply)
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
       return reply
     } catch (cause) {

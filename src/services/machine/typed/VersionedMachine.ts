@@ -14,6 +14,7 @@ import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import type { Chain } from "./Definition.ts"
+import { ResultSum } from "./ResultSum.ts"
 import { RunningVersion } from "./RunningVersion.ts"
 import * as StateSize from "./StateSize.ts"
 
@@ -57,6 +58,7 @@ const hashingOf = (running: RunningVersion): StateHashing => ({
     return running.current.hashing.version
   },
   isReady: () => running.current.held.hasLevel,
+  replay: () => running.current.hashing.replay(),
   capture: Effect.suspend(() => running.current.hashing.capture),
   captureSorted: Effect.suspend(() => running.current.hashing.captureSorted)
 })
@@ -91,6 +93,7 @@ export const make = (chain: Chain): Service => {
       for (const { held } of all) {
         held.hasLevel = level >= firstLevel.ownMachines
         if (held.hasLevel) held.form = level >= firstLevel.exactStates ? "Exact" : "Ordered"
+        if (level >= firstLevel.checkedReplays) held.results ??= new ResultSum()
       }
       if (running.current.held.hasLevel) history.advance(index)
       history.publish()

@@ -50,7 +50,7 @@ type Task =
   | { readonly _tag: "Apply"; readonly to: LogIndex }
   | { readonly _tag: "Restore"; readonly last: EntryId }
   | { readonly _tag: "Capture"; readonly captured: Deferred.Deferred<Captured> }
-  | { readonly _tag: "Renumber"; readonly renumbering: Numbering.Renumbering; readonly done: Deferred.Deferred<void> }
+  | { readonly _tag: "Between"; readonly work: (last: EntryId) => Effect.Effect<void> }
   /** Starts the next long query, the next round of the reads of teams, or a due visit. */
   | { readonly _tag: "Query" }
   | Read
@@ -73,6 +73,10 @@ export interface Applier {
   readonly serve: (requestIds: ReadonlyArray<RequestId>, index: LogIndex, isConfirmed?: boolean) => void
   readonly capture: Effect.Effect<Captured>
   readonly visit: ApplyStop["set"]
+  /** Runs short work in the apply loop, after the tasks that wait. */
+  readonly between: <A>(work: (last: EntryId) => Effect.Effect<A>) => Effect.Effect<A>
+  /** Applies the entries that wait, and no later ones. */
+  readonly finish: Effect.Effect<void>
   /**
    * Gives the last entries of a recovered log other numbers in the state, and drops the sessions
    * that these entries opened. Further calls do nothing.
@@ -94,6 +98,8 @@ interface Parts extends ReadParts {
    * Called after a command has failed in the state machine, at entry `index` or shortly before it.
    */
   readonly onFailed: (index: LogIndex) => void
+  /** Called when the state at `index` was copied for a snapshot, or restored from one. */
+  readonly onSnapshot?: (index: LogIndex, isRestored: boolean) => void
   /** Monotonic milliseconds. */
   readonly now: () => number
 }
@@ -200,6 +206,7 @@ const capture = Effect.fnUntraced(function*(
   const work = { work: "Copy", from: last.index, to: last.index } as const
   const copying = parts.watch.during(work, parts.stateMachine.snapshot)
   const content = SessionContent.write(sessions.capture(), yield* copying, level)
+  parts.onSnapshot?.(last.index, false)
   Deferred.doneUnsafe(captured, Effect.succeed({ last, level, content }))
 })
 
@@ -228,18 +235,37 @@ const performAll = (
   })
 }
 
-/** Returns the members of an applier that need none of its state. */
+/** Returns the members of an applier that only offer tasks. */
 const offering = (
   tasks: { readonly offer: (task: Task) => void },
-  { canSnapshot, onSnapshotFailed }: Parts["stateMachine"]
-): Omit<Applier, "visit" | "lastApplied" | "sessions" | "run"> => ({
-  apply: (to) => tasks.offer({ _tag: "Apply", to }),
-  restore: (to) => tasks.offer({ _tag: "Restore", last: to }),
-  serve: (...read) => tasks.offer(toRead(...read)),
-  onSnapshotFailed,
-  capture: Effect.andThen(canSnapshot, asked<Captured>((captured) => tasks.offer({ _tag: "Capture", captured }))),
-  renumber: (renumbering) => asked((done) => tasks.offer({ _tag: "Renumber", renumbering, done }))
-})
+  parts: Parts
+): Omit<Applier, "visit" | "lastApplied" | "sessions" | "run"> => {
+  const { canSnapshot, onSnapshotFailed } = parts.stateMachine
+  const renumber = Renumbering.make(parts)
+  let isFinished = false
+  const between = <A>(work: (last: EntryId) => Effect.Effect<A>): Effect.Effect<A> =>
+    asked<A>((done) =>
+      tasks.offer({
+        _tag: "Between",
+        work: (last) => Effect.flatMap(work(last), (value) => Deferred.succeed(done, value))
+      })
+    )
+  return {
+    apply: (to) => {
+      if (!isFinished) tasks.offer({ _tag: "Apply", to })
+    },
+    between,
+    finish: Effect.suspend(() => {
+      isFinished = true
+      return between(() => Effect.void)
+    }),
+    restore: (to) => tasks.offer({ _tag: "Restore", last: to }),
+    serve: (...read) => tasks.offer(toRead(...read)),
+    onSnapshotFailed,
+    capture: Effect.andThen(canSnapshot, asked<Captured>((captured) => tasks.offer({ _tag: "Capture", captured }))),
+    renumber: (renumbering) => between(({ index }) => renumber(renumbering, index))
+  }
+}
 
 type Given = Omit<Parts, "sessions" | "long" | "turns"> & {
   readonly restored: Restored
@@ -253,7 +279,6 @@ export const make = (given: Given): Applier => {
   const turns = new FairReads(given.now)
   const parts: Parts = { ...given, long, turns, sessions: () => sessions }
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
-  const renumber = Renumbering.make(parts)
   const stop = new ApplyStop(given.watch, () => tasks.offer({ _tag: "Query" }))
 
   const applyUpTo = Effect.fnUntracedEager(function*(committed: LogIndex) {
@@ -277,6 +302,7 @@ export const make = (given: Given): Applier => {
     long.start(last.index, Infinity)
     const restored = yield* restoreLatest(parts)
     ;({ last, level, sessions } = restored)
+    parts.onSnapshot?.(last.index, true)
     yield* inSlices(() => parts.requests.restored(last.index))
     parts.onApplied(last.index, sessions.timeMs)
   })
@@ -289,8 +315,8 @@ export const make = (given: Given): Applier => {
         return restore(task.last)
       case "Capture":
         return capture(parts, last, level, task.captured)
-      case "Renumber":
-        return Effect.andThen(renumber(task.renumbering, last.index), Deferred.succeed(task.done, undefined))
+      case "Between":
+        return task.work(last)
       case "Query":
         return Effect.void
     }
@@ -307,7 +333,7 @@ export const make = (given: Given): Applier => {
   })
 
   return {
-    ...offering(tasks, parts.stateMachine),
+    ...offering(tasks, parts),
     visit: stop.set,
     lastApplied: () => last.index,
     sessions: () => sessions,

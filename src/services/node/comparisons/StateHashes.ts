@@ -11,7 +11,7 @@ export interface Hashed {
   readonly costMs: number
 }
 
-interface Copy {
+export interface Copy {
   readonly machine: string
   readonly version: string
   readonly exact: Stream.Stream<Uint8Array>
@@ -31,6 +31,8 @@ const slownessMax = 100
 
 /** Services import no module of Node, so that bundles for other platforms can contain them. */
 const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256")
+
+export const digestOf = (text: string): string => newHash().update(text).digest("base64url")
 
 /** Returns a scheduler that reports the time of each task. Other work runs between the tasks. */
 const timed = (inner: Scheduler.Scheduler, now: () => number, onTask: (ms: number) => void): Scheduler.Scheduler => ({
@@ -99,7 +101,7 @@ export class StateHashes {
       const hash = yield* Effect.annotateLogs(this.#digest(exact), { machine })
       const content = sorted === undefined ? hash : yield* this.#digest(sorted)
       this.#failing.delete(machine)
-      return [{ machine, version: newHash().update(version).digest("base64url"), exact: hash, content }]
+      return [{ machine, version: digestOf(version), exact: hash, content }]
     }).pipe(Effect.catchDefect((defect) => {
       if (this.#failing.has(machine)) return Effect.succeed([])
       this.#failing.add(machine)

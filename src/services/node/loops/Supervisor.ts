@@ -2,16 +2,18 @@
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { StorageError } from "../../Storage.ts"
 
 /**
  * Runs the loops until the scope closes or one of them ends. Then all of them end, waiting callers
- * get an error, and `halted` gives the reason.
+ * get an error, and `halted` gives the reason. If the scope closes, `lastWork` runs before the loops end.
  */
 export const supervise = Effect.fnUntraced(function*(
   loops: ReadonlyArray<Effect.Effect<never, StorageError>>,
-  onStop: Effect.Effect<void>
+  onStop: Effect.Effect<void>,
+  lastWork: Effect.Effect<void> = Effect.void
 ): Effect.fn.Return<
   {
     readonly halted: Effect.Effect<never, StorageError>
@@ -45,9 +47,12 @@ export const supervise = Effect.fnUntraced(function*(
   const watched = loops.map((loop) =>
     Effect.onExit(loop, (exit) => exit._tag === "Failure" ? stop(exit.cause) : Effect.void)
   )
-  yield* Effect.forkScoped(Effect.all(watched, { concurrency: "unbounded", discard: true }), { startImmediately: true })
+  const running = yield* Effect.forkScoped(Effect.all(watched, { concurrency: "unbounded", discard: true }), {
+    startImmediately: true
+  })
+  const finish = lastWork === Effect.void ? lastWork : Effect.raceFirst(lastWork, Effect.asVoid(Fiber.await(running)))
   // The closing scope stops the node before it interrupts the loops, because any other interruption
   // of a loop is a defect.
-  yield* Effect.addFinalizer(() => end)
+  yield* Effect.addFinalizer(() => Effect.flatMap(end, (isFirst) => isFirst ? finish : Effect.void))
   return { halted: Deferred.await(halted), stopped: Deferred.await(ended) }
 })

@@ -11,11 +11,13 @@ import * as SessionContent from "../../snapshot-content/SessionContent.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import { type Storage, StorageError } from "../../Storage.ts"
 import * as Applier from "../apply/Applier.ts"
+import * as CheckedReplay from "../checksums/CheckedReplay.ts"
 import * as FeatureLevels from "../cluster/FeatureLevels.ts"
 import * as NewServer from "../cluster/NewServer.ts"
 import type { OwnVerdict } from "../comparisons/OwnVerdict.ts"
 import type * as NodeOptions from "../NodeOptions.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
+import * as HeldWrites from "./HeldWrites.ts"
 import { newNumbering } from "./NewNumbering.ts"
 import * as Replay from "./Replay.ts"
 
@@ -33,15 +35,23 @@ export interface Recovered {
   /** The machine with its restored state, behind the checks of its schemas. */
   readonly machine: NodeMachine.NodeMachine
   readonly schemas: StartupCheck.Schemas
-  readonly restored: Applier.Restored
+  readonly replayed: CheckedReplay.Replayed
   /** The first configuration in the storage. */
   readonly first: Configuration
+}
+
+/** The time of a write is no stall of the machine. */
+const unwatched = (storage: Storage["Service"], watch: ApplyMonitor): Storage["Service"] => {
+  const { machineNotes } = storage
+  return machineNotes === undefined ? storage : {
+    ...storage,
+    machineNotes: { ...machineNotes, write: (notes) => watch.excluding(machineNotes.write(notes)) }
+  }
 }
 
 export const recover = Effect.fnUntraced(function*(
   { machine: given, now, options, storage, verdict, watch }: Parts
 ): Effect.fn.Return<Recovered, StorageError> {
-  const { machineNotes } = storage
   const id = storage.identity.nodeId
   const stored = yield* storage.recover(options.configuration)
   const first = stored.configuration
@@ -55,16 +65,18 @@ export const recover = Effect.fnUntraced(function*(
       : Effect.succeed({ last: origin, sessions: new Sessions(), isInitial: false })
   yield* FeatureLevels.check(given, stored.entries)
   const aheadIndex = yield* StartupCheck.reopen(given, stored)
+  const held = HeldWrites.make(unwatched(storage, watch))
   const { machine, recovered, restored, schemas } = yield* StartupCheck.open(
     given,
     NodeMachine.findFormat(given),
-    machineNotes === undefined ? storage : {
-      ...storage,
-      machineNotes: { ...machineNotes, write: (notes) => watch.excluding(machineNotes.write(notes)) }
-    },
+    held.storage,
     NewServer.corrected(storage, stored, options.configuration),
     restore
   )
+  const adapted = NodeMachine.adapt(machine)
+  const expected = restored.isInitial ? undefined : yield* CheckedReplay.findExpected(storage, recovered)
+  const replayed = yield* CheckedReplay.run(adapted, restored, recovered, expected)
+  yield* held.release
   // Replace the placeholder that an earlier version of `titan recover` wrote, because other servers
   // need the state itself.
   const snapshot = restored.isInitial
@@ -89,8 +101,9 @@ export const recover = Effect.fnUntraced(function*(
     // Read the clock only now: recovery takes time, and the election timeout begins here.
     nowMs: now()
   })
-  const state = yield* verdict.recall(made, machine.stateHashing)
-  const started: Recovered = { state, machine: NodeMachine.adapt(machine), schemas, restored, first }
+  const commitIndex = Math.max(made.commitIndex, replayed.restored.last.index)
+  const state = yield* verdict.recall({ ...made, commitIndex }, machine.stateHashing)
+  const started: Recovered = { state, machine: adapted, schemas, replayed, first }
   if (recovered.damage === undefined || !NodeState.needsSnapshot(state)) return started
   if (NodeState.listPeers(state).length === 0) {
     const message =

@@ -80,7 +80,8 @@ const accessTo = ({ content }: Source, entryAt: (index: LogIndex) => Entry | und
   }
 })
 
-const applyBlock = Effect.fnUntraced(function*(machine: Machine, state: State, block: ReadonlyArray<Entry>) {
+/** Applies the entries that follow `state.index`, and advances `state`. */
+export const applyBlock = Effect.fnUntraced(function*(machine: Machine, state: State, block: ReadonlyArray<Entry>) {
   yield* FeatureLevels.check(machine, block)
   for (let at = 0; at < block.length;) {
     const entries = untilLevel(block.slice(at, at + entriesMaxAfter(state.index)))

@@ -1,0 +1,25 @@
+/** A checksum of the results that a machine has computed in this process. */
+import type { LogIndex } from "../../../domain/Entry.ts"
+
+/** Services import no module of Node, so that bundles for other platforms can contain them. */
+const crc32 = (bytes: Uint8Array, seed: number): number => process.getBuiltinModule("node:zlib").crc32(bytes, seed)
+
+/** Below this length, a call of native code costs more than a loop. */
+const shortBytes = 256
+
+const mix = (hash: number, value: number): number => {
+  const product = Math.imul(hash ^ value, 0x9e37_79b1)
+  return product ^ (product >>> 15)
+}
+
+export class ResultSum {
+  /** A sum modulo 2³², so that the difference of two readings covers the entries between them. */
+  value = 0
+
+  add(index: LogIndex, reply: Uint8Array): void {
+    let hash = mix(index, reply.length)
+    if (reply.length >= shortBytes) hash = mix(hash, crc32(reply, 0))
+    else for (let at = 0; at < reply.length; at++) hash = mix(hash, reply[at] as number)
+    this.value = (this.value + hash) | 0
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * Applies the entries that an earlier process has noted checksums for, before the node runs, and
+ * refuses to start if this program computes something else from them.
+ *
+ * A false refusal could stop a whole cluster. So a note counts only if it names both the snapshot
+ * and an entry that are on the disk.
+ */
+import * as Effect from "effect/Effect"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { isFailure } from "../../machine/encoding/Reply.ts"
+import { refusing } from "../../machine/versions/StartupCheck.ts"
+import { refused } from "../../machine/versions/StateRestoring.ts"
+import type { StateMachine } from "../../StateMachine.ts"
+import { unnamed } from "../../status/StateComparison.ts"
+import type { Recovered, Storage, StorageError } from "../../Storage.ts"
+import { shellWord } from "../../text/Wording.ts"
+import type { Restored } from "../apply/Applier.ts"
+import { readVerdict } from "../comparisons/OwnVerdict.ts"
+import { StateHashes } from "../comparisons/StateHashes.ts"
+import { applyBlock } from "../recovery/Replay.ts"
+import type { Beginning } from "./ChecksumKeeper.ts"
+import * as Checksums from "./Checksums.ts"
+
+type Machine = StateMachine["Service"]
+
+export interface Expected extends Omit<Checksums.Note, "results"> {
+  readonly results: Checksums.Checksums
+  readonly path: string
+}
+
+const unreadable = Effect.logWarning("cannot read the noted checksums, so this start does not check its replay")
+
+/** Returns the checksums that a replay of this log must have, if they are known. */
+export const findExpected = Effect.fnUntraced(function*(
+  storage: Storage["Service"],
+  { entries, movesTo = 0, prev, snapshot }: Recovered
+): Effect.fn.Return<Expected | undefined, unknown> {
+  const { checksumNotes, verdictNotes } = storage
+  const base = snapshot.last.index
+  if (checksumNotes === undefined || prev.index > base || prev.index < movesTo) return undefined
+  const bytes = yield* checksumNotes.read
+  if (bytes === undefined) return undefined
+  const note = yield* Effect.try(() => Checksums.notes.decode(bytes))
+  const { index, term } = note.last
+  const results = note.results.find(({ after }) => after === base)?.checksums
+  if (results === undefined || index <= base || entries[index - prev.index - 1]?.term !== term) return undefined
+  // A diverged server has noted the wrong checksums.
+  if ((yield* readVerdict(verdictNotes?.read ?? Effect.undefined)).length > 0) return undefined
+  return { ...note, results, path: checksumNotes.path }
+}, Effect.catch(() => Effect.as(unreadable, undefined)))
+
+const adviceFor = (path: string): string =>
+  "Either apply has changed, or it is not a pure function. Start the version of the program that ran here last, and "
+  + "deploy a new rule with StateMachine.upgrade(previous, next), or upgrade of titan-raft/promise for plain objects. "
+  + `To accept the difference, which may undo acknowledged commands, run this and start again: rm ${shellWord(path)}`
+
+/** `apply` may have kept the text of an error, so a difference under another V8 proves nothing. */
+const report = ({ engine, path }: Expected, problem: string): Effect.Effect<void, StorageError> =>
+  engine === Checksums.engine()
+    ? Effect.fail(refused(problem, adviceFor(path)))
+    : Effect.logWarning(`${problem}. This server starts, because the cause may be its other version of Node`)
+
+/** The entries between two yields. */
+const sliceEntries = 256
+
+export interface Replayed extends Beginning {
+  readonly restored: Restored
+  /** True if `apply` has thrown (`FailedCommands.ts`). */
+  readonly hasFailed: boolean
+}
+
+/** Continues from the snapshot that `machine` has restored. */
+export const run = Effect.fnUntraced(function*(
+  machine: Machine,
+  restored: Restored,
+  { entries, prev }: Recovered,
+  expected: Expected | undefined
+): Effect.fn.Return<Replayed, StorageError> {
+  const { stateHashing } = machine
+  const base = { index: restored.last.index, reading: Checksums.read(stateHashing) }
+  if (expected === undefined) return { restored, base, states: Checksums.noStates, hasFailed: false }
+  const at = { sessions: restored.sessions, level: restored.level, index: base.index }
+  let hasFailed = false
+  const apply: Machine["apply"] = (commands) =>
+    Effect.tap(machine.apply(commands), (results) => Effect.sync(() => hasFailed ||= results.some(isFailure)))
+  const applyUpTo = Effect.fnUntraced(function*(index: LogIndex) {
+    while (at.index < index) {
+      const end = Math.min(index, at.index + sliceEntries)
+      yield* applyBlock({ ...machine, apply }, at, entries.slice(at.index - prev.index, end - prev.index))
+      yield* Effect.yieldNow
+    }
+  })
+  const compare = (what: string, noted: Checksums.Checksums, found: Checksums.Checksums) => {
+    const name = Checksums.findDifferent(noted, found)
+    if (name === undefined) return Effect.void
+    const subject = name === unnamed ? "the state machine" : `the state machine ${name}`
+    const range = `entries ${base.index + 1} to ${at.index}`
+    return report(expected, `${subject} computes ${what} from ${range} than before this server stopped`)
+  }
+  let states = Checksums.noStates
+  if (expected.states.index > base.index) {
+    yield* applyUpTo(expected.states.index)
+    const hashed = yield* new StateHashes(() => 0).hash(yield* Checksums.copyStates(stateHashing))
+    states = { index: at.index, checksums: Checksums.ofStates(hashed) }
+    yield* compare("a different state", expected.states.checksums, states.checksums)
+  }
+  yield* applyUpTo(expected.last.index)
+  yield* compare("different results", expected.results, Checksums.resultsSince(stateHashing, base.reading))
+  return {
+    restored: { ...restored, last: expected.last, ...(at.level && { level: at.level }) },
+    base,
+    states,
+    hasFailed
+  }
+}, refusing)

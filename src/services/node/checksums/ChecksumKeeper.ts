@@ -1,0 +1,143 @@
+/** Notes checksums in the background, for `CheckedReplay.ts`. No request waits for a note. */
+import * as Effect from "effect/Effect"
+import * as Equal from "effect/Equal"
+import * as Latch from "effect/Latch"
+import * as Semaphore from "effect/Semaphore"
+import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
+import { mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import type { ChecksumNotes } from "../../adapters/ChecksumNotes.ts"
+import type { StateHashing } from "../../machine/interface/StateHashing.ts"
+import type { StorageError } from "../../Storage.ts"
+import type { Applier } from "../apply/Applier.ts"
+import { StateHashes } from "../comparisons/StateHashes.ts"
+import * as Checksums from "./Checksums.ts"
+
+/** The shortest time between two notes. */
+const pauseMs = 1000
+
+/** The pause after hashing the states is this many times as long as the work. */
+const pausePerHashing = 200
+
+/** The most snapshots that may be on the disk before the core knows of them. */
+const newSnapshotsMax = 3
+
+/** The place of a snapshot. */
+interface Base {
+  readonly index: LogIndex
+  readonly reading: Checksums.Reading
+}
+
+export interface Beginning {
+  readonly base: Base
+  readonly states: Checksums.Note["states"]
+}
+
+interface Parts {
+  readonly notes: ChecksumNotes<StorageError>
+  readonly hashing: StateHashing | undefined
+  readonly between: Applier["between"]
+  readonly state: () => NodeState
+  /** True while other work holds a copy of the state. */
+  readonly isCopying: () => boolean
+  readonly now: () => number
+}
+
+export class ChecksumKeeper {
+  readonly #parts: Parts
+  readonly #hashes: StateHashes
+  readonly #writing = Semaphore.makeUnsafe(1)
+  readonly #noteDue = Latch.makeUnsafe(true)
+  readonly #hashDue = Latch.makeUnsafe()
+  #bases: ReadonlyArray<Base>
+  #states: Checksums.Note["states"]
+  #written: Omit<Checksums.Note, "last"> | undefined
+  #hashed: Checksums.Reading = new Map()
+  #isFailing = false
+  isHashing = false
+
+  constructor(parts: Parts, { base, states }: Beginning) {
+    this.#parts = parts
+    this.#hashes = new StateHashes(parts.now)
+    this.#bases = [base]
+    this.#states = states
+  }
+
+  onApplied(): void {
+    this.#noteDue.openUnsafe()
+    this.#hashDue.openUnsafe()
+  }
+
+  /** Called in the apply loop, when it has copied the state for a snapshot or restored one. */
+  onSnapshot(index: LogIndex, isRestored: boolean): void {
+    const stored = this.#parts.state().snapshot.last.index
+    const earlier = isRestored ? [] : this.#bases.filter((base) => base.index >= stored && base.index < index)
+    const all = [...earlier, { index, reading: Checksums.read(this.#parts.hashing) }]
+    this.#bases = all.filter((base, i) => base.index === stored || i >= all.length - newSnapshotsMax)
+    if (isRestored) this.#states = Checksums.noStates
+  }
+
+  /** Notes the results so far. A failure only leaves more entries unchecked. */
+  readonly note: Effect.Effect<void> = this.#writing.withPermit(Effect.suspend(() => {
+    const prepared = this.#parts.between((last) => Effect.sync(() => this.#prepareWrite(last)))
+    return Effect.flatten(prepared)
+  }))
+
+  #prepareWrite(last: EntryId): Effect.Effect<void> {
+    const { hashing, notes, state } = this.#parts
+    if (mustMove(state()) || Checksums.read(hashing).size === 0) return Effect.void
+    const results = this.#bases.map(({ index, reading }) => ({
+      after: index,
+      checksums: Checksums.resultsSince(hashing, reading)
+    }))
+    const content = { format: 1, engine: Checksums.engine(), results, states: this.#states } as const
+    // Commands of the store alone cause no writes.
+    if (Equal.equals(content, this.#written)) return Effect.void
+    return Effect.matchEffect(Effect.suspend(() => notes.write(Checksums.notes.encode({ ...content, last }))), {
+      onSuccess: () =>
+        Effect.sync(() => {
+          this.#written = content
+          this.#isFailing = false
+        }),
+      onFailure: ({ message }) => {
+        if (this.#isFailing) return Effect.void
+        this.#isFailing = true
+        return Effect.logWarning(`cannot note the checksums of the state machines, and tries again later: ${message}`)
+      }
+    })
+  }
+
+  /** Hashes the states if a command may have changed them. Returns the cost in milliseconds. */
+  #hashStates(): Effect.Effect<number> {
+    const { between, hashing, isCopying, state } = this.#parts
+    return Effect.gen({ self: this }, function*() {
+      if (isCopying() || mustMove(state())) {
+        this.#hashDue.openUnsafe()
+        return 0
+      }
+      const reading = Checksums.read(hashing)
+      if ([...reading].every(([sum, value]) => this.#hashed.get(sum) === value)) return 0
+      this.#hashed = reading
+      this.isHashing = true
+      const { copies, index } = yield* between(({ index }) =>
+        Effect.map(Checksums.copyStates(hashing), (copies) => ({ copies, index }))
+      )
+      const hashed = yield* this.#hashes.hash(copies)
+      this.isHashing = false
+      this.#states = { index, checksums: Checksums.ofStates(hashed) }
+      this.#noteDue.openUnsafe()
+      return hashed.costMs
+    })
+  }
+
+  get loops(): ReadonlyArray<Effect.Effect<never>> {
+    const paced = (due: Latch.Latch, work: Effect.Effect<number>): Effect.Effect<never> =>
+      due.await.pipe(
+        Effect.andThen(due.close),
+        Effect.andThen(work),
+        Effect.flatMap((costMs) => Effect.sleep(Math.max(pauseMs, pausePerHashing * costMs))),
+        Effect.forever,
+        Effect.annotateLogs({ node: this.#parts.state().id })
+      )
+    return [paced(this.#noteDue, Effect.as(this.note, 0)), paced(this.#hashDue, this.#hashStates())]
+  }
+}

@@ -1,0 +1,66 @@
+/** The checksums of the results and states of users' machines, and the note that stores them. */
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { jsonBytes } from "../../machine/encoding/SchemaNotes.ts"
+import { comparable, type ReplayHashing, type StateHashing } from "../../machine/interface/StateHashing.ts"
+import { type Copy, digestOf, type Hashed } from "../comparisons/StateHashes.ts"
+
+/** Only checksums with the same `layout` are compared, because a schema may change compatibly. */
+const Checksums = Schema.Array(Schema.Struct({ machine: Schema.String, layout: Schema.String, value: Schema.String }))
+export type Checksums = typeof Checksums.Type
+
+const Note = Schema.Struct({
+  /** Raise it when equal results or states get other checksums. Other formats are ignored. */
+  format: Schema.Literal(1),
+  engine: Schema.String,
+  /** An entry that this server has applied, and so a committed one. */
+  last: Schema.Struct({ index: Schema.Int, term: Schema.Int }),
+  /** The results up to `last`, after each snapshot with which the next start may begin. */
+  results: Schema.Array(Schema.Struct({ after: Schema.Int, checksums: Checksums })),
+  /** The states at `last` or before. */
+  states: Schema.Struct({ index: Schema.Int, checksums: Checksums })
+})
+export type Note = typeof Note.Type
+
+export const notes = jsonBytes(Note)
+
+export const noStates: Note["states"] = { index: 0, checksums: [] }
+
+/** Returns the version of V8, on which the texts of errors depend. */
+export const engine = (): string => process.versions.v8.split(".", 2).join(".")
+
+const machinesOf = (hashing: StateHashing | undefined): ReadonlyArray<readonly [string, ReplayHashing]> =>
+  [...comparable(hashing)].flatMap(([name, one]) => {
+    const replay = one.replay?.()
+    return replay === undefined ? [] : [[name, replay] as const]
+  })
+
+/** The sums at one index. A machine or version that begins later has its own, which starts at 0. */
+export type Reading = ReadonlyMap<ReplayHashing["results"], number>
+
+export const read = (hashing: StateHashing | undefined): Reading =>
+  new Map(machinesOf(hashing).map(([, { results }]) => [results, results.value]))
+
+export const resultsSince = (hashing: StateHashing | undefined, reading: Reading): Checksums =>
+  machinesOf(hashing).map(([machine, { resultLayout, results }]) => ({
+    machine,
+    layout: digestOf(resultLayout),
+    value: String((results.value - (reading.get(results) ?? 0)) >>> 0)
+  }))
+
+/** Must run between two commands. */
+export const copyStates = (hashing: StateHashing | undefined): Effect.Effect<ReadonlyArray<Copy>> =>
+  Effect.forEach(
+    machinesOf(hashing),
+    ([machine, { capture, stateLayout }]) =>
+      Effect.map(capture, (exact) => ({ machine, version: stateLayout, exact, sorted: undefined }))
+  )
+
+export const ofStates = ({ hashes }: Hashed): Checksums =>
+  hashes.map(({ exact, machine, version }) => ({ machine, layout: version, value: exact }))
+
+/** Returns the name of a machine whose checksums are comparable and differ. */
+export const findDifferent = (noted: Checksums, found: Checksums): string | undefined =>
+  noted.find(({ layout, machine, value }) =>
+    found.some((one) => one.machine === machine && one.layout === layout && one.value !== value)
+  )?.machine

@@ -1,0 +1,54 @@
+/**
+ * Takes a snapshot at a planned stop, so that the next version of a program applies no command
+ * again, perhaps by another rule.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { hasDiverged, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import type { StateMachine } from "../../StateMachine.ts"
+import type { Storage } from "../../Storage.ts"
+import type { Applier } from "../apply/Applier.ts"
+import type { ChecksumKeeper } from "../checksums/ChecksumKeeper.ts"
+import type { Compactor } from "./Compactor.ts"
+
+/** False where closing the scope of a node stands for a crash. */
+export const IsPlanned = Context.Reference<boolean>("titan/IsStopPlanned", { defaultValue: () => true })
+
+/** Leaves time for a handover within the 10 seconds after which Docker kills a process. */
+const stopMsMax = 5000
+
+/** Uses the real clock, because nothing moves the clock of a test while its scope closes. */
+export const Deadline = Context.Reference<Effect.Effect<void>>("titan/StopDeadline", {
+  defaultValue: () => Effect.provideService(Effect.sleep(stopMsMax), Clock.Clock, Clock.Clock.defaultValue())
+})
+
+interface Parts {
+  readonly machine: StateMachine["Service"]
+  readonly storage: Storage["Service"]
+  readonly applier: Pick<Applier, "finish">
+  readonly compactor: Pick<Compactor, "take">
+  readonly checksums: Pick<ChecksumKeeper, "note"> | undefined
+  readonly state: () => NodeState
+}
+
+const warning = Effect.logWarning("stops without a snapshot, so the next start applies the latest commands again")
+
+/** Returns the work of a node that takes no more requests, and whose loops still run. */
+export const make = Effect.fnUntraced(function*(
+  { applier, checksums, compactor, machine, state, storage }: Parts
+): Effect.fn.Return<Effect.Effect<void>> {
+  if (machine.hasFixedRules === true || !(yield* IsPlanned)) return Effect.void
+  const overdue = Effect.andThen(yield* Deadline, Effect.fail({ message: `it took more than ${stopMsMax} ms` }))
+  return Effect.suspend(() => {
+    // A replay may heal a diverged server.
+    if (hasDiverged(state()) || mustMove(state()) || storage.canWriteAtStop?.() === false) return Effect.void
+    return applier.finish.pipe(
+      Effect.andThen(checksums?.note ?? Effect.void),
+      Effect.andThen(compactor.take),
+      Effect.raceFirst(overdue),
+      Effect.catch(({ message }) => Effect.annotateLogs(warning, { node: state().id, problem: message })),
+      Effect.asVoid
+    )
+  })
+})

@@ -1,0 +1,181 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import { execSync } from "node:child_process"
+import { cpSync, mkdtempSync, readFileSync, rmSync, truncateSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { KeyValueStore, StorageFile, StorageMemory } from "../../../../src/index.ts"
+import type { OwnStorage } from "../../../../src/services/adapters/OwnLayers.ts"
+import { engine, type Note, notes } from "../../../../src/services/node/checksums/Checksums.ts"
+import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
+import { Storage, StorageError } from "../../../../src/services/Storage.ts"
+import { counter, original } from "../../../fixtures/machine.ts"
+import { inCluster } from "../comparedCluster.ts"
+import { ledger, type Rules, serving, widerState } from "../ledger.ts"
+
+const decorating = (change: (storage: Storage["Service"]) => Partial<Storage["Service"]>) =>
+  Layer.effect(Storage, Effect.map(Storage, (storage) => ({ ...storage, ...change(storage) })))
+
+/** Gives disks in memory a place for checksums. */
+const notingIn = (files: Map<string, Uint8Array>) =>
+  decorating(({ identity: { nodeId } }) => ({
+    checksumNotes: {
+      path: nodeId,
+      read: Effect.sync(() => files.get(nodeId)),
+      write: (bytes) => Effect.sync(() => void files.set(nodeId, bytes))
+    }
+  }))
+
+const noSnapshots = decorating(() => ({
+  saveSnapshot: () => Effect.fail(new StorageError({ reason: "DiskFull", path: "memory", message: "no room" }))
+}))
+
+/** Lets simulated time pass. */
+const simulated = (test: () => Effect.fn.Return<void, unknown>) => inCluster({ size: 1 }, test)
+
+describe.each([undefined, "ledger"])("after a crash of a machine with the name %s", (name) => {
+  const layerOf = (rules: Rules) =>
+    name === undefined ? ledger(rules).layer : KeyValueStore.layerWithMachines({ [name]: ledger(rules) })
+
+  /** Applies the steps, and crashes. `restart` returns the balance or the refusal. */
+  const crashed = Effect.fnUntraced(function*(steps: ReadonlyArray<number | "snapshot">) {
+    const disk = StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" })
+    const files = new Map<string, Uint8Array>()
+    const noting = Layer.provide(notingIn(files), StorageMemory.layer({ disk }))
+    const storage = steps.includes("snapshot") ? noting : Layer.provide(noSnapshots, noting)
+    const restart = (rules: Rules, further: typeof steps = []) =>
+      serving(storage, layerOf(rules), (client) =>
+        Effect.gen(function*() {
+          const account = ledger(rules).on(client, name)
+          for (const step of further) {
+            if (step === "snapshot") yield* client.takeSnapshots
+            else yield* Effect.ignore(account.propose(step))
+          }
+          yield* Effect.sleep(3000)
+          return String(yield* account.read())
+        })).pipe(Effect.provideService(IsPlanned, false), Effect.catch(({ message }) => Effect.succeed(message)))
+    yield* restart({}, steps)
+    const edit = (change: (note: Note) => Partial<Note>): void => {
+      const note = notes.decode(files.get("n1") ?? assert.fail("no note"))
+      files.set("n1", notes.encode({ ...note, ...change(note) }))
+    }
+    const image = () => JSON.stringify([disk, ...files])
+    return { restart, edit, image, files }
+  })
+
+  it.effect(
+    "another state or result is refused, and nothing changes",
+    simulated(function*() {
+      const { image, restart } = yield* crashed([100, "snapshot", 30])
+      const before = image()
+      assert.match(yield* restart({ fee: 1 }), /computes a different state .*StateMachine\.upgrade/)
+      assert.match(yield* restart({ receipt: "paid", state: widerState }), /computes different results/)
+      assert.strictEqual(image(), before)
+      assert.strictEqual(yield* restart({}, [5]), "135")
+      assert.match(yield* restart({ fee: 1 }), /computes a different state/)
+    })
+  )
+
+  it.effect(
+    "a command that failed must fail again, with any text",
+    simulated(function*() {
+      const { restart } = yield* crashed([100, 0, 30])
+      assert.strictEqual(yield* restart({ error: "other words" }), "130")
+      assert.match(yield* restart({ error: null }), /computes different results/)
+    })
+  )
+
+  it.effect(
+    "wider schemas are no difference",
+    simulated(function*() {
+      const { restart } = yield* crashed([100, 30])
+      assert.strictEqual(yield* restart({ result: Schema.NullOr(Schema.String), state: widerState }), "130")
+    })
+  )
+
+  it.effect(
+    "a note from another Node, log or snapshot refuses nothing",
+    simulated(function*() {
+      const changes: ReadonlyArray<(note: Note) => Partial<Note>> = [
+        () => ({ engine: "1.0" }),
+        ({ last }) => ({ last: { ...last, term: last.term + 1 } }),
+        ({ last }) => ({ last: { ...last, index: last.index + 100 } }),
+        ({ results }) => ({ results: results.map(({ after, checksums }) => ({ after: after - 1, checksums })) })
+      ]
+      for (const change of changes) {
+        const { edit, restart } = yield* crashed([100])
+        edit(change)
+        assert.strictEqual(yield* restart({ fee: 1 }), "99")
+        assert.strictEqual(yield* restart({ fee: 1 }), "99")
+      }
+    })
+  )
+
+  const files = new Map<string, Uint8Array>()
+  const storage: OwnStorage<StorageError> = (_, standard) => Layer.provide(notingIn(files), standard)
+  const settings = { snapshotEntries: 7, snapshotGrowthPercent: 0, logTailEntriesMax: 0 }
+  it.effect(
+    "servers start between taken and received snapshots",
+    inCluster({ stateMachine: layerOf({}), storage, settings }, function*(cluster) {
+      const account = ledger().on(cluster.client, name)
+      for (let round = 0; round < 12; round++) {
+        const id = cluster.ids[round % 3] ?? ""
+        yield* cluster.crash(id)
+        for (let i = 0; i < round; i++) yield* account.propose(1)
+        yield* cluster.restart(id)
+        yield* Effect.sleep(round % 4 * 700)
+      }
+      assert.strictEqual(yield* account.read(), 66)
+      assert.strictEqual(files.size, 3)
+    })
+  )
+})
+
+describe("a directory with checksums of format 1", () => {
+  const copy = Effect.acquireRelease(
+    Effect.sync(() => {
+      const directory = mkdtempSync(join(tmpdir(), "titan's data "))
+      cpSync(join(import.meta.dirname, "../../../fixtures/checksums-1"), directory, { recursive: true })
+      return directory
+    }),
+    (directory) => Effect.sync(() => rmSync(directory, { recursive: true }))
+  )
+  const ofThisNode = decorating(({ checksumNotes = assert.fail("no notes") }) => ({
+    checksumNotes: {
+      ...checksumNotes,
+      read: Effect.map(
+        checksumNotes.read,
+        (bytes) => bytes && notes.encode({ ...notes.decode(bytes), engine: engine() })
+      )
+    }
+  }))
+  const totalIn = (directory: string, factor: number) => {
+    const machine = counter(original, 100, factor)
+    const files = StorageFile.layer({ directory, clusterId: "golden", nodeId: "n1", segmentBytes: 5120 })
+    return serving(Layer.provide(ofThisNode, files), machine.layer, (client) => machine.on(client).read())
+  }
+
+  it.live("opens with the same rule", () =>
+    Effect.gen(function*() {
+      assert.strictEqual(yield* totalIn(yield* copy, 1), 142)
+    }))
+
+  it.live("opens with another rule only after the command in the refusal", () =>
+    Effect.gen(function*() {
+      const directory = yield* copy
+      const before = readFileSync(join(directory, "checksums"))
+      const { message } = yield* Effect.flip(totalIn(directory, 2))
+      assert.deepStrictEqual(readFileSync(join(directory, "checksums")), before)
+      execSync(/: (rm .*)$/.exec(message)?.[1] ?? assert.fail(message))
+      assert.strictEqual(yield* totalIn(directory, 2), 184)
+    }))
+
+  it.live("opens if the note is torn", () =>
+    Effect.gen(function*() {
+      const directory = yield* copy
+      truncateSync(join(directory, "checksums"), 100)
+      assert.strictEqual(yield* totalIn(directory, 1), 142)
+    }))
+})
