@@ -98,7 +98,7 @@ function* frames(
 
 /** Captures the parts now, and returns the content. */
 export const write = (
-  parts: ReadonlyArray<Part>,
+  parts: ReadonlyArray<Pick<Part, "name" | "capture">>,
   state: Stream.Stream<Uint8Array>,
   version = 1
 ): Stream.Stream<Uint8Array> => {

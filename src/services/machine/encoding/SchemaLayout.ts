@@ -294,6 +294,8 @@ const allChecks = (root: SchemaAST.AST): ReadonlyArray<string> =>
 export const isRecursive = (schema: Schema.Constraint): boolean =>
   allParts(schema.ast).some(({ _tag }) => _tag === "Suspend")
 
+export const hasOptionalParts = (schema: Schema.Constraint): boolean => allParts(schema.ast).some(isOptional)
+
 export const hasTransformation = (ast: SchemaAST.AST): boolean =>
   allParts(ast).some(({ encoding }) => encoding !== undefined)
 

@@ -38,6 +38,10 @@ export interface Run {
   readonly lists: KeyLists
   /** Grows when the schema does not know a property of the state or of the stored tree. */
   dropped: number
+  /** Counts those of the stored tree that were neither `undefined` nor at their defaults. */
+  lost: number
+  /** Counts the fields that are marked as defaults (`Defaults.ts`). Without it, none is marked. */
+  defaults?: number
   /** Grows with each part that is stored without its schema (`ExactState.ts`). */
   unfit: number
 }

@@ -4,6 +4,7 @@
  * ```
  * content = "\0tree 1" · tree       from `firstLevel.ownMachines` on; see `state/Tokens.ts`
  *         | "\0tree 2" · tree       with unfit parts, from `firstLevel.exactStates` on
+ *         | "\0tree 3" · tree       also with marked defaults, from the same level on
  *         | whole state             see `legacy/WholeState.ts`
  * ```
  */
@@ -31,9 +32,11 @@ import * as TreeWriter from "./TreeWriter.ts"
  *   properties.
  * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
  * - `Exact` is `Ordered`, but also takes a state that its schema refuses (`ExactState.ts`).
- * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`.
+ * - `Marked` is `Exact` for snapshots: it marks the fields that have their defaults (`Defaults.ts`).
+ * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`. An
+ *   optional field that is `undefined` counts as absent.
  */
-export type Form = "Whole" | "Ordered" | "Exact" | "Sorted"
+export type Form = "Whole" | "Ordered" | "Exact" | "Marked" | "Sorted"
 
 /** Learns whether a state that was written or read as a tree fits its schema. */
 export type Observer = (found: UnfitState | undefined) => Effect.Effect<void>
@@ -55,18 +58,24 @@ const mark = new TextEncoder().encode("\0tree 1")
 
 const unfitMark = new TextEncoder().encode("\0tree 2")
 
+const defaultsMark = new TextEncoder().encode("\0tree 3")
+
+const markFor = ({ defaults = 0, unfit }: Run): Uint8Array => defaults > 0 ? defaultsMark : unfit > 0 ? unfitMark : mark
+
 const hasMark = (bytes: Uint8Array): boolean =>
-  [mark, unfitMark].some((one) => one.every((byte, i) => bytes[i] === byte))
+  [mark, unfitMark, defaultsMark].some((one) => one.every((byte, i) => bytes[i] === byte))
 
 const pieceBytes = 64 << 10
 
-const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), lists, dropped: 0, unfit: 0 })
+const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), lists, dropped: 0, lost: 0, unfit: 0 })
+
+const beginWriting = (form: Form): Run => form === "Marked" ? { ...begin(), defaults: 0 } : begin()
 
 /** Each `yield` ends a slice, and may give bytes. */
 function* writing(schema: Schema.Constraint, state: unknown, writer: Compiler, run: Run): Generator<unknown, void> {
   const isJson = isJsonText(schema)
   const tree = isJson ? new Box(jsonType, state) : yield* complete(writer.of(schema.ast), state, run)
-  if (!writer.isSorted) yield (run.unfit === 0 ? mark : unfitMark).slice()
+  if (!writer.isSorted) yield markFor(run).slice()
   yield* TreeWriter.pieces(tree, run.lists, writer.isSorted && !isJson)
 }
 
@@ -89,9 +98,9 @@ const writeTree = (
   schema: Schema.Constraint,
   state: unknown,
   writer: Compiler,
+  run: Run,
   observe?: Observer
 ): Stream.Stream<Uint8Array> => {
-  const run = begin()
   const report = (failure?: string): Effect.Effect<void> =>
     observe === undefined ? Effect.void : Effect.flatMap(SlicedWork.run(finding(schema, state, run, failure)), observe)
   return Stream.fromIterable(writing(schema, state, writer, run), { chunkSize: 1 }).pipe(
@@ -143,9 +152,11 @@ const readInPart = (lost: string): Error => new Error(`it would be read only in 
 
 export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
   const whole = WholeState.make(schema)
+  const exact = ExactState.writer(schema.ast)
   const writers = {
     Ordered: SchemaCompiler.strict.Ordered,
-    Exact: ExactState.writer(schema.ast),
+    Exact: exact,
+    Marked: exact,
     Sorted: ExactState.sorter
   }
   const reader = ExactState.reader(schema.ast)
@@ -153,7 +164,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
     encode: (state, form = "Whole") =>
       form === "Whole"
         ? whole.encode(state)
-        : TreeWriter.gathered(writing(schema, state, writers[form], begin())),
+        : TreeWriter.gathered(writing(schema, state, writers[form], beginWriting(form))),
     decode: (bytes) => {
       if (!hasMark(bytes)) return whole.decode(bytes)
       const { lists, tree } = decodeTree(bytes)
@@ -163,7 +174,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
       Stream.suspend(() =>
         form === "Whole"
           ? Stream.fromArray(inPieces(whole.encode(state)))
-          : writeTree(schema, state, writers[form], observe)
+          : writeTree(schema, state, writers[form], beginWriting(form), observe)
       ),
     read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) =>
       Effect.scoped(Effect.gen(function*() {
@@ -178,7 +189,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         const { lists, tree } = yield* readTree(incoming)
         const run = begin(lists)
         const state = yield* explained(SlicedWork.run(stateOf(schema, tree, reader, run)))
-        if (lost !== undefined && run.dropped > 0) throw readInPart(lost)
+        if (lost !== undefined && run.lost > 0) throw readInPart(lost)
         if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)))
         return state
       }))

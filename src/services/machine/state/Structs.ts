@@ -18,6 +18,7 @@ import {
   Task,
   type Work
 } from "./Conversion.ts"
+import * as Defaults from "./Defaults.ts"
 import { Box, type Properties, put } from "./Tree.ts"
 
 interface Property {
@@ -30,6 +31,7 @@ interface Property {
 interface Field extends Property {
   readonly id: number
   readonly from: string
+  readonly isDefault: Defaults.Test | undefined
 }
 
 /** Keeps the place of a field that its transformation omits. */
@@ -43,8 +45,14 @@ const isMarked = (key: string): boolean => key.charCodeAt(0) === 0
 
 const isId = (key: string): boolean => isMarked(key) && key.charCodeAt(1) !== 0
 
-const fieldsOf = ({ isStored, isWriting, of }: Compiler, ast: SchemaAST.Objects): ReadonlyArray<Field> =>
+/** An optional field of old data is absent after a snapshot, but may be `undefined` after a replay. */
+const withoutUndefined = (convert: Convert): Convert => (value, run) =>
+  convert(value === undefined ? absent : value, run)
+
+const fieldsOf = (compiler: Compiler, ast: SchemaAST.Objects): ReadonlyArray<Field> =>
   ast.propertySignatures.map((signature) => {
+    const { isSorted, isStored, isWriting, of } = compiler
+    const convert = of(signature.type)
     const name = String(signature.name)
     const encoded = SchemaAST.toEncoded(signature.type)
     const id = findFieldId(name, encoded)
@@ -54,7 +62,8 @@ const fieldsOf = ({ isStored, isWriting, of }: Compiler, ast: SchemaAST.Objects)
       id,
       from: isWriting ? name : key,
       to: isWriting ? key : name,
-      convert: of(signature.type),
+      convert: isSorted && SchemaAST.isOptional(signature.type) ? withoutUndefined(convert) : convert,
+      isDefault: isWriting && isStored ? Defaults.test(compiler, signature.type) : undefined,
       isOptional: SchemaAST.isOptional(isWriting ? encoded : signature.type)
     }
   })
@@ -139,6 +148,12 @@ const isStruct = (value: unknown): value is Properties =>
   typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Box) &&
   !(value instanceof Uint8Array)
 
+const dropStored = (tree: unknown, run: Run): void => {
+  if (isOmitted(tree)) return
+  run.dropped++
+  if (tree !== undefined && !Defaults.isMarked(tree)) run.lost++
+}
+
 export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
   const { isSorted, isStored, isWriting } = compiler
   const shape = new Shape(compiler, ast)
@@ -164,14 +179,19 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
       if (property instanceof Refusal) return property.at(key)
       if (property === undefined) {
         isSame = false
-        if (isWriting || (isStored && !isOmitted(object[key]))) run.dropped++
+        if (isWriting) run.dropped++
+        else if (isStored) dropStored(object[key], run)
         continue
       }
       const part = i < own.length && !reorders ? object[key] : valueOfField(object, key)
-      let result = property.convert(isOmitted(part) ? absent : part, run)
+      let result = property.convert(isOmitted(part) ? absent : Defaults.unmarked(part), run)
       if (result instanceof Task) result = yield result
       if (result === absent && !property.isOptional) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(isWriting ? key : property.to)
+      if (run.defaults !== undefined && result !== absent && field?.isDefault?.(part, result, run) === true) {
+        run.defaults++
+        result = Defaults.marked(result)
+      }
       if (result === absent && part !== absent && keepsPlaces) result = omitted
       isSame &&= i < own.length ? Object.is(result, part) && property.to === key : result === absent
       if (result === absent) continue

@@ -32,6 +32,10 @@ export class KeyLists {
     if (keys.length > 256) this.#lists.set(object, keys)
   }
 
+  count(object: object): number {
+    return (this.#lists.get(object) ?? Object.keys(object)).length
+  }
+
   /** Forgets the list, because a transformation may change the object afterwards. */
   take(object: object): ReadonlyArray<string> {
     const keys = this.#lists.get(object)

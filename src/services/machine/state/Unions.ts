@@ -6,6 +6,7 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { findRepresentation } from "../encoding/SchemaLayout.ts"
 import { absent, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
+import { unmarked } from "./Defaults.ts"
 import { isOmitted } from "./Structs.ts"
 import type { Properties } from "./Tree.ts"
 
@@ -23,7 +24,9 @@ const exclusion = ({ isWriting }: Compiler, member: SchemaAST.AST): (value: Prop
     type._tag === "Literal" ? [{ key: String(name), literal: type.literal }] : []
   )
   return (value) =>
-    tags.some(({ key, literal }) => value[key] !== literal && Object.hasOwn(value, key) && !isOmitted(value[key]))
+    tags.some(({ key, literal }) =>
+      unmarked(value[key]) !== literal && Object.hasOwn(value, key) && !isOmitted(value[key])
+    )
 }
 
 /** Lists the members of nested unions too. */
@@ -82,8 +85,9 @@ export const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
   const members = ast.types.flatMap(membersOf).map((one) => memberOf(compiler, one))
   members.sort((a, b) => a.width - b.width)
   return inSlices(function*(value, run) {
-    const { dropped } = run
+    const { dropped, lost } = run
     let partial: unknown = absent
+    let isPartialLossy = false
     let deepest: Refusal | undefined
     for (const { convert, excludes, strictly } of members) {
       if (run.pace.isDue(0.1)) yield
@@ -93,11 +97,16 @@ export const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
       if (result instanceof Refusal) {
         if (result.path.length > (deepest?.path.length ?? 0)) deepest = result
       } else if (run.dropped === dropped) return result
-      else if (partial === absent) partial = result
+      else if (partial === absent || (isPartialLossy && run.lost === lost)) {
+        partial = result
+        isPartialLossy = run.lost > lost
+      }
+      run.lost = lost
       run.dropped = dropped
     }
     if (partial === absent) return deepest ?? expected("a member of the union")
     run.dropped++
+    if (isPartialLossy) run.lost++
     return partial
   })
 }

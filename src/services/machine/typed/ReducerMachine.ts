@@ -1,15 +1,16 @@
 /** Assembles one version of a machine of `make`. */
 import * as Effect from "effect/Effect"
+import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
-import { describe } from "../encoding/SchemaLayout.ts"
+import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
-import type { Form, StateContent } from "../state/StateContent.ts"
+import { type Form, make as makeContent, type StateContent } from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import type { Definition } from "./Definition.ts"
@@ -52,14 +53,27 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
 const sortedCopy = <S>({ read, write }: StateContent<S>, state: S, form: Form): Stream.Stream<Uint8Array> =>
   Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Sorted")))
 
+/** The bytes of a command tell an absent field from an `undefined` one, which must raise no alarm. */
+const sortedTimers = <C>(timers: Timers<C>, schema: Schema.Codec<C, unknown>): Pick<Timers<C>, "name" | "capture"> => {
+  if (!hasOptionalParts(schema)) return timers
+  const { encode } = makeContent(schema)
+  return { name: timers.name, capture: () => timers.captureAs((command) => encode(command, "Sorted")) }
+}
+
+/**
+ * Raise the numbers when the bytes of an equal state change. Format 2 differs only in optional
+ * fields, so other machines are still compared with servers of 0.3.0.
+ */
+const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Schema.Constraint>>): number =>
+  hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
+
 /** Events are left out: they follow from the states, and servers may keep different ones. */
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
   held: ReducerState<S, C, R>,
   timers: Timers<C>
 ): Version["hashing"] => ({
-  // Raise the number when the bytes of an equal state change.
-  version: JSON.stringify([1, describe(schemas.state), describe(schemas.command), usesTime]),
+  version: JSON.stringify([hashFormat(schemas), describe(schemas.state), describe(schemas.command), usesTime]),
   replay: () =>
     held.results && {
       results: held.results,
@@ -68,7 +82,9 @@ const hashingOf = <S, C, R, Q, A>(
       stateLayout: JSON.stringify([describe(schemas.state), usesTime])
     },
   capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, held.form, held.unfit.observe))),
-  captureSorted: Effect.sync(() => ReducerContent.write([timers], sortedCopy(content, held.state, held.form)))
+  captureSorted: Effect.sync(() =>
+    ReducerContent.write([sortedTimers(timers, schemas.command)], sortedCopy(content, held.state, held.form))
+  )
 })
 
 export const make = (definition: Definition, history: EventHistory): Version => {

@@ -179,7 +179,7 @@ export class RunningVersion {
     const { definition: { content }, held, timers } = this.current
     const parts = [timers, this.history]
     if (this.#isMissing) return ReducerContent.write(parts, Stream.empty, notBegun)
-    const state = content.write(held.state, held.form, held.unfit.observe)
+    const state = content.write(held.state, held.form === "Exact" ? "Marked" : held.form, held.unfit.observe)
     return held.hasLevel || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state
   })
 

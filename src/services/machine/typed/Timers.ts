@@ -30,10 +30,14 @@ export const bytesOf = (timers: ReadonlyArray<Timer>): number => timers.reduce((
 
 const isBefore = (a: Waiting, b: Waiting): boolean => a.atMs === b.atMs ? a.serial < b.serial : a.atMs < b.atMs
 
-function* encoded(head: typeof Head.Type, timers: ReadonlyArray<Timer>): Generator<Uint8Array> {
+function* encoded(head: typeof Head.Type, timers: Iterable<Timer>): Generator<Uint8Array> {
   const { encode } = codec(Schema.Array(Timer))
   yield jsonBytes(Head).encode(head)
   for (const group of inGroups(timers, sizeOf)) yield encode(group)
+}
+
+function* recoded(timers: ReadonlyArray<Timer>, recode: (command: Uint8Array) => Uint8Array): Generator<Timer> {
+  for (const { atMs, command, name } of timers) yield { name, atMs, command: recode(command) }
 }
 
 type Changes<C> = NonNullable<Applied<unknown, C, unknown>["timers"]>
@@ -174,6 +178,13 @@ export class Timers<C> implements Part {
   capture(): Iterable<Uint8Array> {
     const { timeMs } = this
     return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, this.all())
+  }
+
+  /** Captures for a hash, with the bytes that `encode` gives to each command. */
+  captureAs(encode: (command: C) => Uint8Array): Iterable<Uint8Array> {
+    const { timeMs } = this
+    const timers = recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes)))
+    return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, timers)
   }
 
   *restore([first, ...pieces]: ReadonlyArray<Uint8Array>): Steps<void> {

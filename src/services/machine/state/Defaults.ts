@@ -1,0 +1,64 @@
+/**
+ * Marks the fields of a snapshot that have their defaults, so that a program without such a field
+ * knows that it loses nothing. The value stays, because a later program may have another default.
+ *
+ * ```
+ * marked field = Box "Default" of its tree
+ * ```
+ */
+import * as SchemaAST from "effect/SchemaAST"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import { isPlain } from "../json/JsonDraft.ts"
+import { absent, atOnce, type Compiler, complete, Refusal, type Run } from "./Conversion.ts"
+import { Box, type Properties } from "./Tree.ts"
+
+const defaultType = "Default"
+
+export const marked = (tree: unknown): Box => new Box(defaultType, tree)
+
+export const isMarked = (tree: unknown): tree is Box => tree instanceof Box && tree.type === defaultType
+
+export const unmarked = (tree: unknown): unknown => isMarked(tree) ? tree.value : tree
+
+const hasOnlyProperties = (tree: unknown): tree is Properties =>
+  typeof tree === "object" && tree !== null && (isPlain(tree) || tree instanceof Box || tree instanceof Uint8Array)
+
+/** Follows the parts of `small`, because the other tree may be most of the state. */
+const isSame = (small: unknown, tree: unknown, run: Run): boolean => {
+  if (!hasOnlyProperties(small) || !hasOnlyProperties(tree)) return Object.is(small, tree)
+  if (Object.getPrototypeOf(small) !== Object.getPrototypeOf(tree)) return false
+  const keys = Object.keys(small)
+  const size = Array.isArray(tree) || tree instanceof Uint8Array ? tree.length : run.lists.count(tree)
+  return keys.length === size && keys.every((key) => Object.hasOwn(tree, key) && isSame(small[key], tree[key], run))
+}
+
+/** Returns the tree of the value that a missing field gets, or `absent`. */
+const defaultOf = (writer: Compiler, type: SchemaAST.AST, run: Run): unknown => {
+  const struct = new SchemaAST.Objects([new SchemaAST.PropertySignature("value", type)], [])
+  try {
+    const read = atOnce({ ...writer, isWriting: false }, struct)({}, run) as Refusal | { readonly value?: unknown }
+    if (read instanceof Refusal || !("value" in read)) return absent
+    return SlicedWork.finish(complete(writer.of(type), read.value, { ...run }))
+  } catch {
+    // A default that throws must not prevent snapshots.
+    return absent
+  }
+}
+
+export type Test = (value: unknown, tree: unknown, run: Run) => boolean
+
+/** Returns a function that tells whether a field of this type gets the mark. */
+export const test = (writer: Compiler, type: SchemaAST.AST): Test => {
+  if (!SchemaAST.isOptional(SchemaAST.toEncoded(type))) return () => false
+  // A plain `undefined` needs no mark, but `optionalKey` stores it as an unfit part.
+  if (type.encoding === undefined) return (value, tree) => value === undefined && tree !== undefined
+  let known: { tree: unknown } | undefined
+  return (_, tree, run) => {
+    if (known === undefined) {
+      // The default of a recursive schema may contain this field.
+      known = { tree: absent }
+      known.tree = defaultOf(writer, type, run)
+    }
+    return isSame(known.tree, tree, run)
+  }
+}
