@@ -36,8 +36,9 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
   return {
     ...status,
     ...(archive && { archive: Struct.omit(withoutCause(archive), ["location"]) }),
-    // A broken check shows keys and values of the state.
+    // A broken check or a failed conversion shows keys and values of the state.
     ...(status.unfitStates && { unfitStates: [] }),
+    ...(status.machineVersions && { machineVersions: [] }),
     ...(backups && { backups: withoutCause(backups) }),
     ...(comparison && {
       comparison: { ...comparison, diverged: masked(comparison.diverged), disputed: masked(comparison.disputed) }

@@ -11,6 +11,7 @@ import type { ServerStatus } from "../status/ServerStatus.ts"
 import { describeDifference } from "../status/StateComparison.ts"
 import { counted, duration, listed } from "../text/Wording.ts"
 import * as Availability from "./Availability.ts"
+import { pendingSwitches } from "./PendingSwitches.ts"
 import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
 import { unfitStates } from "./UnfitStates.ts"
 
@@ -326,6 +327,7 @@ export const judge = (answers: Answers): Findings => {
     ...differingStates("diverged", statuses),
     ...differingStates("disputed", statuses),
     ...unfitStates(statuses),
+    ...pendingSwitches(statuses, leader?.id),
     ...statuses.flatMap(stuckDatabases),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...missingDatabases(statuses),

@@ -15,6 +15,7 @@ import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
 import { listed } from "../text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
+import * as VersionProblems from "./VersionProblems.ts"
 
 export interface Problem {
   /** "fail" makes `titan doctor` exit with 1, so no step of an upgrade may cause it. */
@@ -394,6 +395,7 @@ export const problems = {
     text: "upgrades are held by {servers}, so new feature levels, machines and versions of machines wait",
     advice: "to make a deployment final, restart {servers} without --hold-upgrades (docs/how-to/upgrade.md)"
   },
+  ...VersionProblems.problems,
   jointChange: {
     ...warn("members", "joint-change"),
     text: "several members are being changed at once; these still vote: {servers}",

@@ -17,7 +17,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { look, type Plan, skip } from "../../support/CuttingPlan.ts"
 import { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
-import { jsonBytes } from "../machine/encoding/SchemaNotes.ts"
+import { jsonBytes, Version } from "../machine/encoding/SchemaNotes.ts"
 import { databaseOf } from "../machine/interface/MachineNames.ts"
 import { framed, framedInPieces, Incoming, lengthOf, unreadable } from "../snapshot-content/ContentFrames.ts"
 import * as SnapshotSeek from "../snapshot-content/SnapshotSeek.ts"
@@ -28,6 +28,8 @@ const Head = Schema.Struct({
   level: Schema.Int,
   /** The entry that has opened the machine or raised its level. */
   index: Schema.Int,
+  /** The running version, to which both schemas belong. */
+  version: Version,
   /** The schema of its latest commands. */
   command: Schema.optionalKey(SchemaLayout),
   /** The schema with which its state was written. */

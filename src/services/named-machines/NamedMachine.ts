@@ -13,6 +13,7 @@ import type { Opening } from "../machine/encoding/NamedRequests.ts"
 import * as Reply from "../machine/encoding/Reply.ts"
 import type { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../machine/encoding/SchemaNotes.ts"
+import * as VersionEntries from "../machine/encoding/VersionEntries.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import { type MemoryUser, userOf } from "../machine/interface/MemoryUse.ts"
@@ -32,13 +33,17 @@ export interface Opened {
 }
 
 /** Returns the state of a machine after an entry has opened it or changed its level or schema. */
-export const openedBy = (before: Opened | undefined, { command, level }: Opening, index: LogIndex): Opened => ({
+export const openedBy = (
+  before: Opened | undefined,
+  { command, level, version }: Opening,
+  index: LogIndex
+): Opened => ({
   ...(before === undefined || level > before.level ? { level, index } : before),
-  writers: writersOf(command)
+  writers: writersOf(command, version)
 })
 
-const writersOf = (form: SchemaLayout | undefined): Opened["writers"] =>
-  form === undefined ? [] : [{ from: 0, form, isAlone: true }]
+const writersOf = (form: SchemaLayout | undefined, version = 1): Opened["writers"] =>
+  form === undefined ? [] : [{ from: 0, form, isAlone: true, ...SchemaNotes.ofVersion(version) }]
 
 /**
  * Returns the commands of one machine. Earlier versions of Titan declared no schema for a wrapped
@@ -55,10 +60,12 @@ const storedFor = (
   for (const entry of commands) {
     if (NamedRequests.isOpening(entry.command)) {
       const opening = NamedRequests.decodeOpening(entry.command)
-      if (opening.name === name) writers = writersOf(opening.command)
+      if (opening.name === name) writers = writersOf(opening.command, opening.version)
     } else if (writers !== undefined && NamedRequests.isNamed(entry.command)) {
       const asked = NamedRequests.decode(entry.command)
-      if (asked.name === name) waiting.push({ ...entry, command: asked.request })
+      if (asked.name === name && !VersionEntries.isMarked(asked.request)) {
+        waiting.push({ ...entry, command: asked.request })
+      }
     }
     if (writers === undefined || writers.length === 0) continue
     for (const committed of waiting.splice(0)) stored.push({ committed, writers })
@@ -75,8 +82,8 @@ export class NamedMachine {
   readonly #format: Format | undefined
   readonly #reader: CommandGuard.Reader | undefined
   #opened: Opened | undefined
-  /** True if this program has the schema of the present commands. */
-  #isCurrent = false
+  /** The version for which the latest opening has declared this program's schema, if it has. */
+  #declaredVersion: number | undefined
   /** The last command that the log had at the start. */
   #storedIndex = 0
   #snapshotBytes = 0
@@ -87,7 +94,7 @@ export class NamedMachine {
     this.#format = findFormat(plain)
     this.machine = this.#format === undefined ? owning(plain) : plain
     this.memory = userOf(this.machine, () => this.#snapshotBytes)
-    this.#reader = this.#format === undefined ? undefined : new CommandGuard.Reader(this.#format, this.supported)
+    this.#reader = this.#format === undefined ? undefined : new CommandGuard.Reader(this.#format, this.machine)
     const wrapper = this.#format?.wrapper
     if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
   }
@@ -101,13 +108,32 @@ export class NamedMachine {
     return this.#opened
   }
 
+  get #version(): number {
+    return this.#reader?.running ?? 1
+  }
+
+  /** The schemas of the running version, if this program has it. */
+  get #running(): Format | undefined {
+    return this.#reader?.formatOf(this.#version)
+  }
+
+  /**
+   * True if this program has the schema of the present commands. After a switch, the leader must
+   * declare the new one before it takes a command.
+   */
+  get #isCurrent(): boolean {
+    return this.#declaredVersion === this.#version
+  }
+
   #use(opened: Opened): void {
     this.#opened = opened
     const [writer] = opened.writers
-    const form = this.#format?.command
-    this.#isCurrent = writer === undefined || form === undefined
+    const version = writer?.version ?? 1
+    const form = this.#reader?.formatOf(version)?.command
+    const isSame = writer === undefined || form === undefined
       ? writer?.form === form
       : SchemaNotes.isSame(writer.form, form)
+    this.#declaredVersion = isSame ? version : undefined
     this.ready.openUnsafe()
   }
 
@@ -118,7 +144,7 @@ export class NamedMachine {
   /** Applies the command that opens the machine, or changes its level or schema. */
   open(opening: Opening, index: LogIndex): void {
     const before = this.#opened
-    if (before === undefined && opening.initial !== undefined) this.#format?.initial?.replace(opening.initial)
+    if (before === undefined && opening.initial !== undefined) this.#running?.initial?.replace(opening.initial)
     const opened = openedBy(before, opening, index)
     this.#use(opened)
     if (opened.level !== before?.level) this.#tellLevel(opened)
@@ -132,11 +158,12 @@ export class NamedMachine {
     const supported = levels().reduce((least: number, level = -1) => Math.min(least, level), wanted)
     const level = Math.max(supported, opened?.level ?? -1)
     if (level < 0 || (opened !== undefined && this.#isCurrent && level === opened.level)) return undefined
-    const initial = opened === undefined ? this.#format?.initial?.encoded() : undefined
+    const initial = opened === undefined ? this.#running?.initial?.encoded() : undefined
     return {
       name: this.name,
       level,
-      ...(this.#format === undefined ? {} : { command: this.#format.command }),
+      ...(this.#running && { command: this.#running.command }),
+      ...SchemaNotes.ofVersion(this.#version),
       ...(initial === undefined ? {} : { initial })
     }
   }
@@ -219,13 +246,14 @@ export class NamedMachine {
   get head(): Head | undefined {
     const opened = this.#opened
     if (opened === undefined) return undefined
-    const [writer] = opened.writers
+    const [writer] = SchemaNotes.writersAt(opened.writers, Infinity, this.#version)
     return {
       name: this.name,
       level: opened.level,
       index: opened.index,
+      ...SchemaNotes.ofVersion(this.#version),
       ...(writer === undefined ? {} : { command: writer.form }),
-      ...(this.#format?.state === undefined ? {} : { state: this.#format.state })
+      ...(this.#running?.state && { state: this.#running.state })
     }
   }
 
@@ -257,9 +285,13 @@ export class NamedMachine {
   }
 
   /** Replaces the state. Dies with a `StorageError` if this program can't read it. */
-  restore<E>({ command, index, level, state }: Head, given: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
+  restore<E>(
+    { command, index, level, state, version = 1 }: Head,
+    given: Stream.Stream<Uint8Array, E>
+  ): Effect.Effect<void, E> {
     const content = this.#counted(given)
-    const format = this.#format
+    // The machine itself refuses a version that it lacks.
+    const format = this.#reader?.formatOf(version)
     const restored = format === undefined
       ? this.machine.restore(content)
       : Effect.flatMap(
@@ -267,7 +299,7 @@ export class NamedMachine {
         (changes) => restoring(this.machine, format, (machine) => machine.restore(content), changes?.lost)
       )
     return Effect.map(Effect.annotateLogs(restored, { machine: this.name }), () => {
-      const opened = { level, index, writers: writersOf(command) }
+      const opened = { level, index, writers: writersOf(command, version) }
       this.#use(opened)
       this.#tellLevel(opened)
     })

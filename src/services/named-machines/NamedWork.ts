@@ -5,6 +5,7 @@ import type { MachineClock } from "../machine/encoding/TimeEntries.ts"
 import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import type { StateHashing } from "../machine/interface/StateHashing.ts"
+import type { Versioned } from "../machine/interface/VersionedMachines.ts"
 import type { UnfitState } from "../status/UnfitState.ts"
 import * as NamedContent from "./NamedContent.ts"
 import type { NamedMachine } from "./NamedMachine.ts"
@@ -30,8 +31,7 @@ const accessFor = (name: string, node: NodeAccess): NodeAccess => ({
   }
 })
 
-const clockFor = (name: string, clock: MachineClock): MachineClock => ({
-  ...clock,
+const addressing = (name: string): Pick<MachineClock, "addressed" | "commandIn"> => ({
   addressed: (command) => NamedRequests.encode(name, command),
   commandIn: (bytes) => {
     if (!NamedRequests.isNamed(bytes) || NamedRequests.isOpening(bytes)) return undefined
@@ -39,6 +39,15 @@ const clockFor = (name: string, clock: MachineClock): MachineClock => ({
     return named.name === name ? named.request : undefined
   }
 })
+
+const clockFor = (name: string, clock: MachineClock): MachineClock => ({ ...clock, ...addressing(name) })
+
+const versionedOf = (part: NamedMachine): ReadonlyArray<Versioned> => {
+  const { machine: { versions }, name } = part
+  if (versions === undefined) return []
+  const isOpen = (): boolean => part.opened !== undefined
+  return [{ name, versions, isOpen, isUndeclared: () => isOpen() && !part.isReadyFor(0), ...addressing(name) }]
+}
 
 export const clocksOf = (machines: ReadonlyMap<string, { readonly machine: Machine }>): ReadonlyArray<MachineClock> =>
   [...machines].flatMap(([name, { machine }]) => (machine.clocks ?? []).map((clock) => clockFor(name, clock)))
@@ -112,8 +121,9 @@ const unfitStatesOf = (parts: ReadonlyMap<string, NamedMachine>): ReadonlyArray<
     (machine.unfitStates?.() ?? []).map(({ isStorable, problem }) => ({ machine: name, problem, isStorable }))
   )
 
-/** Returns the members by which a node checks the states. */
+/** Returns the members by which a node checks and converts the states. */
 export const stateChecksOf = (store: Machine, parts: ReadonlyMap<string, NamedMachine>): Partial<Machine> => ({
   ...hashingOf(store, parts),
+  versionedMachines: [...parts.values()].flatMap(versionedOf),
   unfitStates: () => unfitStatesOf(parts)
 })

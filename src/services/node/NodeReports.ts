@@ -21,6 +21,7 @@ import * as ReadRequests from "./requests/ReadRequests.ts"
 import type { SnapshotWork } from "./snapshots/SnapshotWork.ts"
 import type { ApplyMonitor } from "./stalls/ApplyMonitor.ts"
 import type { DiskMonitor } from "./stalls/DiskMonitor.ts"
+import type { VersionSwitches } from "./versions/VersionSwitches.ts"
 import type { PendingRequests } from "./waiting/PendingRequests.ts"
 
 interface Parts {
@@ -37,6 +38,7 @@ interface Parts {
   readonly requests: PendingRequests
   readonly snapshots: SnapshotWork
   readonly subscriptions: Subscriptions
+  readonly switches: VersionSwitches
   readonly leaderless: LeaderlessClock
   readonly progress: LogProgress
   readonly state: () => NodeState
@@ -66,6 +68,7 @@ export const make = ({
   state,
   storage: { hasRoom, identity: { clusterId }, writes },
   subscriptions,
+  switches,
   transport,
   watch
 }: Parts): Reports => ({
@@ -100,6 +103,7 @@ export const make = ({
       isStopped: isStopped(),
       timeline: machine.timelines?.idIn(clusterId),
       machines: machine.machines?.statuses?.(),
+      machineVersions: switches.statuses(),
       unfitStates: machine.unfitStates?.(),
       ...(compactor.isLogStuck() && { isLogStuck: true as const }),
       comparison: comparisons.status,

@@ -14,6 +14,7 @@ import type { Limit } from "./LimitAdvice.ts"
 import type { MachineStatus } from "./MachineStatus.ts"
 import type { StateComparison } from "./StateComparison.ts"
 import type { UnfitState } from "./UnfitState.ts"
+import type { VersionStatus } from "./VersionStatus.ts"
 
 /**
  * The status of a node, and its view of the cluster.
@@ -124,6 +125,8 @@ export interface Status {
   readonly recent?: Readonly<Record<string, number>>
   /** The states of your own machines that did not fit their schemas when they were last checked. */
   readonly unfitStates?: ReadonlyArray<UnfitState> | undefined
+  /** The versions of your own machines, if the program has a later one than the first. */
+  readonly machineVersions?: ReadonlyArray<VersionStatus>
   /** Present while the log is full, and the snapshot that would shorten it has failed. */
   readonly isLogStuck?: true
   /** The automatic backups of this server, if it saves any. */
@@ -223,6 +226,7 @@ type Around =
   | "machines"
   | "comparison"
   | "unfitStates"
+  | "machineVersions"
   | "isLogStuck"
 
 /**

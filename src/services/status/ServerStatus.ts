@@ -11,6 +11,7 @@ import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
 import { StateComparison } from "./StateComparison.ts"
 import { UnfitState } from "./UnfitState.ts"
+import { VersionStatus } from "./VersionStatus.ts"
 
 /** The version of this package. A test compares it with package.json. */
 export const version = "0.4.0"
@@ -75,6 +76,8 @@ const addedFields = {
   notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
   /** The states of your own machines that their schemas refuse. A limited token sees none. */
   unfitStates: Schema.optionalKey(Schema.Array(UnfitState)),
+  /** The versions of your own machines that have upgrades. A limited token sees none. */
+  machineVersions: Schema.optionalKey(Schema.Array(VersionStatus)),
   /** The latest comparison of its state with those of the other servers. */
   comparison: Schema.optionalKey(StateComparison),
   /** The time without a known leader, in milliseconds; null while it knows one. */
@@ -313,6 +316,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
   ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
   ...(status.comparison === undefined ? {} : { comparison: status.comparison }),
+  ...(status.machineVersions?.length ? { machineVersions: status.machineVersions } : {}),
   ...(status.unfitStates?.length ? { unfitStates: status.unfitStates } : {}),
   ...(status.machines?.length ? { machines: status.machines } : {})
 })

@@ -11,7 +11,7 @@
  */
 import * as Schema from "effect/Schema"
 import { SchemaLayout } from "./SchemaLayout.ts"
-import { jsonBytes } from "./SchemaNotes.ts"
+import { jsonBytes, Version } from "./SchemaNotes.ts"
 
 const requestKind = 5
 const openingKind = 6
@@ -22,6 +22,8 @@ const Opening = Schema.Struct({
   level: Schema.Int,
   /** The schema of the commands that follow, if the machine has one. */
   command: Schema.optionalKey(SchemaLayout),
+  /** The version of the machine that has this schema. */
+  version: Version,
   /** The state before the first command, if the leader's program can encode it. */
   initial: Schema.optionalKey(Schema.Uint8ArrayFromBase64)
 })

@@ -11,21 +11,33 @@ import * as Schema from "effect/Schema"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import * as SchemaLayout from "./SchemaLayout.ts"
 
-const Declaration = Schema.Struct({ command: SchemaLayout.SchemaLayout })
+/** The version of the machine to which a schema belongs. It is absent for version 1. */
+export const Version = Schema.optionalKey(Schema.Int)
+
+export const ofVersion = (version: number): { readonly version?: number } => version === 1 ? {} : { version }
+
+const Declaration = Schema.Struct({ command: SchemaLayout.SchemaLayout, version: Version })
 
 /**
  * A schema that leaders may have used for entries from index `from` on. If `isAlone`, they used no
  * other one; otherwise they may also have used those of earlier writers.
  */
-const Writer = Schema.Struct({ from: Schema.Int, form: SchemaLayout.SchemaLayout, isAlone: Schema.Boolean })
+const Writer = Schema.Struct({
+  from: Schema.Int,
+  form: SchemaLayout.SchemaLayout,
+  isAlone: Schema.Boolean,
+  version: Version
+})
 
 export type Writer = typeof Writer.Type
 
 const Notes = Schema.Struct({
-  /** Sorted by `from`. */
+  /** Those of one version are sorted by `from`. */
   writers: Schema.Array(Writer),
   /** The state schema of the program that last ran here. */
   state: Schema.optionalKey(SchemaLayout.SchemaLayout),
+  /** The same for each later version of the machine that has run here. */
+  laterStates: Schema.optionalKey(Schema.Record(Schema.String, SchemaLayout.SchemaLayout)),
   /** The encoded state before the first entry. */
   initial: Schema.optionalKey(Schema.Uint8ArrayFromBase64),
   /**
@@ -61,8 +73,8 @@ const mark = new TextEncoder().encode("\0titan declares ")
 const isMarked = (command: Uint8Array): boolean =>
   command[0] === 0 && command.length > mark.length && mark.every((byte, i) => command[i] === byte)
 
-export const declare = (command: SchemaLayout.SchemaLayout): Uint8Array => {
-  const content = declarations.encode({ command })
+export const declare = (command: SchemaLayout.SchemaLayout, version = 1): Uint8Array => {
+  const content = declarations.encode({ command, ...ofVersion(version) })
   const bytes = new Uint8Array(mark.length + content.length)
   bytes.set(mark)
   bytes.set(content, mark.length)
@@ -70,10 +82,11 @@ export const declare = (command: SchemaLayout.SchemaLayout): Uint8Array => {
 }
 
 /** Returns the declared schema if a command is a declaration that this version can decode. */
-export const declared = (command: Uint8Array): SchemaLayout.SchemaLayout | undefined => {
+export const declared = (command: Uint8Array): Pick<Writer, "form" | "version"> | undefined => {
   if (!isMarked(command)) return undefined
   try {
-    return declarations.decode(command.subarray(mark.length)).command
+    const { command: form, version = 1 } = declarations.decode(command.subarray(mark.length))
+    return { form, ...ofVersion(version) }
   } catch {
     return undefined
   }
@@ -83,8 +96,8 @@ export const declared = (command: Uint8Array): SchemaLayout.SchemaLayout | undef
 export const commandIn = ({ payload }: Entry): Uint8Array | undefined => "bytes" in payload ? payload.bytes : undefined
 
 /** Returns the schemas that the entry at `index` may have been written with. */
-export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex): ReadonlyArray<Writer> => {
-  const until = writers.filter(({ from }) => from <= index)
+export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex, running = 1): ReadonlyArray<Writer> => {
+  const until = writers.filter(({ from, version = 1 }) => from <= index && version === running)
   return until.slice(Math.max(0, until.findLastIndex(({ isAlone }) => isAlone)))
 }
 
@@ -96,13 +109,13 @@ export const isSame = (a: SchemaLayout.SchemaLayout, b: SchemaLayout.SchemaLayou
 
 /** Adds a writer, unless it changes nothing. */
 export const withWriter = (writers: ReadonlyArray<Writer>, writer: Writer): ReadonlyArray<Writer> => {
-  const present = writersAt(writers, writer.from)
+  const present = writersAt(writers, writer.from, writer.version)
   const isKnown = present.some(({ form }) => isSame(form, writer.form)) && (!writer.isAlone || present.length === 1)
   return isKnown ? writers : [...writers, writer]
 }
 
-/** Removes writers that wrote nothing after `index`. */
-export const since = (writers: ReadonlyArray<Writer>, index: LogIndex): ReadonlyArray<Writer> => {
-  const present = writersAt(writers, index + 1)
-  return [...present, ...writers.filter(({ from }) => from > index + 1)]
+/** Removes writers that wrote nothing after `index`, at which the version `running` runs. */
+export const since = (writers: ReadonlyArray<Writer>, index: LogIndex, running = 1): ReadonlyArray<Writer> => {
+  const later = writers.filter(({ from, version = 1 }) => version === running ? from > index + 1 : version > running)
+  return [...writersAt(writers, index + 1, running), ...later]
 }

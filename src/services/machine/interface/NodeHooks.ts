@@ -10,6 +10,7 @@ import type { MachineVersions } from "./MachineVersions.ts"
 import type { MemoryUse, MemoryUser } from "./MemoryUse.ts"
 import type { RequestKind } from "./Requests.ts"
 import type { Caller } from "./Rights.ts"
+import type { Versioned } from "./VersionedMachines.ts"
 
 /**
  * The refusal of a command, or a function that releases its room, or `undefined` if it needs none.
@@ -51,6 +52,12 @@ export interface NodeHooks {
    * @internal
    */
   readonly unfitStates?: () => ReadonlyArray<UnfitState>
+  /**
+   * The machines beside the store that have versions.
+   *
+   * @internal
+   */
+  readonly versionedMachines?: ReadonlyArray<Versioned>
   /**
    * Reserves room within the quotas for a command that the leader is about to accept.
    *

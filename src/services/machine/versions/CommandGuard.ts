@@ -6,11 +6,12 @@ import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { StorageError } from "../../Storage.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
-import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
+import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/Machine.ts"
+import type { MachineVersions } from "../interface/MachineVersions.ts"
 import type { Committed } from "../interface/Requests.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 import { isUnambiguous } from "./ConvertedCommands.ts"
@@ -47,19 +48,36 @@ type Writers = ReadonlyArray<SchemaNotes.Writer>
 export class Reader {
   readonly #format: Format
   readonly #levelMax: number
-  readonly #changes = new Map<SchemaLayout, SchemaChanges.Changes>()
+  readonly #versions: MachineVersions | undefined
+  readonly #changes = new WeakMap<SchemaNotes.Writer, SchemaChanges.Changes>()
 
-  /** `levelMax` is the feature level that this program supports. */
-  constructor(format: Format, levelMax: number) {
+  constructor(format: Format, machine: StateMachine["Service"]) {
     this.#format = format
-    this.#levelMax = levelMax
+    this.#levelMax = machine.levels?.supported ?? 0
+    this.#versions = machine.versions
   }
 
-  readonly #changesFrom = ({ form }: SchemaNotes.Writer): SchemaChanges.Changes => {
-    const known = this.#changes.get(form)
+  /** The version of the machine's applied state. */
+  get running(): number {
+    return this.#versions?.running() ?? 1
+  }
+
+  /** Returns the schemas of a version, if this program has it. */
+  formatOf(version: number): Format | undefined {
+    if (this.#versions !== undefined) return this.#versions.formatOf(version)
+    return version === 1 ? this.#format : undefined
+  }
+
+  /** Returns the schemas with which this program reads the commands of writers of one version. */
+  #formatFor([writer]: Writers): Format {
+    return this.formatOf(writer === undefined ? this.running : writer.version ?? 1) ?? this.#format
+  }
+
+  readonly #changesFrom = (writer: SchemaNotes.Writer): SchemaChanges.Changes => {
+    const known = this.#changes.get(writer)
     if (known !== undefined) return known
-    const changes = SchemaChanges.between(form, this.#format.command, "command")
-    this.#changes.set(form, changes)
+    const changes = SchemaChanges.between(writer.form, this.#formatFor([writer]).command, "command")
+    this.#changes.set(writer, changes)
     return changes
   }
 
@@ -75,8 +93,8 @@ export class Reader {
 
   /** True if a wrapper passes on a valid command that no writer can have meant otherwise. */
   #isConverted(command: Uint8Array, writers: Writers): boolean {
-    const { command: present, reread, wrapper } = this.#format
-    const again = wrapper === undefined ? undefined : reread(command)
+    const { command: present, reread } = this.#formatFor(writers)
+    const again = this.#format.wrapper === undefined ? undefined : reread(command)
     const { content } = CommandLevels.read(command)
     return again !== undefined && SchemaNotes.areSame(again, command)
       && writers.every((writer) => !this.mayMisread([writer]) || isUnambiguous(content, writer.form, present))
@@ -100,7 +118,7 @@ export class Reader {
       return this.#isConverted(command, writers) ? undefined : `would be read as a different command: ${misread}`
     }
     if (writers.length > 0 && changes.every(SchemaChanges.areNone)) return undefined
-    const again = this.#format.reread(command)
+    const again = this.#formatFor(writers).reread(command)
     const lost = first("lost")
     if (again === undefined) return `cannot be read: ${first("refused") ?? lost ?? "its schema refuses it"}`
     return lost === undefined || SchemaNotes.areSame(again, command) ? undefined : `would be read only in part: ${lost}`
@@ -117,11 +135,16 @@ interface Options {
   readonly save: ((notes: Uint8Array) => Effect.Effect<void, StorageError>) | undefined
 }
 
+const changesSchema = (command: Uint8Array): boolean =>
+  SchemaNotes.declared(command) !== undefined || VersionEntries.isMarked(command)
+
 export class CommandGuard {
   readonly #options: Options
   #notes: SchemaNotes.Notes
   #stored: Uint8Array | undefined
   #hasOtherWriters = false
+  /** The version of the machine that the notes were last compared with. */
+  version = 1
 
   constructor(options: Options) {
     this.#options = options
@@ -143,7 +166,11 @@ export class CommandGuard {
 
   /** A command that declares the schema of this program. */
   get declaration(): Uint8Array {
-    return SchemaNotes.declare(this.#options.format.command)
+    return SchemaNotes.declare(this.#format.command, this.version)
+  }
+
+  get #format(): Format {
+    return this.#options.reader.formatOf(this.version) ?? this.#options.format
   }
 
   /**
@@ -151,52 +178,75 @@ export class CommandGuard {
    * declare its own before its first command.
    */
   get isUnsure(): boolean {
+    if (this.#options.reader.formatOf(this.version) === undefined) return false
     // Servers below that level pass a declaration to the wrapper, which may fail at it.
     return this.#hasOtherWriters || (this.#notes.isUnsure && this.#options.format.wrapper?.hasLevel !== false)
   }
 
   #note(notes: SchemaNotes.Notes): void {
-    const { command } = this.#options.format
-    const writers = SchemaNotes.writersAt(notes.writers, Infinity)
+    this.version = this.#options.reader.running
+    const { command } = this.#format
+    const writers = SchemaNotes.writersAt(notes.writers, Infinity, this.version)
     this.#notes = notes
     this.#hasOtherWriters = !writers.every(({ form }) => SchemaNotes.isSame(form, command))
   }
 
   /** The machine with these checks. */
   get machine(): StateMachine["Service"] {
-    return { ...this.#options.machine, apply: this.#apply }
+    const { machine } = this.#options
+    return {
+      ...machine,
+      apply: this.#apply,
+      restore: (content) => Effect.andThen(machine.restore(content), this.#followVersion)
+    }
   }
+
+  /** Notes the schemas of a version when it first runs. The leader then declares its own. */
+  readonly #followVersion = Effect.suspend((): Effect.Effect<void> => {
+    const version = this.#options.reader.running
+    if (version === this.version) return Effect.void
+    const notes = this.#notes
+    this.#note(notes)
+    const { command: form, state } = this.#format
+    if (state === undefined || notes.laterStates?.[version] !== undefined) return Effect.void
+    const writers = [...notes.writers, { from: 0, form, isAlone: true, version }]
+    this.#note({ ...notes, writers, laterStates: { ...notes.laterStates, [version]: state }, isUnsure: true })
+    return this.#trySave
+  })
 
   readonly #apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
     Effect.suspend(() => {
       const { format, machine } = this.#options
-      const at = commands.findIndex(({ command }) => SchemaNotes.declared(command) !== undefined)
+      const at = commands.findIndex(({ command }) => changesSchema(command))
       if (at === -1) {
         if (format.wrapper === undefined) this.#check(commands)
         return machine.apply(commands)
       }
       const before = commands.slice(0, at)
-      const declaration = commands.slice(at, at + 1)
+      const change = commands.slice(at, at + 1)
       const after = commands.slice(at + 1)
       return Effect.gen({ self: this }, function*() {
         const first = before.length === 0 ? [] : yield* this.#apply(before)
-        for (const one of declaration) yield* this.#follow(one)
-        // The machine refuses the declaration, but every command needs a result.
-        const second = yield* machine.apply(declaration)
+        for (const one of change) yield* this.#follow(one)
+        // The machine refuses a declaration, but every command needs a result.
+        const second = yield* machine.apply(change)
+        yield* this.#followVersion
         return [...first, ...second, ...(after.length === 0 ? [] : yield* this.#apply(after))]
       })
     })
 
   #check(commands: ReadonlyArray<Committed>): void {
     const { reader } = this.#options
+    // The machine itself stops at a command of a version that it lacks.
+    if (reader.formatOf(this.version) === undefined) return
     const { assumedIndex = 0, writers } = this.#notes
     const first = commands[0]?.index ?? 0
     const last = commands.at(-1)?.index ?? 0
-    const present = SchemaNotes.writersAt(writers, first)
+    const present = SchemaNotes.writersAt(writers, first, this.version)
     const isSafe = reader.isSafe(present) && writers.every(({ from }) => from <= first || from > last)
     if (isSafe && first > assumedIndex) return
     for (const { command, index } of commands) {
-      const problem = reader.problem(command, SchemaNotes.writersAt(writers, index))
+      const problem = reader.problem(command, SchemaNotes.writersAt(writers, index, this.version))
         ?? (index <= assumedIndex ? reader.problem(command, []) : undefined)
       if (problem === undefined) continue
       throw stoppedAt(index, problem)
@@ -205,9 +255,10 @@ export class CommandGuard {
 
   readonly #follow = ({ command, index }: Committed): Effect.Effect<void> =>
     Effect.suspend(() => {
-      const form = SchemaNotes.declared(command)
-      if (form === undefined) return Effect.void
-      const writers = SchemaNotes.withWriter(this.#notes.writers, { from: index + 1, form, isAlone: true })
+      const declared = SchemaNotes.declared(command)
+      // A new leader may declare its schema before it has applied a switch.
+      if (declared === undefined || (declared.version ?? 1) !== this.version) return Effect.void
+      const writers = SchemaNotes.withWriter(this.#notes.writers, { from: index + 1, ...declared, isAlone: true })
       this.#note({ ...this.#notes, writers, isUnsure: false })
       return this.#trySave
     })

@@ -16,11 +16,13 @@ import { owning } from "../decorators/OwnedResults.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
+import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/Machine.ts"
 import * as CommandGuard from "./CommandGuard.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 import { isTooNew } from "./CommandLevels.ts"
+import * as NeededVersions from "./NeededVersions.ts"
 import * as Rehearsal from "./Rehearsal.ts"
 import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
 
@@ -31,17 +33,23 @@ const keepCommands =
 function* unappliedIn(
   { entries, snapshot }: Recovered,
   known: ReadonlyArray<SchemaNotes.Writer>,
-  hasNotes: boolean
+  hasNotes: boolean,
+  reader: CommandGuard.Reader
 ): Generator<Rehearsal.Stored> {
   let writers = known
+  let version = reader.running
   for (const entry of entries) {
     const { index, term } = entry
     const command = SchemaNotes.commandIn(entry)
     if (command === undefined || index <= snapshot.last.index) continue
-    const form = SchemaNotes.declared(command)
-    if (form !== undefined) writers = SchemaNotes.withWriter(writers, { from: index + 1, form, isAlone: true })
-    else if (hasNotes || writers.length > 0) {
-      yield { committed: { index, term, command }, writers: SchemaNotes.writersAt(writers, index) }
+    const declared = SchemaNotes.declared(command)
+    const switched = VersionEntries.decode(command)
+    const present = SchemaNotes.writersAt(writers, index, version)
+    if (declared !== undefined) {
+      writers = SchemaNotes.withWriter(writers, { from: index + 1, ...declared, isAlone: true })
+    } else if (switched !== undefined) version = Math.max(version, switched.version)
+    else if (present.length > 0 || (hasNotes && version === reader.running)) {
+      yield { committed: { index, term, command }, writers: present }
     }
   }
 }
@@ -101,12 +109,10 @@ export const refusing = <A>(restored: Effect.Effect<A, StorageError>): Effect.Ef
 const withoutTail = Effect.fnUntraced(function*(
   storage: Storage["Service"],
   recovered: Recovered,
-  isReadable: (writers: ReadonlyArray<SchemaNotes.Writer>) => boolean,
-  known: ReadonlyArray<SchemaNotes.Writer>
+  mayMisread: boolean
 ) {
   const { entries, prev, snapshot: { configuration, last } } = recovered
-  const present = SchemaNotes.writersAt(known, last.index + 1)
-  if (isReadable(present) || last.index <= prev.index) return recovered
+  if (!mayMisread || last.index <= prev.index) return recovered
   const start = { prev: last, configuration }
   yield* storage.compact(start)
   return { ...recovered, ...start, entries: entries.filter(({ index }) => index > last.index) }
@@ -129,6 +135,7 @@ const openNamed = Effect.fnUntraced(function*<A>(
   const { machines } = machine
   const restored = yield* refusing(restore(machine))
   if (machines === undefined) return { recovered, restored }
+  yield* NeededVersions.check(machine, recovered)
   const { entries, snapshot: { last, level } } = recovered
   const levels = Levels.appended(level === undefined ? [] : [level], entries)
   const unapplied = entries.flatMap((entry) => {
@@ -141,7 +148,7 @@ const openNamed = Effect.fnUntraced(function*<A>(
   const problem = (yield* refusing(Effect.sync(() => machines.problemWith(unapplied))))
     ?? (yield* machines.rehearse?.(unapplied) ?? Effect.undefined)
   if (problem !== undefined) return yield* refused(problem, keepCommands)
-  return { recovered: yield* withoutTail(storage, recovered, () => !machines.mayMisread(), []), restored }
+  return { recovered: yield* withoutTail(storage, recovered, machines.mayMisread()), restored }
 })
 
 interface Opened<A> {
@@ -154,7 +161,9 @@ interface Opened<A> {
 /** The checks of schemas that go on while the node runs. */
 export interface Schemas {
   /** Is `undefined` for a machine without a schema. */
-  readonly guard: Pick<CommandGuard.CommandGuard, "declaration" | "isUnsure"> | undefined
+  readonly guard: Pick<CommandGuard.CommandGuard, "declaration" | "isUnsure" | "version"> | undefined
+  /** The version of each machine in the snapshot, by its name. */
+  readonly storedVersions: ReadonlyMap<string, number>
   /** Must run before this new server takes part in an existing cluster. */
   readonly onJoining: Effect.Effect<void>
   /**
@@ -206,6 +215,35 @@ export const stateChangesSince = (
     )
 }
 
+/** Does the same for each version that the snapshot may have, and returns a part that is lost. */
+const lostPartSince = Effect.fnUntraced(function*(noted: SchemaNotes.Notes | undefined, reader: CommandGuard.Reader) {
+  let lost: string | undefined
+  for (const [version, state] of Object.entries({ 1: noted?.state, ...noted?.laterStates })) {
+    const format = reader.formatOf(Number(version))
+    const changes = state && format && (yield* stateChangesSince({ state }, format))
+    lost ??= changes?.lost
+  }
+  return lost
+})
+
+type OwnSchemas = Pick<SchemaNotes.Notes, "laterStates" | "state" | "writers">
+
+/** Notes this program's schemas. A version that has not run yet is left out, because it may change. */
+const withOwnSchemas = (known: OwnSchemas["writers"], from: number, reader: CommandGuard.Reader): OwnSchemas => {
+  let notes: OwnSchemas = { writers: known }
+  for (const version of new Set([reader.running, ...known.map((writer) => writer.version ?? 1)])) {
+    const format = reader.formatOf(version)
+    if (format === undefined) continue
+    const { command: form, state } = format
+    notes = {
+      ...notes,
+      writers: SchemaNotes.withWriter(notes.writers, { from, form, isAlone: false, ...SchemaNotes.ofVersion(version) }),
+      ...(state && (version === 1 ? { state } : { laterStates: { ...notes.laterStates, [version]: state } }))
+    }
+  }
+  return notes
+}
+
 /**
  * Prepares the machine to continue the log in `storage`. Fails if this program can't. `restore`
  * puts the state of the latest snapshot, if there is one, into the machine.
@@ -224,6 +262,7 @@ export const open = Effect.fnUntraced(function*<A>(
       ...yield* openNamed(machine, storage, recovered, restore),
       schemas: {
         guard: undefined,
+        storedVersions: NeededVersions.running(machine),
         onJoining: Effect.void,
         refusalOf: (command) => machine.machines?.refusalOf(command)
       }
@@ -232,19 +271,25 @@ export const open = Effect.fnUntraced(function*<A>(
   const { machineNotes } = storage
   const { noted, stored } = yield* readNotes(storage, format)
   const known = noted?.writers ?? []
-  const reader = new CommandGuard.Reader(format, supportedLevel(machine))
+  const reader = new CommandGuard.Reader(format, machine)
   const { wrapper } = format
-  const unapplied = unappliedIn(recovered, known, machineNotes !== undefined)
-  if (wrapper === undefined) yield* requireFit(yield* unappliedProblem(reader, unapplied))
   const { last } = recovered.snapshot
-  const stateChanges = yield* stateChangesSince(noted, format)
-  const initial = yield* beginChecked(format, noted?.initial, last.index === 0)
+  const lost = yield* lostPartSince(noted, reader)
+  const first = reader.formatOf(1)
+  const initial = first && (yield* beginChecked(first, noted?.initial, last.index === 0))
   // Restores before anything is written, because on failure the notes must keep the schema of the
   // stored state.
-  const restored = yield* refusing(restoring(machine, format, restore, stateChanges?.lost))
-  // A wrapper may need the restored state.
-  if (wrapper !== undefined) yield* requireFit(yield* Rehearsal.problem(wrapper, reader, [...unapplied]))
-  const log = yield* withoutTail(storage, recovered, (writers) => !reader.mayMisread(writers), known)
+  const restored = yield* refusing(restoring(machine, format, restore, lost))
+  // The restored state tells the version of the first commands, and a wrapper may need it.
+  yield* NeededVersions.check(machine, recovered)
+  const unapplied = unappliedIn(recovered, known, machineNotes !== undefined, reader)
+  yield* requireFit(
+    yield* wrapper === undefined
+      ? unappliedProblem(reader, unapplied)
+      : Rehearsal.problem(wrapper, reader, [...unapplied])
+  )
+  const mayMisread = reader.mayMisread(SchemaNotes.writersAt(known, last.index + 1, reader.running))
+  const log = yield* withoutTail(storage, recovered, mayMisread)
   const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)
   // Without notes, this program has read every command by now, except for packed ones.
   const next = (known.length === 0 ? last.index : lastIndex) + 1
@@ -257,12 +302,7 @@ export const open = Effect.fnUntraced(function*<A>(
     stored,
     save: machineNotes?.write,
     notes: {
-      writers: SchemaNotes.withWriter(SchemaNotes.since(known, last.index), {
-        from: next,
-        form: format.command,
-        isAlone: false
-      }),
-      ...(format.state === undefined ? {} : { state: format.state }),
+      ...withOwnSchemas(SchemaNotes.since(known, last.index, reader.running), next, reader),
       ...(initial === undefined ? {} : { initial }),
       ...(assumedIndex > last.index && { assumedIndex }),
       coversWrappers: true,
@@ -273,6 +313,11 @@ export const open = Effect.fnUntraced(function*<A>(
     machine: guard.machine,
     recovered: log,
     restored,
-    schemas: { guard, onJoining: guard.onJoining, refusalOf: refusalsOf(format, supportedLevel(machine)) }
+    schemas: {
+      guard,
+      storedVersions: NeededVersions.running(machine),
+      onJoining: guard.onJoining,
+      refusalOf: refusalsOf(format, supportedLevel(machine))
+    }
   }
 })

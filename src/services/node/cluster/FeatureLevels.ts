@@ -13,6 +13,7 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
+import { announcedVersions } from "../../machine/interface/VersionedMachines.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { StorageError } from "../../Storage.ts"
@@ -247,6 +248,7 @@ export class FeatureLevels {
       inForce: Levels.latest(levels),
       machines: {
         ...(this.#titanSupported === 0 ? this.#machine.machines?.supported : { [titanName]: this.#titanSupported }),
+        ...announcedVersions(this.#machine),
         ...this.hold.announcement
       }
     })

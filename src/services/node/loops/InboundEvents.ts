@@ -9,17 +9,22 @@ import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import { topic as memoryLimits } from "../memory/ServerLimits.ts"
 import * as PageQuestions from "../snapshots/PageQuestions.ts"
 import type * as SnapshotReceiver from "../snapshots/SnapshotReceiver.ts"
+import { topic as trials } from "../versions/TrialNotes.ts"
+import type { VersionSwitches } from "../versions/VersionSwitches.ts"
 import type { Parts } from "./Interpreter.ts"
 
 export const delivery = (
-  { beginnings, comparisons, memory, offer, progress, receiver, sender, state }: Pick<Parts, "offer" | "sender"> & {
-    readonly comparisons: Comparisons
-    readonly memory: MemoryKeeper | undefined
-    readonly progress: LogProgress
-    readonly state: () => NodeState.NodeState
-    readonly beginnings: Effect.Success<ReturnType<typeof NewServer.make>>
-    readonly receiver: Effect.Success<ReturnType<typeof SnapshotReceiver.make>>
-  }
+  { beginnings, comparisons, memory, offer, progress, receiver, sender, state, switches }:
+    & Pick<Parts, "offer" | "sender">
+    & {
+      readonly comparisons: Comparisons
+      readonly switches: VersionSwitches
+      readonly memory: MemoryKeeper | undefined
+      readonly progress: LogProgress
+      readonly state: () => NodeState.NodeState
+      readonly beginnings: Effect.Success<ReturnType<typeof NewServer.make>>
+      readonly receiver: Effect.Success<ReturnType<typeof SnapshotReceiver.make>>
+    }
 ) =>
 (event: NodeInbound): void => {
   if (event._tag === "PeerLost") return offer(event)
@@ -27,6 +32,7 @@ export const delivery = (
   if (event._tag === "Note") {
     const { from, note } = event
     if (note.topic === hashes.name) comparisons.receive(from, note)
+    else if (note.topic === trials.name) switches.receive(from, note)
     else if (note.topic === memoryLimits.name) memory?.servers.receive(from, note)
     else if (note.topic === PageQuestions.questions.name) receiver.onPageQuestion(from, note)
     else if (note.topic === PageQuestions.answers.name) sender.onPageAnswer(from, note)

@@ -148,6 +148,8 @@ export interface Options {
    * Returns the stall of the state machine, if there is one that has lasted for at least `stallMs`.
    */
   readonly applyStall: (nowMs: number, stallMs: number) => Stall | undefined
+  /** See `DelayMonitor`. */
+  readonly plannedGraceMs?: (nowMs: number) => number
   /** Returns whether the disk has room for the log. */
   readonly hasRoom: () => boolean
   /** Called after each turn that is not routine (`isRoutine`). */
@@ -239,11 +241,11 @@ const makePacing = ({ isDiskBusy, requests }: Options, held: Held) => {
 /** Makes the timer that starts turns, and the record of how late it is. */
 const makeTiming = (
   initial: NodeState,
-  { now, requests }: Options,
+  { now, plannedGraceMs, requests }: Options,
   heldUntilMs: (state: NodeState) => number,
   onDue: () => void
 ) => {
-  const delays = new DelayMonitor(initial.settings)
+  const delays = new DelayMonitor(initial.settings, plannedGraceMs)
   const timer = Timer.make(now, onDue, (lateMs) => delays.late(lateMs, now()))
   const arm = (state: NodeState): void =>
     timer.arm(Math.min(Step.nextDeadlineMs(state), requests.nextDeadlineMs(), heldUntilMs(state)))

@@ -38,7 +38,7 @@ interface Parts {
   readonly now: () => number
   /** Called when a timer may be due. */
   readonly onDue: () => void
-  /** See `MemoryKeeper.admitTimers`. */
+  /** Returns false while timers must wait for memory, or for a switch of versions. */
   readonly admit: (entry: Uint8Array, due: () => ReadonlyArray<Uint8Array>) => boolean
 }
 

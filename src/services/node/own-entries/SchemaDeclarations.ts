@@ -7,10 +7,15 @@ import type { Source } from "./OwnEntries.ts"
 
 export const make = ({ guard, refusalOf }: Schemas): Source => {
   let declaredTerm = 0
+  let declaredVersion = guard?.version
   return {
-    entriesDue: ({ term }) => term !== declaredTerm && guard?.isUnsure === true ? [{ bytes: guard.declaration }] : [],
+    entriesDue: ({ term }) =>
+      (term !== declaredTerm || guard?.version !== declaredVersion) && guard?.isUnsure === true
+        ? [{ bytes: guard.declaration }]
+        : [],
     onAppended: ({ term }) => {
       declaredTerm = term
+      declaredVersion = guard?.version
     },
     refusalOf
   }

@@ -52,7 +52,7 @@ const progressMs = 10_000
 const guarded = (machine: Machine, last: LogIndex): Machine => {
   const format = findFormat(machine)
   if (format === undefined) return machine.machines === undefined ? owning(machine) : machine
-  const reader = new CommandGuard.Reader(format, machine.levels?.supported ?? 0)
+  const reader = new CommandGuard.Reader(format, machine)
   const notes = { writers: [], isUnsure: false, assumedIndex: last }
   return new CommandGuard.CommandGuard({ machine, format, reader, notes, stored: undefined, save: undefined }).machine
 }

@@ -42,8 +42,11 @@ export class DelayMonitor {
   /** The latest contact with the leader or with a majority, and the term in which it was. */
   #contactMs: number | undefined
   #term = 0
+  readonly #plannedMs: (nowMs: number) => number
 
-  constructor(settings: Required<Settings>) {
+  /** `plannedMs` returns the grace for a pause that the servers have agreed on. It has no maximum. */
+  constructor(settings: Required<Settings>, plannedMs: (nowMs: number) => number = () => 0) {
+    this.#plannedMs = plannedMs
     this.#settings = settings
   }
 
@@ -56,6 +59,10 @@ export class DelayMonitor {
   }
 
   graceMs(nowMs: number): number {
+    return Math.max(this.#plannedMs(nowMs), this.#observedMs(nowMs))
+  }
+
+  #observedMs(nowMs: number): number {
     const bridgeMs = this.#bridgeMs(nowMs)
     if (nowMs >= this.#calmAtMs && bridgeMs === 0) return 0
     const { electionGraceMsMax } = this.#settings

@@ -343,6 +343,10 @@ export class PendingRequests {
     return waiting?._tag === "Read" ? waiting.query : undefined
   }
 
+  get lastId(): RequestId {
+    return this.#lastId
+  }
+
   teamOf(id: RequestId): Team {
     const waiting = this.#waiting.get(id)
     return waiting === undefined ? undefined : teamOf(waiting)

@@ -1,0 +1,28 @@
+/** Describes the versions of users' machines for `titan status`. */
+import type { VersionStatus } from "../../services/status/VersionStatus.ts"
+
+export interface Server {
+  readonly id: string
+  /** Is empty for a server that has not answered. */
+  readonly machineVersions: ReadonlyArray<VersionStatus>
+}
+
+const lineOf = (machine: string | undefined, servers: ReadonlyArray<Server>): string => {
+  const of = ({ machineVersions }: Server) => machineVersions.find((one) => one.machine === machine)
+  const all = servers.flatMap((server) => of(server) ?? [])
+  const running = Math.max(...all.map((one) => one.running))
+  const oldest = Math.min(...all.map((one) => one.oldest))
+  const runs = `${machine ?? "the state machine"} runs version ${running}`
+  if (oldest >= running) return runs
+  const old = oldest === running - 1 ? `version ${oldest}` : `versions ${oldest} to ${running - 1}`
+  const needing = servers.filter((server) => (of(server)?.needed ?? 1) < running).map(({ id }) => id)
+  return needing.length === 0
+    ? `${runs}; ${old} can leave the program`
+    : `${runs}; keep ${old} until there is a newer snapshot on ${needing.join(" ")}`
+}
+
+/** Returns a line for each machine with upgrades. `servers` must have all members. */
+export const versionLines = (servers: ReadonlyArray<Server>): ReadonlyArray<string> => {
+  const machines = new Set(servers.flatMap(({ machineVersions }) => machineVersions.map(({ machine }) => machine)))
+  return Array.from(machines, (machine) => lineOf(machine, servers))
+}

@@ -1,0 +1,18 @@
+/** Finds the machines that don't run their newest version. */
+import type { ServerStatus } from "../status/ServerStatus.ts"
+import { type Finding, finding } from "./Problems.ts"
+
+/** The leader's view counts, unless its program lacks the new version. */
+export const pendingSwitches = (statuses: ReadonlyArray<ServerStatus>, leaderId?: string): ReadonlyArray<Finding> => {
+  const pending = statuses
+    .toSorted((a, b) => Number(a.id === leaderId) - Number(b.id === leaderId))
+    .flatMap(({ machineVersions = [] }) => machineVersions.filter(({ newest, running }) => running < newest))
+  const byMachine = new Map(pending.map((one) => [one.machine ?? "the state machine", one]))
+  const findings: Array<Finding> = []
+  for (const [machine, { failure, running, waitsFor }] of byMachine) {
+    const value = running + 1
+    if (failure !== undefined) findings.push(finding("switchFailed", [], { machine, value, detail: ` (${failure})` }))
+    if (waitsFor.length > 0) findings.push(finding("switchWaits", waitsFor, { machine, value }))
+  }
+  return findings
+}

@@ -1,0 +1,18 @@
+/** The problems of a switch between versions of a machine, a part of `Problems.ts`. */
+
+export const problems = {
+  switchWaits: {
+    severity: "warn",
+    check: "versions",
+    topic: "versions",
+    text: "the switch of {machine} to version {value} waits for {servers}",
+    advice: "the old version runs meanwhile: start {servers} with the new program, or roll the others back"
+  },
+  switchFailed: {
+    severity: "warn",
+    check: "versions",
+    topic: "versions",
+    text: "{machine} cannot switch to version {value}{detail}",
+    advice: "the old version goes on, and the leader tries again: deploy a corrected conversion, or roll back"
+  }
+} as const

@@ -1,0 +1,243 @@
+/** Follows the version of one machine, and on the leader carries out `SwitchStep.ts`. */
+import * as Effect from "effect/Effect"
+import { members } from "../../../domain/Configuration.ts"
+import type { Proposal, RequestId } from "../../../domain/Event.ts"
+import { firstLevel } from "../../../domain/Features.ts"
+import * as Log from "../../../domain/Log.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { isLeader, type LeaderState, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
+import { announcedName, type Versioned } from "../../machine/interface/VersionedMachines.ts"
+import type { VersionStatus } from "../../status/VersionStatus.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import { isSettled } from "../cluster/Leadership.ts"
+import type { Announcing } from "../cluster/LevelExchange.ts"
+import { type OwnEntry, retryMs, type Source, type TooNew } from "../own-entries/OwnEntries.ts"
+import { MemberTrial, type Parts as MemberParts } from "./MemberTrial.ts"
+import * as SwitchStep from "./SwitchStep.ts"
+import type { Question, TrialNote } from "./TrialNotes.ts"
+
+export interface Parts extends MemberParts {
+  readonly levels: FeatureLevels
+  readonly transport: Announcing
+  /** Returns an id that is at least that of every request so far, and less than all later ones. */
+  readonly lastRequestId: () => RequestId
+  readonly lastApplied: () => number
+  readonly takeSnapshot: Effect.Effect<void>
+}
+
+/** The first commands of a new machine wait for so long for members that don't connect. */
+const absenceMsMax = 2000
+
+/** The facts that hold for one term and one version of the machine. */
+interface Round {
+  readonly term: number
+  readonly version: number
+  phase: SwitchStep.Phase
+  /** True if this leader knows that the machine has had no command. It then needs no conversion. */
+  isNew: boolean
+  patientUntilMs?: number
+  isDrained?: boolean
+  isAppended?: boolean
+  askedMs?: number
+}
+
+export class MachineSwitch implements Source {
+  readonly machine: Versioned
+  readonly member: MemberTrial
+  readonly #parts: Parts
+  #round: Round
+  /** Commands up to this request were checked and encoded for an earlier version. */
+  #staleId: RequestId = 0
+  /** The version that this server's snapshot is known to have. */
+  #needed: number
+  /** An index at or after the latest switch, until a snapshot covers it. */
+  #uncovered: { readonly index: number; isRequested: boolean } | undefined
+
+  /** `needed` is the version of the stored snapshot. */
+  constructor(machine: Versioned, needed: number, parts: Parts) {
+    this.machine = machine
+    this.member = new MemberTrial(machine.versions, parts)
+    this.#parts = parts
+    this.#needed = needed
+    this.#round = { term: 0, version: needed, phase: SwitchStep.idle, isNew: false }
+  }
+
+  get #isCurrent(): boolean {
+    return this.#round.version >= this.machine.versions.newest
+  }
+
+  #lacking(state: NodeState, version: number): ReadonlyArray<NodeId> {
+    const announced = this.#parts.transport.supportedMachines()
+    const name = announcedName(this.machine.name)
+    return members(state.configuration.latest).filter((id) =>
+      id !== state.id && (announced.get(id)?.[name] ?? 1) < version
+    )
+  }
+
+  #canRun(state: NodeState, version: number): boolean {
+    return isSettled(state) && !mustMove(state) && this.machine.isOpen()
+      && this.#parts.levels.titanLevel(state) >= firstLevel.machineVersions
+      && this.#lacking(state, version).length === 0
+  }
+
+  /** Returns true while a new machine waits for the entry that lets it begin at its newest version. */
+  isBeginning(state: NodeState): boolean {
+    const round = this.#round
+    if (!round.isNew || this.#isCurrent || !isLeader(state)) return false
+    const { now, transport } = this.#parts
+    round.patientUntilMs ??= now() + absenceMsMax
+    return now() < round.patientUntilMs
+      && this.#lacking(state, this.machine.versions.newest).every((id) => !transport.supportedMachines().has(id))
+  }
+
+  /** Returns true while the log must get no command or time for this machine. */
+  isFrozen(state: NodeState): boolean {
+    if (this.#isCurrent) return false
+    const { isAppended, phase, term, version } = this.#round
+    // The log of a new leader may have a switch that it has not applied.
+    return !isSettled(state) || term !== state.term || version !== this.machine.versions.running()
+      || version < this.machine.versions.oldest
+      || isAppended === true || phase._tag === "Trying" || phase._tag === "Switching"
+  }
+
+  /** Returns true while new commands wait. */
+  holdsCommands(state: NodeState): boolean {
+    return isLeader(state)
+      && (this.isFrozen(state) || this.machine.isUndeclared?.() === true ||
+        SwitchStep.holdsCommands(this.#round.phase) || this.isBeginning(state))
+  }
+
+  #log(line: Effect.Effect<void>, fields: Readonly<Record<string, unknown>>): void {
+    const { name } = this.machine
+    this.#parts.fork(Effect.annotateLogs(line, { ...(name !== "" && { machine: name }), ...fields }))
+  }
+
+  /** Called after each turn. */
+  observe(state: NodeState, nowMs: number): void {
+    const version = this.machine.versions.running()
+    if (version !== this.#round.version) {
+      this.#staleId = this.#parts.lastRequestId()
+      this.#uncovered = { index: Math.max(state.commitIndex, this.#parts.lastApplied()), isRequested: false }
+      this.#log(Effect.logInfo("the state machine runs a new version"), { node: state.id, version })
+    }
+    if (version !== this.#round.version || state.term !== this.#round.term) {
+      this.#round = { term: state.term, version, phase: SwitchStep.idle, isNew: false }
+    }
+    this.#cover(state)
+    this.member.observe(state)
+    if (!this.#isCurrent && isLeader(state) && this.#round.isAppended !== true) this.#lead(state, nowMs)
+  }
+
+  /** Takes a snapshot after a switch, so that the old version can leave the program. */
+  #cover({ lastApplied, snapshot }: NodeState): void {
+    const uncovered = this.#uncovered
+    if (uncovered === undefined) return
+    if (snapshot.last.index >= uncovered.index) {
+      this.#needed = this.#round.version
+      this.#uncovered = undefined
+    } else if (!uncovered.isRequested && lastApplied >= uncovered.index) {
+      uncovered.isRequested = true
+      this.#parts.fork(this.#parts.takeSnapshot)
+    }
+  }
+
+  #lead(state: LeaderState, nowMs: number): void {
+    const round = this.#round
+    const { newest, oldest } = this.machine.versions
+    // A server stops at a command of a version that it lacks, so such a version has had none.
+    round.isNew ||= Log.isBlank(state.log) || (isSettled(state) && (!this.machine.isOpen() || round.version < oldest))
+    const needsNoTrial = round.version < oldest || (round.isNew && this.#canRun(state, newest))
+    const before = round.phase
+    if (round.isDrained === true) round.phase = SwitchStep.onDrained(before, state.log.lastIndex)
+    round.isDrained = false
+    const phase = SwitchStep.onTurn(round.phase, {
+      nowMs,
+      isPossible: !needsNoTrial && this.#canRun(state, round.version + 1)
+        && this.#parts.levels.hold.holders(state).length === 0,
+      members: members(state.configuration.latest),
+      lastIndex: state.log.lastIndex,
+      bytes: state.snapshot.sizeBytes + state.unsnapshottedBytes
+    })
+    round.phase = phase
+    if (SwitchStep.isTrial(phase)) {
+      if (phase._tag === before._tag && nowMs < (round.askedMs ?? 0) + retryMs) return
+      round.askedMs = nowMs
+      this.#ask(phase, phase._tag === "Trying" ? "Try" : "Prepare", SwitchStep.unanswered(phase))
+    } else if (SwitchStep.isTrial(before)) {
+      this.#ask(before, "End", before.members)
+      if (phase._tag !== "Failed") return
+      const line = Effect.logWarning("the state machine cannot switch to its next version, so the old one goes on")
+      this.#log(line, { node: state.id, version: round.version + 1, problem: phase.problem })
+    }
+  }
+
+  #ask({ beganMs, index, patienceMs }: SwitchStep.Trial, step: Question["step"], ids: ReadonlyArray<NodeId>): void {
+    const { term, version } = this.#round
+    const trial = { machine: this.machine.name, term, beganMs, version: version + 1 }
+    for (const id of ids) this.#parts.send(id, { _tag: "Question", ...trial, step, index, patienceMs })
+  }
+
+  receive(from: NodeId, note: TrialNote): void {
+    if (note.term !== this.#round.term) return
+    if (note._tag === "Question") return this.member.onQuestion(from, note)
+    this.#round.phase = SwitchStep.onAnswer(this.#round.phase, from, note.beganMs, note.answer)
+    this.#parts.wake()
+  }
+
+  #isEntryDue(state: LeaderState): boolean {
+    const { isAppended, isNew, phase, term, version } = this.#round
+    if (this.#isCurrent || isAppended === true || term !== state.term) return false
+    if (phase._tag === "Switching") return this.#canRun(state, version + 1)
+    return isNew && this.#canRun(state, this.machine.versions.newest)
+      && this.#parts.transport.exchange?.confirm(state.role.progress.keys()) !== false
+  }
+
+  needsBatch(state: LeaderState): boolean {
+    return this.#round.phase._tag === "Draining" || this.#isEntryDue(state)
+  }
+
+  entriesDue(
+    state: LeaderState,
+    commands: ReadonlyArray<Proposal>,
+    hasAsked: boolean
+  ): ReadonlyArray<OwnEntry> | "TooEarly" {
+    const { addressed, commandIn, versions } = this.machine
+    const round = this.#round
+    const isFor = ({ bytes }: Proposal): boolean => commandIn(bytes) !== undefined
+    if (commands.some((command) => command.requestId <= this.#staleId && isFor(command))) return "TooEarly"
+    if (this.#isCurrent) return []
+    if (commands.some(isFor)) {
+      if (this.isFrozen(state)) return "TooEarly"
+      round.isNew = false
+    }
+    if (hasAsked && round.phase._tag === "Draining") round.isDrained = true
+    if (!hasAsked || !this.#isEntryDue(state)) return []
+    const entry = round.phase._tag === "Switching"
+      ? VersionEntries.encode(round.version + 1)
+      : versions.beginning(versions.newest)
+    return [{ bytes: addressed(entry) }]
+  }
+
+  onAppended(): void {
+    this.#round.isAppended = true
+  }
+
+  tooNew(state: LeaderState, command: Uint8Array): TooNew {
+    return this.holdsCommands(state) && this.machine.commandIn(command) !== undefined ? "Soon" : undefined
+  }
+
+  status(state: NodeState): VersionStatus {
+    const { name, versions: { newest, oldest } } = this.machine
+    const { phase, version } = this.#round
+    return {
+      ...(name !== "" && { machine: name }),
+      running: version,
+      oldest,
+      newest,
+      needed: this.#needed,
+      waitsFor: this.#isCurrent ? [] : this.#lacking(state, version + 1),
+      ...(phase._tag === "Failed" && { failure: phase.problem })
+    }
+  }
+}

@@ -1,0 +1,95 @@
+/** Tries the conversion of one machine when the leader asks for it. The leader also asks itself. */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { NodeState } from "../../../domain/NodeState.ts"
+import type { MachineVersions } from "../../machine/interface/MachineVersions.ts"
+import type { Answer } from "./SwitchStep.ts"
+import type { Question, TrialNote } from "./TrialNotes.ts"
+
+export interface Parts {
+  /** Monotonic milliseconds. */
+  readonly now: () => number
+  /** Runs work until the node stops. */
+  readonly fork: (work: Effect.Effect<void>) => Fiber.Fiber<void>
+  readonly send: (to: NodeId, note: TrialNote) => void
+  /** Starts a turn. */
+  readonly wake: () => void
+}
+
+/** The longer timeouts outlast a trial, so that the servers hear each other before they end. */
+const lingerMs = 1000
+
+const problemLengthMax = 1000
+
+interface Asked {
+  readonly leader: NodeId
+  question: Question
+  isAnswerDue: boolean
+  work?: Fiber.Fiber<void>
+  result?: Answer
+}
+
+export class MemberTrial {
+  readonly #versions: MachineVersions
+  readonly #parts: Parts
+  #asked: Asked | undefined
+  #patienceMs = 0
+  #untilMs = -Infinity
+
+  constructor(versions: MachineVersions, parts: Parts) {
+    this.#versions = versions
+    this.#parts = parts
+  }
+
+  /** Returns how long any server may be blocked by a conversion. */
+  graceMs(nowMs: number): number {
+    return nowMs < this.#untilMs ? this.#patienceMs : 0
+  }
+
+  #end(): void {
+    this.#asked?.work?.interruptUnsafe()
+    this.#asked = undefined
+    this.#versions.discard()
+    this.#untilMs = Math.min(this.#untilMs, this.#parts.now() + lingerMs)
+  }
+
+  /** The answer follows in a turn, which first lengthens the timeouts. */
+  onQuestion(leader: NodeId, question: Question): void {
+    const known = this.#asked?.question
+    if (known?.term === question.term && known.beganMs > question.beganMs) return
+    if (question.step === "End") return this.#end()
+    if (known?.term !== question.term || known.beganMs !== question.beganMs) this.#end()
+    this.#asked ??= { leader, question, isAnswerDue: true }
+    this.#asked.question = question
+    this.#asked.isAnswerDue = true
+    this.#patienceMs = question.patienceMs
+    this.#untilMs = this.#parts.now() + question.patienceMs
+    this.#parts.wake()
+  }
+
+  observe(state: NodeState): void {
+    const asked = this.#asked
+    if (asked === undefined) return
+    const { beganMs, index, machine, step, term, version } = asked.question
+    if (state.term !== term || this.#versions.running() >= version || this.#versions.newest < version) {
+      return this.#end()
+    }
+    if (!asked.isAnswerDue || state.lastApplied < index) return
+    if (step === "Try") asked.work ??= this.#parts.fork(this.#convert(asked))
+    const answer: Answer | undefined = step === "Try" ? asked.result : { _tag: "Ready" }
+    if (answer === undefined) return
+    asked.isAnswerDue = false
+    this.#parts.send(asked.leader, { _tag: "Answered", machine, term, beganMs, answer })
+  }
+
+  #convert(asked: Asked): Effect.Effect<void> {
+    // The leader's questions must leave before it blocks, so that all members convert together.
+    return Effect.map(Effect.delay(this.#versions.tryNext, 1), (result) => {
+      asked.result = result._tag === "Failed"
+        ? { _tag: "Failed", problem: result.problem.slice(0, problemLengthMax) }
+        : result
+      this.#parts.wake()
+    })
+  }
+}

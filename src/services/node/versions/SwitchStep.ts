@@ -1,0 +1,136 @@
+/**
+ * Decides when a leader switches a machine to its next version.
+ *
+ * ```
+ * Idle → Preparing → Draining → Trying → Switching
+ *            └──────────┴─────────┴────→ Failed → Preparing
+ * ```
+ *
+ * The entry of a switch is a fact, and no attempt. If it could fail, a corrected conversion would
+ * succeed in a replay where the first one threw. So every member first converts the same state,
+ * and the machine's commands wait from then until the entry is applied.
+ */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+
+export type Answer =
+  | { readonly _tag: "Ready" }
+  | { readonly _tag: "Converted"; readonly hash: string }
+  | { readonly _tag: "Failed"; readonly problem: string }
+
+export interface Trial {
+  /**
+   * - `Preparing`: members catch up, and lengthen their timeouts, because a conversion may block.
+   * - `Draining`: new commands wait, and the accepted ones go into the log.
+   * - `Trying`: members convert the state at `index`.
+   * - `Switching`: all have succeeded, so the leader appends the entry.
+   */
+  readonly _tag: "Preparing" | "Draining" | "Trying" | "Switching"
+  /** Tells this trial's answers from earlier ones of the same term. */
+  readonly beganMs: number
+  readonly patienceMs: number
+  readonly members: ReadonlyArray<NodeId>
+  readonly index: LogIndex
+  readonly answers: ReadonlyMap<NodeId, Answer>
+}
+
+interface Failed {
+  readonly _tag: "Failed"
+  readonly problem: string
+  readonly retryAtMs: number
+  /** The least patience of the next trial. */
+  readonly patienceMs: number
+}
+
+/** A new term, and a new version of the machine, begin with `idle`. */
+export type Phase = { readonly _tag: "Idle" } | Trial | Failed
+
+export const idle: Phase = { _tag: "Idle" }
+
+export interface Facts {
+  readonly nowMs: number
+  /** True if all members are connected, have the next version, and hold no upgrades. */
+  readonly isPossible: boolean
+  readonly members: ReadonlyArray<NodeId>
+  readonly lastIndex: LogIndex
+  /** An estimate of the state's size. */
+  readonly bytes: number
+}
+
+/** The time for a trial, after which commands go on with the old version. */
+const patienceMsMin = 10_000
+const patienceMsMax = 600_000
+const bytesPerMs = 1000
+
+/** Each trial makes commands wait. A corrected program needs no pause, because its servers restart. */
+export const retryMs = 600_000
+
+/** No command has waited for a member that was only behind. */
+const laggingRetryMs = 20_000
+
+export const isTrial = (phase: Phase): phase is Trial => "members" in phase
+
+export const holdsCommands = (phase: Phase): boolean => isTrial(phase) && phase._tag !== "Preparing"
+
+export const unanswered = ({ answers, members }: Trial): ReadonlyArray<NodeId> =>
+  members.filter((id) => !answers.has(id))
+
+const begin = ({ bytes, lastIndex, members, nowMs }: Facts, leastMs: number): Trial => ({
+  _tag: "Preparing",
+  beganMs: nowMs,
+  patienceMs: Math.min(patienceMsMax, Math.max(leastMs, patienceMsMin + Math.round(bytes / bytesPerMs))),
+  members,
+  index: lastIndex,
+  answers: new Map()
+})
+
+const overdue = (trial: Trial, nowMs: number): Failed => {
+  const late = unanswered(trial).join(" ") || "the leader"
+  const within = `within ${Math.round(trial.patienceMs / 1000)} s`
+  if (trial._tag !== "Trying") {
+    const problem = `${late} did not catch up ${within}`
+    return { _tag: "Failed", problem, retryAtMs: nowMs + laggingRetryMs, patienceMs: trial.patienceMs }
+  }
+  const problem = `${late} did not finish the conversion ${within}`
+  return { _tag: "Failed", problem, retryAtMs: nowMs + 3 * trial.patienceMs, patienceMs: 2 * trial.patienceMs }
+}
+
+const problemIn = ({ answers }: Trial): string | undefined => {
+  const hashes = new Set<string>()
+  for (const [id, answer] of answers) {
+    if (answer._tag === "Failed") return `on ${id}, ${answer.problem}`
+    if (answer._tag === "Converted") hashes.add(answer.hash)
+  }
+  return hashes.size > 1
+    ? "the servers got different results: the conversion is not pure, or their programs differ"
+    : undefined
+}
+
+/** Returns the phase after a turn of the leader. */
+export const onTurn = (phase: Phase, facts: Facts): Phase => {
+  const { isPossible, members, nowMs } = facts
+  if (!isPossible) return phase._tag === "Failed" ? { ...phase, retryAtMs: nowMs } : idle
+  if (phase._tag === "Idle") return begin(facts, 0)
+  if (phase._tag === "Failed") return nowMs < phase.retryAtMs ? phase : begin(facts, phase.patienceMs)
+  if (members.length !== phase.members.length || !members.every((id) => phase.members.includes(id))) return idle
+  // Even after a failure, the others may still block, and need the longer timeouts.
+  const isAnswered = unanswered(phase).length === 0
+  if (isAnswered && phase._tag === "Preparing") return { ...phase, _tag: "Draining" }
+  if (isAnswered && phase._tag === "Trying") {
+    const problem = problemIn(phase)
+    if (problem === undefined) return { ...phase, _tag: "Switching" }
+    return { _tag: "Failed", problem, retryAtMs: nowMs + retryMs, patienceMs: phase.patienceMs }
+  }
+  return phase._tag === "Switching" || nowMs < phase.beganMs + phase.patienceMs ? phase : overdue(phase, nowMs)
+}
+
+/** Called when the log has all accepted commands, and ends at `index`. */
+export const onDrained = (phase: Phase, index: LogIndex): Phase =>
+  phase._tag === "Draining" ? { ...phase, _tag: "Trying", index, answers: new Map() } : phase
+
+/** Counts an answer to the trial that began at `beganMs`. Answers may be late or repeated. */
+export const onAnswer = (phase: Phase, from: NodeId, beganMs: number, answer: Answer): Phase =>
+  isTrial(phase) && phase.beganMs === beganMs && phase.members.includes(from)
+    && phase._tag === (answer._tag === "Ready" ? "Preparing" : "Trying")
+    ? { ...phase, answers: new Map(phase.answers).set(from, answer) }
+    : phase

@@ -1,0 +1,25 @@
+/** The notes in which a leader and the members try a conversion (`SwitchStep.ts`). */
+import * as Schema from "effect/Schema"
+import * as PeerNotes from "../cluster/PeerNotes.ts"
+
+const trial = { machine: Schema.String, term: Schema.Int, beganMs: Schema.Finite }
+
+const Question = Schema.TaggedStruct("Question", {
+  ...trial,
+  step: Schema.Literals(["Prepare", "Try", "End"]),
+  /** The version to which the machine switches. */
+  version: Schema.Int,
+  /** A member answers once it has applied this entry. */
+  index: Schema.Int,
+  patienceMs: Schema.Int
+})
+export type Question = typeof Question.Type
+
+const Answered = Schema.TaggedStruct("Answered", {
+  ...trial,
+  answer: Schema.TaggedUnion({ Ready: {}, Converted: { hash: Schema.String }, Failed: { problem: Schema.String } })
+})
+
+export type TrialNote = Question | typeof Answered.Type
+
+export const topic: PeerNotes.Topic<TrialNote> = PeerNotes.topic("switch", Schema.Union([Question, Answered]))

@@ -1,0 +1,128 @@
+/** Connects the switches of all machines to the node, and lets their commands wait. */
+import * as Effect from "effect/Effect"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { NodeState } from "../../../domain/NodeState.ts"
+import type { Note } from "../../adapters/NodeTransport.ts"
+import * as Reply from "../../machine/encoding/Reply.ts"
+import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
+import type { Service } from "../../machine/interface/Machine.ts"
+import { type Versioned, versionedIn } from "../../machine/interface/VersionedMachines.ts"
+import type { VersionStatus } from "../../status/VersionStatus.ts"
+import type { Checked } from "../NodeOptions.ts"
+import type { Source } from "../own-entries/OwnEntries.ts"
+import type { NodeRequests } from "../requests/NodeRequests.ts"
+import { StateWaiters } from "../waiting/StateWaiters.ts"
+import { MachineSwitch, type Parts as SwitchParts } from "./MachineSwitch.ts"
+import { topic, type TrialNote } from "./TrialNotes.ts"
+
+interface Parts extends Omit<SwitchParts, "send"> {
+  readonly machine: Service
+  readonly options: Pick<Checked, "requestTimeoutMs" | "waitingBytesMax" | "waitingRequestsMax">
+  /** The version of each machine in the snapshot that the node has started with. */
+  readonly stored: ReadonlyMap<string, number>
+  readonly state: () => NodeState
+}
+
+/** Callers that wait for one machine. */
+interface Gate extends Pick<Versioned, "commandIn"> {
+  readonly waiters: StateWaiters
+}
+
+const refusingForgeries = ({ commandIn }: Versioned): Source => ({
+  entriesDue: () => [],
+  refusalOf: (bytes) => {
+    const command = commandIn(bytes)
+    return command !== undefined && VersionEntries.isMarked(command) ? Reply.unreadable : undefined
+  }
+})
+
+export class VersionSwitches {
+  readonly #parts: Parts
+  readonly #switches: ReadonlyArray<MachineSwitch>
+  readonly #commandGates: ReadonlyArray<Gate>
+  readonly #readGates: ReadonlyArray<Gate>
+  #waitingBytes = 0
+  readonly sources: ReadonlyArray<Source>
+
+  constructor(parts: Parts) {
+    const { fork, state, stored, transport } = parts
+    const send = (to: NodeId, note: TrialNote): void =>
+      to === state().id ? this.#deliver(to, note) : void fork(transport.sendNote(to, topic.encode(note)))
+    const machines = versionedIn(parts.machine)
+    this.#parts = parts
+    this.#switches = machines
+      .filter(({ versions }) => versions.newest > 1)
+      .map((machine) => new MachineSwitch(machine, stored.get(machine.name) ?? 1, { ...parts, send }))
+    const gates = (mustWait: (one: MachineSwitch, state: NodeState) => boolean): ReadonlyArray<Gate> =>
+      this.#switches.map((one) => ({
+        commandIn: one.machine.commandIn,
+        waiters: new StateWaiters({ state, run: fork }, (latest) => mustWait(one, latest))
+      }))
+    this.#commandGates = gates((one, latest) => one.holdsCommands(latest))
+    this.#readGates = gates((one, latest) => one.isBeginning(latest))
+    this.sources = [...machines.map(refusingForgeries), ...this.#switches]
+  }
+
+  #deliver(from: NodeId, note: TrialNote): void {
+    this.#switches.find(({ machine }) => machine.name === note.machine)?.receive(from, note)
+  }
+
+  receive(from: NodeId, note: Note): void {
+    const decoded = topic.decode(note)
+    if (decoded !== undefined) this.#deliver(from, decoded)
+  }
+
+  /** Called after each turn. */
+  observe(state: NodeState, nowMs: number): void {
+    for (const one of this.#switches) one.observe(state, nowMs)
+    for (const { waiters } of this.#commandGates) waiters.observe()
+    for (const { waiters } of this.#readGates) waiters.observe()
+  }
+
+  /** Returns the time that this server adds to its timeouts because of a conversion. */
+  readonly graceMs = (nowMs: number): number =>
+    this.#switches.reduce((sum, { member }) => sum + member.graceMs(nowMs), 0)
+
+  /** Returns true if the log must not get this entry now. */
+  readonly isFrozen = (entry: Uint8Array): boolean =>
+    this.#switches.some((one) => one.isFrozen(this.#parts.state()) && one.machine.commandIn(entry) !== undefined)
+
+  statuses(): ReadonlyArray<VersionStatus> {
+    return this.#switches.map((one) => one.status(this.#parts.state()))
+  }
+
+  /** A command that can wait no longer is refused as not applied, and its client tries again. */
+  #after<A, E>(
+    gates: ReadonlyArray<Gate>,
+    requests: ReadonlyArray<Uint8Array>,
+    ask: Effect.Effect<A, E>
+  ): Effect.Effect<A, E> {
+    return Effect.suspend(() => {
+      const { requestTimeoutMs, waitingBytesMax, waitingRequestsMax } = this.#parts.options
+      const waiters = gates.find((gate) => requests.some(gate.commandIn) && gate.waiters.isNeeded)?.waiters
+      if (waiters === undefined) return ask
+      if (waiters.size >= waitingRequestsMax || this.#waitingBytes >= waitingBytesMax) return ask
+      const bytes = requests.reduce((sum, { length }) => sum + length, 0)
+      this.#waitingBytes += bytes
+      return Effect.timeoutOption(waiters.ended, requestTimeoutMs / 2).pipe(
+        Effect.ensuring(Effect.sync(() => void (this.#waitingBytes -= bytes))),
+        Effect.andThen(ask)
+      )
+    })
+  }
+
+  /** Commands wait before the node takes them, because it reads them with the running version. */
+  holding(all: NodeRequests): NodeRequests {
+    if (this.#switches.length === 0) return all
+    const gates = this.#commandGates
+    return {
+      ...all,
+      propose: (command) => this.#after(gates, [command], all.propose(command)),
+      proposeInSession: (command, ...rest) => this.#after(gates, [command], all.proposeInSession(command, ...rest)),
+      proposeAll: (commands, options) =>
+        this.#after(gates, commands.map(({ command }) => command), all.proposeAll(commands, options)),
+      read: (query, options) => this.#after(this.#readGates, [query], all.read(query, options)),
+      readAll: (queries, options) => this.#after(this.#readGates, queries, all.readAll(queries, options))
+    }
+  }
+}

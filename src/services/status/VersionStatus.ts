@@ -1,0 +1,18 @@
+/** The versions of a user's machine on one server. */
+import * as Schema from "effect/Schema"
+
+export const VersionStatus = Schema.Struct({
+  /** Absent for a machine that runs alone. */
+  machine: Schema.optionalKey(Schema.String),
+  running: Schema.Int,
+  /** The oldest and the newest version in this server's program. */
+  oldest: Schema.Int,
+  newest: Schema.Int,
+  /** The oldest version that this server may need at its next start. */
+  needed: Schema.Int,
+  /** The members that lack the next version, or that this server can't reach. */
+  waitsFor: Schema.Array(Schema.String),
+  /** The reason why the latest conversion failed. Only the leader has it. */
+  failure: Schema.optionalKey(Schema.String)
+})
+export type VersionStatus = typeof VersionStatus.Type
