@@ -4,12 +4,14 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stdio from "effect/Stdio"
 import type { EndpointStatus } from "../../services/RaftClient.ts"
+import { answeredStatus } from "../../services/status/ClusterHealth.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully } from "../Signals.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Overview from "./StatusTable.ts"
 import * as Survey from "./Survey.ts"
+import { versionLines } from "./VersionLines.ts"
 
 interface Transfer {
   readonly index: number
@@ -38,12 +40,19 @@ export const transfers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArr
   return [...lines.values()]
 }
 
+const versions = ({ servers }: Survey.Survey): ReadonlyArray<string> =>
+  versionLines(
+    servers.flatMap((server) =>
+      server.id === undefined ? [] : { id: server.id, machineVersions: answeredStatus(server)?.machineVersions ?? [] }
+    )
+  )
+
 const frame = (flags: Client.Flags) =>
   Effect.map(Survey.take(flags), (survey) => ({
     isAnswered: survey.endpoints.some((endpoint) => endpoint._tag === "Up"),
     reasons: survey.endpoints.flatMap((endpoint) => endpoint._tag === "Down" ? [endpoint] : []),
     json: Overview.json(survey),
-    text: [Overview.text(survey), ...transfers(survey.endpoints)].join("\n")
+    text: [Overview.text(survey), ...versions(survey), ...transfers(survey.endpoints)].join("\n")
   }))
 
 const pauseMs = 1000

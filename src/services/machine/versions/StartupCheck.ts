@@ -244,6 +244,25 @@ const withOwnSchemas = (known: OwnSchemas["writers"], from: number, reader: Comm
   return notes
 }
 
+const openWithoutFormat = Effect.fnUntraced(function*<A>(
+  machine: StateMachine["Service"],
+  storage: Storage["Service"],
+  recovered: Recovered,
+  restore: Restore<A>
+): Effect.fn.Return<Opened<A>, StorageError> {
+  return {
+    // `Combined.ts` does the same for the machines beside the store.
+    machine: machine.machines === undefined ? owning(machine) : machine,
+    ...yield* openNamed(machine, storage, recovered, restore),
+    schemas: {
+      guard: undefined,
+      storedVersions: NeededVersions.running(machine),
+      onJoining: Effect.void,
+      refusalOf: (command) => machine.machines?.refusalOf(command)
+    }
+  }
+})
+
 /**
  * Prepares the machine to continue the log in `storage`. Fails if this program can't. `restore`
  * puts the state of the latest snapshot, if there is one, into the machine.
@@ -255,19 +274,7 @@ export const open = Effect.fnUntraced(function*<A>(
   recovered: Recovered,
   restore: Restore<A>
 ): Effect.fn.Return<Opened<A>, StorageError> {
-  if (format === undefined) {
-    return {
-      // `Combined.ts` does the same for the machines beside the store.
-      machine: machine.machines === undefined ? owning(machine) : machine,
-      ...yield* openNamed(machine, storage, recovered, restore),
-      schemas: {
-        guard: undefined,
-        storedVersions: NeededVersions.running(machine),
-        onJoining: Effect.void,
-        refusalOf: (command) => machine.machines?.refusalOf(command)
-      }
-    }
-  }
+  if (format === undefined) return yield* openWithoutFormat(machine, storage, recovered, restore)
   const { machineNotes } = storage
   const { noted, stored } = yield* readNotes(storage, format)
   const known = noted?.writers ?? []
@@ -283,11 +290,8 @@ export const open = Effect.fnUntraced(function*<A>(
   // The restored state tells the version of the first commands, and a wrapper may need it.
   yield* NeededVersions.check(machine, recovered)
   const unapplied = unappliedIn(recovered, known, machineNotes !== undefined, reader)
-  yield* requireFit(
-    yield* wrapper === undefined
-      ? unappliedProblem(reader, unapplied)
-      : Rehearsal.problem(wrapper, reader, [...unapplied])
-  )
+  if (wrapper === undefined) yield* requireFit(yield* unappliedProblem(reader, unapplied))
+  else yield* requireFit(yield* Rehearsal.problem(wrapper, reader, [...unapplied]))
   const mayMisread = reader.mayMisread(SchemaNotes.writersAt(known, last.index + 1, reader.running))
   const log = yield* withoutTail(storage, recovered, mayMisread)
   const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)

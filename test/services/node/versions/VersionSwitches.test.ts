@@ -139,17 +139,17 @@ describe.each([{ name: undefined }, { name: "sum" }])("the versions of the machi
         yield* TestClock.adjust("2 seconds")
         const leader = yield* leaderOf(cluster)
         const { term } = yield* cluster.node(leader).status
+        const ids = blocked === "leader" ? [leader] : others(cluster, leader)
         const seen = { isConverting: false }
         yield* cluster.restartWith(
           "n3",
           program(upgraded((total) => {
+            if (!seen.isConverting) Effect.runSync(Effect.forEach(ids, cluster.pause))
             seen.isConverting = true
             return { total }
           }))
         )
-        for (let ms = 0; ms < 5000 && !seen.isConverting; ms++) yield* TestClock.adjust(1)
-        const ids = blocked === "leader" ? [leader] : others(cluster, leader)
-        yield* Effect.forEach(ids, cluster.pause)
+        for (let ms = 0; ms < 5000 && !seen.isConverting; ms += 50) yield* TestClock.adjust(50)
         const added = yield* Effect.forkChild(Second.on(cluster.client, name).propose({ add: "1" }))
         yield* TestClock.adjust("4 seconds")
         yield* Effect.forEach(ids, cluster.resume)
