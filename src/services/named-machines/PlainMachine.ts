@@ -198,7 +198,8 @@ const inJson = ({ command, event, state }: Definition.Conversions): Definition.C
   state: state && function*(old) {
     const result = yield* calling(state, old)
     if (typeof result !== "object" || result === null) throw new TypeError("it must return an object or an array")
-    return finished(result, "state")
+    yield* JsonDraft.checking(result, "state")
+    return result
   }
 })
 

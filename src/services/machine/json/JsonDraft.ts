@@ -2,6 +2,7 @@
  * Lets a function change a JSON value in place, although the value itself never changes. The
  * function gets a draft, which copies only what is changed.
  */
+import { Pace } from "../../scheduling/SlicedWork.ts"
 import * as InheritedFunctions from "./InheritedFunctions.ts"
 
 /** A value, or a part of one, that is no JSON. `message` begins with the path of the part. */
@@ -100,6 +101,41 @@ export const finish = (value: unknown, name: string): unknown => {
     open.push({ value: part, finishing: begin(part, path) })
   }
   return finished
+}
+
+function* partsOf(value: object, path: string): Generator<readonly [part: unknown, path: string], void> {
+  if (Array.isArray(value)) {
+    for (const [i, item] of value.entries()) yield [item, `${path}[${i}]`]
+    return
+  }
+  for (const key of Object.keys(value)) {
+    const part: unknown = Reflect.get(value, key)
+    if (part !== undefined) yield [part, `${path}.${key}`]
+  }
+}
+
+/** Throws like `finish`, but works in slices and makes no copy, for a whole state. */
+export function* checking(value: object, name: string): Generator<void, void> {
+  if (!isPlain(value)) throw noJson(name, value)
+  const pace = new Pace()
+  const outer = new Set([value])
+  const open = [{ value, parts: partsOf(value, name) }]
+  for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
+    if (pace.isDue()) yield
+    const step = top.parts.next()
+    if (step.done === true) {
+      outer.delete(top.value)
+      open.pop()
+      continue
+    }
+    const [part, path] = step.value
+    if (!hasParts(part)) finishLeaf(part, path)
+    else if (outer.has(part)) throw new NoJson(`${path} contains itself, which JSON can't keep`)
+    else {
+      outer.add(part)
+      open.push({ value: part, parts: partsOf(part, path) })
+    }
+  }
 }
 
 /** Returns the value of a draft that is finished, and any other object as it is. */

@@ -3,6 +3,7 @@ import * as Arr from "effect/Array"
 import type * as Schema from "effect/Schema"
 import * as KnownOptions from "../../options/KnownOptions.ts"
 import { rewriter } from "../encoding/ReducerContent.ts"
+import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { type Codec, textProblem } from "../encoding/ValueCodec.ts"
@@ -103,6 +104,11 @@ export const joined = (first: object, second: object, conversions: Conversions):
       `version ${version} has fewer levels than version ${previous.version}, but a cluster's level never falls. `
         + "Keep an entry for each, such as () => false"
     )
+  }
+  // The compiler accepts a state that loses a field.
+  const { lost } = SchemaChanges.between(describe(previous.schemas.state), describe(next.schemas.state), "state")
+  if (lost !== undefined && conversions.state === undefined) {
+    throw new TypeError(`version ${version} would lose a part of the state (${lost}); give upgrade the function state`)
   }
   return [...earlier, { ...next, version, conversions }]
 }
