@@ -113,9 +113,10 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
   ) => CircuitBreakerPromises.CircuitBreaker
   /**
    * Returns access to a state machine that the servers have beside the store, such as
-   * `titan.machine("orders").propose({ item: "tea" })`.
+   * `titan.machine("orders").propose({ item: "tea" })`. After an `upgrade`, pass its result too.
+   * Without it, the servers take the requests for those of their oldest version.
    */
-  readonly machine: <M extends PlainMachine = PlainMachine>(name: string) => StateMachines.MachineClient<M>
+  readonly machine: <M extends PlainMachine = PlainMachine>(name: string, machine?: M) => StateMachines.MachineClient<M>
   /** Returns a SQL database that the servers have in their option `databases`. */
   readonly database: (name: string) => DatabasePromises.Database
   /**

@@ -71,16 +71,24 @@ export const make = (
   runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>
 ) => {
   const barriers = new Map<string, StartBarrier>()
-  return <M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(name: string): MachineClient<M> => {
+  return <M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(
+    name: string,
+    definition?: M
+  ): MachineClient<M> => {
     if (!isNodeId(name)) {
       throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
     }
+    const problem = definition === undefined ? undefined : PlainMachine.problem(definition)
+    if (problem !== undefined) throw forCaller(new SettingsError({ message: `machine ${name}: ${problem}` }))
     const starts = barriers.get(name) ?? new StartBarrier()
     barriers.set(name, starts)
     const machine = Effect.map(
       Effect.promise(() => runtime.context()),
       (context) =>
-        withStarts<M>(PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name), starts)
+        withStarts<M>(
+          PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name, definition),
+          starts
+        )
     )
     return {
       propose: (command, options) =>

@@ -23,6 +23,8 @@ import * as Reply from "./machine/encoding/Reply.ts"
 import type { AddedCommands, Applied, Codecs, Reducer, Typed } from "./machine/encoding/TypedForms.ts"
 import { type Codec, codec, textProblem } from "./machine/encoding/ValueCodec.ts"
 import { StateMachine } from "./machine/interface/Machine.ts"
+import * as CheckedTarget from "./machine/requests/CheckedTarget.ts"
+import * as Terms from "./machine/requests/Terms.ts"
 import * as StateContent from "./machine/state/StateContent.ts"
 import * as TypedSubscriptions from "./machine/subscriptions/TypedSubscriptions.ts"
 import { makeFormat } from "./machine/typed/CommandFormat.ts"
@@ -303,13 +305,15 @@ export const protocol = <C, R, Q, A, E = never>(
   schemas: Schemas<C, R, Q, A> & WithEvents<E> & Declarations<NoInfer<C>, NoInfer<Q>>
 ): LiveProtocol<C, R, Q, A, E> => {
   const codecs = makeCodecs(schemas)
+  const dialects = Terms.only({ version: schemas.version ?? 1, schemas, codecs } as Terms.Dialect)
   return {
-    ...liveProtocol(codecs, schemas),
+    ...liveProtocol(codecs, schemas, dialects),
     serve: (machine) => {
       const served = TypedMachine.typed(codecs, machine)
       return wrappable({
         ...served,
         ...declaredIn(schemas, codecs),
+        dialects,
         format: makeFormat(served.apply, schemas, codecs)
       })
     }
@@ -423,18 +427,21 @@ export const protocolOf = <C, R, Q, A>(codecs: Codecs<C, R, Q, A>): Protocol<C, 
 /** Adds spans and subscriptions. The store and the queues use `protocolOf`, which has neither. */
 const liveProtocol = <C, R, Q, A, E>(
   codecs: Codecs<C, R, Q, A>,
-  schemas: WithEvents<E>
+  schemas: WithEvents<E>,
+  dialects: Terms.Dialects
 ): LiveProtocol<C, R, Q, A, E> => {
   const { on, serve } = protocolOf(codecs)
   const event = schemas.event && codec(schemas.event)
+  const checking = CheckedTarget.make(dialects)
   return {
     on: <E1, E2, E3>(target: Target<E1, E2> & Partial<StaleTarget<E3>>, machine?: string) => {
-      const addressed = (bytes: Uint8Array): Uint8Array => machine === undefined ? bytes : requestTo(machine, bytes)
+      // The errors of every request include `Malformed`.
+      const checked = checking(target, machine) as Target<E1, E2> & StaleTarget<E3>
       return {
-        ...MachineSpans.traced(on(target as Target<E1, E2> & StaleTarget<E3>, machine), machine),
+        ...MachineSpans.traced(on(checked), machine),
         ...TypedSubscriptions.make<Q, A, E, E2>({
-          read: (query) => target.read(addressed(query), { consistency: "follower" }),
-          subscribe: (request) => target.subscribe?.(addressed(request)),
+          read: (query) => checked.read(query, { consistency: "follower" }),
+          subscribe: (request) => checked.subscribe?.(request),
           encodeQuery: (query) => encodeRequest(codecs.query, query),
           answer: codecs.answer,
           event
@@ -463,7 +470,7 @@ const machineOf = <S, C, R, Q, A, E>(chain: Definition.Chain): Machine<S, C, R, 
   const { codecs, reducer, schemas, usesTime } = Arr.lastNonEmpty(chain)
   const { apply } = reducer
   const machine: Machine<unknown, unknown, unknown, unknown, unknown> = {
-    ...liveProtocol(codecs, schemas),
+    ...liveProtocol(codecs, schemas, Definition.dialectsOf(chain)),
     reducer: {
       ...reducer,
       // Throws for the same commands that fail on a server.

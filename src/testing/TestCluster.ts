@@ -22,6 +22,7 @@ import * as TransportMemory from "../layers/peer/TransportMemory.ts"
 import * as StorageMemory from "../layers/storage/StorageMemory.ts"
 import * as OwnLayers from "../services/adapters/OwnLayers.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"
+import { passingAll } from "../services/machine/requests/Envelope.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
 import * as RaftClient from "../services/RaftClient.ts"
 import * as RaftNode from "../services/RaftNode.ts"
@@ -231,7 +232,11 @@ const clientsOf = (endpoints: ReadonlyArray<NodeId>, nodes: RunningNodes, seed: 
   const seeded = { ...seededHooks(draws.fork()), roundTripMs: 0 }
   const hooks = { ...seeded, ...idle?.hooks }
   const makeClient = (options?: Options["client"]) =>
-    seededClient(RaftClient.make({ ...options, endpoints }, connect(nodes, hooks)), seeded, draws)
+    seededClient(
+      Effect.map(RaftClient.make({ ...options, endpoints }, connect(nodes, hooks)), passingAll),
+      seeded,
+      draws
+    )
   return { hooks, makeClient }
 }
 

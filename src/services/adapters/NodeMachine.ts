@@ -7,16 +7,15 @@ import { attached } from "../composition/BoundService.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { Service } from "../machine/interface/Machine.ts"
-import * as PromptQueries from "../machine/interface/PromptQueries.ts"
+import * as Reception from "../machine/requests/Reception.ts"
 import * as Eager from "../scheduling/Eager.ts"
 
 /** The published `Service` lacks the internal ones among these members. */
 type Filled = keyof Service & ("attach" | "canSnapshot" | "limits" | "onSnapshotFailed" | "renumber")
 
-export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Service, Filled>> {
+export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Service, Filled>>, Reception.Reception {
   /** The eager form of `apply` (`Eager.ts`). */
   readonly applyNow: Service["apply"]
-  readonly ask: PromptQueries.PromptQuery
   /** True if the results are encoded as in `Reply.ts`, which shows whether a command has failed. */
   readonly hasReplies: boolean
 }
@@ -42,7 +41,7 @@ export const adapt = (given: Service): NodeMachine => {
   return {
     ...machine,
     applyNow: Eager.of(given, "apply"),
-    ask: PromptQueries.of(given),
+    ...Reception.make(given),
     hasReplies: (machine.format ?? machine.machines) !== undefined,
     attach: machine.attach ?? (() => {}),
     canSnapshot: machine.canSnapshot ?? Effect.void,

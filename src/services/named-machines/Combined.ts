@@ -358,6 +358,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     },
     ...(store.inspect === undefined ? {} : { inspect: inspectAll(store.inspect, parts) }),
     ...(store.levels === undefined ? {} : { levels: tellingAll(store.levels, parts) }),
+    beside: new Map(Array.from(parts, ([name, { machine }]) => [name, machine])),
     machines: describe(parts)
   }
 }

@@ -211,6 +211,14 @@ export const reducerOf = (given: PlainMachine, mode: Mode = { isLegacy: false, h
   return StateMachine.upgrade(reducerOf(from.previous, mode), newest, inJson(from.conversions))
 }
 
+const protocols = new WeakMap<PlainMachine, JsonMachine>()
+
+const protocolOf = (machine: PlainMachine): JsonMachine => {
+  const known = protocols.get(machine) ?? reducerOf(machine)
+  protocols.set(machine, known)
+  return known
+}
+
 type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ...Array<unknown>] ? S : M["initial"]
 
 /**
@@ -290,9 +298,15 @@ const checked = <A, E>(value: unknown, name: string, ask: Effect.Effect<A, E>) =
   })
 
 /** Returns access to the machine `name` of the servers. Refuses values that JSON would change. */
-export const on = <M extends PlainMachine, E1, E2>(target: StateMachine.Target<E1, E2>, name: string) => {
+export const on = <M extends PlainMachine, E1, E2>(target: StateMachine.Target<E1, E2>, name: string, machine?: M) => {
   // The servers return what the functions of `M` do.
-  const typed = protocol as StateMachine.LiveProtocol<unknown, Result<M>, unknown, Answer<M>, Event<M>>
+  const typed = (machine === undefined ? protocol : protocolOf(machine)) as StateMachine.LiveProtocol<
+    unknown,
+    Result<M>,
+    unknown,
+    Answer<M>,
+    Event<M>
+  >
   const { events, position, propose, read, readWithPosition, watch } = typed.on(target, name)
   return {
     events,

@@ -1,6 +1,7 @@
 /** Wraps every call of a service, whichever members it has. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { passingLike } from "../../services/machine/requests/Envelope.ts"
 
 interface Wrappers {
   readonly effect: <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E>
@@ -12,7 +13,8 @@ const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
   if (member instanceof Error) return member
   if (Effect.isEffect(member)) return wrappers.effect(member as Effect.Effect<unknown>)
   if (Stream.isStream(member)) return wrappers.stream?.(member as Stream.Stream<unknown>) ?? member
-  return typeof member === "function" ? (...args: Array<unknown>) => wrapped(member(...args), wrappers) : member
+  if (typeof member !== "function") return member
+  return passingLike(member, (...args: Array<unknown>) => wrapped(member(...args), wrappers))
 }
 
 /** Returns a copy with wrapped effects and streams, also those that its functions return. */

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import { passingAll, stripAddressed } from "../../services/machine/requests/Envelope.ts"
 import type * as RaftClient from "../../services/RaftClient.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 import { EntryTexts } from "../picture/EntryTexts.ts"
@@ -81,11 +82,11 @@ export class ClusterPicture {
           call.exit = exit
         })
       })
-    return {
+    return passingAll<Client>({
       ...client,
       propose: (command) => recorded(command, client.propose(command)),
       read: (query, options) => recorded(undefined, client.read(query, options))
-    }
+    })
   }
 
   /** Records the faults of the links. */
@@ -141,7 +142,7 @@ export class ClusterPicture {
     const texts = new EntryTexts(this.recorder.inspection)
     return this.#calls.map((call) => {
       const { command, fromMs, toMs } = call
-      const { keys, text } = command === undefined ? { keys: [], text: "read" } : texts.command(command)
+      const { keys, text } = command === undefined ? { keys: [], text: "read" } : texts.command(stripAddressed(command))
       return { client: "client", fromMs, toMs: toMs ?? null, text, keys, ...outcomeOf(call) }
     })
   }

@@ -18,6 +18,7 @@ import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import { completed } from "../../services/machine/decorators/InnerMachine.ts"
 import * as PromptQueries from "../../services/machine/interface/PromptQueries.ts"
 import { CurrentRead, type ReadContext } from "../../services/machine/interface/Requests.ts"
+import { passingLike } from "../../services/machine/requests/Envelope.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
@@ -72,6 +73,7 @@ export const withUnskippedTime = (
       const begun = ask(bytes, read)
       return PromptQueries.isComplete(begun) ? begun : Effect.provideService(begun, CurrentRead, read)
     })
+    passingLike(given.query, query)
     const clocks = Array.from(machine.clocks ?? [], (one) => ({ ...one, source: clock }))
     if (whileLeading === undefined) return { ...machine, clocks, query }
     return {

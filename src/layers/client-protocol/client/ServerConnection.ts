@@ -26,6 +26,7 @@ import * as ConfigurationCodec from "../../wire/ConfigurationCodec.ts"
 import { ClientRpcs, path, proposal, questions, type Reconfigure, serialization, unpack } from "../ClientRpc.ts"
 import * as RequestSizes from "../RequestSizes.ts"
 import * as SpanParents from "../SpanParents.ts"
+import * as EarlierServers from "./EarlierServers.ts"
 import * as FrameClient from "./FrameClient.ts"
 import * as SubscriptionCalls from "./SubscriptionCalls.ts"
 
@@ -272,6 +273,6 @@ export const open = Effect.fnUntraced(
       takeSnapshot: orLost(client.TakeSnapshot()),
       subscribe: SubscriptionCalls.make((request, options) => client.Subscribe({ request }, options), lost)
     }
-    return RequestSizes.limited(connection)
+    return RequestSizes.limited(EarlierServers.adapted(connection))
   }
 )

@@ -5,6 +5,7 @@ import type * as Stream from "effect/Stream"
 import * as KnownOptions from "../../options/KnownOptions.ts"
 import { type Service, StateMachine } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
+import { passingLike } from "../requests/Envelope.ts"
 import { completed } from "./InnerMachine.ts"
 
 /**
@@ -30,7 +31,14 @@ const decorated = (machine: Service, { apply, query, restore, snapshot }: Around
   const outer: Service = {
     ...machine,
     ...(apply && { apply: (commands, store) => apply(Effect.suspend(() => machine.apply(commands, store)), commands) }),
-    ...(query && { query: (bytes) => query(Effect.suspend(() => machine.query(bytes)), bytes) }),
+    ...(query &&
+      {
+        query: passingLike(machine.query, (bytes: Uint8Array) =>
+          query(
+            Effect.suspend(() => machine.query(bytes)),
+            bytes
+          ))
+      }),
     ...(snapshot && { snapshot: Effect.suspend(() => snapshot(machine.snapshot)) }),
     ...(restore && { restore: (content) => restore(Effect.suspend(() => machine.restore(content))) })
   }

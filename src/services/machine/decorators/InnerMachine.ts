@@ -5,6 +5,7 @@ import * as Eager from "../../scheduling/Eager.ts"
 import type { Service } from "../interface/Machine.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { Gate } from "../interface/WrapperHooks.ts"
+import { typedQuery } from "../requests/Envelope.ts"
 
 /** Registered, because a program may load two copies of this module. */
 const owner = Symbol.for("titan/InnerMachine")
@@ -32,10 +33,10 @@ export const wrappable = (given: Service): Service => {
   const machine: Service = {
     ...given,
     apply,
-    query: (query: Probe) => {
+    query: typedQuery((query: Probe) => {
       query[owner]?.add(machine)
       return given.query(query)
-    },
+    }),
     // These get a mark, and the given ones may belong to the program.
     snapshot: Effect.suspend(() => given.snapshot),
     restore: (content) => given.restore(content),

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import { attached, bound } from "../../composition/BoundService.ts"
 import { copy } from "../../options/Reads.ts"
 import type { StateMachine } from "../interface/Machine.ts"
+import { passingLike } from "../requests/Envelope.ts"
 
 /** Returns the same machine, whose results share no memory with anything else. */
 export const owning = (given: StateMachine["Service"]): StateMachine["Service"] => {
@@ -14,6 +15,6 @@ export const owning = (given: StateMachine["Service"]): StateMachine["Service"] 
     ...attached(machine),
     apply: (commands, store) => Effect.map(machine.apply(commands, store), (results) => results.map(copy)),
     // Eager, because an answer that is complete at once needs no fiber (`PromptQueries.ts`).
-    query: (query) => Effect.mapEager(machine.query(query), copy)
+    query: passingLike(machine.query, (query: Uint8Array) => Effect.mapEager(machine.query(query), copy))
   }
 }

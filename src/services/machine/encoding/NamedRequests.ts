@@ -71,9 +71,12 @@ const nameIn = (bytes: Uint8Array, end: number): string => {
   return name
 }
 
+/** Returns the place at which the machine's own request begins. */
+export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
+
 /** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
 export const decode = (bytes: Uint8Array): Request => {
-  const end = 2 + (bytes[1] ?? 0)
+  const end = nameEnd(bytes)
   return { name: nameIn(bytes, end), request: bytes.subarray(end) }
 }
 

@@ -3,7 +3,7 @@
  * errors.
  *
  * ```
- * reply = 0 · encoded value | 1 (the request is unreadable) | 2 · message, UTF-8, padded with zeros   (the request failed)
+ * reply = 0 · encoded value | 1 · optional reason (the request is unreadable) | 2 · message, UTF-8, padded with zeros   (the request failed)
  *       | "\u0003too new" · JSON of `TooNew`
  * ```
  *
@@ -25,10 +25,11 @@ import type { Codec } from "./ValueCodec.ts"
  * `reason` says what refused it, if that is known:
  *
  * - `Unencodable`: the caller's schema. Nothing was sent.
- * - `Unreadable`: the servers' schema. They may run another version of the state machine than the
- *   caller.
+ * - `Unreadable`: the servers can't read the request, or the caller couldn't read the reply. They
+ *   may have different versions of the state machine.
  * - `TooNew`: the leader, because some members don't support the command yet. `servers` names them.
- *   Upgrade or start them, and send the command again.
+ *   Upgrade or start them, and send the command again. Without `servers`, the cluster has not yet
+ *   switched to the caller's version of the machine.
  * - `Failed`: `apply` or `respond` threw, or returned a value that its schema refuses. `message`
  *   has the error.
  *
@@ -68,6 +69,11 @@ export const understood = 0
 
 /** The reply to a request that the state machine cannot read. */
 export const unreadable: Uint8Array = Uint8Array.of(1)
+
+export const isUnreadable = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === unreadable[0]
+
+/** Only a leader gives a reason, because the replies in sessions must be equal on all servers. */
+export const unreadableBecause = (reason: string): Uint8Array => new TextEncoder().encode(`\u0001${reason}`)
 
 const failed = 2
 
@@ -163,6 +169,9 @@ export const read = <V>(
       return Effect.fail(new Malformed({ message: `not applied: ${readMessage(reply)}`, reason: "Failed" }))
     default:
       if (isTooNew(reply)) return Effect.suspend(() => Effect.fail(readTooNew(reply)))
+      if (reply[0] === unreadable[0] && reply.length > 1) {
+        return Effect.fail(new Malformed({ message: `not applied: ${readMessage(reply)}`, reason: "Unreadable" }))
+      }
       return Effect.fail(
         new Malformed({
           message:

@@ -25,6 +25,9 @@ class Comparison {
   misread: string | undefined
   lost: string | undefined
   refused: string | undefined
+  /** A required field that the writer lacks, outside of any union. */
+  missing: string | undefined
+  #unionDepth = 0
   readonly #from: SchemaLayout
   readonly #to: SchemaLayout
   readonly #seen = new Set<string>()
@@ -39,7 +42,7 @@ class Comparison {
    * distinguish whole numbers from other numbers.
    */
   compare(from: number, to: number, path: string, isField: boolean): void {
-    const pair = `${from} ${to} ${isField}`
+    const pair = `${from} ${to} ${isField} ${this.#unionDepth > 0}`
     const written = this.#from.nodes[from]
     const read = this.#to.nodes[to]
     if (this.#seen.has(pair) || written === undefined || read === undefined) return
@@ -83,6 +86,7 @@ class Comparison {
     const added = read.fields.filter(({ id }) => written.fields.every((field) => field.id !== id))
     const required = added.find((field) => !field.isOptional)
     if (required !== undefined) this.refused ??= `${path}.${required.name} is new and required`
+    if (required !== undefined && this.#unionDepth === 0) this.missing ??= `${path}.${required.name} is missing`
     if (added.length > 0 && written.rest.length > 0) {
       this.misread ??= `${path}.${added[0]?.name} is now a field and was a key of an index signature`
     }
@@ -109,11 +113,13 @@ class Comparison {
   }
 
   #unions(written: Union, read: Union, path: string): void {
+    this.#unionDepth++
     for (const { key, node } of written.members) {
       const same = read.members.find((member) => member.key === key)
       if (same === undefined) this.lost ??= `the union ${path} no longer has the member { ${key} }`
       else this.compare(node, same.node, `${path} { ${key} }`, false)
     }
+    this.#unionDepth--
     const order = (union: Union, other: Union) =>
       union.members.map(({ key }) => key).filter((key) => other.members.some((member) => member.key === key)).join()
     // An untagged member may also match values of tagged members. Then the first match wins, so the
@@ -137,13 +143,21 @@ class Comparison {
 
 /**
  * Compares the writer's schema with the reader's. `name` stands for the whole value in messages.
+ * `root` is the writer's node for the whole value.
  */
-export const between = (from: SchemaLayout, to: SchemaLayout, name: string): Changes => {
+export const between = (from: SchemaLayout, to: SchemaLayout, name: string, root = 0): Changes => {
   const comparison = new Comparison(from, to)
-  comparison.compare(0, 0, name, false)
+  comparison.compare(root, 0, name, false)
   comparison.checks()
   const { lost, misread, refused } = comparison
   return { lost, misread, refused }
+}
+
+/** Returns a change that makes the reader misread values, or refuse the usual ones. */
+export const obstacle = (from: SchemaLayout, to: SchemaLayout, name: string): string | undefined => {
+  const comparison = new Comparison(from, to)
+  comparison.compare(0, 0, name, false)
+  return comparison.misread ?? comparison.missing
 }
 
 /** True if the reader decodes every value exactly as it was written. */

@@ -304,3 +304,35 @@ export const describe = (schema: Schema.Constraint): SchemaLayout => {
   describer.place(SchemaAST.toEncoded(schema.ast))
   return { nodes: describer.nodes, checks: allChecks(schema.ast) }
 }
+
+/**
+ * Narrows the top of a layout to the members of a union whose tags an encoded value has. If the
+ * value `isComplete`, fields that it lacks are left out too. `root` is the narrowed node.
+ */
+export const partFor = (
+  whole: SchemaLayout,
+  value: unknown,
+  isComplete: boolean
+): { readonly layout: SchemaLayout; readonly root: number } => {
+  const nodes = [...whole.nodes]
+  const given: Readonly<Record<string, unknown>> = Object(value)
+  const mayBe = (member: Node | undefined): boolean =>
+    member?._tag !== "Struct" || member.fields.every(({ isOptional, name, node }) => {
+      const field = nodes[node]
+      const isTag = !isOptional && field?._tag === "Literals" && field.values.length === 1
+      return !isTag || field.values[0] === literalText(given[name])
+    })
+  const narrow = (place: number): number => {
+    const node = nodes[place]
+    if (node?._tag === "Struct" && isComplete) {
+      return nodes.push({ ...node, fields: node.fields.filter(({ name }) => name in given) }) - 1
+    }
+    if (node?._tag !== "Union") return place
+    const members = node.members.filter((one) => mayBe(nodes[one.node])).map(({ key, node }) => ({
+      key,
+      node: narrow(node)
+    }))
+    return members.length === 0 ? place : nodes.push({ ...node, members }) - 1
+  }
+  return { root: narrow(0), layout: { ...whole, nodes } }
+}

@@ -4,6 +4,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { DiskFull, Forbidden, Overloaded, Role, TooLarge } from "../../errors/RaftErrors.ts"
 import type { UnfitState } from "../../status/UnfitState.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
+import type { Addressee, ServedDialects } from "../requests/Terms.ts"
 import type { DiskUse } from "./DiskUse.ts"
 import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
 import type { MachineVersions } from "./MachineVersions.ts"
@@ -40,6 +41,18 @@ export interface NodeHooks {
    * @internal
    */
   readonly versions?: MachineVersions
+  /**
+   * The schemas that a typed machine shares with its clients.
+   *
+   * @internal
+   */
+  readonly dialects?: ServedDialects
+  /**
+   * The machines beside the store, by name.
+   *
+   * @internal
+   */
+  readonly beside?: ReadonlyMap<string, Addressee>
   /**
    * One clock for each machine that uses time or has events.
    *

@@ -12,7 +12,8 @@ export type RoleFor = (kind: RequestKind, request: Uint8Array) => Role
 
 type Machine = Pick<StateMachine["Service"], "roleFor">
 
-const higher = (a: Role | undefined, b: Role): Role => a !== undefined && roles.indexOf(a) > roles.indexOf(b) ? a : b
+export const higher = (a: Role | undefined, b: Role): Role =>
+  a !== undefined && roles.indexOf(a) > roles.indexOf(b) ? a : b
 
 /** Returns the role that the machine names. A watch also needs the role of its query. */
 export const namedRole = (machine: Machine, kind: RequestKind, request: Uint8Array): Role | undefined => {

@@ -8,6 +8,7 @@ import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { type Codec, textProblem } from "../encoding/ValueCodec.ts"
 import type { Service } from "../interface/Machine.ts"
+import type { Dialects } from "../requests/Terms.ts"
 import type { StateContent } from "../state/StateContent.ts"
 import type { OwnLimit } from "./TypedGrowth.ts"
 
@@ -132,9 +133,18 @@ export const commandConverter = (previous: Definition, next: Definition): (old: 
   return rewriter(describe(previous.schemas.command), describe(next.schemas.command), next.codecs.command, what)
 }
 
-/** Converts an encoded command to a later version, or throws the reason. */
-export const commandFor = (chain: Chain, bytes: Uint8Array, from: number, to: number): Uint8Array => {
-  const steps = chain.filter(({ version }) => version >= from && version <= to)
-  if (steps[0]?.version !== from) throw new Error(`this program lacks version ${from}`)
-  return Arr.zipWith(steps, steps.slice(1), commandConverter).reduce((old, convert) => convert(old), bytes)
+export const dialectsOf = (chain: Chain): Dialects => {
+  const steps = Arr.zipWith(chain, chain.slice(1), commandConverter)
+  const oldest = chain[0].version
+  return {
+    all: chain,
+    convert: (bytes, from, to) => {
+      if (from < oldest) throw new Error(`this program lacks version ${from}`)
+      return steps.slice(from - oldest, to - oldest).reduce((old, step) => step(old), bytes)
+    }
+  }
 }
+
+/** Converts one encoded command to a later version, or throws the reason. */
+export const commandFor = (chain: Chain, bytes: Uint8Array, from: number, to: number): Uint8Array =>
+  dialectsOf(chain).convert(bytes, from, to)

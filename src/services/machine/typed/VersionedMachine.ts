@@ -13,7 +13,7 @@ import type { MachineVersions } from "../interface/MachineVersions.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
-import type { Chain } from "./Definition.ts"
+import { type Chain, dialectsOf } from "./Definition.ts"
 import { ResultSum } from "./ResultSum.ts"
 import { RunningVersion } from "./RunningVersion.ts"
 import * as StateSize from "./StateSize.ts"
@@ -110,6 +110,7 @@ export const make = (chain: Chain): Service => {
     stateHashing: hashingOf(running),
     inspect: inspectionOf(running),
     versions: versionsOf(running),
+    dialects: { ...dialectsOf(chain), running: () => running.number },
     format: {
       ...all[0].format,
       apply,

@@ -16,7 +16,7 @@ import {
   type SessionExpired,
   Stopped
 } from "../../errors/RaftErrors.ts"
-import { unreadable } from "../../machine/encoding/Reply.ts"
+import { isUnreadable, unreadable } from "../../machine/encoding/Reply.ts"
 import type { EarlyWork, Ending } from "../../machine/interface/EarlyWork.ts"
 import type { Reservation } from "../../machine/interface/NodeHooks.ts"
 import * as KnownOptions from "../../options/KnownOptions.ts"
@@ -31,6 +31,7 @@ import { refusalOfSize } from "./CommandSizes.ts"
 import * as EarlierAttempts from "./EarlierAttempts.ts"
 import type { EarlyCommands } from "./EarlyCommands.ts"
 import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
+import { type Translated, translating } from "./TranslatedCommands.ts"
 
 const hasValidNumbers = (sequenced: Sequenced): boolean =>
   [sequenced.session, sequenced.sequence, sequenced.firstUnanswered].every((number) =>
@@ -177,18 +178,20 @@ const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined
     if (tooLarge !== undefined) return tooLarge
     return requests.isFullFor(team) ? new Overloaded() : full()
   }
-  return (asked: Asked, team: Team): Reception => {
-    const { command, sequenced } = asked
+  return (asked: Translated, team: Team): Reception => {
+    const { command, isVoided, sequenced } = asked
     const problem = commandRefusal(command, team)
     if (problem !== undefined) return refuse(problem)
     const state = turns.state()
     // The core refuses the command, and names the leader.
     if (!NodeState.isLeader(state)) return accepted
-    const answer = ownEntries.refusalOf(command)
+    const answer = isVoided === true ? undefined : ownEntries.refusalOf(command)
     if (answer !== undefined) return { _tag: "Answer", answer }
     const tooNew = levels.refusalOf(state, command) ?? ownEntries.tooNew(state, command)
     // The level is about to rise, so the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
+    // An earlier attempt may have been applied, which only the log can tell (rule R4).
+    if (isVoided === true) return sequenced === undefined ? { _tag: "Answer", answer: unreadable } : accepted
     // A copy of a session's command may arrive after the level has risen, and must get the same
     // answer (rule R4). So that command goes through the log even if it is too new.
     if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
@@ -205,8 +208,6 @@ const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined
     return tooNew === undefined ? accepted : { _tag: "Accept", ifUnreadable: tooNew }
   }
 }
-
-const isUnreadable = (answer: Uint8Array): boolean => answer.length === 1 && answer[0] === unreadable[0]
 
 type Open = (owner?: string) => Effect.Effect<SessionId, OpenError>
 
@@ -347,7 +348,7 @@ export interface CommandRequests
 export const make = (parts: Parts, early: EarlyCommands): CommandRequests => {
   const { now, requests, turns: { offer }, windows } = parts
   const full = refusalWhenFull(parts)
-  const register = registering(parts, full, early)
+  const register = translating(parts, registering(parts, full, early))
   const open = openingSession(parts, full)
   const copy = ByteArena.make()
   const submit = (proposals: ReadonlyArray<Proposal>, team: Team): void =>

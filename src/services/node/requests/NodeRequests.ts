@@ -16,6 +16,7 @@ import type {
   StaleReadError
 } from "../../errors/RaftErrors.ts"
 import type { StateMachine } from "../../machine/interface/Machine.ts"
+import type { Reception } from "../../machine/requests/Reception.ts"
 import type { Consistency, StaleAnswer } from "../../options/Reads.ts"
 import type * as Applier from "../apply/Applier.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
@@ -194,7 +195,7 @@ export interface Parts {
   readonly disk: DiskKeeper
   readonly bytesMax: number
   readonly levels: Pick<FeatureLevels, "refusalOf">
-  readonly machine: StateMachine["Service"]
+  readonly machine: StateMachine["Service"] & Partial<Reception>
   /** `undefined` if tracing is off. */
   readonly traces: CommandTraces | undefined
 }

@@ -1,0 +1,144 @@
+/**
+ * Decides which requests and replies a client can exchange with a server. The layouts are compared
+ * once. Only if they conflict is each value looked at, because it may not use the changed part.
+ */
+import * as Equal from "effect/Equal"
+import * as Schema from "effect/Schema"
+import * as Reply from "../encoding/Reply.ts"
+import * as SchemaChanges from "../encoding/SchemaChanges.ts"
+import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
+import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
+import { codec } from "../encoding/ValueCodec.ts"
+import * as CommandLevels from "../versions/CommandLevels.ts"
+import * as Terms from "./Terms.ts"
+
+/** Returns the reason why these bytes must not be used, if there is one. */
+type Check = (bytes: Uint8Array) => string | undefined
+
+export interface Agreement {
+  /** The server's version. */
+  readonly version: number
+  readonly request: Check
+  /** Checks an encoded result, answer or event. Absent if the client reads all of them. */
+  readonly reply: Check | undefined
+}
+
+type Conflict = (changes: SchemaChanges.Changes) => string | undefined
+
+const misread: Conflict = (changes) => changes.misread
+
+/** Within one version, a server may ignore a new field. Across versions, that would be a guess. */
+const misreadOrLost: Conflict = (changes) => changes.misread ?? changes.lost
+
+interface Direction {
+  readonly name: string
+  readonly from: SchemaLayout
+  readonly to: SchemaLayout
+  /** The client's schema, which shows the part of `from` that a value uses. */
+  readonly schema: Terms.AnySchema
+}
+
+const checkOf = ({ from, name, schema, to }: Direction, conflict: Conflict, isWriter: boolean): Check | undefined => {
+  const ofAll = conflict(SchemaChanges.between(from, to, name))
+  if (ofAll === undefined) return undefined
+  const { decode } = codec(Schema.toEncoded(schema))
+  return (bytes) => {
+    try {
+      const { layout, root } = partFor(from, decode(CommandLevels.read(bytes).content), isWriter)
+      return conflict(SchemaChanges.between(layout, to, name, root))
+    } catch {
+      return ofAll
+    }
+  }
+}
+
+const replyCheck = (replies: Direction): Check | undefined => {
+  const changes = SchemaChanges.between(replies.from, replies.to, replies.name)
+  if (SchemaChanges.areNone(changes)) return undefined
+  const check = checkOf(replies, misread, false)
+  const { decode } = codec(replies.schema)
+  return (bytes) => {
+    const problem = check?.(bytes)
+    try {
+      if (problem === undefined) decode(bytes)
+      return problem
+    } catch (cause) {
+      return `the client's schema refuses the ${replies.name}: ${Reply.describe(cause)}`
+    }
+  }
+}
+
+/** An earlier version means the same by a command if its conversion gives that command again. */
+const meansTheSame = (dialects: Terms.Dialects, client: Terms.Dialect, version: number, bytes: Uint8Array): boolean => {
+  const { decode } = client.codecs.command
+  const earlier = Terms.nearest(dialects, version).codecs.command
+  try {
+    const understood = earlier.encode(earlier.decode(bytes))
+    return Equal.equals(decode(dialects.convert(understood, version, client.version)), decode(bytes))
+  } catch {
+    return false
+  }
+}
+
+const requestCheck = (dialects: Terms.Dialects, client: Terms.Dialect, kind: Terms.Kind, terms: Terms.Terms): Check => {
+  const { request: to, version } = terms
+  const isEarly = kind === "command" && version < client.version
+  const writer = isEarly ? Terms.nearest(dialects, version) : client
+  const schema = Terms.requestSchema(writer, kind)
+  const conflict = version === client.version ? misread : misreadOrLost
+  const check = checkOf({ name: kind, from: describe(schema), to, schema }, conflict, true)
+  return (bytes) => {
+    if (isEarly && !meansTheSame(dialects, client, version, bytes)) return "the server's version has no such command"
+    const problem = check?.(bytes)
+    return problem && `the server would misread this ${kind} (from client to server, ${problem})`
+  }
+}
+
+const adviceFor = (client: number, server: number): string => {
+  if (client === server) return "Give the client and the servers the same schemas"
+  const advice = client < server ? "upgrade the client" : "try again after the switch, which titan status shows"
+  return `The client has version ${client} of the state machine, and the server runs version ${server}: ${advice}`
+}
+
+export const make = (
+  dialects: Terms.Dialects,
+  client: Terms.Dialect,
+  kind: Terms.Kind,
+  terms: Terms.Terms
+): Agreement => {
+  const name = Terms.replyNames[kind]
+  const schema = Terms.replySchema(client, kind)
+  const replies: Direction = { name, from: terms.reply, to: describe(schema), schema }
+  const advised = (problem: string | undefined): string | undefined =>
+    problem && `${problem}. ${adviceFor(client.version, terms.version)}`
+  const ofReply = (problem: string | undefined): string | undefined =>
+    advised(problem && `the client cannot read the ${name} (from server to client, ${problem})`)
+  // The result is not known before the command is applied, so the whole schema counts.
+  const ofResults = kind === "command" ? ofReply(SchemaChanges.obstacle(replies.from, replies.to, name)) : undefined
+  const request = requestCheck(dialects, client, kind, terms)
+  const reply = replyCheck(replies)
+  return {
+    version: terms.version,
+    request: (bytes) => ofResults ?? advised(request(bytes)),
+    reply: reply && ((bytes) => ofReply(reply(bytes)))
+  }
+}
+
+/** Checks a whole reply. Failures have the same form in all versions. */
+export const replyProblem = (agreement: Agreement, reply: Uint8Array): string | undefined =>
+  reply[0] === Reply.understood ? agreement.reply?.(reply.subarray(1)) : undefined
+
+export const answerProblem = (agreement: Agreement, query: Uint8Array, reply: Uint8Array): string | undefined =>
+  agreement.request(query) ?? replyProblem(agreement, reply)
+
+export const kindOf = (request: Request): Terms.Kind => request._tag === "Events" ? "events" : "query"
+
+/** Checks a message of a subscription. */
+export const messageProblem = (agreement: Agreement, request: Request, bytes: Uint8Array): string | undefined => {
+  const ofQuery = request._tag === "Watch" ? agreement.request(request.query) : undefined
+  if (ofQuery !== undefined || agreement.reply === undefined) return ofQuery
+  const message = messages.decode(bytes)
+  if (message._tag === "Answer") return replyProblem(agreement, message.reply)
+  if (message._tag !== "Events") return undefined
+  return message.all.flatMap(({ events }) => events).map(agreement.reply).find((problem) => problem !== undefined)
+}

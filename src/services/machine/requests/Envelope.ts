@@ -1,0 +1,125 @@
+/**
+ * The envelope in which a typed client says what it expects of a server (`Terms.ts`). A node takes
+ * it off, so it reaches neither the log nor a state machine. A server with other terms puts its own
+ * before the reply.
+ *
+ * ```
+ * request = "\0titan as " · client's version u32 · expected version u32 · fingerprint, 8 bytes · request
+ * reply   = reply | "\u0006titan has " · length u32 · JSON of the terms · reply       (big-endian)
+ * ```
+ *
+ * The name of a machine beside the store comes before the envelope.
+ */
+import * as NamedRequests from "../encoding/NamedRequests.ts"
+
+const requestMark = new TextEncoder().encode("\0titan as ")
+const replyMark = new TextEncoder().encode("\u0006titan has ")
+
+const versionAt = requestMark.length
+const expectedAt = versionAt + 4
+const fingerprintAt = expectedAt + 4
+const headBytes = fingerprintAt + 8
+
+const hasAt = (bytes: Uint8Array, at: number, part: Uint8Array): boolean => {
+  for (let i = 0; i < part.length; i++) if (bytes[at + i] !== part[i]) return false
+  return true
+}
+
+const numberAt = (bytes: Uint8Array, at: number): number => {
+  let number = 0
+  for (let i = at; i < at + 4; i++) number = 256 * number + (bytes[i] ?? 0)
+  return number
+}
+
+const encodeNumber = (number: number): Uint8Array => Uint8Array.of(number >>> 24, number >>> 16, number >>> 8, number)
+
+export const join = (first: Uint8Array, second: Uint8Array): Uint8Array => {
+  const bytes = new Uint8Array(first.length + second.length)
+  bytes.set(first)
+  bytes.set(second, first.length)
+  return bytes
+}
+
+/** Returns the bytes before a request. */
+export const head = (version: number, expected: number, hash: Uint8Array): Uint8Array =>
+  [requestMark, encodeNumber(version), encodeNumber(expected), hash].reduce(join).slice(0, headBytes)
+
+const beginsAt = (bytes: Uint8Array, at: number): boolean =>
+  bytes.length >= at + headBytes && hasAt(bytes, at, requestMark)
+
+/** Returns the version of the client, or `undefined` for a request without an envelope. */
+export const versionOf = (bytes: Uint8Array): number | undefined =>
+  beginsAt(bytes, 0) ? numberAt(bytes, versionAt) : undefined
+
+export const hasFingerprint = (bytes: Uint8Array, fingerprint: Uint8Array): boolean =>
+  hasAt(bytes, fingerprintAt, fingerprint)
+
+/** Also removes nested envelopes, so that none can hide a request from the check of a token. */
+export const strip = (bytes: Uint8Array): Uint8Array => {
+  let at = 0
+  while (beginsAt(bytes, at)) at += headBytes
+  return at === 0 ? bytes : bytes.subarray(at)
+}
+
+/** Changes a request, and keeps its envelope. */
+export const mapRequest = (bytes: Uint8Array, change: (request: Uint8Array) => Uint8Array): Uint8Array =>
+  beginsAt(bytes, 0) ? join(bytes.subarray(0, headBytes), change(strip(bytes))) : change(bytes)
+
+const afterName = (bytes: Uint8Array): number => NamedRequests.isNamed(bytes) ? NamedRequests.nameEnd(bytes) : 0
+
+/** Returns true if a request, with or without a name, has an envelope that expects version 1. */
+export const expectsFirstVersion = (bytes: Uint8Array): boolean => {
+  const at = afterName(bytes)
+  return beginsAt(bytes, at) && numberAt(bytes, at + expectedAt) === 1
+}
+
+/** Does what `strip` does, for a request that may have a name. */
+export const stripAddressed = (bytes: Uint8Array): Uint8Array => {
+  const at = afterName(bytes)
+  return beginsAt(bytes, at) ? join(bytes.subarray(0, at), strip(bytes.subarray(at))) : bytes
+}
+
+/** Returns the bytes that tell a client the server's terms. */
+export const notice = (terms: Uint8Array): Uint8Array => [replyMark, encodeNumber(terms.length), terms].reduce(join)
+
+/** Returns `undefined` for a reply without a notice. */
+export const splitReply = (
+  bytes: Uint8Array
+): { readonly terms: Uint8Array; readonly reply: Uint8Array } | undefined => {
+  if (!hasAt(bytes, 0, replyMark)) return undefined
+  const start = replyMark.length + 4
+  const end = start + numberAt(bytes, replyMark.length)
+  return { terms: bytes.subarray(start, end), reply: bytes.subarray(end) }
+}
+
+/** Registered, because a program may load two copies of this module. */
+const passes = Symbol.for("titan/passesRequests")
+
+/**
+ * Marks a function that passes requests on unchanged. A program's own function may read or pack
+ * them, and expects no envelope.
+ */
+export const passing = <F extends object>(send: F): F => Object.defineProperty(send, passes, { value: true })
+
+export const isPassing = (send: object | undefined): boolean => send !== undefined && passes in send
+
+const bySchemas = Symbol.for("titan/answersBySchemas")
+
+/** Marks the `query` of a typed machine. A program's replacement may use other layouts. */
+export const typedQuery = <F extends object>(query: F): F => Object.defineProperty(query, bySchemas, { value: true })
+
+export const isTypedQuery = (query: object): boolean => bySchemas in query
+
+/** Gives `wrapper`, which changes no bytes, the mark of `inner`. */
+export const passingLike = <F extends object>(inner: object, wrapper: F): F => {
+  if (isTypedQuery(inner)) return typedQuery(wrapper)
+  return isPassing(inner) ? passing(wrapper) : wrapper
+}
+
+type Target = Partial<Record<"propose" | "read" | "readStale" | "subscribe", object | undefined>>
+
+/** Marks the functions of a node, or of a client whose connections can handle envelopes. */
+export const passingAll = <T extends Target>(target: T): T => {
+  for (const send of [target.propose, target.read, target.readStale, target.subscribe]) if (send) passing(send)
+  return target
+}

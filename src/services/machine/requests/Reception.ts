@@ -1,0 +1,112 @@
+/** Takes the envelopes off all requests that reach a node, and finds the translator of each. */
+import * as NamedRequests from "../encoding/NamedRequests.ts"
+import { voided } from "../encoding/TimeEntries.ts"
+import type { Service } from "../interface/Machine.ts"
+import * as PromptQueries from "../interface/PromptQueries.ts"
+import type { RequestKind } from "../interface/Requests.ts"
+import { higher, namedRole } from "../interface/RequiredRoles.ts"
+import * as Envelope from "./Envelope.ts"
+import type { Addressee } from "./Terms.ts"
+import { type Translated, Translator } from "./Translator.ts"
+
+export interface Received extends Translated {
+  /** Takes the place of a refused command in the log. */
+  readonly voided?: Uint8Array
+}
+
+export interface Reception {
+  /** Returns `undefined` for a command that needs no translation. */
+  readonly receive: (command: Uint8Array) => Received | undefined
+  readonly ask: PromptQueries.PromptQuery
+}
+
+interface Route {
+  readonly translator: Pick<Translator, "command" | "laterRoles" | "query" | "subscribe">
+  readonly request: Uint8Array
+  readonly addressed: (request: Uint8Array) => Uint8Array
+}
+
+/** A typed client may talk to a machine over bytes, which has no layouts to compare. */
+const withoutSchemas: Route["translator"] = {
+  command: (bytes) => ({ command: Envelope.strip(bytes) }),
+  laterRoles: () => [],
+  query: (bytes, ask) => ask(Envelope.strip(bytes)),
+  subscribe: (bytes, serve) => serve(Envelope.strip(bytes))
+}
+
+type Router = (bytes: Uint8Array) => Route | undefined
+
+const routerTo = (machine: Addressee, addressed: Route["addressed"]): Router => {
+  const { dialects } = machine
+  const translator = dialects === undefined ? withoutSchemas : new Translator(dialects, machine)
+  const hasVersions = dialects !== undefined && dialects.all.length > 1
+  return (request) =>
+    hasVersions || Envelope.versionOf(request) !== undefined ? { translator, request, addressed } : undefined
+}
+
+const routerOf = (machine: Service): Router => {
+  if (machine.beside === undefined) return routerTo(machine, (request) => request)
+  const routers = new Map<string, Router>()
+  for (const [name, one] of machine.beside) {
+    routers.set(
+      name,
+      routerTo(one, (bytes) => NamedRequests.encode(name, bytes))
+    )
+  }
+  return (bytes) => {
+    if (!NamedRequests.isNamed(bytes) || NamedRequests.isOpening(bytes)) return undefined
+    const { name, request } = NamedRequests.decode(bytes)
+    return routers.get(name)?.(request)
+  }
+}
+
+/** Returns the members of a machine that get the bytes of clients. */
+export const make = (machine: Service): Reception & Partial<Service> => {
+  const routeOf = routerOf(machine)
+  const ask = PromptQueries.of(machine)
+  const permit = machine.permit?.bind(machine)
+  const subscribe = machine.subscribe?.bind(machine)
+  const receive: Reception["receive"] = (bytes) => {
+    const route = routeOf(bytes)
+    if (route === undefined) return undefined
+    const { addressed, request, translator } = route
+    const { command, finish, refusal } = translator.command(request)
+    const received = { command: addressed(command), finish }
+    return refusal === undefined ? received : { ...received, refusal, voided: addressed(voided) }
+  }
+  /** A token needs the rights for the request that the machine will get. */
+  const translated = (kind: RequestKind, bytes: Uint8Array): Uint8Array => {
+    if (kind === "command") return receive(bytes)?.command ?? bytes
+    const route = routeOf(bytes)
+    return route?.addressed(Envelope.strip(route.request)) ?? bytes
+  }
+  return {
+    receive,
+    ask: (bytes, read) => {
+      const route = routeOf(bytes)
+      return route?.translator.query(route.request, (query) => ask(route.addressed(query), read)) ?? ask(bytes, read)
+    },
+    ...(machine.roleFor && {
+      roleFor: (kind, bytes) => {
+        const route = routeOf(bytes)
+        if (route === undefined) return machine.roleFor?.(kind, bytes)
+        const present = namedRole(machine, kind, translated(kind, bytes))
+        return route.translator.laterRoles(kind, route.request).reduce((a, b) => b ? higher(a, b) : a, present)
+      }
+    }),
+    ...(permit && {
+      permit: (kind, bytes, caller, needed) => {
+        const request = translated(kind, bytes)
+        const permitted = permit(kind, request, caller, needed)
+        return permitted === request ? bytes : permitted
+      }
+    }),
+    ...(subscribe && {
+      subscribe: (bytes, context) => {
+        const route = routeOf(bytes)
+        return route?.translator.subscribe(route.request, (request) => subscribe(route.addressed(request), context))
+          ?? subscribe(bytes, context)
+      }
+    })
+  }
+}

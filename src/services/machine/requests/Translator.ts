@@ -1,0 +1,159 @@
+/**
+ * The server's side of envelopes, for one machine with schemas. Commands are translated before the
+ * log, which so has only commands of the version that runs. A client without an envelope counts as
+ * the oldest version of the program, and the server checks its replies for it.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { type Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import * as Reply from "../encoding/Reply.ts"
+import { isPositionQuery, requestIn } from "../encoding/SubscriptionMessages.ts"
+import type { Service } from "../interface/Machine.ts"
+import type { RequestKind } from "../interface/Requests.ts"
+import { namedRole } from "../interface/RequiredRoles.ts"
+import * as Agreement from "./Agreement.ts"
+import * as Envelope from "./Envelope.ts"
+import * as Terms from "./Terms.ts"
+
+export interface Translated {
+  readonly command: Uint8Array
+  /** The reply to a command that must not be applied. */
+  readonly refusal?: Uint8Array
+  /** Completes the reply. After a refusal, that may be the result of an earlier attempt. */
+  readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
+}
+
+/** Terms, in the forms that requests need. */
+interface Offer {
+  readonly fingerprint: Uint8Array
+  readonly tell: (reply: Uint8Array) => Uint8Array
+  readonly tellIfUnreadable: (reply: Uint8Array) => Uint8Array
+  readonly withOldest: Agreement.Agreement
+}
+
+const offerOf = (dialects: Terms.Dialects, kind: Terms.Kind, terms: Terms.Terms): Offer => {
+  const encoded = Terms.json.encode(terms)
+  const notice = Envelope.notice(encoded)
+  const tell = (reply: Uint8Array): Uint8Array => Envelope.join(notice, reply)
+  return {
+    fingerprint: Terms.fingerprint(encoded),
+    tell,
+    tellIfUnreadable: (reply) => Reply.isUnreadable(reply) ? tell(reply) : reply,
+    withOldest: Agreement.make(dialects, dialects.all[0], kind, terms)
+  }
+}
+
+type Messages = Stream.Stream<Uint8Array, SubscriptionFailed>
+
+export class Translator {
+  readonly #dialects: Terms.ServedDialects
+  readonly #oldest: Terms.Dialect
+  readonly #withRoles: ReadonlyArray<{ readonly dialect: Terms.Dialect; readonly rules: Pick<Service, "roleFor"> }>
+  readonly #isWrapped: Readonly<Record<Terms.Kind, boolean>>
+  readonly #offers: Readonly<Record<Terms.Kind, Array<Offer>>> = { command: [], query: [], events: [] }
+
+  constructor(dialects: Terms.ServedDialects, { format, query }: Terms.Addressee) {
+    this.#dialects = dialects
+    this.#oldest = dialects.all[0]
+    this.#withRoles = dialects.all
+      .map((dialect) => ({ dialect, rules: dialect.declared?.() ?? {} }))
+      .filter(({ rules }) => rules.roleFor !== undefined)
+    this.#isWrapped = { command: format?.wrapper !== undefined, query: !Envelope.isTypedQuery(query), events: false }
+  }
+
+  get #running(): Terms.Dialect {
+    return Terms.nearest(this.#dialects, this.#dialects.running())
+  }
+
+  #offer(kind: Terms.Kind, running: Terms.Dialect, reader: Terms.Dialect = running): Offer {
+    const { all } = this.#dialects
+    const place = all.length * all.indexOf(running) + all.indexOf(reader)
+    return this.#offers[kind][place] ??= offerOf(this.#dialects, kind, Terms.of(kind, running, reader))
+  }
+
+  /** The wrapper of a machine without versions may itself convert the requests of other clients. */
+  #isUnchecked(kind: Terms.Kind, running: Terms.Dialect, client: number | undefined): boolean {
+    return client === undefined
+      ? running === this.#oldest
+      : client === 1 && running.version === 1 && this.#isWrapped[kind]
+  }
+
+  /** Returns the roles that later versions require, because a request may wait through a switch. */
+  laterRoles(kind: RequestKind, bytes: Uint8Array): ReadonlyArray<Role | undefined> {
+    const { version } = this.#running
+    return this.#withRoles.filter(({ dialect }) => dialect.version > version).map(({ dialect, rules }) =>
+      namedRole(rules, kind, kind === "command" ? this.command(bytes, dialect).command : Envelope.strip(bytes))
+    )
+  }
+
+  command(bytes: Uint8Array, running: Terms.Dialect = this.#running): Translated {
+    const client = Envelope.versionOf(bytes)
+    const command = Envelope.strip(bytes)
+    if (this.#isUnchecked("command", running, client)) return { command }
+    const readerFor = ({ version }: Terms.Dialect): Terms.Dialect =>
+      Terms.nearest(this.#dialects, Math.min(client ?? 1, version))
+    const reader = readerFor(running)
+    const offer = this.#offer("command", running, reader)
+    if (client !== undefined && !Envelope.hasFingerprint(bytes, offer.fingerprint)) {
+      // If an earlier version has applied the command, its result has the layout that is expected.
+      const wasRight = this.#dialects.all.some((earlier) =>
+        earlier.version < running.version
+        && Envelope.hasFingerprint(bytes, this.#offer("command", earlier, readerFor(earlier)).fingerprint)
+      )
+      return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
+    }
+    // Released clients show the text of a failure, but no other.
+    const refuse = client === undefined ? Reply.failure : Reply.unreadableBecause
+    const problem = client === undefined ? offer.withOldest.request(command) : undefined
+    if (problem !== undefined) return { command, refusal: refuse(problem) }
+    const finish = client === undefined ? undefined : offer.tellIfUnreadable
+    if (reader === running) return { command, finish }
+    try {
+      return { command: this.#dialects.convert(command, reader.version, running.version), finish }
+    } catch (cause) {
+      const what =
+        `version ${running.version} of the state machine cannot take this command of version ${reader.version}`
+      return { command, refusal: refuse(`${what}, so upgrade the client: ${Reply.describe(cause)}`) }
+    }
+  }
+
+  query(bytes: Uint8Array, ask: Service["query"]): Effect.Effect<Uint8Array> {
+    const running = this.#running
+    const client = Envelope.versionOf(bytes)
+    const query = Envelope.strip(bytes)
+    return Effect.flatMapEager(ask(query), (reply) => {
+      // A decorated query can take so long that either version may have answered.
+      if (running !== this.#running) return this.query(bytes, ask)
+      if (this.#isUnchecked("query", running, client) || isPositionQuery(query)) return Effect.succeed(reply)
+      const { fingerprint, tell, withOldest } = this.#offer("query", running)
+      if (client !== undefined) return Effect.succeed(Envelope.hasFingerprint(bytes, fingerprint) ? reply : tell(reply))
+      const problem = Agreement.answerProblem(withOldest, query, reply)
+      return Effect.succeed(problem === undefined ? reply : Reply.failure(problem))
+    })
+  }
+
+  /** A switch interrupts the subscription. Its client resumes it under the new terms and roles. */
+  subscribe(bytes: Uint8Array, serve: (request: Uint8Array) => Messages): Messages {
+    const running = this.#running
+    const client = Envelope.versionOf(bytes)
+    const messages = serve(Envelope.strip(bytes))
+    const request = requestIn(new Uint8Array(Envelope.strip(bytes)))
+    if (request === undefined) return messages
+    const kind = Agreement.kindOf(request)
+    const { fingerprint, tell, withOldest } = this.#offer(kind, running)
+    const isChecked = !this.#isUnchecked(kind, running, client)
+    const mustTell = isChecked && client !== undefined && !Envelope.hasFingerprint(bytes, fingerprint)
+    if (!mustTell && this.#dialects.all.length === 1) return messages
+    return Stream.mapEffect(messages, (message, position) => {
+      if (running !== this.#running) {
+        const text = "the state machine has switched to another version; subscribe again"
+        return Effect.fail(new SubscriptionFailed({ reason: "Interrupted", message: text }))
+      }
+      const problem = isChecked && client === undefined
+        ? Agreement.messageProblem(withOldest, request, message)
+        : undefined
+      if (problem !== undefined) return Effect.fail(new SubscriptionFailed({ reason: "Refused", message: problem }))
+      return Effect.succeed(mustTell && position === 0 ? tell(message) : message)
+    })
+  }
+}

@@ -1,0 +1,124 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import { passing } from "../../../../src/services/machine/requests/Envelope.ts"
+import type { AnySchema } from "../../../../src/services/machine/requests/Terms.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { refusalOf, run, serving, take } from "./programs.ts"
+
+const Text: AnySchema = Schema.Struct({ name: Schema.String })
+const Nullable: AnySchema = Schema.Struct({ name: Schema.NullOr(Schema.String) })
+const ada = { name: "Ada" }
+
+/** Counts its commands, and replies to each request with the request. */
+const echo = (
+  all: AnySchema,
+  changed: Partial<Record<"command" | "result" | "query" | "answer" | "event", AnySchema>> = {}
+) =>
+  StateMachine.make({
+    command: all,
+    result: all,
+    query: all,
+    answer: all,
+    event: all,
+    ...changed,
+    state: Schema.Int,
+    initial: 0,
+    apply: (count, command) => ({ state: count + 1, result: command, events: [command] }),
+    respond: (_, query) => query
+  })
+
+const unreadable = { _tag: "Malformed", reason: "Unreadable", outcome: "not-applied" }
+
+describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine $name", ({ name }) => {
+  it.effect.each(["command", "result"])(
+    "is refused while the %s would be misread, and nothing is applied",
+    (part) =>
+      Effect.gen(function*() {
+        const { client, deploy, node } = yield* serving(echo(Text), name)
+        const { events, propose, read } = echo(Text).on(client, name)
+        assert.deepStrictEqual(yield* run(propose(ada)), ada)
+        yield* deploy(echo(Text, { [part]: Nullable }))
+        const refusal = yield* refusalOf(propose({ name: "\u0005Eve" }))
+        assert.deepInclude(refusal, unreadable)
+        assert.include(refusal.message, `${part}.name was of type`)
+        assert.deepInclude(yield* refusalOf(echo(Text).on(node(), name).propose(ada)), unreadable)
+        assert.deepStrictEqual(yield* run(read(ada)), ada)
+        yield* deploy(echo(Text))
+        yield* run(propose({ name: "Bob" }))
+        const applied = yield* run(take(events({ after: 0 }), 2))
+        assert.deepStrictEqual(applied.flatMap((one) => one.events), [ada, { name: "Bob" }])
+      })
+  )
+
+  it.effect.each(["query", "answer"])("gets no answer once the %s would be misread", (part) =>
+    Effect.gen(function*() {
+      const { client, deploy } = yield* serving(echo(Text), name)
+      const { propose, read, readStale, readWithPosition, watch } = echo(Text).on(client, name)
+      const watching = yield* Effect.forkChild(take(watch(ada), 2))
+      yield* TestClock.adjust("1 second")
+      yield* deploy(echo(Text, { [part]: Nullable }))
+      for (const request of [Fiber.join(watching), read(ada), readStale(ada), readWithPosition(ada)]) {
+        assert.include(String(yield* refusalOf<unknown, unknown>(request)), `${part}.name was of type`)
+      }
+      assert.deepStrictEqual(yield* run(propose(ada)), ada)
+    }))
+
+  it.effect("gets no event that it would misread", () =>
+    Effect.gen(function*() {
+      const { client } = yield* serving(echo(Text, { event: Nullable }), name)
+      const { events, propose } = echo(Text).on(client, name)
+      yield* run(propose(ada))
+      assert.deepInclude(yield* refusalOf(take(events({ after: 0 }))), unreadable)
+    }))
+
+  it.effect("compares compatible layouts once, and equal ones never", () =>
+    Effect.gen(function*() {
+      const Longer = echo(Schema.Struct({ name: Schema.String, age: Schema.optionalKey(Schema.Int) }))
+      const { client } = yield* serving(Longer, name)
+      for (const [machine, expected] of [[Longer, 3], [echo(Text), 4]] as const) {
+        const sent: Array<Uint8Array> = []
+        const propose = passing((bytes: Uint8Array) =>
+          Effect.tap(client.propose(bytes), Effect.sync(() => sent.push(bytes)))
+        )
+        const target = { ...client, propose }
+        for (let i = 0; i < 3; i++) assert.deepStrictEqual(yield* run(machine.on(target, name).propose(ada)), ada)
+        assert.lengthOf(sent, expected)
+        assert.deepStrictEqual(yield* run(take(machine.on(target, name).watch(ada))), [ada])
+      }
+    }))
+
+  it.effect("goes on using the unchanged members of a union", () =>
+    Effect.gen(function*() {
+      const union = (value: AnySchema): AnySchema => Schema.TaggedUnion({ Same: { value: Text }, Changed: { value } })
+      const changed = union(Nullable)
+      const { client } = yield* serving(echo(union(Text), { command: changed, answer: changed }), name)
+      const { propose, read } = echo(union(Text)).on(client, name)
+      for (const send of [propose, read]) {
+        assert.deepInclude(yield* refusalOf(send({ _tag: "Changed", value: ada })), unreadable)
+        assert.deepStrictEqual(yield* run(send({ _tag: "Same", value: ada })), { _tag: "Same", value: ada })
+      }
+    }))
+
+  it.effect("is refused if the result lacks a field that it requires", () =>
+    Effect.gen(function*() {
+      const { client } = yield* serving(echo(Text), name)
+      const { propose } = echo(Text, { result: Schema.Struct({ title: Schema.String }) }).on(client, name)
+      assert.match((yield* refusalOf(propose(ada))).message, /^not applied: .*result.title is missing/)
+    }))
+
+  it.effect("is never told that a repeated command was not applied", () =>
+    Effect.gen(function*() {
+      const { deploy, repeating } = yield* serving(echo(Text), name)
+      const { propose } = echo(Text).on(repeating, name)
+      yield* run(propose(ada))
+      yield* deploy(echo(Text, { command: Nullable }))
+      assert.deepStrictEqual(yield* run(propose(ada)), ada)
+      yield* deploy(echo(Text, { result: Nullable }))
+      const failure = yield* refusalOf(propose(ada))
+      assert.deepInclude(failure, { _tag: "OutcomeUnknown", outcome: "unknown" })
+      assert.include(failure.message, "the command has run")
+    }))
+})

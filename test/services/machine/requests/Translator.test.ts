@@ -1,0 +1,152 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import * as GuardedNode from "../../../../src/services/client/GuardedNode.ts"
+import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { refusalOf, run, serving, take } from "./programs.ts"
+
+const shared = {
+  result: Schema.Int,
+  query: Schema.Void,
+  answer: Schema.Int,
+  event: Schema.Int,
+  state: Schema.Int,
+  initial: 0
+}
+const reached = (state: number) => ({ state, result: state, events: [state] })
+const respond = (total: number): number => total
+const Add = Schema.Struct({ add: Schema.Int })
+
+const First = StateMachine.make({ ...shared, command: Add, apply: (total, { add }) => reached(total + add), respond })
+
+const Second = StateMachine.upgrade(
+  First,
+  StateMachine.make({
+    ...shared,
+    command: Schema.Struct({ add: Schema.Int, times: Schema.Int }),
+    apply: (total, { add, times }) => reached(total + add * times),
+    respond,
+    roles: { command: ({ add }) => add > 100 ? "admin" : undefined }
+  }),
+  {
+    command: ({ add }) => {
+      if (add < 0) throw new Error("no withdrawals")
+      return { add, times: 1 }
+    }
+  }
+)
+
+const InWords = StateMachine.upgrade(
+  First,
+  StateMachine.make({
+    ...shared,
+    command: Add,
+    result: Schema.String,
+    answer: Schema.String,
+    event: Schema.String,
+    apply: (total, { add }) => ({ state: total + add, result: "added" }),
+    respond: String
+  }),
+  { event: String }
+)
+
+const held = { holdUpgrades: true }
+
+describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machine $name", ({ name }) => {
+  const begun = Effect.tap(serving(First, name), ({ repeating }) => run(First.on(repeating, name).propose({ add: 1 })))
+
+  it.effect.each(["client", "released"] as const)(
+    "converts the commands of an old client (%s), or says why not",
+    (kind) =>
+      Effect.gen(function*() {
+        const server = yield* begun
+        const { propose, read } = First.on(server[kind], name)
+        yield* server.deploy(Second)
+        assert.strictEqual(yield* run(propose({ add: 2 })), 3)
+        assert.match((yield* refusalOf(propose({ add: -1 }))).message, /^not applied: version 2 .*no withdrawals/)
+        assert.strictEqual(yield* run(read()), 3)
+      })
+  )
+
+  it.effect("lets a new client send what the running version understands", () =>
+    Effect.gen(function*() {
+      const { client, deploy } = yield* begun
+      const { propose, read } = Second.on(client, name)
+      assert.strictEqual(yield* run(propose({ add: 2, times: 1 })), 3)
+      assert.deepInclude(yield* refusalOf(propose({ add: 2, times: 5 })), { reason: "TooNew", outcome: "not-applied" })
+      assert.strictEqual(yield* run(read()), 3)
+      yield* deploy(Second)
+      assert.strictEqual(yield* run(propose({ add: 2, times: 5 })), 13)
+    }))
+
+  it.effect("refuses old clients that can't read its replies, but answers their retries", () =>
+    Effect.gen(function*() {
+      const { client, deploy, released, repeating } = yield* begun
+      yield* deploy(InWords)
+      assert.strictEqual(yield* run(First.on(repeating, name).propose({ add: 1 })), 1)
+      for (const target of [client, released]) {
+        const { events, propose, read, watch } = First.on(target, name)
+        for (const request of [propose({ add: 1 }), read(), take(watch()), take(events({ after: 0 }))]) {
+          assert.match(String(yield* refusalOf<unknown, unknown>(request)), /cannot read the .*upgrade the client/)
+        }
+      }
+      assert.strictEqual(yield* run(InWords.on(client, name).read()), "1")
+    }))
+
+  it.effect("requires the roles of the next version, which may apply a waiting command", () =>
+    Effect.gen(function*() {
+      const { deploy, node } = yield* begun
+      for (const options of [held, {}]) {
+        yield* deploy(Second, options)
+        const guarded = GuardedNode.make(node(), () => ({ name: "app", role: "write" }))
+        const forbidden = { _tag: "Forbidden", needed: "admin" }
+        assert.deepInclude(yield* refusalOf(First.on(guarded, name).propose({ add: 101 })), forbidden)
+        assert.deepInclude(yield* refusalOf(Second.on(guarded, name).propose({ add: 101, times: 2 })), forbidden)
+        yield* run(First.on(guarded, name).propose({ add: 1 }))
+      }
+    }))
+})
+
+describe("a switch under open subscriptions", () => {
+  it.effect("continues those that can be read, and ends the others", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, machines: { same: First, other: First } })
+      const { client, node, restartWith } = cluster
+      const next = { machines: { same: Second, other: InWords } }
+      for (const name of ["same", "other"]) yield* run(First.on(client, name).propose({ add: 1 }))
+      for (const id of ["n1", "n2"]) yield* run(restartWith(id, next))
+      const atFirst = { ...client, subscribe: node("n1").subscribe }
+      yield* TestClock.adjust("3 seconds")
+      const events = yield* Effect.forkChild(take(First.on(atFirst, "same").events({ after: 0 }), 2))
+      const answers = yield* Effect.forkChild(take(First.on(atFirst, "other").watch(), 2))
+      yield* TestClock.adjust("1 second")
+      yield* run(restartWith("n3", next))
+      yield* TestClock.adjust("3 seconds")
+      yield* run(Second.on(client, "same").propose({ add: 2, times: 2 }))
+      assert.deepStrictEqual((yield* run(Fiber.join(events))).flatMap((one) => one.events), [1, 5])
+      assert.include((yield* refusalOf(Fiber.join(answers))).message, "upgrade the client")
+    }))
+})
+
+describe("an upgrade of a plain object", () => {
+  it.effect("tells equal commands of two versions apart", () =>
+    Effect.gen(function*() {
+      const euros = { initial: { sum: 0 }, apply: (state: { sum: number }, add: number) => state.sum += add }
+      const cents = PlainMachine.upgrade(euros, euros, {
+        state: ({ sum }) => ({ sum: 100 * sum }),
+        command: (add) => 100 * add
+      })
+      const { client, deploy } = yield* serving(PlainMachine.make(euros), "till")
+      const older = PlainMachine.on(client, "till")
+      const newer = PlainMachine.on(client, "till", cents)
+      yield* run(older.propose(1))
+      assert.deepInclude(yield* refusalOf(newer.propose(5)), { reason: "TooNew" })
+      yield* deploy(PlainMachine.make(cents))
+      assert.strictEqual(yield* run(older.propose(5)), 600)
+      assert.strictEqual(yield* run(newer.propose(5)), 605)
+    }))
+})
