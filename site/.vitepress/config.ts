@@ -120,6 +120,7 @@ export default defineConfig({
         ["Use clients of etcd", "/how-to/etcd"],
         ["Test without Effect", "/how-to/test-in-memory"],
         ["Add or change a state machine", "/how-to/change-machines"],
+        ["Test a deployment", "/how-to/test-deployments"],
         ["Your own Storage or Transport", "/how-to/own-layers"],
         ["Operate a cluster", "/OPERATING"],
         ["One address", "/how-to/one-address"],

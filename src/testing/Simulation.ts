@@ -13,6 +13,7 @@ import * as KnownOptions from "../services/options/KnownOptions.ts"
 import * as Trace from "./picture/Trace.ts"
 import type { Service } from "./programs/Service.ts"
 import * as ServiceCheck from "./programs/ServiceCheck.ts"
+import { noBugs } from "./rules/Bugs.ts"
 import type { TestedMachine } from "./rules/TestedMachine.ts"
 import * as Faults from "./simulation/Faults.ts"
 import * as Operator from "./simulation/Operator.ts"
@@ -23,9 +24,13 @@ import * as Run from "./simulation/Run.ts"
 import { shrunk } from "./simulation/Shrinking.ts"
 import * as Swarm from "./simulation/Swarm.ts"
 import type { Workload } from "./simulation/Workload.ts"
+import * as DeploymentWorkload from "./versions/DeploymentWorkload.ts"
+import type { Previous } from "./versions/DeploymentWorkload.ts"
+import { properties } from "./versions/VersionRules.ts"
 
 export type { Service } from "./programs/Service.ts"
 export type { ServiceChecked, ServiceOptions } from "./programs/ServiceCheck.ts"
+export type { Previous }
 
 /**
  * A run that broke a property, reduced to the fewest faults that still reproduce the failure.
@@ -276,11 +281,12 @@ export const format = (
 ): string => {
   const { plan, trace } = report
   KnownOptions.check(options, { replay: true, lines: true }, "the report of a failure")
-  // The messages between servers don't explain an impure function.
-  const lines = options.lines ?? (property === purity ? 0 : 60)
+  // The messages between servers don't explain a mistake in a function.
+  const isInFunction = [purity, noBugs, ...Object.values(properties)].includes(property)
+  const lines = options.lines ?? (isInFunction ? 0 : 60)
   return [
     `seed ${seed} breaks: ${property}`,
-    property === purity ? detail.replace(`${purity}: `, "") : detail,
+    isInFunction ? detail.replace(`${property}: `, "") : detail,
     "",
     `${plan.size} nodes; settings ${JSON.stringify(plan.settings)}; ${plan.clients.count} clients`,
     `faults that matter (${plan.faults.length}):`,
@@ -357,7 +363,12 @@ export class SimulationFailed extends Schema.TaggedError<SimulationFailed>()("Si
  * @category options
  * @since 0.1.0
  */
-export interface CheckOptions extends Swarm.Overrides {
+export interface CheckOptions<P = Previous> extends Swarm.Overrides {
+  /**
+   * The machine that is deployed now, and the requests of its clients. Each seed then has a second
+   * run: a rolling deployment, a rollback and another deployment, with clients of both programs.
+   */
+  readonly previous?: P
   /**
    * The number of seeds, 10 by default; each takes some tenths of a second. The first is
    * `firstSeed`, 1 by default.
@@ -413,23 +424,45 @@ export interface CheckOptions extends Swarm.Overrides {
  * @category running
  * @since 0.1.0
  */
-export const check = <S, const C, R, const Q, A>(
+export const check = <
+  S,
+  const C,
+  R,
+  const Q,
+  A,
+  S0 = unknown,
+  const C0 = unknown,
+  R0 = unknown,
+  const Q0 = unknown,
+  A0 = unknown
+>(
   machine: TestedMachine<S, C, R, Q, A>,
   // The type parameters are `const` because of this option: otherwise the tag of `{ _tag: "Add" }`
   // would be inferred as `string`.
   workload: WorkloadOptions<C, R, Q, A, S>,
-  options: CheckOptions = {}
+  options: CheckOptions<Previous<S0, C0, R0, Q0, A0>> = {}
 ): Effect.Effect<Hunted, SimulationFailed> =>
   Effect.gen(function*() {
-    const { firstSeed = 1, picture, seeds = 10, ...overrides } = options
-    KnownOptions.check(options, { ...overrideNames, firstSeed: true, picture: true, seeds: true }, "a simulation")
+    const { firstSeed = 1, picture, previous, seeds = 10, ...overrides } = options
+    const names = { ...overrideNames, firstSeed: true, picture: true, previous: true, seeds: true } as const
+    KnownOptions.check(options, names, "a simulation")
     const file = picture === undefined ? {} : { file: picture }
     const replayOf = (changed: CheckOptions) =>
-      `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed })})`
+      `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed }, previous && ["previous"])})`
     const made = workloadOf(machine, workload)
+    const deployment = previous === undefined ? undefined : DeploymentWorkload.workloadOf(
+      previous as Previous,
+      { ...workload, machine } as DeploymentWorkload.Changed
+    )
+    // Removing the last server with the previous program would make a deployment final.
+    // `SessionClient` expects an entry for each answer, so only `RaftClient` has sessions here.
+    const deploying = { ...overrides, operator: false, sessions: false }
     let hunted = none
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
       hunted = join(hunted, huntOne(made, seed, { overrides }))
+      if (deployment !== undefined && hunted.failure === undefined) {
+        hunted = join(hunted, huntOne(deployment, seed, { overrides: deploying }))
+      }
       const { failure } = hunted
       if (failure !== undefined) {
         const replay = replayOf({ firstSeed: seed, seeds: 1, keep: failure.keep })
@@ -441,7 +474,7 @@ export const check = <S, const C, R, const Q, A>(
     }
     if (picture !== undefined && seeds > 0) {
       const seed = firstSeed + seeds - 1
-      const report = Run.run(Swarm.plan(seed, overrides), made, { record: true })
+      const report = Run.run(Swarm.plan(seed, deployment ? deploying : overrides), deployment ?? made, { record: true })
       const title = `seed ${seed}: every property holds`
       savePicture(report, { title, violation: undefined, replay: replayOf({ firstSeed: seed, seeds: 1 }) }, picture)
     }

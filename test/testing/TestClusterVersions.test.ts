@@ -43,3 +43,16 @@ it.effect("a node gets other machines beside the store, and goes on if an option
     assert.include(String(refusal), "size")
     assert.containsAllKeys(cluster.machine("n1").machines?.supported, ["orders", "visits"])
   }).pipe(Effect.provide(TestCluster.layer({ machines: { visits: Old } }))))
+
+it.effect("an invariant sees only the commands of the newest version", () =>
+  Effect.gen(function*() {
+    const cluster = yield* TestCluster.TestCluster
+    const Cents = StateMachine.upgrade(Old, New, { state: (total) => 100 * total })
+    const seen = new Set<number>()
+    const stateMachine = TestCluster.withInvariant(Cents, (total) => seen.add(total).size > 0)
+    yield* Old.on(cluster.client).propose(3)
+    yield* Effect.forEach(cluster.ids, (id) => cluster.restartWith(id, { stateMachine }))
+    yield* Effect.sleep("5 seconds")
+    yield* Cents.on(cluster.client).propose(1)
+    assert.deepStrictEqual([...seen], [301])
+  }).pipe(Effect.provide(TestCluster.layer({ stateMachine: Old.layer }))))

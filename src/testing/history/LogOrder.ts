@@ -75,7 +75,7 @@ class Judge<S, C, R, Q, A> {
     this.#options = options
     let bug: string | undefined
     this.#replayed = replay(options.reducer, options.log, options.commands, (...thrown) => {
-      bug ??= bugIn(...thrown)
+      bug ??= bugIn(...thrown)?.message
     })
     for (const { id, index, timeMs } of options.log) {
       if (timeMs === undefined && !options.commands.has(id)) {

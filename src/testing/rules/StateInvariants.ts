@@ -53,6 +53,17 @@ const evidenceOf = (state: unknown, { before, command, index, result }: Change):
     `state after: ${lineOf(state)}`
   ].join("\n")
 
+/** Returns a function that reports each rule that a command has broken. */
+export const observerOf = (invariant: Invariant<unknown, unknown, unknown>) => {
+  const rules = rulesOf(invariant)
+  return (state: unknown, change: Change, report: (problem: string, name: string) => void): void => {
+    for (const [name, rule] of rules) {
+      const verdict = verdictOf(() => rule(state, change))
+      if (verdict !== undefined) report(`the rule ${verdict} ${evidenceOf(state, change)}`, name)
+    }
+  }
+}
+
 /**
  * Returns the layer of a state machine that a test cluster checks against your own rules.
  *
@@ -89,16 +100,13 @@ export const withInvariant = <S, C, R, Q, A>(
   invariant: Invariant<NoInfer<S>, NoInfer<C>, NoInfer<R>>
 ): Layer.Layer<StateMachine> => {
   // The machine passes values of these types.
-  const rules = rulesOf(invariant as Invariant<unknown, unknown, unknown>)
+  const check = observerOf(invariant as Invariant<unknown, unknown, unknown>)
   const checked = (inner: StateMachine["Service"]): StateMachine["Service"] => ({
     ...inner,
     audit: (report, observe, cluster) =>
       inner.audit?.(report, (state, change) => {
         observe?.(state, change)
-        for (const [name, rule] of rules) {
-          const verdict = verdictOf(() => rule(state, change))
-          if (verdict !== undefined) report(`the rule ${verdict} ${evidenceOf(state, change)}`, name)
-        }
+        check(state, change, report)
       }, cluster)
   })
   return Layer.fresh(

@@ -1,7 +1,8 @@
 /** Accepts both kinds of state machines that users can test. */
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
+import { definitionsOf } from "../../services/machine/typed/Definition.ts"
 import * as PlainMachine from "../../services/named-machines/PlainMachine.ts"
-import type { Machine } from "../../services/StateMachine.ts"
+import { type Machine, make } from "../../services/StateMachine.ts"
 
 /** A machine from `StateMachine.make`, or a plain object as `titan-raft/promise` takes it. */
 export type TestedMachine<S, C, R, Q, A> = Machine<S, C, R, Q, A> | {
@@ -24,4 +25,13 @@ export const machineOf = <S, C, R, Q, A>(given: TestedMachine<S, C, R, Q, A>): M
   const answering = plain.query === undefined ? { ...plain, query: (state: object) => state } : plain
   // The reducer passes on the values of `given`.
   return PlainMachine.reducerOf(answering) as unknown as Machine<S, C, R, Q, A>
+}
+
+/** Returns the newest version of a machine as one that never had another. */
+export const newestOf = <S, C, R, Q, A>(machine: Machine<S, C, R, Q, A>): Machine<S, C, R, Q, A> => {
+  const newest = definitionsOf(machine)?.at(-1)
+  if (newest === undefined || newest.version === 1) return machine
+  const { reducer, schemas, usesTime } = newest
+  // A definition has forgotten the types of its machine.
+  return make({ ...schemas, ...reducer, usesTime, version: 1 } as never) as unknown as Machine<S, C, R, Q, A>
 }

@@ -8,10 +8,12 @@ import * as Layer from "effect/Layer"
 import { isMember, unknown } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { requestTo, StateMachine } from "../../services/StateMachine.ts"
+import type { StorageError } from "../../services/Storage.ts"
 import { StartingNode } from "../cluster/Nodes.ts"
 import type { Draws } from "../Draws.ts"
 import { demand } from "../rules/Violation.ts"
 import type { TestCluster } from "../TestCluster.ts"
+import { properties } from "../versions/VersionRules.ts"
 import type { Injector } from "./Faults.ts"
 
 /** The part of the faulty time in which nodes are upgraded. The rest tests the new program. */
@@ -61,6 +63,45 @@ export class Deployment {
       tell(`${id} gets the new program`)
       return Effect.andThen(cluster.crash(id), injector.calm)
     })
+  }
+
+  #rollBack({ cluster, injector, tell }: Parts, id: NodeId): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      this.#upgraded.delete(id)
+      tell(`${id} gets the previous program again`)
+      return Effect.andThen(cluster.crash(id), injector.calm)
+    })
+  }
+
+  /**
+   * Upgrades all nodes but one, rolls them back, and then upgrades all. The node that is left out
+   * comes last, so that nothing becomes final while another one has the earlier program.
+   */
+  performWithRollback(parts: Parts, faultyMs: number, draws: Draws): Effect.Effect<void> {
+    const ids = draws.shuffled(parts.cluster.ids)
+    const early = ids.slice(0, -1)
+    const steps = [
+      ...early.map((id) => this.upgrade(parts, id)),
+      ...draws.shuffled(early).map((id) => this.#rollBack(parts, id)),
+      ...ids.map((id) => this.upgrade(parts, id))
+    ]
+    const pauseMs = deployingRatio * faultyMs / steps.length
+    const planned = steps.map((step) => Effect.delay(step, Math.ceil((0.5 + draws.unit()) * pauseMs)))
+    return Effect.all(planned, { discard: true })
+  }
+
+  /** Returns a cluster in which a program that refuses its node's data is a violation. */
+  checkingStarts(cluster: TestCluster): TestCluster {
+    const check = (id: NodeId, { message, reason }: StorageError): void =>
+      demand(reason !== "Unsupported", properties.readable, () => {
+        const when = this.#upgraded.has(id) ? "with the new program" : "after a rollback"
+        return `${id} does not start ${when}: ${message}`
+      })
+    return {
+      ...cluster,
+      restart: (id) =>
+        Effect.tapError(cluster.restart(id), (error) => Effect.sync(() => cluster.guard(() => check(id, error))))
+    }
   }
 
   /** Upgrades all nodes before the faults end. */

@@ -20,7 +20,7 @@ import type { Outcome } from "../history/Outcome.ts"
 import { replay } from "../history/Replay.ts"
 import { Calls } from "../picture/Calls.ts"
 import { type Invariant, withInvariant } from "../rules/StateInvariants.ts"
-import { machineOf, type TestedMachine } from "../rules/TestedMachine.ts"
+import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
 import { type Client, drawMode, type RequestTarget } from "./Clients.ts"
 import type { RequestFailure } from "./SessionClient.ts"
@@ -286,7 +286,7 @@ export const workloadOf = <S, C, R, Q, A>(
       message: `a workload needs the function ${name}, such as (draws) => draws.between(1, 9)`
     })
   }
-  const machine = machineOf(tested)
+  const machine = newestOf(machineOf(tested))
   const { invariant } = options
   const checked = invariant === undefined ? machine : { ...machine, layer: withInvariant(machine, invariant) }
   return { start: (parts) => makeSession(checked, options, parts) }

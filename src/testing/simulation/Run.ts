@@ -21,6 +21,7 @@ import * as Trace from "../picture/Trace.ts"
 import { Violation } from "../rules/Figure3.ts"
 import type { Observed } from "../rules/Observed.ts"
 import * as TestCluster from "../TestCluster.ts"
+import * as Switch from "../versions/Switch.ts"
 import * as Clients from "./Clients.ts"
 import { Deployment } from "./Deployment.ts"
 import * as FailureDrill from "./FailureDrill.ts"
@@ -154,13 +155,15 @@ const scenario = Effect.fnUntraced(function*(
   const happening = Effect.forEach(faults, injector.inject, { concurrency: "unbounded", discard: true })
   // The operator may still be waiting for the answer to its last action.
   const operating = yield* Effect.forkChild(operator?.perform ?? Effect.void)
+  const perform = session.rollsBack ? "performWithRollback" : "perform"
   const deploying = deployment === undefined
     ? []
-    : [deployment.perform({ cluster, injector, tell: note }, faultyMs, draws.fork())]
+    : [deployment[perform]({ cluster, injector, tell: note }, faultyMs, draws.fork())]
   yield* Effect.all([happening, ...deploying, Effect.sleep(faultyMs)], { concurrency: "unbounded", discard: true })
   operator?.end()
   yield* injector.calm
   note("the faults have ended")
+  if (session.rollsBack) yield* Switch.check(running, draws.fork())
   const recovered = yield* recover(running, Fiber.join(operating), draws.fork())
   yield* answered(running, Fiber.join(asking))
   yield* jumps.finish()
@@ -254,7 +257,8 @@ const makeRunning = Effect.fnUntraced(function*(
     observe: notes.observe
   })
   const { handedOver, note } = notes
-  const injector = new Injector(cluster, plan.calm, note, recorder && recordFaults(recorder))
+  const disturbed = deployment !== undefined && session.rollsBack ? deployment.checkingStarts(cluster) : cluster
+  const injector = new Injector(disturbed, plan.calm, note, recorder && recordFaults(recorder))
   const parts = { cluster, injector, tell: note }
   const upgrade = deployment?.upgrade.bind(deployment, parts)
   const operator = plan.operator === undefined ? undefined : new Operator({ ...parts, upgrade }, plan.operator)
@@ -308,7 +312,7 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
     running?.cluster.violation()
       ?? (simulator.nowMs > endMs ? new Violation("Liveness", `the run has not ended after ${endMs} ms`) : undefined)
   const outcome = withoutStacks(options.trace !== true, () => ended(simulator, program, violated))
-  const broken = outcome instanceof Violation ? outcome : undefined
+  const broken = session.mistake?.() ?? (outcome instanceof Violation ? outcome : undefined)
   const [finding] = broken === undefined ? session.findings() : []
   const violation = finding === undefined ? withAlarm(broken, notes.alarm) : undefined
   const report: Report = {

@@ -10,6 +10,7 @@ import type { StateMachine, Target } from "../../services/StateMachine.ts"
 import type { Draws } from "../Draws.ts"
 import type { Outcome } from "../history/Outcome.ts"
 import type { RecordedCall } from "../picture/Recording.ts"
+import type { Violation } from "../rules/Violation.ts"
 import type { Client } from "./Clients.ts"
 
 /**
@@ -26,6 +27,18 @@ export interface Session {
    * nodes restart with `stateMachine` one by one while the faults go on.
    */
   readonly earlierStateMachine?: Layer.Layer<StateMachine>
+  /**
+   * Also rolls the deployment back once, and waits for the switch of versions at its end.
+   *
+   * @internal
+   */
+  readonly rollsBack?: boolean
+  /**
+   * Returns a mistake of the tested program. It replaces the violation that it has caused.
+   *
+   * @internal
+   */
+  readonly mistake?: () => Violation | undefined
   /** Returns true for a command that the leader may answer without an entry, as a database does. */
   readonly needsNoEntry?: (command: Uint8Array) => boolean
   /** Waits until earlier requests can delay no other. The check of liveness begins then. */

@@ -64,7 +64,7 @@ const farMs = Date.UTC(2020, 4, 2, 8, 20, 20, 333)
 /** Each repetition goes a day, an hour and a minute further, so that a rare date is met too. */
 const strideMs = 90_061_001
 
-const elsewheres = (repetition: number): ReadonlyArray<Elsewhere> => {
+export const elsewheres = (repetition: number): ReadonlyArray<Elsewhere> => {
   const aheadMs = farMs + repetition % 365 * strideMs
   return [{ aheadMs, firstRandom: 0 }, { aheadMs: -aheadMs, firstRandom: 1 - 2 ** -40 }]
 }

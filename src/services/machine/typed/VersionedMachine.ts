@@ -103,7 +103,8 @@ export const make = (chain: Chain): Service => {
     ...(levels && { levels }),
     ...admissionOf(running),
     audit: (report, observe, cluster) => {
-      for (const { audit } of all) audit(report, observe, cluster)
+      // An invariant has the types of the newest version.
+      for (const one of all) one.audit(report, one === all.at(-1) ? observe : undefined, cluster)
     },
     patienceMs: () => running.isSwitching ? switchPatienceMs : 0,
     stateInHeap: StateSize.userOf(() => running.current.held.state, () => running.current.timers.heapBytes),

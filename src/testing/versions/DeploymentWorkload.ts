@@ -1,0 +1,118 @@
+/**
+ * The clients of two programs, while one replaces the other. Their commands carry no request
+ * number, unlike those of `ReducerWorkload.ts`, because the leader must read and convert them.
+ */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
+import type { LogIndex } from "../../domain/Entry.ts"
+import { SettingsError } from "../../services/errors/RaftErrors.ts"
+import { unreadable } from "../../services/machine/encoding/Reply.ts"
+import { type Chain, definitionsOf } from "../../services/machine/typed/Definition.ts"
+import * as CommandLevels from "../../services/machine/versions/CommandLevels.ts"
+import * as StateMachine from "../../services/StateMachine.ts"
+import type { Draws } from "../Draws.ts"
+import type { Outcome } from "../history/Outcome.ts"
+import { Calls } from "../picture/Calls.ts"
+import { sameBytes } from "../rules/SessionRules.ts"
+import { machineOf, type TestedMachine } from "../rules/TestedMachine.ts"
+import type { Client } from "../simulation/Clients.ts"
+import type { Session, Workload } from "../simulation/Workload.ts"
+import { lineOf } from "../Values.ts"
+import { mistakeIn, type Programs } from "./VersionedLog.ts"
+
+/**
+ * The state machine that runs before a deployment, and the requests of its clients.
+ *
+ * @category options
+ * @since 0.4.0
+ */
+export interface Previous<S = unknown, C = unknown, R = unknown, Q = unknown, A = unknown> {
+  readonly machine: TestedMachine<S, C, R, Q, A>
+  readonly command: (draws: Draws) => C
+  readonly query: (draws: Draws) => Q
+}
+
+export interface Changed extends Previous {
+  readonly invariant?: Programs["invariant"]
+}
+
+interface Program extends Previous {
+  readonly name: string
+  readonly machine: StateMachine.Machine<unknown, unknown, unknown, unknown, unknown>
+  readonly chain: Chain
+}
+
+const programOf = (name: string, given: Previous): Program => {
+  if (typeof given?.command !== "function" || typeof given.query !== "function" || given.machine === undefined) {
+    const message =
+      "previous must be { machine, command, query }: the deployed machine, and the requests of its clients"
+    throw new SettingsError({ message })
+  }
+  const machine = machineOf(given.machine)
+  const chain = definitionsOf(machine)
+  if (chain !== undefined) return { ...given, name, machine, chain }
+  throw new SettingsError({ message: `the ${name} machine must be a result of make or upgrade, or a plain object` })
+}
+
+/** Keeps the entries that a machine applies, also one that stops its node. */
+const recording = (
+  { machine }: Program,
+  log: Map<LogIndex, StateMachine.Committed>
+): Layer.Layer<StateMachine.StateMachine> => {
+  const keep = (one: StateMachine.Committed) => log.set(one.index, { ...one, command: new Uint8Array(one.command) })
+  return StateMachine.around(machine.layer, {
+    apply: (next, commands) => {
+      commands.filter(({ command }) => CommandLevels.read(command).level === 0).forEach(keep)
+      // A declared command that comes too early reaches only servers that can't read it.
+      return Effect.tap(
+        next,
+        (replies) =>
+          Effect.sync(() => commands.filter((_, i) => !sameBytes(replies[i] ?? unreadable, unreadable)).forEach(keep))
+      )
+    }
+  })
+}
+
+const start = (previous: Program, next: Program, programs: Programs, nowNs: () => number): Session => {
+  const log = new Map<LogIndex, StateMachine.Committed>()
+  const calls = new Calls()
+  const counts: Record<Outcome<unknown>["_tag"], number> = { Done: 0, NotApplied: 0, Unknown: 0 }
+  const request = Effect.fnUntraced(function*({ ask, draws, number }: Client, isRead: boolean) {
+    // Client 0 must be answered after the deployment, when older clients may be refused.
+    const { command, machine, name, query } = number === 0 ? next : draws.pick([previous, next])
+    const value = isRead ? query(draws) : command(draws)
+    const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
+    const outcome = yield* ask((asked) => isRead ? machine.on(asked).read(value) : machine.on(asked).propose(value))
+    ended(outcome, nowNs())
+    counts[outcome._tag]++
+    return outcome
+  })
+  return {
+    stateMachine: recording(next, log),
+    earlierStateMachine: recording(previous, log),
+    rollsBack: true,
+    request,
+    // The servers compare their states themselves, and every result is compared too.
+    contents: ({ versions }) => Effect.succeed(`version ${versions?.running()}`),
+    mistake: () => mistakeIn(programs, [...log.values()].toSorted((a, b) => a.index - b.index)),
+    findings: () => [],
+    counts: () => ({ done: counts.Done, notApplied: counts.NotApplied, unknown: counts.Unknown }),
+    history: () => "",
+    calls: calls.recorded
+  }
+}
+
+/** Throws a `SettingsError` if `deployed` can't be followed by `changed`. */
+export const workloadOf = (deployed: Previous, changed: Changed): Workload => {
+  const previous = programOf("previous", deployed)
+  const next = programOf("new", changed)
+  const { version } = Arr.lastNonEmpty(previous.chain)
+  if (!next.chain.some((definition) => definition.version === version)) {
+    throw new SettingsError({
+      message: `the previous machine runs version ${version}, which the new one lacks; deploy upgrade(previous, next)`
+    })
+  }
+  const programs: Programs = { previous: previous.chain, next: next.chain, invariant: changed.invariant }
+  return { start: ({ nowNs }) => start(previous, next, programs, nowNs) }
+}

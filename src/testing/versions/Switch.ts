@@ -1,0 +1,36 @@
+/** Checks the end of a deployment: the new version comes into force, and serves both kinds of clients. */
+import * as Effect from "effect/Effect"
+import type { Draws } from "../Draws.ts"
+import { Violation } from "../rules/Violation.ts"
+import { askNode } from "../simulation/Clients.ts"
+import { becomeWhole, patienceMs, type Running } from "../simulation/LivenessCheck.ts"
+import { properties } from "./VersionRules.ts"
+
+/** Faults may have delayed the switch until the clients had ended. */
+const requests = 60
+
+/** A leader waits before it repeats a trial that a fault has interrupted. */
+const trialMsMax = 10_000
+
+export const check = Effect.fnUntraced(function*(running: Running, draws: Draws) {
+  const { cluster, plan, session, simulator } = running
+  let untilMs: number | undefined
+  for (;;) {
+    const { leader } = yield* becomeWhole(running)
+    const { versions } = cluster.machine(leader.id)
+    if (versions === undefined || versions.running() === versions.newest) break
+    untilMs ??= simulator.nowMs + patienceMs(plan) + trialMsMax
+    if (simulator.nowMs > untilMs) {
+      const trial = yield* versions.tryNext
+      const reason = trial._tag === "Failed"
+        ? `: ${trial.problem}\nCorrect the conversions that you give to upgrade`
+        : ""
+      return yield* Effect.fail(new Violation(properties.switches, `version ${versions.running()} still runs${reason}`))
+    }
+    yield* Effect.sleep(100)
+  }
+  for (let i = 0; i < requests; i++) {
+    const ask = askNode(cluster, yield* cluster.leader, patienceMs(plan))
+    yield* session.request({ number: -1, draws, isBurst: false, ask }, draws.happens(0.2))
+  }
+})

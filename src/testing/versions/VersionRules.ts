@@ -1,0 +1,160 @@
+/** The rules that two programs must keep to share a log. Each check throws a `Violation`. */
+import { identity } from "effect/Function"
+import * as Result from "effect/Result"
+import type { EntryId } from "../../domain/Entry.ts"
+import { AmbientValues } from "../../services/machine/audit/AmbientValues.ts"
+import { elsewheres } from "../../services/machine/audit/StateAudit.ts"
+import { describe } from "../../services/machine/encoding/Reply.ts"
+import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
+import { type Codec, codec } from "../../services/machine/encoding/ValueCodec.ts"
+import { commandConverter, type Definition } from "../../services/machine/typed/Definition.ts"
+import { entriesOf } from "../../services/machine/typed/Timers.ts"
+import { calling } from "../../services/machine/typed/VersionConversion.ts"
+import { attempted } from "../history/Replay.ts"
+import { demand, Violation } from "../rules/Violation.ts"
+import { hexadecimal, lineOf } from "../Values.ts"
+
+export const properties = {
+  sameRules: "a changed rule is an upgrade",
+  readable: "both programs can read what is stored",
+  declared: "a new command is declared",
+  pure: "a conversion is pure",
+  switches: "the cluster switches to the new version"
+} as const
+
+const useUpgrade =
+  "Keep the previous machine unchanged in your program, and deploy upgrade(previous, next, { state, command })"
+
+/** One version of a machine, as the previous program and the next one define it. */
+export interface Twins {
+  readonly previous: Definition
+  readonly next: Definition
+}
+
+type Outcome = Applied<unknown, unknown, unknown>
+
+/** Returns or throws what a server's call of `apply` does. */
+export const applied = ({ codecs, reducer }: Definition, state: unknown, bytes: Uint8Array, at: EntryId): Outcome => {
+  const outcome = reducer.apply(state, codecs.command.decode(bytes), at)
+  codecs.result.encode(outcome.result)
+  return outcome
+}
+
+const unreadable = (what: string, value: unknown, reason: string): Violation =>
+  new Violation(
+    properties.readable,
+    `the new program cannot read the ${what} ${lineOf(value)}: ${reason}\n${useUpgrade}`
+  )
+
+/** Returns a state of the previous program as the next one reads it from a snapshot. */
+export const restored = ({ next, previous }: Twins, state: unknown): unknown => {
+  try {
+    return next.content.decode(previous.content.encode(state, "Ordered"))
+  } catch (error) {
+    throw unreadable("state", state, describe(error))
+  }
+}
+
+const rewritten = ({ decode, encode }: Codec<unknown>, bytes: Uint8Array): Uint8Array => encode(decode(bytes))
+
+/** Returns true if `reader` understands all parts of a command that `writer` does. */
+const readsAll = ({ codecs: reader }: Definition, { codecs: writer }: Definition, bytes: Uint8Array): boolean => {
+  const whole = attempted(() => hexadecimal(rewritten(writer.command, bytes)))
+  const part = attempted(() => hexadecimal(rewritten(writer.command, rewritten(reader.command, bytes))))
+  return whole === undefined || whole === part
+}
+
+export const checkCommand = ({ next, previous }: Twins, bytes: Uint8Array): void => {
+  if (!readsAll(next, previous, bytes)) {
+    throw unreadable("command", previous.codecs.command.decode(bytes), "its schema lacks a field or a member")
+  }
+  demand(
+    readsAll(previous, next, bytes),
+    properties.declared,
+    () =>
+      `the previous program cannot read all of ${lineOf(next.codecs.command.decode(bytes))}\n`
+      + "Declare it in the option levels, or deploy upgrade(previous, next), so that it waits until all servers know it"
+  )
+}
+
+const stateText = ({ content }: Definition, state: unknown): string => hexadecimal(content.encode(state, "Sorted"))
+
+/** Returns equal texts for outcomes that are equal to the next program. */
+const textOf = (twins: Twins, side: keyof Twins, outcome: Outcome): string => {
+  const { codecs, schemas } = twins[side]
+  const { event } = twins.previous.schemas
+  const timers = Array.from(
+    entriesOf(outcome.timers ?? {}),
+    (
+      [name, timer]
+    ) => [
+      name,
+      timer && [timer.atMs, hexadecimal(rewritten(twins.next.codecs.command, codecs.command.encode(timer.command)))]
+    ]
+  )
+  const encodeEvent = event && schemas.event && codec(schemas.event).encode
+  return JSON.stringify([
+    stateText(twins.next, restored({ ...twins, previous: twins[side] }, outcome.state)),
+    hexadecimal(codecs.result.encode(outcome.result)),
+    encodeEvent && (outcome.events ?? []).map((one) => hexadecimal(encodeEvent(one))),
+    timers.filter(([, timer]) => timer !== undefined)
+  ])
+}
+
+/** Applies a command with both programs, and compares states, results, events and timers. */
+export const checkSameRules = (twins: Twins, state: unknown, bytes: Uint8Array, at: EntryId): void => {
+  const outcomeOn = (side: keyof Twins, before: unknown) =>
+    Result.match(Result.try(() => applied(twins[side], before, bytes, at)), {
+      onFailure: (error) => ({ text: describe(error), shown: `throws ${describe(error)}` }),
+      onSuccess: (outcome) => ({ text: attempted(() => textOf(twins, side, outcome)), shown: lineOf(outcome) })
+    })
+  const previous = outcomeOn("previous", state)
+  const next = outcomeOn("next", restored(twins, state))
+  demand(previous.text === next.text, properties.sameRules, () =>
+    [
+      `the two programs apply entry ${at.index} differently, although both call their machine version ${twins.next.version}`,
+      `command: ${lineOf(twins.previous.codecs.command.decode(bytes))}`,
+      `state before: ${lineOf(state)}`,
+      `previous program: ${previous.shown}`,
+      `new program: ${next.shown}`,
+      useUpgrade
+    ].join("\n"))
+}
+
+/** Runs a conversion with the clocks and the luck of several servers. */
+const checkPure = (name: string, { version }: Definition, old: unknown, convert: () => string): void => {
+  const servers = [undefined, ...elsewheres(0)].map((elsewhere) => new AmbientValues(elsewhere))
+  const outcomes = new Set(servers.map((ambient) => ambient.during(() => attempted(convert))))
+  const readings = [...servers[0]?.readings.values() ?? []]
+  demand(outcomes.size === 1, properties.pure, () =>
+    [
+      `the function ${name} of the upgrade to version ${version} has different results for ${lineOf(old)}`,
+      ...readings.map(({ place, source }) => `It calls ${source}()${place === undefined ? "" : ` at ${place}`}`),
+      "Every server runs it, so use only its argument. Set times and random values by a command after the switch"
+    ].join("\n"))
+}
+
+/** Returns the state after an upgrade. */
+export const converted = (from: Definition, to: Definition, state: unknown): unknown => {
+  const convert = (): unknown => {
+    const copy = from.content.decode(from.content.encode(state, "Exact"))
+    const steps = calling(to.conversions?.state ?? identity, copy)
+    let step = steps.next()
+    while (step.done !== true) step = steps.next()
+    return to.content.decode(to.content.encode(step.value, "Ordered"))
+  }
+  checkPure("state", to, state, () => stateText(to, convert()))
+  try {
+    return convert()
+  } catch (error) {
+    throw new Violation(
+      properties.switches,
+      `the state ${lineOf(state)} cannot be converted to version ${to.version}: ${describe(error)}\n`
+        + "Give upgrade a function state that converts every state of the previous version"
+    )
+  }
+}
+
+/** The conversion may throw, which refuses the command of an older client. */
+export const checkCommandConversion = (from: Definition, to: Definition, bytes: Uint8Array): void =>
+  checkPure("command", to, from.codecs.command.decode(bytes), () => hexadecimal(commandConverter(from, to)(bytes)))

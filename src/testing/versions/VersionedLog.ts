@@ -1,0 +1,140 @@
+/**
+ * Applies the log of a deployment once more, each entry by the version of its time, and checks
+ * `VersionRules.ts` on the way. So a mistake is found even if no fault has made it visible, and the
+ * report names the cause instead of a symptom.
+ */
+import * as Arr from "effect/Array"
+import * as Result from "effect/Result"
+import type { EntryId } from "../../domain/Entry.ts"
+import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
+import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
+import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
+import { type Chain, commandFor, type Definition } from "../../services/machine/typed/Definition.ts"
+import { entriesOf } from "../../services/machine/typed/Timers.ts"
+import * as CommandLevels from "../../services/machine/versions/CommandLevels.ts"
+import type { Committed } from "../../services/StateMachine.ts"
+import { replay } from "../history/Replay.ts"
+import { bugIn } from "../rules/Bugs.ts"
+import { type Invariant, observerOf } from "../rules/StateInvariants.ts"
+import { Violation } from "../rules/Violation.ts"
+import * as Rules from "./VersionRules.ts"
+
+/** The versions of both programs, and the rules of the newest one. */
+export interface Programs {
+  readonly previous: Chain
+  readonly next: Chain
+  readonly invariant: Invariant<unknown, unknown, unknown> | undefined
+}
+
+interface Held {
+  readonly definition: Definition
+  readonly state: unknown
+}
+
+interface Command {
+  readonly bytes: Uint8Array
+  /** The version that has set the timer with this command. */
+  readonly version?: number
+}
+
+/** The switch could have come after any command, so conversions are tried after this many. */
+const trialsMax = 100
+
+const find = (chain: Chain, wanted: number): Definition | undefined => chain.find(({ version }) => version === wanted)
+
+class Fold {
+  readonly #programs: Programs
+  #trials = 0
+
+  constructor(programs: Programs) {
+    this.#programs = programs
+  }
+
+  /** Returns both definitions of a version, unless they are the same. */
+  #twinsOf(previous: Definition): Rules.Twins | undefined {
+    const next = find(this.#programs.next, previous.version)
+    return next === undefined || next.reducer === previous.reducer ? undefined : { previous, next }
+  }
+
+  #inNextProgram(held: Held): Held {
+    const twins = this.#twinsOf(held.definition)
+    return twins === undefined ? held : { definition: twins.next, state: Rules.restored(twins, held.state) }
+  }
+
+  #switched(held: Held, { beginning, version }: VersionEntries.VersionEntry): Held {
+    const earlier = find(this.#programs.previous, version)
+    const definition = earlier ?? find(this.#programs.next, version)
+    if (definition === undefined || version <= held.definition.version) return held
+    if (beginning !== undefined) return { definition, state: definition.reducer.initial }
+    const from = earlier === undefined ? this.#inNextProgram(held) : held
+    return { definition, state: Rules.converted(from.definition, definition, from.state) }
+  }
+
+  #tryConversions(held: Held, bytes: Uint8Array): void {
+    const following = find(this.#programs.next, held.definition.version + 1)
+    if (following?.conversions === undefined || this.#trials++ >= trialsMax) return
+    const { definition, state } = this.#inNextProgram(held)
+    Rules.converted(definition, following, state)
+    Rules.checkCommandConversion(definition, following, bytes)
+  }
+
+  #executed({ definition, state: before }: Held, bytes: Uint8Array, at: EntryId): Applied<Held, Command, void> {
+    const { invariant, next } = this.#programs
+    const { codecs, version } = definition
+    const command = codecs.command.decode(bytes)
+    // The deployment may be the fix for a bug of an earlier version.
+    const isNewest = definition === Arr.lastNonEmpty(next)
+    const { result, state, timers = {} } = Result.getOrThrowWith(
+      Result.try(() => Rules.applied(definition, before, bytes, at)),
+      (error) => (isNewest ? bugIn(error, at.index, before, command) : undefined) ?? error
+    )
+    if (isNewest && invariant !== undefined) {
+      observerOf(invariant)(state, { before, command, result, index: at.index }, (problem, name) => {
+        throw new Violation(name, problem)
+      })
+    }
+    const encoded = Array.from(
+      entriesOf(timers),
+      ([name, timer]) =>
+        [name, timer && { ...timer, command: { version, bytes: codecs.command.encode(timer.command) } }] as const
+    )
+    return { state: { definition, state }, result: undefined, timers: new Map(encoded) }
+  }
+
+  readonly apply = (before: Held, command: Command, at: EntryId): Applied<Held, Command, void> => {
+    const entry = VersionEntries.decode(command.bytes)
+    if (entry !== undefined) return { state: this.#switched(before, entry), result: undefined }
+    const { declared, version } = before.definition
+    const { version: from = version } = command
+    const bytes = from === version ? command.bytes : commandFor(this.#programs.next, command.bytes, from, version)
+    // After a declared command, the previous program never runs again.
+    const isNew = CommandLevels.read(bytes).level > (declared().levels?.supported ?? 0)
+    const held = isNew ? this.#inNextProgram(before) : before
+    const twins = this.#twinsOf(held.definition)
+    if (twins !== undefined) {
+      Rules.checkCommand(twins, bytes)
+      Rules.checkSameRules(twins, held.state, bytes, at)
+    }
+    const outcome = this.#executed(held, bytes, at)
+    this.#tryConversions(outcome.state, bytes)
+    return outcome
+  }
+}
+
+/** Returns the first mistake of the programs that this log shows. */
+export const mistakeIn = (programs: Programs, log: ReadonlyArray<Committed>): Violation | undefined => {
+  const commands = new Map<number, Command>()
+  const entries = log.map(({ command: bytes, index, term }) => {
+    const timeMs = TimeEntries.decode(bytes)
+    if (timeMs !== undefined) return { index, term, id: index, timeMs }
+    commands.set(index, { bytes })
+    return { index, term, id: index }
+  })
+  const [definition] = programs.previous
+  const initial: Held = { definition, state: definition.reducer.initial }
+  let mistake: Violation | undefined
+  replay({ initial, apply: new Fold(programs).apply, respond: () => {} }, entries, commands, (error) => {
+    if (error instanceof Violation) mistake ??= error
+  })
+  return mistake
+}
