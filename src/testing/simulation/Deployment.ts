@@ -13,7 +13,7 @@ import { StartingNode } from "../cluster/Nodes.ts"
 import type { Draws } from "../Draws.ts"
 import { demand } from "../rules/Violation.ts"
 import type { TestCluster } from "../TestCluster.ts"
-import { properties } from "../versions/VersionRules.ts"
+import { properties, useUpgrade } from "../versions/VersionRules.ts"
 import type { Injector } from "./Faults.ts"
 
 /** The part of the faulty time in which nodes are upgraded. The rest tests the new program. */
@@ -92,10 +92,10 @@ export class Deployment {
 
   /** Returns a cluster in which a program that refuses its node's data is a violation. */
   checkingStarts(cluster: TestCluster): TestCluster {
-    const check = (id: NodeId, { message, reason }: StorageError): void =>
+    const check = (id: NodeId, { message, problem = message, reason }: StorageError): void =>
       demand(reason !== "Unsupported", properties.readable, () => {
         const when = this.#upgraded.has(id) ? "with the new program" : "after a rollback"
-        return `${id} does not start ${when}: ${message}`
+        return `${id} does not start ${when}: ${problem}\n${useUpgrade}`
       })
     return {
       ...cluster,

@@ -22,7 +22,7 @@ export const properties = {
   switches: "the cluster switches to the new version"
 } as const
 
-const useUpgrade =
+export const useUpgrade =
   "Keep the previous machine unchanged in your program, and deploy upgrade(previous, next, { state, command })"
 
 /** One version of a machine, as the previous program and the next one define it. */
