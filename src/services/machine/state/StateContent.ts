@@ -52,7 +52,7 @@ export interface StateContent<S> {
 /** Annotates a schema that encodes any state as JSON text. Such a state is its own tree. */
 export const asJsonText = { "titan/isJsonText": true } as const
 
-const isJsonText = ({ ast }: Schema.Constraint): boolean => ast.annotations?.["titan/isJsonText"] === true
+export const isJsonText = ({ ast }: Schema.Constraint): boolean => ast.annotations?.["titan/isJsonText"] === true
 
 const mark = new TextEncoder().encode("\0tree 1")
 

@@ -91,7 +91,7 @@ export class RunningVersion {
     this.discard()
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
     const after = yield* VersionConversion.state(from.definition, next, before)
-    const hash = yield* VersionConversion.hashOf(next, after, timers)
+    const hash = yield* VersionConversion.hashOf(from.definition, next, after, timers)
     this.#tried = { from, before, after }
     return hash
   }).pipe(Effect.match({

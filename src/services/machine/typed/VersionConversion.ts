@@ -5,6 +5,7 @@ import * as Stream from "effect/Stream"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { timerBytesMax } from "../Limits.ts"
+import * as StateContent from "../state/StateContent.ts"
 import { commandConverter, type Definition } from "./Definition.ts"
 import { bytesOf, type Timer } from "./Timers.ts"
 
@@ -36,8 +37,14 @@ const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unkno
     (copy) => explained("the function state failed", SlicedWork.run(calling(convert, copy)))
   )
 
+/** A version that changes only rules takes over the state at once, whatever its size. */
+const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Definition): boolean =>
+  conversions?.state === undefined
+  && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
+
 /** Returns the new state as a snapshot restores it, so that no field of the old schema stays in it. */
 export const state = (previous: Definition, next: Definition, old: unknown): Effect.Effect<unknown, string> => {
+  if (keepsState(previous, next)) return Effect.succeed(old)
   const { content, conversions, version } = next
   const convert = conversions?.state
   const unfit = convert === undefined
@@ -73,14 +80,25 @@ export const timers = (
 ): Effect.Effect<ReadonlyArray<Timer>, string> =>
   explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
 
-export const hashOf = Effect.fnUntraced(function*({ content }: Definition, state: unknown, all: ReadonlyArray<Timer>) {
-  const hash = process.getBuiltinModule("node:crypto").createHash("sha256")
-  const hashing = Stream.runForEach(content.write(state, "Sorted"), (bytes) => Effect.sync(() => hash.update(bytes)))
-  yield* explained("the new state cannot be compared", hashing)
-  const pace = new SlicedWork.Pace()
-  for (const { command } of all) {
-    hash.update(command)
-    if (pace.isDue()) yield* Effect.yieldNow
-  }
-  return hash.digest("base64url")
-})
+/** Uses the sorted form, because healthy servers may differ in order and in `undefined` fields. */
+export const hashOf = (
+  previous: Definition,
+  next: Definition,
+  converted: unknown,
+  all: ReadonlyArray<Timer>
+): Effect.Effect<string, string> =>
+  explained(
+    "the results cannot be compared",
+    Effect.gen(function*() {
+      const hash = process.getBuiltinModule("node:crypto").createHash("sha256")
+      const content = keepsState(previous, next) ? Stream.empty : next.content.write(converted, "Sorted")
+      yield* Stream.runForEach(content, (bytes) => Effect.sync(() => hash.update(bytes)))
+      const { encode } = StateContent.make(next.schemas.command)
+      const pace = new SlicedWork.Pace()
+      for (const { command } of all) {
+        hash.update(encode(next.codecs.command.decode(command), "Sorted"))
+        if (pace.isDue(10 + command.length / 100)) yield* Effect.yieldNow
+      }
+      return hash.digest("base64url")
+    })
+  )

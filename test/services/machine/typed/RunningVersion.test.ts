@@ -84,6 +84,18 @@ describe("a switch", () => {
       }
     }))
 
+  it.effect("of the rules alone takes over even a state that its schema refuses", () =>
+    Effect.gen(function*() {
+      const shared = { command: Schema.Int, state: Schema.Int, initial: 0.5 }
+      const { apply, state, versions } = yield* built(StateMachine.upgrade(
+        StateMachine.reducer({ ...shared, apply: (total) => total }),
+        StateMachine.reducer({ ...shared, apply: (total) => 4 * total })
+      ))
+      assert.strictEqual((yield* versions.tryNext)._tag, "Converted")
+      yield* apply(switchTo(2), StateMachine.codec(Schema.Int).encode(0))
+      assert.strictEqual(state(), 2)
+    }))
+
   it.effect("changes the roles, limits, hashes and audit", () =>
     Effect.gen(function*() {
       const { apply, machine } = yield* built(upgraded({}, {
