@@ -43,7 +43,7 @@ const fold = (log: ReadonlyMap<number, Uint8Array>) => {
       version = entry.version
       total = entry.beginning === undefined ? convertTotal(total) : version
       timers = timers.map(({ add, atMs }) => ({ atMs, add: convertAdd(add) }))
-    } else if (SchemaNotes.declared(bytes) === undefined) {
+    } else if (SchemaNotes.declared(bytes) === undefined && !SchemaNotes.areSame(bytes, TimeEntries.voided)) {
       const { [`add${version}`]: add = NaN, againMs = 0 } = StateMachine.codec(commandSchemaOf(version)).decode(bytes)
       const id = Math.floor(add / idStep)
       assert.strictEqual(add % idStep, 100 * version, "a command missed a conversion")
@@ -86,7 +86,7 @@ const disturb = Effect.fnUntraced(function*(cluster: TestCluster.TestCluster, dr
 
 const run = Effect.fnUntraced(function*(seed: number, name: string | undefined) {
   const draws = new Draws(seed)
-  let oldest = draws.pick([1, 1, 2])
+  let oldest: number = draws.pick([1, 1, 2])
   let newest = oldest + draws.pick([0, 0, 1])
   const { cluster, log, program } = yield* begin(seed, name, oldest, newest)
   const requests: Array<Fiber.Fiber<number, { readonly _tag: string; readonly outcome?: string }>> = []
