@@ -230,18 +230,17 @@ type OwnSchemas = Pick<SchemaNotes.Notes, "laterStates" | "state" | "writers">
 
 /** Notes this program's schemas. A version that has not run yet is left out, because it may change. */
 const withOwnSchemas = (known: OwnSchemas["writers"], from: number, reader: CommandGuard.Reader): OwnSchemas => {
-  let notes: OwnSchemas = { writers: known }
+  let writers = known
+  const states: Record<string, SchemaNotes.Writer["form"]> = {}
   for (const version of new Set([reader.running, ...known.map((writer) => writer.version ?? 1)])) {
     const format = reader.formatOf(version)
     if (format === undefined) continue
-    const { command: form, state } = format
-    notes = {
-      ...notes,
-      writers: SchemaNotes.withWriter(notes.writers, { from, form, isAlone: false, ...SchemaNotes.ofVersion(version) }),
-      ...(state && (version === 1 ? { state } : { laterStates: { ...notes.laterStates, [version]: state } }))
-    }
+    const own = { from, form: format.command, isAlone: false, ...SchemaNotes.ofVersion(version) }
+    writers = SchemaNotes.withWriter(writers, own)
+    if (format.state !== undefined) states[version] = format.state
   }
-  return notes
+  const { 1: state, ...laterStates } = states
+  return { writers, ...(state && { state }), ...(Object.keys(laterStates).length > 0 && { laterStates }) }
 }
 
 const openWithoutFormat = Effect.fnUntraced(function*<A>(
