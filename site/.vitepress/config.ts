@@ -147,6 +147,7 @@ export default defineConfig({
         ["Job queues", "/reference/job-queue"],
         ["Steps", "/reference/steps"],
         ["State machines", "/reference/state-machines"],
+        ["Changes within a version", "/reference/schema-changes"],
         ["Test clusters", "/reference/test-clusters"],
         ["Simulated time", "/reference/simulated-time"],
         ["Errors", "/reference/errors"],

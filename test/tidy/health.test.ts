@@ -85,6 +85,10 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   pauses: recently({ longPauses: 3 }),
   unapplied: withLeader({ commitIndex: 10_101 }),
   stateUnfit: withLeader({ unfitStates: [{ machine: "fees", problem: "Expected an integer", isStorable: true }] }),
+  switchWaits: withLeader({ machineVersions: [{ running: 1, oldest: 1, newest: 2, needed: 1, waitsFor: ["n2"] }] }),
+  switchFailed: withLeader({
+    machineVersions: [{ running: 1, oldest: 1, newest: 2, needed: 1, waitsFor: [], failure: "no such account" }]
+  }),
   stateUnstorable: withLeader({ unfitStates: [{ problem: "no snapshot can hold a function", isStorable: false }] }),
   snapshotFailed: recently({ snapshotsFailed: 1 }),
   outcomesUnknown: recently({ outcomesUnknown: 31 }),

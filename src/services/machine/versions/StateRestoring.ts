@@ -21,7 +21,7 @@ export const refused = (problem: string, advice: string): StorageError =>
   })
 
 export const keepState =
-  "Keep the old types: add an optional field instead, or convert the old form with Schema.decodeTo. Until then, start the version that last ran "
+  "Keep the old types: add an optional field instead, or convert the old form with Schema.decodeTo. Or declare the change with upgrade. Until then, start the version that last ran "
   + "here, which can read this state"
 
 export type Restore<A, E = StorageError> = (machine: StateMachine["Service"]) => Effect.Effect<A, E>

@@ -1,0 +1,16 @@
+import { assert, it } from "@effect/vitest"
+import { versionLines } from "../../../src/cli/cluster/VersionLines.ts"
+
+const server = (id: string, needed: number) => ({
+  id,
+  machineVersions: [{ machine: "ledger", running: 2, oldest: 1, newest: 2, needed, waitsFor: [] }]
+})
+
+it("lets a version leave only when every server has said that it needs it no more", () => {
+  assert.deepStrictEqual(versionLines([server("n1", 2), server("n2", 1), { id: "n3", machineVersions: [] }]), [
+    "ledger runs version 2; keep version 1 until there is a newer snapshot on n2 n3"
+  ])
+  assert.deepStrictEqual(versionLines([server("n1", 2), server("n2", 2)]), [
+    "ledger runs version 2; version 1 can leave the program"
+  ])
+})

@@ -1,0 +1,37 @@
+import { assert, it } from "@effect/vitest"
+import * as SwitchStep from "../../../../src/services/node/versions/SwitchStep.ts"
+
+const { idle, onAnswer, onDrained, onTurn, retryMs } = SwitchStep
+
+const facts: SwitchStep.Facts = { nowMs: 0, isPossible: true, members: ["n1", "n2"], lastIndex: 5, bytes: 0 }
+
+const answered = (phase: SwitchStep.Phase, answer: SwitchStep.Answer, beganMs = 0): SwitchStep.Phase =>
+  onTurn(facts.members.reduce((next, id) => onAnswer(next, id, beganMs, answer), phase), facts)
+
+const converted: SwitchStep.Answer = { _tag: "Converted", hash: "a" }
+const trying = onDrained(answered(onTurn(idle, facts), { _tag: "Ready" }), 7)
+
+it("switches only after all members have converted the state of this trial", () => {
+  assert.strictEqual(answered(trying, converted)._tag, "Switching")
+  assert.strictEqual(onTurn(onAnswer(trying, "n1", 0, converted), facts)._tag, "Trying")
+  assert.strictEqual(answered(trying, converted, -1)._tag, "Trying")
+  assert.strictEqual(answered(trying, { _tag: "Ready" })._tag, "Trying")
+})
+
+it("releases the commands if a member is lost or added", () => {
+  assert.strictEqual(onTurn(trying, { ...facts, isPossible: false }), idle)
+  assert.strictEqual(onTurn(answered(trying, converted), { ...facts, members: ["n1", "n2", "n3"] }), idle)
+})
+
+it("repeats a failed conversion rarely, but at once after a restart", () => {
+  const failed = answered(trying, { _tag: "Failed", problem: "it threw" })
+  assert.strictEqual(onTurn(failed, { ...facts, nowMs: retryMs - 1 })._tag, "Failed")
+  assert.strictEqual(onTurn(failed, { ...facts, nowMs: retryMs })._tag, "Preparing")
+  assert.strictEqual(onTurn(onTurn(failed, { ...facts, isPossible: false }), facts)._tag, "Preparing")
+})
+
+it("gives a slow conversion twice the time at its next attempt", () => {
+  const failed = onTurn(onAnswer(trying, "n1", 0, converted), { ...facts, nowMs: 10_000 })
+  assert.deepInclude(failed, { _tag: "Failed", problem: "n2 did not finish the conversion within 10 s" })
+  assert.deepInclude(onTurn(failed, { ...facts, nowMs: 40_000 }), { _tag: "Preparing", patienceMs: 20_000 })
+})
