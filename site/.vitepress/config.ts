@@ -148,6 +148,7 @@ export default defineConfig({
         ["Steps", "/reference/steps"],
         ["State machines", "/reference/state-machines"],
         ["Changes within a version", "/reference/schema-changes"],
+        ["Clients of state machines", "/reference/machine-clients"],
         ["Test clusters", "/reference/test-clusters"],
         ["Simulated time", "/reference/simulated-time"],
         ["Errors", "/reference/errors"],

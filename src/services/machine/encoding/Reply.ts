@@ -75,6 +75,12 @@ export const isUnreadable = (reply: Uint8Array): boolean => reply.length === 1 &
 /** Only a leader gives a reason, because the replies in sessions must be equal on all servers. */
 export const unreadableBecause = (reason: string): Uint8Array => new TextEncoder().encode(`\u0001${reason}`)
 
+/** Clients don't resend a command after this reply, because it has a reason. */
+export const refusedBySchema: Uint8Array = unreadableBecause(
+  "the servers cannot read this request. They may run another version of the state machine: "
+    + "upgrade all servers before you send new kinds of requests"
+)
+
 const failed = 2
 
 /** The reply to a request of a limited token that the state does not permit. */
@@ -167,19 +173,11 @@ export const read = <V>(
     }
     case failed:
       return Effect.fail(new Malformed({ message: `not applied: ${readMessage(reply)}`, reason: "Failed" }))
-    default:
+    default: {
       if (isTooNew(reply)) return Effect.suspend(() => Effect.fail(readTooNew(reply)))
-      if (reply[0] === unreadable[0] && reply.length > 1) {
-        return Effect.fail(new Malformed({ message: `not applied: ${readMessage(reply)}`, reason: "Unreadable" }))
-      }
-      return Effect.fail(
-        new Malformed({
-          message:
-            "not applied: the servers cannot read this request. They may run another version of the state machine: "
-            + "upgrade all servers before you send new kinds of requests",
-          reason: "Unreadable"
-        })
-      )
+      const reason = readMessage(reply[0] === unreadable[0] && reply.length > 1 ? reply : refusedBySchema)
+      return Effect.fail(new Malformed({ message: `not applied: ${reason}`, reason: "Unreadable" }))
+    }
   }
 }
 

@@ -82,6 +82,8 @@ export class Conversation {
   }
 
   #refuse(kind: Terms.Kind, { version }: Known, problem: string): Effect.Effect<never, Reply.Malformed> {
+    // After a rollback to a server without envelopes, nothing would replace these terms.
+    if (kind !== "command") this.#latest[kind] = this.#comparisons(kind).oldest
     const reason = version < this.#comparisons(kind).own.version ? "TooNew" : "Unreadable"
     return Effect.fail(new Reply.Malformed({ reason, message: `not applied: ${problem}` }))
   }
@@ -116,8 +118,11 @@ export class Conversation {
         const actual = this.#learn("command", noticed?.terms ?? oldest.encoded)
         const problem = actual.request(command)
         if (problem !== undefined) return this.#refuse("command", actual, problem)
+        // A server without envelopes shows that no later version can have applied an attempt.
         // With equal terms, the session may have kept the refusal of an earlier leader.
-        const mayWork = actual !== expected || (noticed !== undefined && attempt === 1)
+        const mayWork = noticed === undefined
+          ? expected.version > 1 && actual.version === 1
+          : actual !== expected || attempt === 1
         return mayWork && attempt < attemptsMax ? this.propose(command, send, attempt + 1) : Effect.succeed(reply)
       }
     )

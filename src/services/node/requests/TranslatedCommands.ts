@@ -1,6 +1,6 @@
 /** Translates the commands of typed clients before the node takes them (`machine/requests`). */
 import * as Exit from "effect/Exit"
-import { isUnreadable } from "../../machine/encoding/Reply.ts"
+import { isUnreadable, refusedBySchema } from "../../machine/encoding/Reply.ts"
 import type { Team } from "../../scheduling/Teams.ts"
 import type { Resume } from "../waiting/PendingRequests.ts"
 import type { Asked, Parts } from "./NodeRequests.ts"
@@ -17,10 +17,15 @@ export const translating =
     const received = machine.receive?.(asked.command)
     if (received === undefined) return register(asked, team, nowMs, resume, at)
     const { command, finish, refusal, voided } = received
+    let isRegistered = false
     const replyFor = (answer: Uint8Array): Uint8Array => {
+      // Only the log can show that no earlier attempt was applied, so that the client may resend.
+      if (!isRegistered && refusal === undefined && finish !== undefined && isUnreadable(answer)) return refusedBySchema
       const reply = refusal !== undefined && isUnreadable(answer) ? refusal : answer
       return finish?.(reply) ?? reply
     }
     const translated: Translated = { ...asked, command: voided ?? command, isVoided: voided !== undefined }
-    return register(translated, team, nowMs, (exit, place) => resume(Exit.map(exit, replyFor), place), at)
+    const registered = register(translated, team, nowMs, (exit, place) => resume(Exit.map(exit, replyFor), place), at)
+    isRegistered = true
+    return registered
   }

@@ -30,7 +30,7 @@ const echo = (
     respond: (_, query) => query
   })
 
-const unreadable = { _tag: "Malformed", reason: "Unreadable", outcome: "not-applied" }
+const unreadable = { _tag: "Malformed", reason: "Unreadable", outcome: "not-applied" } as const
 
 describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine $name", ({ name }) => {
   it.effect.each(["command", "result"])(
@@ -107,6 +107,16 @@ describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine 
       const { client } = yield* serving(echo(Text), name)
       const { propose } = echo(Text, { result: Schema.Struct({ title: Schema.String }) }).on(client, name)
       assert.match((yield* refusalOf(propose(ada))).message, /^not applied: .*result.title is missing/)
+    }))
+
+  it.effect("does not resend a command that was refused before the log", () =>
+    Effect.gen(function*() {
+      const checked = (isValid: boolean) => echo(Text, { command: Text.check(Schema.makeFilter(() => isValid)) })
+      const { client } = yield* serving(checked(false), name)
+      let sent = 0
+      const propose = passing((bytes: Uint8Array) => Effect.tap(client.propose(bytes), Effect.sync(() => sent++)))
+      assert.deepInclude(yield* refusalOf(checked(true).on({ ...client, propose }, name).propose(ada)), unreadable)
+      assert.strictEqual(sent, 1)
     }))
 
   it.effect("is never told that a repeated command was not applied", () =>

@@ -103,7 +103,7 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
       for (const options of [held, {}]) {
         yield* deploy(Second, options)
         const guarded = GuardedNode.make(node(), () => ({ name: "app", role: "write" }))
-        const forbidden = { _tag: "Forbidden", needed: "admin" }
+        const forbidden = { _tag: "Forbidden", needed: "admin" } as const
         assert.deepInclude(yield* refusalOf(First.on(guarded, name).propose({ add: 101 })), forbidden)
         assert.deepInclude(yield* refusalOf(Second.on(guarded, name).propose({ add: 101, times: 2 })), forbidden)
         yield* run(First.on(guarded, name).propose({ add: 1 }))
