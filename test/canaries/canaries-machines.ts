@@ -95,8 +95,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "machines",
     bug: "a machine opens as soon as the leader has it",
     file: "src/services/named-machines/NamedMachine.ts",
-    find: "Math.min(least, level), this.supported)",
-    replace: "Math.max(least, level), this.supported)",
+    find: "Math.min(least, level), wanted)",
+    replace: "Math.max(least, level), wanted)",
     caughtBy: "simulation",
     clients: "machines",
     property: /once every member has it/

@@ -32,7 +32,7 @@ import * as TreeWriter from "./TreeWriter.ts"
  *   properties.
  * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
  * - `Exact` is `Ordered`, but also takes a state that its schema refuses (`ExactState.ts`).
- * - `Marked` is `Exact` for snapshots: it marks the fields that have their defaults (`Defaults.ts`).
+ * - `Marked` is `Exact` for snapshots: it marks fields that have their defaults (`Defaults.ts`).
  * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`. An
  *   optional field that is `undefined` counts as absent.
  */

@@ -45,7 +45,7 @@ const isMarked = (key: string): boolean => key.charCodeAt(0) === 0
 
 const isId = (key: string): boolean => isMarked(key) && key.charCodeAt(1) !== 0
 
-/** An optional field of old data is absent after a snapshot, but may be `undefined` after a replay. */
+/** A new optional field is absent after a snapshot, but may be `undefined` after a replay. */
 const withoutUndefined = (convert: Convert): Convert => (value, run) =>
   convert(value === undefined ? absent : value, run)
 

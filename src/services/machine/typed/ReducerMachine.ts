@@ -53,7 +53,7 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
 const sortedCopy = <S>({ read, write }: StateContent<S>, state: S, form: Form): Stream.Stream<Uint8Array> =>
   Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Sorted")))
 
-/** The bytes of a command tell an absent field from an `undefined` one, which must raise no alarm. */
+/** A command's bytes tell an absent field from an `undefined` one, which must raise no alarm. */
 const sortedTimers = <C>(timers: Timers<C>, schema: Schema.Codec<C, unknown>): Pick<Timers<C>, "name" | "capture"> => {
   if (!hasOptionalParts(schema)) return timers
   const { encode } = makeContent(schema)
