@@ -16,6 +16,7 @@ import * as TransportMemory from "../../src/layers/peer/TransportMemory.ts"
 import * as LostQuorum from "../../src/layers/storage/backups/LostQuorum.ts"
 import * as StorageFile from "../../src/layers/storage/StorageFile.ts"
 import * as Connection from "../../src/services/client/Connection.ts"
+import { IsPlanned } from "../../src/services/node/snapshots/FinalSnapshot.ts"
 import * as RaftClient from "../../src/services/RaftClient.ts"
 import * as RaftNode from "../../src/services/RaftNode.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
@@ -26,7 +27,7 @@ const segmentBytes = 1 << 14
 
 const storageOf = (directory: string) => StorageFile.layer({ directory, clusterId: "c1", nodeId: "n1", segmentBytes })
 
-/** Starts a server that is the only member of its cluster. `stop` stops it. */
+/** Starts a server that is the only member of its cluster. `stop` takes no snapshot. */
 export const start = Effect.fnUntraced(function*(
   directory: string,
   stateMachine: Layer.Layer<StateMachine> = Store.layer,
@@ -36,6 +37,7 @@ export const start = Effect.fnUntraced(function*(
   const node = RaftNode.layer({ configuration: ofVoters(["n1"]) }).pipe(Layer.provide([
     Layer.provide(Layer.effect(Storage, Effect.map(Storage, wrap)), storageOf(directory)),
     TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" }),
+    Layer.succeed(IsPlanned, false),
     stateMachine
   ]))
   const context = yield* Effect.onError(Layer.buildWithScope(node, scope), () => Scope.close(scope, Exit.void))

@@ -15,11 +15,11 @@ import { unnamed } from "../../status/StateComparison.ts"
 import type { Recovered, Storage, StorageError } from "../../Storage.ts"
 import { shellWord } from "../../text/Wording.ts"
 import type { Restored } from "../apply/Applier.ts"
+import type { Beginning } from "../checksums/ChecksumKeeper.ts"
+import * as Checksums from "../checksums/Checksums.ts"
 import { readVerdict } from "../comparisons/OwnVerdict.ts"
 import { StateHashes } from "../comparisons/StateHashes.ts"
-import { applyBlock } from "../recovery/Replay.ts"
-import type { Beginning } from "./ChecksumKeeper.ts"
-import * as Checksums from "./Checksums.ts"
+import { applyBlock } from "./Replay.ts"
 
 type Machine = StateMachine["Service"]
 

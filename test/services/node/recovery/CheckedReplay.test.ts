@@ -6,7 +6,7 @@ import { execSync } from "node:child_process"
 import { cpSync, mkdtempSync, readFileSync, rmSync, truncateSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { KeyValueStore, StorageFile, StorageMemory } from "../../../../src/index.ts"
+import { KeyValueStore, StateMachine, StorageFile, StorageMemory } from "../../../../src/index.ts"
 import type { OwnStorage } from "../../../../src/services/adapters/OwnLayers.ts"
 import { engine, type Note, notes } from "../../../../src/services/node/checksums/Checksums.ts"
 import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
@@ -32,12 +32,19 @@ const noSnapshots = decorating(() => ({
   saveSnapshot: () => Effect.fail(new StorageError({ reason: "DiskFull", path: "memory", message: "no room" }))
 }))
 
+interface Program extends Rules {
+  readonly next?: Rules
+}
+
+const machineOf = ({ next, ...rules }: Program) =>
+  next === undefined ? ledger(rules) : StateMachine.upgrade(ledger(rules), ledger(next), {})
+
 /** Lets simulated time pass. */
 const simulated = (test: () => Effect.fn.Return<void, unknown>) => inCluster({ size: 1 }, test)
 
 describe.each([undefined, "ledger"])("after a crash of a machine with the name %s", (name) => {
-  const layerOf = (rules: Rules) =>
-    name === undefined ? ledger(rules).layer : KeyValueStore.layerWithMachines({ [name]: ledger(rules) })
+  const layerOf = (rules: Program) =>
+    name === undefined ? machineOf(rules).layer : KeyValueStore.layerWithMachines({ [name]: machineOf(rules) })
 
   /** Applies the steps, and crashes. `restart` returns the balance or the refusal. */
   const crashed = Effect.fnUntraced(function*(steps: ReadonlyArray<number | "snapshot">) {
@@ -45,10 +52,10 @@ describe.each([undefined, "ledger"])("after a crash of a machine with the name %
     const files = new Map<string, Uint8Array>()
     const noting = Layer.provide(notingIn(files), StorageMemory.layer({ disk }))
     const storage = steps.includes("snapshot") ? noting : Layer.provide(noSnapshots, noting)
-    const restart = (rules: Rules, further: typeof steps = []) =>
+    const restart = (rules: Program, further: typeof steps = []) =>
       serving(storage, layerOf(rules), (client) =>
         Effect.gen(function*() {
-          const account = ledger(rules).on(client, name)
+          const account = machineOf(rules).on(client, name)
           for (const step of further) {
             if (step === "snapshot") yield* client.takeSnapshots
             else yield* Effect.ignore(account.propose(step))
@@ -84,6 +91,17 @@ describe.each([undefined, "ledger"])("after a crash of a machine with the name %
       const { restart } = yield* crashed([100, 0, 30])
       assert.strictEqual(yield* restart({ error: "other words" }), "130")
       assert.match(yield* restart({ error: null }), /computes different results/)
+    })
+  )
+
+  it.effect(
+    "the same rule starts as an upgrade, and a replay passes its switch",
+    simulated(function*() {
+      const { restart } = yield* crashed([100])
+      assert.strictEqual(yield* restart({ next: { fee: 1 } }), "100")
+      assert.strictEqual(yield* restart({ next: { fee: 1 } }, [10]), "109")
+      assert.match(yield* restart({ next: { fee: 2 } }), /computes a different state/)
+      assert.strictEqual(yield* restart({ next: { fee: 1 } }), "109")
     })
   )
 
