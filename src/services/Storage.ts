@@ -17,7 +17,6 @@ import type { Configuration } from "../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../domain/Entry.ts"
 import type { NodeId } from "../domain/NodeId.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
-import type { ChecksumNotes } from "./adapters/ChecksumNotes.ts"
 import * as ErrorIdentity from "./errors/ErrorIdentity.ts"
 import type { Writes } from "./observation/Measures.ts"
 import type { PageStorage } from "./snapshot-content/SharedPages.ts"
@@ -276,7 +275,12 @@ export class Storage extends Context.Service<Storage, {
    *
    * @internal
    */
-  readonly checksumNotes?: ChecksumNotes<StorageError>
+  readonly checksumNotes?: {
+    /** The file that an operator deletes to accept a difference. */
+    readonly path: string
+    readonly read: Effect.Effect<Uint8Array | undefined, StorageError>
+    readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
+  }
   /**
    * Returns false for a simulated disk that has crashed, or that waits for the clock of a test.
    *

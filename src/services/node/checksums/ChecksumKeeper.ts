@@ -5,7 +5,6 @@ import * as Latch from "effect/Latch"
 import * as Semaphore from "effect/Semaphore"
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { mustMove, type NodeState } from "../../../domain/NodeState.ts"
-import type { ChecksumNotes } from "../../adapters/ChecksumNotes.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import type { StorageError } from "../../Storage.ts"
 import type { Applier } from "../apply/Applier.ts"
@@ -33,7 +32,7 @@ export interface Beginning {
 }
 
 interface Parts {
-  readonly notes: ChecksumNotes<StorageError>
+  readonly notes: { readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError> }
   readonly hashing: StateHashing | undefined
   readonly between: Applier["between"]
   readonly state: () => NodeState

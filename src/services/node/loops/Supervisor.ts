@@ -8,7 +8,8 @@ import type { StorageError } from "../../Storage.ts"
 
 /**
  * Runs the loops until the scope closes or one of them ends. Then all of them end, waiting callers
- * get an error, and `halted` gives the reason. If the scope closes, `lastWork` runs before the loops end.
+ * get an error, and `halted` gives the reason. If the scope closes, `lastWork` runs before
+ * the loops end.
  */
 export const supervise = Effect.fnUntraced(function*(
   loops: ReadonlyArray<Effect.Effect<never, StorageError>>,
