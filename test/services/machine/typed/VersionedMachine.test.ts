@@ -134,7 +134,7 @@ const run = Effect.fnUntraced(function*(seed: number, name: string | undefined) 
 describe.each([undefined, "numbers"])("a machine with the name %s", (name) => {
   for (let seed = 1; seed <= 20; seed++) {
     it.effect(`applies each entry by the version of its time, with seed ${seed}`, () => quietly(run(seed, name)), {
-      tags: seed <= 2 ? ["slow"] : ["long/seeds"]
+      tags: seed === 1 ? ["slow"] : ["long/seeds"]
     })
   }
 })
