@@ -147,3 +147,14 @@ export const textProblem = (value: unknown, bytes: Uint8Array): string | undefin
     } is not valid Unicode: it has half of a surrogate pair. Use toWellFormed(), or cut text `
       + "between whole characters"
 }
+
+/** Returns `convert` for encoded values. It throws if the result does not fit its schema. */
+export const overBytes =
+  (from: Codec<unknown>, to: Codec<unknown>, convert: (old: unknown) => unknown) => (old: Uint8Array): Uint8Array => {
+    // A decoded value may share memory with its bytes, and `convert` may change it.
+    const value = convert(from.decode(new Uint8Array(old)))
+    const bytes = to.encode(value)
+    const problem = textProblem(value, bytes)
+    if (problem !== undefined) throw new Error(problem)
+    return bytes
+  }

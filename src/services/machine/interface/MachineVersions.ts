@@ -1,4 +1,4 @@
-/** Shows the node the versions of a machine of `make`. `VersionEntries.ts` switches between them. */
+/** Shows the node the versions of a machine of `make`. `VersionEntries.ts` switches them. */
 import type * as Effect from "effect/Effect"
 import type { Format } from "./Extensions.ts"
 

@@ -12,9 +12,8 @@ import { inGroups, type Part, rewriter } from "../encoding/ReducerContent.ts"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import { type Emitted, emitted } from "../encoding/SubscriptionMessages.ts"
-import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
+import { type Codec, codec, overBytes, textProblem } from "../encoding/ValueCodec.ts"
 import { commandEventBytesMax, eventOverheadBytes, historyBytesMax } from "../Limits.ts"
-import { overBytes } from "../typed/Definition.ts"
 
 const Head = Schema.Struct({
   index: Schema.Int,

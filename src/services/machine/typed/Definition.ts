@@ -6,7 +6,7 @@ import { rewriter } from "../encoding/ReducerContent.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codecs, Reducer } from "../encoding/TypedForms.ts"
-import { type Codec, textProblem } from "../encoding/ValueCodec.ts"
+import { overBytes } from "../encoding/ValueCodec.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { Dialects } from "../requests/Terms.ts"
 import type { StateContent } from "../state/StateContent.ts"
@@ -114,18 +114,7 @@ export const joined = (first: object, second: object, conversions: Conversions):
   return [...earlier, { ...next, version, conversions }]
 }
 
-/** Returns `convert` for encoded values. It throws if the result does not fit its schema. */
-export const overBytes =
-  (from: Codec<unknown>, to: Codec<unknown>, convert: (old: unknown) => unknown) => (old: Uint8Array): Uint8Array => {
-    // A decoded value may share memory with its bytes, and `convert` may change it.
-    const value = convert(from.decode(new Uint8Array(old)))
-    const bytes = to.encode(value)
-    const problem = textProblem(value, bytes)
-    if (problem !== undefined) throw new Error(problem)
-    return bytes
-  }
-
-/** Returns the function that converts encoded commands to the next version. It throws the reason. */
+/** Returns a function that converts an encoded command to the next version, or throws. */
 export const commandConverter = (previous: Definition, next: Definition): (old: Uint8Array) => Uint8Array => {
   const convert = next.conversions?.command
   if (convert !== undefined) return overBytes(previous.codecs.command, next.codecs.command, convert)

@@ -1,4 +1,4 @@
-/** Gives each entry to the version of its time, and changes that version by entries and snapshots. */
+/** Gives each entry to the version of its time, which entries and snapshots change. */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -68,7 +68,7 @@ export class RunningVersion {
     )
   }
 
-  /** Runs in the same turn as the last change of the history, so that subscribers see both at once. */
+  /** Runs in the same turn as the last change of the history, so subscribers see both. */
   #enter(next: Version, state: unknown, number: number): void {
     if (next !== this.current) this.current.release()
     next.held.state = state

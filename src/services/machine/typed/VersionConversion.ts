@@ -42,7 +42,7 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
   conversions?.state === undefined
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
 
-/** Returns the new state as a snapshot restores it, so that no field of the old schema stays in it. */
+/** Returns the new state as a snapshot restores it, without any field of the old schema. */
 export const state = (previous: Definition, next: Definition, old: unknown): Effect.Effect<unknown, string> => {
   if (keepsState(previous, next)) return Effect.succeed(old)
   const { content, conversions, version } = next
