@@ -1,7 +1,7 @@
 /** Wraps every call of a service, whichever members it has. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { passingLike } from "../../services/machine/requests/Envelope.ts"
+import { passingLike } from "../../services/machine/encoding/Envelope.ts"
 
 interface Wrappers {
   readonly effect: <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E>

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Lost } from "../../../services/client/ClientErrors.ts"
 import type { Connection } from "../../../services/client/Connection.ts"
-import { expectsFirstVersion, stripAddressed } from "../../../services/machine/requests/Envelope.ts"
+import { expectsFirstVersion, stripAddressed } from "../../../services/machine/encoding/Envelope.ts"
 
 const bare = (request: Uint8Array): Uint8Array => expectsFirstVersion(request) ? stripAddressed(request) : request
 

@@ -3,9 +3,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Stream from "effect/Stream"
 import * as KnownOptions from "../../options/KnownOptions.ts"
+import { passingLike } from "../encoding/Envelope.ts"
 import { type Service, StateMachine } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
-import { passingLike } from "../requests/Envelope.ts"
 import { completed } from "./InnerMachine.ts"
 
 /**

@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import { attached, bound } from "../../composition/BoundService.ts"
 import * as Eager from "../../scheduling/Eager.ts"
+import { typedQuery } from "../encoding/Envelope.ts"
 import type { Service } from "../interface/Machine.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { Gate } from "../interface/WrapperHooks.ts"
-import { typedQuery } from "../requests/Envelope.ts"
 
 /** Registered, because a program may load two copies of this module. */
 const owner = Symbol.for("titan/InnerMachine")

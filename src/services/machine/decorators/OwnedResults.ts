@@ -5,8 +5,8 @@
 import * as Effect from "effect/Effect"
 import { attached, bound } from "../../composition/BoundService.ts"
 import { copy } from "../../options/Reads.ts"
+import { passingLike } from "../encoding/Envelope.ts"
 import type { StateMachine } from "../interface/Machine.ts"
-import { passingLike } from "../requests/Envelope.ts"
 
 /** Returns the same machine, whose results share no memory with anything else. */
 export const owning = (given: StateMachine["Service"]): StateMachine["Service"] => {

@@ -3,11 +3,11 @@ import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { bound } from "../../composition/BoundService.ts"
 import type { StaleAnswer } from "../../options/Reads.ts"
+import { isPassing } from "../encoding/Envelope.ts"
 import * as NamedRequests from "../encoding/NamedRequests.ts"
 import type { Malformed } from "../encoding/Reply.ts"
 import { isPositionQuery } from "../encoding/SubscriptionMessages.ts"
 import { finder } from "./Conversation.ts"
-import { isPassing } from "./Envelope.ts"
 import { type Dialects, nearest } from "./Terms.ts"
 
 interface Target<E1, E2, E3, E4> {

@@ -1,16 +1,16 @@
 /**
- * The client's side of envelopes. A client expects the terms that it has last heard of, and at first
+ * The client's side of envelopes. A client expects the terms that it heard last, and at first
  * its own, so equal programs need no handshake. A server with other terms answers a query anyway,
  * and the client checks the answer. A command is applied only under the terms that it names.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { OutcomeUnknown } from "../../errors/RaftErrors.ts"
+import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import { requests } from "../encoding/SubscriptionMessages.ts"
 import * as Agreement from "./Agreement.ts"
-import * as Envelope from "./Envelope.ts"
 import * as Terms from "./Terms.ts"
 
 /** Terms that the client has compared with its own. */
@@ -160,7 +160,7 @@ export class Conversation {
   }
 }
 
-/** Returns a function that finds a conversation again, since a program may call `on` per request. */
+/** Returns a function that finds a conversation again, as programs may call `on` per request. */
 export const finder = (dialects: Terms.Dialects): (target: object, machine: string | undefined) => Conversation => {
   const comparisons: Partial<Record<Terms.Kind, Comparisons>> = {}
   const comparisonsOf = (kind: Terms.Kind): Comparisons => comparisons[kind] ??= new Comparisons(dialects, kind)

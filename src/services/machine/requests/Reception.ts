@@ -1,11 +1,11 @@
 /** Takes the envelopes off all requests that reach a node, and finds the translator of each. */
+import * as Envelope from "../encoding/Envelope.ts"
 import * as NamedRequests from "../encoding/NamedRequests.ts"
 import { voided } from "../encoding/TimeEntries.ts"
 import type { Service } from "../interface/Machine.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { RequestKind } from "../interface/Requests.ts"
 import { higher, namedRole } from "../interface/RequiredRoles.ts"
-import * as Envelope from "./Envelope.ts"
 import type { Addressee } from "./Terms.ts"
 import { type Translated, Translator } from "./Translator.ts"
 

@@ -1,40 +1,11 @@
-/** The terms of an exchange: the layouts with which a server reads a request and writes its reply. */
+/** Terms are the layouts with which a server reads a request and writes its reply. */
 import * as Schema from "effect/Schema"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
-import type { Admission, Format } from "../interface/Extensions.ts"
+import type { AnySchema, Dialect, Dialects, ServedDialects } from "../interface/Dialects.ts"
 
-export type AnySchema = Schema.Codec<unknown, unknown>
-
-/** The schemas that one version of a machine shares with its clients. */
-export interface Dialect {
-  readonly version: number
-  readonly schemas: Readonly<Record<"command" | "result" | "query" | "answer", AnySchema>> & {
-    readonly event?: AnySchema | undefined
-  }
-  readonly codecs: { readonly command: Codec<unknown> }
-  readonly declared?: () => Pick<Admission, "roleFor">
-}
-
-/** The versions that a program has. */
-export interface Dialects {
-  /** Oldest first, with consecutive numbers. */
-  readonly all: readonly [Dialect, ...Array<Dialect>]
-  /** Converts a command to a later version, or throws the reason why it can't. */
-  readonly convert: (command: Uint8Array, from: number, to: number) => Uint8Array
-}
-
-export interface ServedDialects extends Dialects {
-  readonly running: () => number
-}
-
-/** The members of a machine that decide how its requests are checked. */
-export interface Addressee {
-  readonly dialects?: ServedDialects
-  readonly format?: Format | undefined
-  readonly query: object
-}
+export type * from "../interface/Dialects.ts"
 
 /** Returns the dialects of a machine with a single version. */
 export const only = (dialect: Dialect): ServedDialects => ({

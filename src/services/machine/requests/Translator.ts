@@ -6,13 +6,13 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { type Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { RequestKind } from "../interface/Requests.ts"
 import { namedRole } from "../interface/RequiredRoles.ts"
 import * as Agreement from "./Agreement.ts"
-import * as Envelope from "./Envelope.ts"
 import * as Terms from "./Terms.ts"
 
 export interface Translated {

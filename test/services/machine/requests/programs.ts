@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { passing } from "../../../../src/services/machine/requests/Envelope.ts"
+import { passing } from "../../../../src/services/machine/encoding/Envelope.ts"
 import type { Target } from "../../../../src/services/StateMachine.ts"
 import type * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"

@@ -10,7 +10,7 @@
  *
  * The name of a machine beside the store comes before the envelope.
  */
-import * as NamedRequests from "../encoding/NamedRequests.ts"
+import * as NamedRequests from "./NamedRequests.ts"
 
 const requestMark = new TextEncoder().encode("\0titan as ")
 const replyMark = new TextEncoder().encode("\u0006titan has ")

@@ -1,0 +1,36 @@
+/** Shows a node the schemas that a typed machine shares with its clients. */
+import type * as Schema from "effect/Schema"
+import type { Role } from "../../errors/RaftErrors.ts"
+import type { Codec } from "../encoding/ValueCodec.ts"
+import type { RequestKind } from "./Requests.ts"
+
+export type AnySchema = Schema.Codec<unknown, unknown>
+
+/** The schemas that one version of a machine shares with its clients. */
+export interface Dialect {
+  readonly version: number
+  readonly schemas: Readonly<Record<"command" | "result" | "query" | "answer", AnySchema>> & {
+    readonly event?: AnySchema | undefined
+  }
+  readonly codecs: { readonly command: Codec<unknown> }
+  readonly declared?: () => { readonly roleFor?: (kind: RequestKind, request: Uint8Array) => Role | undefined }
+}
+
+/** The versions that a program has. */
+export interface Dialects {
+  /** Oldest first, with consecutive numbers. */
+  readonly all: readonly [Dialect, ...Array<Dialect>]
+  /** Converts a command to a later version, or throws the reason why it can't. */
+  readonly convert: (command: Uint8Array, from: number, to: number) => Uint8Array
+}
+
+export interface ServedDialects extends Dialects {
+  readonly running: () => number
+}
+
+/** The members of a machine that decide how its requests are checked. */
+export interface Addressee {
+  readonly dialects?: ServedDialects
+  readonly format?: { readonly command: unknown; readonly wrapper?: unknown } | undefined
+  readonly query: object
+}
