@@ -13,7 +13,8 @@ import * as Workshop from "./Workshop.ts"
 const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
 const tutorialsInCi = /\/node\.md$/
-const longGuides = /\/how-to\/(?:backup|change-machines|job-queue|lost-quorum|monitor|teams|test-in-memory|timeouts|tls|upgrade)\.md$/
+const longGuides =
+  /\/how-to\/(?:backup|change-machines|job-queue|lost-quorum|monitor|teams|test-in-memory|timeouts|tls|upgrade)\.md$/
 
 /** These pages take longest, so CI leaves them to the long checks. */
 const isLong = ({ path }: Pages.Page) =>
