@@ -145,14 +145,18 @@ const tellsApart = Effect.fnUntraced(function*({ check, message }: Mistake, opti
   yield* check(true, options)
 })
 
+const typical = Object.entries(mistakes).slice(0, 4)
+const rare = Object.entries(mistakes).slice(4)
+
 const short: Options = { seeds: 1, size: 2, faultyMs: 600, kinds: [], operator: false, sessions: false }
 
 describe("a short run finds the mistake and passes its twin", { tags: "slow" }, () => {
-  for (const [name, one] of Object.entries(mistakes).slice(0, 4)) it.effect(name, () => tellsApart(one, short))
+  for (const [name, one] of typical) it.effect(name, () => tellsApart(one, short))
+  for (const [name, one] of rare) it.effect(name, () => tellsApart(one, short), { tags: "long/seeds" })
 })
 
 describe("the default options find the mistake and pass its twin", { tags: "long/seeds" }, () => {
-  for (const [name, one] of Object.entries(mistakes)) it.effect(name, () => tellsApart(one, {}), 120_000)
+  for (const [name, one] of typical) it.effect(name, () => tellsApart(one, {}), 120_000)
 })
 
 it.effect("a node goes to the new program, back, and forward again, before the last one follows", () =>
