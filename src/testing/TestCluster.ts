@@ -118,7 +118,7 @@ export interface TestCluster {
   readonly restart: (id: NodeId) => Effect.Effect<void, StorageError>
   /**
    * Restarts a node with another version of your program: the cluster's options with these changes.
-   * A node that is up crashes first. It keeps the version in later restarts, and `{}` rolls it back.
+   * A node that is up crashes first. It keeps the version in later restarts; `{}` rolls it back.
    */
   readonly restartWith: (id: NodeId, changes: NodeChanges) => Effect.Effect<void, StorageError>
   /**

@@ -1,13 +1,14 @@
 /** A simulated deployment finds typical mistakes, and passes their corrected twins. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Schema } from "effect"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import { upgrade } from "../../src/promise.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import type { Draws } from "../../src/testing/Draws.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
+import { workloadOf } from "../../src/testing/simulation/DeploymentWorkload.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
-import { workloadOf } from "../../src/testing/versions/DeploymentWorkload.ts"
 
 type Options = Omit<Simulation.CheckOptions, "previous">
 

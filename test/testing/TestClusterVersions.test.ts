@@ -1,5 +1,6 @@
 import { assert, it } from "@effect/vitest"
-import { Effect, Schema } from "effect"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 

@@ -21,7 +21,6 @@ import * as Trace from "../picture/Trace.ts"
 import { Violation } from "../rules/Figure3.ts"
 import type { Observed } from "../rules/Observed.ts"
 import * as TestCluster from "../TestCluster.ts"
-import * as Switch from "../versions/Switch.ts"
 import * as Clients from "./Clients.ts"
 import { Deployment } from "./Deployment.ts"
 import * as FailureDrill from "./FailureDrill.ts"
@@ -31,6 +30,7 @@ import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "
 import { Operator } from "./Operator.ts"
 import { Deadlock, Livelock, Simulator } from "./Simulator.ts"
 import type { Plan } from "./Swarm.ts"
+import * as SwitchCheck from "./SwitchCheck.ts"
 import { TimeJumps } from "./TimeJumps.ts"
 import type { Workload } from "./Workload.ts"
 
@@ -163,7 +163,7 @@ const scenario = Effect.fnUntraced(function*(
   operator?.end()
   yield* injector.calm
   note("the faults have ended")
-  if (session.rollsBack) yield* Switch.check(running, draws.fork())
+  if (session.rollsBack) yield* SwitchCheck.check(running, draws.fork())
   const recovered = yield* recover(running, Fiber.join(operating), draws.fork())
   yield* answered(running, Fiber.join(asking))
   yield* jumps.finish()

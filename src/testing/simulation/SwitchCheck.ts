@@ -1,10 +1,10 @@
-/** Checks the end of a deployment: the new version comes into force, and serves both kinds of clients. */
+/** Checks the end of a deployment: the new version comes into force, and gets requests. */
 import * as Effect from "effect/Effect"
 import type { Draws } from "../Draws.ts"
 import { Violation } from "../rules/Violation.ts"
-import { askNode } from "../simulation/Clients.ts"
-import { becomeWhole, patienceMs, type Running } from "../simulation/LivenessCheck.ts"
-import { properties } from "./VersionRules.ts"
+import { properties } from "../versions/VersionRules.ts"
+import { askNode } from "./Clients.ts"
+import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
 
 /** Faults may have delayed the switch until the clients had ended. */
 const requests = 60

@@ -16,10 +16,10 @@ import type { Outcome } from "../history/Outcome.ts"
 import { Calls } from "../picture/Calls.ts"
 import { sameBytes } from "../rules/SessionRules.ts"
 import { machineOf, type TestedMachine } from "../rules/TestedMachine.ts"
-import type { Client } from "../simulation/Clients.ts"
-import type { Session, Workload } from "../simulation/Workload.ts"
 import { lineOf } from "../Values.ts"
-import { mistakeIn, type Programs } from "./VersionedLog.ts"
+import { mistakeIn, type Programs } from "../versions/VersionedLog.ts"
+import type { Client } from "./Clients.ts"
+import type { Session, Workload } from "./Workload.ts"
 
 /**
  * The state machine that runs before a deployment, and the requests of its clients.
