@@ -1,7 +1,8 @@
 /** Passes each event of the transport to the part of the node that handles it. */
 import type * as Effect from "effect/Effect"
+import type { NodeId } from "../../../domain/NodeId.ts"
 import type * as NodeState from "../../../domain/NodeState.ts"
-import type { NodeInbound } from "../../adapters/NodeTransport.ts"
+import type { NodeInbound, Note } from "../../adapters/NodeTransport.ts"
 import type { LogProgress } from "../../status/LogProgress.ts"
 import type * as NewServer from "../cluster/NewServer.ts"
 import { type Comparisons, topic as hashes } from "../comparisons/Comparisons.ts"
@@ -9,8 +10,6 @@ import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import { topic as memoryLimits } from "../memory/ServerLimits.ts"
 import * as PageQuestions from "../snapshots/PageQuestions.ts"
 import type * as SnapshotReceiver from "../snapshots/SnapshotReceiver.ts"
-import { topic as trials } from "../versions/TrialNotes.ts"
-import type { VersionSwitches } from "../versions/VersionSwitches.ts"
 import type { Parts } from "./Interpreter.ts"
 
 export const delivery = (
@@ -18,7 +17,7 @@ export const delivery = (
     & Pick<Parts, "offer" | "sender">
     & {
       readonly comparisons: Comparisons
-      readonly switches: VersionSwitches
+      readonly switches: { readonly receive: (from: NodeId, note: Note) => void }
       readonly memory: MemoryKeeper | undefined
       readonly progress: LogProgress
       readonly state: () => NodeState.NodeState
@@ -32,10 +31,10 @@ export const delivery = (
   if (event._tag === "Note") {
     const { from, note } = event
     if (note.topic === hashes.name) comparisons.receive(from, note)
-    else if (note.topic === trials.name) switches.receive(from, note)
     else if (note.topic === memoryLimits.name) memory?.servers.receive(from, note)
     else if (note.topic === PageQuestions.questions.name) receiver.onPageQuestion(from, note)
     else if (note.topic === PageQuestions.answers.name) sender.onPageAnswer(from, note)
+    else switches.receive(from, note)
     return
   }
   const { from, message } = event
