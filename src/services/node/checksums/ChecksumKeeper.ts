@@ -36,8 +36,8 @@ interface Parts {
   readonly hashing: StateHashing | undefined
   readonly between: Applier["between"]
   readonly state: () => NodeState
-  /** True while other work holds a copy of the state. */
-  readonly isCopying: () => boolean
+  /** False while the heap has no room for the copy that hashing makes of the states. */
+  readonly canCopy: () => boolean
   readonly now: () => number
 }
 
@@ -107,9 +107,9 @@ export class ChecksumKeeper {
 
   /** Hashes the states if a command may have changed them. Returns the cost in milliseconds. */
   #hashStates(): Effect.Effect<number> {
-    const { between, hashing, isCopying, state } = this.#parts
+    const { between, canCopy, hashing, state } = this.#parts
     return Effect.gen({ self: this }, function*() {
-      if (isCopying() || mustMove(state())) {
+      if (!canCopy() || mustMove(state())) {
         this.#hashDue.openUnsafe()
         return 0
       }

@@ -78,6 +78,12 @@ export class MemoryKeeper {
     return { max: this.servers.lowest.bytesMax, used, states: this.#accounts.size }
   }
 
+  /** Returns true if other work may copy the states, even if a snapshot arrives meanwhile. */
+  hasSpareRoom(): boolean {
+    const { max, used } = this.#room()
+    return 2 * used <= max
+  }
+
   /** Decides about a command on the leader, and counts it if it fits. */
   admit(command: Uint8Array): MemoryPlan.Verdict {
     const claim = this.#use.claimOf(command)

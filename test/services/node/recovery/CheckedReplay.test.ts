@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as HashMap from "effect/HashMap"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { execSync } from "node:child_process"
@@ -9,6 +10,7 @@ import { join } from "node:path"
 import { KeyValueStore, StateMachine, StorageFile, StorageMemory } from "../../../../src/index.ts"
 import type { OwnStorage } from "../../../../src/services/adapters/OwnLayers.ts"
 import { engine, type Note, notes } from "../../../../src/services/node/checksums/Checksums.ts"
+import { type Heap, HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
 import { Storage, StorageError } from "../../../../src/services/Storage.ts"
 import { counter, original } from "../../../fixtures/machine.ts"
@@ -147,6 +149,74 @@ describe.each([undefined, "ledger"])("after a crash of a machine with the name %
       }
       assert.strictEqual(yield* account.read(), 66)
       assert.strictEqual(files.size, 3)
+    })
+  )
+})
+
+describe("the checksums of an unchanged program", () => {
+  const storageWith = (files: Map<string, Uint8Array>) => {
+    const disk = StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" })
+    return Layer.provide(notingIn(files), StorageMemory.layer({ disk }))
+  }
+
+  it.effect(
+    "agree for results that come from a restored state",
+    simulated(function*() {
+      const Order = Schema.Struct({
+        note: Schema.optional(Schema.String),
+        isPaid: Schema.Boolean.pipe(Schema.withDecodingDefaultKey(Effect.succeed(false))),
+        counts: Schema.Record(Schema.String, Schema.Number),
+        prices: Schema.HashMap(Schema.String, Schema.Int),
+        tags: Schema.ReadonlySet(Schema.String),
+        extra: Schema.Unknown
+      })
+      const order: typeof Order.Type = {
+        extra: { z: 1, a: [null] },
+        tags: new Set("zma"),
+        prices: HashMap.fromIterable(Array.from({ length: 200 }, (_, i) => [`item ${i}`, i])),
+        counts: { z: -0, a: Number.NaN },
+        isPaid: false,
+        note: undefined
+      }
+      const shop = StateMachine.reducer({
+        command: Schema.Int,
+        state: Schema.Array(Order),
+        initial: [],
+        apply: (orders) => [...orders, order]
+      })
+      const storage = storageWith(new Map())
+      yield* serving(storage, shop.layer, (client) => {
+        const add = shop.on(client).propose(1)
+        return Effect.all([add, client.takeSnapshots, add, Effect.sleep(3000)])
+      }).pipe(Effect.provideService(IsPlanned, false))
+      assert.lengthOf(yield* serving(storage, shop.layer, (client) => shop.on(client).read()), 2)
+    })
+  )
+
+  it.effect(
+    "leave out a state whose copies may not fit into the heap",
+    simulated(function*() {
+      const texts = StateMachine.reducer({
+        command: Schema.Int,
+        state: Schema.String,
+        initial: "",
+        apply: (_, length) => "x".repeat(length)
+      })
+      const heap: Heap = { bytesMax: 1_000_000, usedBytes: () => 0, takeCollected: () => undefined, collect: () => {} }
+      const files = new Map<string, Uint8Array>()
+      const hashed = yield* serving(
+        storageWith(files),
+        texts.layer,
+        (client) =>
+          Effect.forEach([10, 180_000, 20], (length) =>
+            Effect.gen(function*() {
+              // The state is weighed after the first command.
+              for (let i = 0; i < 2; i++) yield* Effect.andThen(texts.on(client).propose(length), Effect.sleep(10_000))
+              const { last, states } = notes.decode(files.get("n1") ?? assert.fail("no note"))
+              return states.index === last.index
+            }))
+      ).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
+      assert.deepStrictEqual(hashed, [true, false, true])
     })
   )
 })
