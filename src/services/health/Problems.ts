@@ -390,11 +390,6 @@ export const problems = {
     text: "feature level {level} is in force; level {highest} follows once {servers} {have} been upgraded",
     advice: "complete the upgrade, one server after the other (docs/how-to/upgrade.md)"
   },
-  upgradesHeld: {
-    ...warn("versions", "versions"),
-    text: "upgrades are held by {servers}, so new feature levels, machines and versions of machines wait",
-    advice: "to make a deployment final, restart {servers} without --hold-upgrades (docs/how-to/upgrade.md)"
-  },
   ...VersionProblems.problems,
   jointChange: {
     ...warn("members", "joint-change"),

@@ -1,6 +1,13 @@
-/** The problems of a switch between versions of a machine, a part of `Problems.ts`. */
+/** The problems of upgrades that wait or fail, a part of `Problems.ts`. */
 
 export const problems = {
+  upgradesHeld: {
+    severity: "warn",
+    check: "versions",
+    topic: "versions",
+    text: "upgrades are held by {servers}, so new feature levels, machines and versions of machines wait",
+    advice: "to make a deployment final, restart {servers} without --hold-upgrades (docs/how-to/upgrade.md)"
+  },
   switchWaits: {
     severity: "warn",
     check: "versions",

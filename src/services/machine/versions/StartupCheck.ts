@@ -228,7 +228,7 @@ const lostPartSince = Effect.fnUntraced(function*(noted: SchemaNotes.Notes | und
 
 type OwnSchemas = Pick<SchemaNotes.Notes, "laterStates" | "state" | "writers">
 
-/** Notes this program's schemas. A version that has not run yet is left out, because it may change. */
+/** Notes this program's schemas. Leaves out a version that has not run, and may change. */
 const withOwnSchemas = (known: OwnSchemas["writers"], from: number, reader: CommandGuard.Reader): OwnSchemas => {
   let writers = known
   const states: Record<string, SchemaNotes.Writer["form"]> = {}

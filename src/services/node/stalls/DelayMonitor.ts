@@ -44,7 +44,7 @@ export class DelayMonitor {
   #term = 0
   readonly #plannedMs: (nowMs: number) => number
 
-  /** `plannedMs` returns the grace for a pause that the servers have agreed on. It has no maximum. */
+  /** `plannedMs` returns the grace for a pause that the servers expect. It has no maximum. */
   constructor(settings: Required<Settings>, plannedMs: (nowMs: number) => number = () => 0) {
     this.#plannedMs = plannedMs
     this.#settings = settings

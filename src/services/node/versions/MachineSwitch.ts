@@ -81,7 +81,7 @@ export class MachineSwitch implements Source {
       && this.#lacking(state, version).length === 0
   }
 
-  /** Returns true while a new machine waits for the entry that lets it begin at its newest version. */
+  /** Returns true while a new machine waits to begin at its newest version. */
   isBeginning(state: NodeState): boolean {
     const round = this.#round
     if (!round.isNew || this.#isCurrent || !isLeader(state)) return false

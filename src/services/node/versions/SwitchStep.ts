@@ -62,7 +62,7 @@ const patienceMsMin = 10_000
 const patienceMsMax = 600_000
 const bytesPerMs = 1000
 
-/** Each trial makes commands wait. A corrected program needs no pause, because its servers restart. */
+/** Each trial makes commands wait. The restart of a member ends the pause. */
 export const retryMs = 600_000
 
 /** No command has waited for a member that was only behind. */
