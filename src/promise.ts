@@ -138,6 +138,7 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
 /** Returns everything that a client can do. */
 const clientOf = (
   runtime: ManagedRuntime.ManagedRuntime<KeyValueClient | RaftClient, unknown>,
+  served?: StateMachines.Served,
   promises: Runner.Promises = Runner.make(runtime)
 ): TitanClient => {
   return {
@@ -148,7 +149,7 @@ const clientOf = (
     rateLimit: RateLimitPromises.make(promises),
     cache: CachePromises.make(promises),
     circuitBreaker: CircuitBreakerPromises.make(promises),
-    machine: StateMachines.make(promises, runtime),
+    machine: StateMachines.make(promises, runtime, served),
     database: DatabasePromises.make(promises, runtime),
     close: promises.close,
     closing: promises.closing,
@@ -270,7 +271,7 @@ export const serve = async (
   const stopped = server.stopped.catch(fail)
   // The server logs why it has stopped, so a program does not have to handle the rejection.
   stopped.catch(() => {})
-  const client = clientOf(runtime)
+  const client = clientOf(runtime, options.machines)
   client.closing.addEventListener("abort", onClosing)
   return { ...client, ...server, stopped }
 }
@@ -322,5 +323,6 @@ export const serveInMemory = async (options: InMemory.InMemoryOptions = {}): Pro
   const site = callSite()
   const { loadInMemory } = await import("./promiseServers.ts")
   const { start } = await loadInMemory()
-  return start(options, clientOf).catch((error: unknown) => Promise.reject(forCaller(error, site)))
+  return start(options, (runtime, promises) => clientOf(runtime, options.machines, promises))
+    .catch((error: unknown) => Promise.reject(forCaller(error, site)))
 }

@@ -65,10 +65,19 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
   }
 }
 
+/** The machines that this program serves itself, if it has a server. */
+export type Served = Readonly<Record<string, PlainMachine.PlainMachine>> | undefined
+
+const problemWithoutVersion = (name: string, served: Served): string | undefined =>
+  PlainMachine.convertsCommands(served?.[name])
+    ? `its upgrade converts commands, so pass the version whose commands you send: titan.machine("${name}", upgraded)`
+    : undefined
+
 /** Returns a function that makes clients of machines. `run` must use the same `runtime`. */
 export const make = (
   { followStarted, iterate, run }: Pick<Promises, "followStarted" | "iterate" | "run">,
-  runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>
+  runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>,
+  served: Served
 ) => {
   const barriers = new Map<string, StartBarrier>()
   return <M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(
@@ -78,7 +87,7 @@ export const make = (
     if (!isNodeId(name)) {
       throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
     }
-    const problem = definition === undefined ? undefined : PlainMachine.problem(definition)
+    const problem = definition === undefined ? problemWithoutVersion(name, served) : PlainMachine.problem(definition)
     if (problem !== undefined) throw forCaller(new SettingsError({ message: `machine ${name}: ${problem}` }))
     const starts = barriers.get(name) ?? new StartBarrier()
     barriers.set(name, starts)

@@ -23,6 +23,7 @@ import * as StorageMemory from "../layers/storage/StorageMemory.ts"
 import * as OwnLayers from "../services/adapters/OwnLayers.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"
 import { passingAll } from "../services/machine/encoding/Envelope.ts"
+import { queriedDirectly } from "../services/machine/requests/Reception.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
 import * as RaftClient from "../services/RaftClient.ts"
 import * as RaftNode from "../services/RaftNode.ts"
@@ -364,7 +365,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     processes,
     figure3,
     node,
-    machine: (id) => of(up, id).machine,
+    machine: (id) => queriedDirectly(of(up, id).machine),
     databaseFile: (id, name) => databaseFile(nodes.known(id), name),
     running,
     guard: (check) => watch.guard(check),

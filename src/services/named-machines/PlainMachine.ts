@@ -211,6 +211,12 @@ export const reducerOf = (given: PlainMachine, mode: Mode = { isLegacy: false, h
   return StateMachine.upgrade(reducerOf(from.previous, mode), newest, inJson(from.conversions))
 }
 
+/** Returns true if the same command may mean different things in two versions of a machine. */
+export const convertsCommands = (machine: PlainMachine | undefined): boolean => {
+  const from: Origin | undefined = machine && Reflect.get(machine, origin)
+  return from !== undefined && (from.conversions.command !== undefined || convertsCommands(from.previous))
+}
+
 const protocols = new WeakMap<PlainMachine, JsonMachine>()
 
 const protocolOf = (machine: PlainMachine): JsonMachine => {

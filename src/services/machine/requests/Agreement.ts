@@ -70,6 +70,7 @@ const replyCheck = (replies: Direction): Check | undefined => {
 
 /** An earlier version means the same by a command if its conversion gives that command again. */
 const meansTheSame = (dialects: Terms.Dialects, client: Terms.Dialect, version: number, bytes: Uint8Array): boolean => {
+  if (version < dialects.all[0].version) return false
   const { decode } = client.codecs.command
   const earlier = Terms.nearest(dialects, version).codecs.command
   try {
@@ -88,7 +89,7 @@ const requestCheck = (dialects: Terms.Dialects, client: Terms.Dialect, kind: Ter
   const conflict = version === client.version ? misread : misreadOrLost
   const check = checkOf({ name: kind, from: describe(schema), to, schema }, conflict, true)
   return (bytes) => {
-    if (isEarly && !meansTheSame(dialects, client, version, bytes)) return "the server's version has no such command"
+    if (isEarly && !meansTheSame(dialects, client, version, bytes)) return "the server may not know this command"
     const problem = check?.(bytes)
     return problem && `the server would misread this ${kind} (from client to server, ${problem})`
   }

@@ -60,6 +60,16 @@ const routerOf = (machine: Service): Router => {
   }
 }
 
+const hasLaterVersion = ({ dialects }: Addressee): boolean => dialects?.all.some(({ version }) => version > 1) === true
+
+/** Lets clients query a machine without a node. From version 2 on, they always send envelopes. */
+export const queriedDirectly = (machine: Service): Service => {
+  if (![machine, ...machine.beside?.values() ?? []].some(hasLaterVersion)) return machine
+  const query: Service["query"] = (bytes) =>
+    Envelope.stripAddressed(bytes) === bytes ? machine.query(bytes) : make(machine).ask(bytes, undefined)
+  return { ...machine, query }
+}
+
 /** Returns the members of a machine that get the bytes of clients. */
 export const make = (machine: Service): Reception & Partial<Service> => {
   const routeOf = routerOf(machine)

@@ -83,6 +83,24 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
       assert.strictEqual(yield* run(propose({ add: 2, times: 5 })), 13)
     }))
 
+  it.effect("refuses the commands of a new client that lacks the conversion, until the switch", () =>
+    Effect.gen(function*() {
+      const { client, deploy } = yield* begun
+      const { propose, read } = StateMachine.protocol({ ...shared, command: Add, version: 2 }).on(client, name)
+      assert.deepInclude(yield* refusalOf(propose({ add: 5 })), { reason: "TooNew", outcome: "not-applied" })
+      assert.strictEqual(yield* run(read()), 1)
+      yield* deploy(StateMachine.upgrade(First, First, { command: ({ add }) => ({ add: 100 * add }) }))
+      assert.strictEqual(yield* run(propose({ add: 5 })), 6)
+    }))
+
+  it.effect("lets a test read a node's own machine", () =>
+    Effect.gen(function*() {
+      const program = name === undefined ? { stateMachine: Second.layer } : { machines: { [name]: Second } }
+      const { client, machine } = yield* TestCluster.make({ size: 1, seed: 1, ...program })
+      yield* run(Second.on(client, name).propose({ add: 2, times: 1 }))
+      assert.strictEqual(yield* run(Second.on({ ...client, read: machine("n1").query }, name).read()), 2)
+    }))
+
   it.effect("refuses old clients that can't read its replies, but answers their retries", () =>
     Effect.gen(function*() {
       const { client, deploy, released, repeating } = yield* begun
