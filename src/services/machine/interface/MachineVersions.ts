@@ -20,6 +20,10 @@ export interface MachineVersions {
    * switch uses the result if the state is still the same.
    */
   readonly tryNext: Effect.Effect<Trial>
+  /** Estimates the memory that `tryNext` needs. */
+  readonly trialBytes: Effect.Effect<number>
+  /** Returns true if this process has applied a command. The machine then refuses `beginning`. */
+  readonly hasCommands: () => boolean
   /** Releases the result of `tryNext`. */
   readonly discard: () => void
   /** Returns the entry that starts a machine at `version`. The machine must have had no command. */

@@ -37,6 +37,7 @@ export class RunningVersion {
   /** True from `firstLevel.machineVersions` on. */
   hasLevel = false
   isSwitching = false
+  hasCommands = false
   #tried: { readonly from: Version; readonly before: unknown; readonly after: unknown } | undefined
 
   constructor(chain: Chain) {
@@ -80,6 +81,12 @@ export class RunningVersion {
   readonly discard = (): void => {
     this.#tried = undefined
   }
+
+  readonly trialBytes: Effect.Effect<number> = Effect.suspend(() => {
+    const { definition, held } = this.current
+    const next = this.find(this.number + 1)?.definition
+    return next === undefined ? Effect.succeed(0) : VersionConversion.heapBytes(definition, next, held.state)
+  })
 
   readonly tryNext: Effect.Effect<Trial> = Effect.gen({ self: this }, function*() {
     const from = this.current
@@ -134,6 +141,10 @@ export class RunningVersion {
     const next = this.find(version)
     if (next === undefined) return this.#lacking(version, `entry ${index}`)
     if (beginning === undefined && this.#isMissing) return this.#lacking(this.number, `entry ${index}`)
+    if (beginning !== undefined && this.hasCommands) {
+      const problem = `entry ${index} begins a new state machine, but this server's has had commands`
+      return Effect.die(refused(problem, "Start it with the program that the other servers run"))
+    }
     const { definition, timers } = this.current
     return Effect.gen({ self: this }, function*() {
       if (beginning === undefined && version > this.number + 1) yield* Effect.fail(`it has version ${this.number}`)
@@ -157,6 +168,7 @@ export class RunningVersion {
   #applyToCurrent(commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> {
     const unknown = this.#isMissing ? commands.find(isOfClient) : undefined
     if (unknown !== undefined) return this.#lacking(this.number, `entry ${unknown.index}`)
+    this.hasCommands ||= commands.some(isOfClient)
     this.#discardOutdated()
     return this.current.held.apply(commands)
   }

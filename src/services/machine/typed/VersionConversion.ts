@@ -7,6 +7,7 @@ import * as Reply from "../encoding/Reply.ts"
 import { timerBytesMax } from "../Limits.ts"
 import * as StateContent from "../state/StateContent.ts"
 import { commandConverter, type Definition } from "./Definition.ts"
+import * as StateSize from "./StateSize.ts"
 import { bytesOf, type Timer } from "./Timers.ts"
 
 /** Turns an exception into the text of a problem. */
@@ -41,6 +42,17 @@ const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unkno
 const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Definition): boolean =>
   conversions?.state === undefined
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
+
+/** The function's result, its decoded tree and the new state, and one more because they may grow. */
+const copies = 4
+
+/** Estimates the memory that `state` needs beside the old state. */
+export const heapBytes = (previous: Definition, next: Definition, old: unknown): Effect.Effect<number> =>
+  keepsState(previous, next) ? Effect.succeed(0) : SlicedWork.run(StateSize.bytesOf(old)).pipe(
+    Effect.map((bytes) => copies * bytes),
+    // The conversion reports a state that can't be read.
+    Effect.catchDefect(() => Effect.succeed(0))
+  )
 
 /** Returns the new state as a snapshot restores it, without any field of the old schema. */
 export const state = (previous: Definition, next: Definition, old: unknown): Effect.Effect<unknown, string> => {

@@ -35,6 +35,8 @@ const versionsOf = (running: RunningVersion): MachineVersions => ({
   newest: Arr.lastNonEmpty(running.all).definition.version,
   running: () => running.number,
   formatOf: (version) => running.find(version)?.format,
+  hasCommands: () => running.hasCommands,
+  trialBytes: running.trialBytes,
   tryNext: running.tryNext,
   discard: running.discard,
   beginning: (version) => {

@@ -84,6 +84,10 @@ export class MemoryKeeper {
     return 2 * used <= max
   }
 
+  get spareBytes(): number {
+    return MemoryPlan.spareOf({ ...this.#room(), max: this.servers.own })
+  }
+
   /** Decides about a command on the leader, and counts it if it fits. */
   admit(command: Uint8Array): MemoryPlan.Verdict {
     const claim = this.#use.claimOf(command)

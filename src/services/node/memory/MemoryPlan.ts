@@ -30,6 +30,9 @@ export interface Room {
   readonly states: number
 }
 
+/** Returns the room that is left for copies of the states. */
+export const spareOf = ({ max, used }: Room): number => Math.max(0, copies * max - used)
+
 /** Returns the expected growth that the leader accepts before it must weigh a state again. */
 export const unweighedMax = ({ max, states, used }: Room): number =>
   Math.max((max - used) / states, unweighedShare * max)

@@ -50,17 +50,17 @@ export class ServerLimits {
   constructor(parts: Parts, heap: Heap) {
     this.#parts = parts
     this.#heap = heap
-    this.lowest = { id: parts.state().id, bytesMax: this.#own }
+    this.lowest = { id: parts.state().id, bytesMax: this.own }
   }
 
-  get #own(): number {
+  get own(): number {
     return limitOf(this.#heap.bytesMax, this.otherBytes)
   }
 
   #findLowest(): void {
     const state = this.#parts.state()
     const members = listPeers(state)
-    this.lowest = { id: state.id, bytesMax: this.#own }
+    this.lowest = { id: state.id, bytesMax: this.own }
     for (const [id, bytesMax] of this.#peers) {
       if (!members.includes(id)) this.#peers.delete(id)
       else if (bytesMax < this.lowest.bytesMax) this.lowest = { id, bytesMax }
@@ -82,8 +82,8 @@ export class ServerLimits {
   #collectIfDecisive(stateBytes: number): void {
     const { now } = this.#parts
     const beganMs = now()
-    const isDecisive = this.otherBytes > this.#heap.bytesMax / 4 && stateBytes > 0.9 * this.#own
-    const isReached = stateBytes >= this.#own || beganMs < Math.max(this.#refusingUntilMs, this.#peerRefusingUntilMs)
+    const isDecisive = this.otherBytes > this.#heap.bytesMax / 4 && stateBytes > 0.9 * this.own
+    const isReached = stateBytes >= this.own || beganMs < Math.max(this.#refusingUntilMs, this.#peerRefusingUntilMs)
     if (!isReached || !isDecisive || beganMs < this.#nextCollectionMs) return
     this.#heap.collect()
     const pauseMs = Math.max(collectionPauseMsMin, collectionPause * (now() - beganMs))
@@ -107,7 +107,7 @@ export class ServerLimits {
   readonly announce: Effect.Effect<void> = Effect.suspend(() => {
     const { now, state, transport } = this.#parts
     const { commitIndex, term } = state()
-    const bytesMax = this.#own
+    const bytesMax = this.own
     const sent = this.#sent
     const isKnown = term === sent.term && Math.abs(bytesMax - sent.bytesMax) < bytesMax / 16
     if (commitIndex === 0 || (isKnown && now() < sent.atMs + repeatMs)) return Effect.void

@@ -147,6 +147,7 @@ export class MachineSwitch implements Source {
     const { newest, oldest } = this.machine.versions
     // A server stops at a command of a version that it lacks, so such a version has had none.
     round.isNew ||= Log.isBlank(state.log) || (isSettled(state) && (!this.machine.isOpen() || round.version < oldest))
+    round.isNew &&= !this.machine.versions.hasCommands()
     const needsNoTrial = round.version < oldest || (round.isNew && this.#canRun(state, newest))
     const before = round.phase
     if (round.isDrained === true) round.phase = SwitchStep.onDrained(before, state.log.lastIndex)

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import type { MachineVersions } from "../../machine/interface/MachineVersions.ts"
+import type { MachineVersions, Trial } from "../../machine/interface/MachineVersions.ts"
 import type { Answer } from "./SwitchStep.ts"
 import type { Question, TrialNote } from "./TrialNotes.ts"
 
@@ -13,6 +13,8 @@ export interface Parts {
   /** Runs work until the node stops. */
   readonly fork: (work: Effect.Effect<void>) => Fiber.Fiber<void>
   readonly send: (to: NodeId, note: TrialNote) => void
+  /** Returns the room in the heap for copies of states. */
+  readonly spareBytes: () => number
   /** Starts a turn. */
   readonly wake: () => void
 }
@@ -83,9 +85,19 @@ export class MemberTrial {
     this.#parts.send(asked.leader, { _tag: "Answered", machine, term, beganMs, answer })
   }
 
+  /** All members convert together, so a lack of memory would end them all, at every start. */
+  #tryIfRoom(): Effect.Effect<Trial> {
+    return Effect.flatMap(this.#versions.trialBytes, (bytes): Effect.Effect<Trial> => {
+      const lackingMiB = Math.ceil((bytes - this.#parts.spareBytes()) / 2 ** 20)
+      if (lackingMiB <= 0) return this.#versions.tryNext
+      const problem = `the heap lacks at least ${lackingMiB} MiB for the conversion: raise --max-old-space-size`
+      return Effect.succeed({ _tag: "Failed", problem })
+    })
+  }
+
   #convert(asked: Asked): Effect.Effect<void> {
     // The leader's questions must leave before it blocks, so that all members convert together.
-    return Effect.map(Effect.delay(this.#versions.tryNext, 1), (result) => {
+    return Effect.map(Effect.delay(this.#tryIfRoom(), 1), (result) => {
       asked.result = result._tag === "Failed"
         ? { _tag: "Failed", problem: result.problem.slice(0, problemLengthMax) }
         : result

@@ -51,6 +51,15 @@ const refusalOf = (work: Effect.Effect<unknown>) =>
   )
 
 describe("a switch", () => {
+  it.effect("never begins a machine anew that has had a command", () =>
+    Effect.gen(function*() {
+      const { apply, state, versions } = yield* built(chainOf(1, 2))
+      yield* apply(add(1, 5))
+      const before = state()
+      assert.include(yield* refusalOf(apply(versions.beginning(2))), "has had commands")
+      assert.deepStrictEqual(state(), before)
+    }))
+
   it.effect("divides a batch, converts state and timers, and counts once", () =>
     Effect.gen(function*() {
       const { apply, state } = yield* built(chainOf(1, 3))
