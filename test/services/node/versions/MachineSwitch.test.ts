@@ -7,7 +7,7 @@ import * as PlainMachine from "../../../../src/services/named-machines/PlainMach
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { leaderOf } from "../../cluster.ts"
+import { leaderOf, others } from "../../cluster.ts"
 
 const { whileTimePasses } = TestCluster
 
@@ -39,7 +39,7 @@ const deploy = Effect.fnUntraced(function*(cluster: Cluster, machine: PlainMachi
   }
 })
 
-describe("the switch of a plain object", () => {
+describe("the switch of a plain object", { tags: "slow" }, () => {
   it.effect("outlives a leader that crashes in the trial and is rolled back, and a changed conversion", () =>
     Effect.gen(function*() {
       const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...program(first) })
@@ -52,6 +52,8 @@ describe("the switch of a plain object", () => {
       yield* deploy(cluster, upgraded(() => void (trials++ === 0 && Effect.runSync(cluster.pause(leader)))), ["n3"])
       assert.strictEqual(trials, 1)
       yield* cluster.crash(leader)
+      // Broken connections tell a dead leader from one that converts.
+      for (const id of others(cluster, leader)) cluster.network.reconnect(leader, id)
       yield* TestClock.adjust("2 seconds")
       assert.isDefined(yield* cluster.leader)
       yield* cluster.resume(leader)
@@ -63,6 +65,23 @@ describe("the switch of a plain object", () => {
       assert.strictEqual(yield* add(cluster, upgraded()), 22)
       yield* deploy(cluster, { ...second, version: 2 })
       assert.strictEqual(yield* add(cluster, upgraded()), 32)
+    }))
+
+  it.effect("lets a server join that lacks the old version", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 1, spares: 1, seed: 1, ...program(first) })
+      yield* add(cluster, first)
+      yield* deploy(cluster, upgraded(), ["n1"])
+      yield* deploy(cluster, { ...second, version: 2 })
+      const joining = cluster.node("n1").reconfigure([{
+        _tag: "Add",
+        id: "n2",
+        address: undefined,
+        becomes: "Learner"
+      }])
+      yield* whileTimePasses(joining)
+      yield* TestClock.adjust("2 seconds")
+      assert.strictEqual((yield* cluster.node("n2").status).machineVersions?.[0]?.running, 2)
     }))
 
   it.effect("converts what a program has applied before its first start", () =>
