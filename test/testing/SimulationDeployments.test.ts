@@ -131,6 +131,16 @@ const mistakes: Record<string, Mistake> = {
       })
     }
   },
+  "a TypeError in the conversion of commands": {
+    message: /a conversion throws only to refuse a command\n.*version 2 throws TypeError: too old.*isRefusal/s,
+    check: (isRight, options) => {
+      const command = (): never => {
+        throw new TypeError("too old")
+      }
+      const next = StateMachine.upgrade(Ledger, ledger(0), { command })
+      return Simulation.check(next, { ...clients, isRefusal: () => isRight }, { ...options, previous })
+    }
+  },
   "a changed rule of a plain object": {
     message: /a changed rule is an upgrade\n/,
     check: (isRight, options) =>

@@ -36,7 +36,7 @@ it.effect("a daily timer fires between commands and after them, and the run stil
     assert.isAbove(days.midnight.size, days.visit.size + 10)
   }))
 
-const checkThrowing = (error: Error) =>
+const checkThrowing = (error: Error, isRefusal?: (error: Error) => boolean) =>
   Simulation.check({
     initial: { total: 0 },
     apply(state, add: number) {
@@ -45,7 +45,8 @@ const checkThrowing = (error: Error) =>
     }
   }, {
     command: (draws) => draws.between(1, 3),
-    query: () => undefined
+    query: () => undefined,
+    isRefusal
   }, short)
 
 it.effect("a TypeError in apply is a bug, and a plain Error is a refusal", () =>
@@ -55,3 +56,6 @@ it.effect("a TypeError in apply is a bug, and a plain Error is a refusal", () =>
     assert.match(message, /TypeError: no such field\nat .*SimulationMachines.*\ncommand: 2\n/)
     yield* checkThrowing(new Error("sold out"))
   }))
+
+it.effect("isRefusal accepts a TypeError that apply throws on purpose", () =>
+  checkThrowing(new TypeError("must be odd"), ({ message }) => message === "must be odd"))

@@ -10,7 +10,7 @@
 import type { LogIndex } from "../../domain/Entry.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
-import { bugIn } from "../rules/Bugs.ts"
+import { bugIn, type IsRefusal } from "../rules/Bugs.ts"
 import type { Outcome } from "./Outcome.ts"
 import { type Applied, attempted, replay, type Replayed } from "./Replay.ts"
 
@@ -58,6 +58,7 @@ export interface Options<S, C, R, Q, A> {
   readonly history: ReadonlyArray<Recorded<C, R, Q, A>>
   readonly stale?: ReadonlyArray<StaleRead<Q, A>>
   readonly isSame: (answer: R | A, expected: R | A) => boolean
+  readonly isRefusal?: IsRefusal
   readonly format: (value: unknown) => string
 }
 
@@ -75,7 +76,7 @@ class Judge<S, C, R, Q, A> {
     this.#options = options
     let bug: string | undefined
     this.#replayed = replay(options.reducer, options.log, options.commands, (...thrown) => {
-      bug ??= bugIn(...thrown)?.message
+      bug ??= bugIn(options.isRefusal, ...thrown)?.message
     })
     for (const { id, index, timeMs } of options.log) {
       if (timeMs === undefined && !options.commands.has(id)) {

@@ -5,16 +5,30 @@ import { Violation } from "./Violation.ts"
 
 export const noBugs = "apply throws only to refuse a command"
 
-/** Returns a finding if `error` is one that JavaScript throws for a mistake in the code. */
-export const bugIn = (error: unknown, index: LogIndex, state: unknown, command: unknown): Violation | undefined => {
-  if (!(error instanceof TypeError || error instanceof ReferenceError)) return undefined
+export type IsRefusal = ((error: Error) => boolean) | undefined
+
+export const ifOnPurpose = "If it refuses the command on purpose, give the workload isRefusal: (error) => boolean"
+
+/** Returns true if `error` is one that JavaScript throws for a mistake in the code. */
+export const isBug = (isRefusal: IsRefusal, error: unknown): error is Error =>
+  (error instanceof TypeError || error instanceof ReferenceError) && !isRefusal?.(error)
+
+/** Returns a finding if `apply` has thrown `error` by mistake. */
+export const bugIn = (
+  isRefusal: IsRefusal,
+  error: unknown,
+  index: LogIndex,
+  state: unknown,
+  command: unknown
+): Violation | undefined => {
+  if (!isBug(isRefusal, error)) return undefined
   const place = /^ +(at .+)$/m.exec(error.stack ?? "")?.[1]
   const lines = [
     `entry ${index} throws ${String(error)}`,
     ...place === undefined ? [] : [place],
     `command: ${lineOf(command)}`,
     `state before: ${lineOf(state)}`,
-    "Fix apply. To refuse a command on purpose, return a result that says so, or throw a plain Error"
+    `Fix apply, with an upgrade if it is deployed. ${ifOnPurpose}`
   ]
   return new Violation(noBugs, lines.join("\n"))
 }

@@ -35,6 +35,7 @@ export interface Previous<S = unknown, C = unknown, R = unknown, Q = unknown, A 
 
 export interface Changed extends Previous {
   readonly invariant?: Programs["invariant"]
+  readonly isRefusal?: Programs["isRefusal"]
 }
 
 interface Program extends Previous {
@@ -113,6 +114,7 @@ export const workloadOf = (deployed: Previous, changed: Changed): Workload => {
       message: `the previous machine runs version ${version}, which the new one lacks; deploy upgrade(previous, next)`
     })
   }
-  const programs: Programs = { previous: previous.chain, next: next.chain, invariant: changed.invariant }
+  const { invariant, isRefusal } = changed
+  const programs: Programs = { previous: previous.chain, next: next.chain, invariant, isRefusal }
   return { start: ({ nowNs }) => start(previous, next, programs, nowNs) }
 }

@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
-import * as Formatter from "effect/Formatter"
+import { format } from "effect/Formatter"
 import * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
@@ -45,6 +45,11 @@ export interface WorkloadOptions<C, R, Q, A, S = unknown> {
    * simulation can't find a wrong `apply`, because the expected answers come from the same `apply`.
    */
   readonly invariant?: Invariant<NoInfer<S>, NoInfer<C>, NoInfer<R>> | undefined
+  /**
+   * Returns true for a `TypeError` or `ReferenceError` that refuses a command on purpose. By
+   * default, these two count as bugs.
+   */
+  readonly isRefusal?: ((error: Error) => boolean) | undefined
   /**
    * Also follows the `events` and watches a query, and compares both with the log. Default false.
    */
@@ -140,10 +145,17 @@ const answersOf = <S, C, R, Q, A>(
       local.read(probe),
       (error) => error.reason === "Failed" ? Effect.succeed(error.message) : Effect.die(error)
     )
-  return Effect.map(Effect.forEach(probes, answerTo), (all) => Formatter.format(all))
+  return Effect.map(Effect.forEach(probes, answerTo), (all) => format(all))
 }
 
-const workloadNames = { command: true, query: true, isSame: true, invariant: true, subscribes: true } as const
+const workloadNames = {
+  command: true,
+  query: true,
+  isSame: true,
+  isRefusal: true,
+  invariant: true,
+  subscribes: true
+} as const
 
 const textOf = <C, Q>(request: LogOrder.Request<C, Q>): string =>
   request._tag === "Query" ? `read ${lineOf(request.query)}` : lineOf(request.command)
@@ -153,7 +165,7 @@ const makeSession = <S, C, R, Q, A>(
   options: WorkloadOptions<C, R, Q, A, S>,
   { draws, nowNs }: { readonly draws: Draws; readonly nowNs: () => number }
 ): Session => {
-  const { isSame = Equal.equals } = options
+  const { isRefusal, isSame = Equal.equals } = options
   const calls = new Calls()
   const history: Array<LogOrder.Recorded<C, R, Q, A>> = []
   const probes = new Map<string, Q>()
@@ -178,7 +190,7 @@ const makeSession = <S, C, R, Q, A>(
     const asks: LogOrder.Request<C, Q> = isRead
       ? { _tag: "Query", query: options.query(client.draws) }
       : { _tag: "Command", command: options.command(client.draws) }
-    if (asks._tag === "Query" && probes.size < probesMax) probes.set(Formatter.format(asks.query), asks.query)
+    if (asks._tag === "Query" && probes.size < probesMax) probes.set(format(asks.query), asks.query)
     const mode = asks._tag === "Query" ? drawMode(client.draws) : "linearizable"
     if (asks._tag === "Query" && mode === "stale") return yield* readStale(client, asks.query)
     const consistency = mode === "stale" ? "linearizable" : mode
@@ -207,7 +219,7 @@ const makeSession = <S, C, R, Q, A>(
     },
     subscribe: subscribers?.start,
     findings: () => [
-      ...LogOrder.check({ reducer, commands, log: ordered(), history, stale, isSame, format: Formatter.format }),
+      ...LogOrder.check({ reducer, commands, log: ordered(), history, stale, isSame, isRefusal, format }),
       ...subscribers?.findings() ?? []
     ],
     counts: () => countOutcomes(history.map(({ outcome }) => outcome._tag)),
@@ -226,10 +238,10 @@ const traceLine = <C, R, Q, A>({ call, client, outcome, request, return: end }: 
   client,
   op: request._tag === "Query" ? "read" : "propose",
   key: null,
-  value: Formatter.format(request._tag === "Query" ? request.query : request.command),
+  value: format(request._tag === "Query" ? request.query : request.command),
   expected: null,
   ok: outcome._tag === "Done" ? true : outcome._tag === "Unknown" ? null : false,
-  output: outcome._tag === "Done" ? Formatter.format(outcome.value) : null,
+  output: outcome._tag === "Done" ? format(outcome.value) : null,
   call,
   return: end ?? null
 })

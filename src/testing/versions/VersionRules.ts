@@ -11,6 +11,7 @@ import { commandConverter, type Definition } from "../../services/machine/typed/
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import { calling } from "../../services/machine/typed/VersionConversion.ts"
 import { attempted } from "../history/Replay.ts"
+import { ifOnPurpose, isBug, type IsRefusal } from "../rules/Bugs.ts"
 import { demand, Violation } from "../rules/Violation.ts"
 import { hexadecimal, lineOf } from "../Values.ts"
 
@@ -19,6 +20,7 @@ export const properties = {
   readable: "both programs can read what is stored",
   declared: "a new command is declared",
   pure: "a conversion is pure",
+  converts: "a conversion throws only to refuse a command",
   switches: "the cluster switches to the new version"
 } as const
 
@@ -156,5 +158,20 @@ export const converted = (from: Definition, to: Definition, state: unknown): unk
 }
 
 /** The conversion may throw, which refuses the command of an older client. */
-export const checkCommandConversion = (from: Definition, to: Definition, bytes: Uint8Array): void =>
-  checkPure("command", to, from.codecs.command.decode(bytes), () => hexadecimal(commandConverter(from, to)(bytes)))
+export const checkCommandConversion = (
+  from: Definition,
+  to: Definition,
+  bytes: Uint8Array,
+  isRefusal: IsRefusal
+): void => {
+  const old = from.codecs.command.decode(bytes)
+  const convert = (): string => hexadecimal(commandConverter(from, to)(bytes))
+  checkPure("command", to, old, convert)
+  attempted(convert, (error) =>
+    demand(!isBug(isRefusal, error), properties.converts, () =>
+      [
+        `the function command of the upgrade to version ${to.version} throws ${describe(error)}`,
+        `command: ${lineOf(old)}`,
+        `Fix the function. ${ifOnPurpose}`
+      ].join("\n")))
+}

@@ -14,7 +14,7 @@ import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import * as CommandLevels from "../../services/machine/versions/CommandLevels.ts"
 import type { Committed } from "../../services/StateMachine.ts"
 import { replay } from "../history/Replay.ts"
-import { bugIn } from "../rules/Bugs.ts"
+import { bugIn, type IsRefusal } from "../rules/Bugs.ts"
 import { type Invariant, observerOf } from "../rules/StateInvariants.ts"
 import { Violation } from "../rules/Violation.ts"
 import * as Rules from "./VersionRules.ts"
@@ -24,6 +24,7 @@ export interface Programs {
   readonly previous: Chain
   readonly next: Chain
   readonly invariant: Invariant<unknown, unknown, unknown> | undefined
+  readonly isRefusal: IsRefusal
 }
 
 interface Held {
@@ -75,18 +76,18 @@ class Fold {
     if (following?.conversions === undefined || this.#trials++ >= trialsMax) return
     const { definition, state } = this.#inNextProgram(held)
     Rules.converted(definition, following, state)
-    Rules.checkCommandConversion(definition, following, bytes)
+    Rules.checkCommandConversion(definition, following, bytes, this.#programs.isRefusal)
   }
 
   #executed({ definition, state: before }: Held, bytes: Uint8Array, at: EntryId): Applied<Held, Command, void> {
-    const { invariant, next } = this.#programs
+    const { invariant, isRefusal, next } = this.#programs
     const { codecs, version } = definition
     const command = codecs.command.decode(bytes)
     // The deployment may be the fix for a bug of an earlier version.
     const isNewest = definition === Arr.lastNonEmpty(next)
     const { result, state, timers = {} } = Result.getOrThrowWith(
       Result.try(() => Rules.applied(definition, before, bytes, at)),
-      (error) => (isNewest ? bugIn(error, at.index, before, command) : undefined) ?? error
+      (error) => (isNewest ? bugIn(isRefusal, error, at.index, before, command) : undefined) ?? error
     )
     if (isNewest && invariant !== undefined) {
       observerOf(invariant)(state, { before, command, result, index: at.index }, (problem, name) => {
