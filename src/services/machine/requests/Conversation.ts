@@ -57,18 +57,10 @@ class Comparisons {
 }
 
 /** Callers must not repeat the command, which is what this error's tag tells them. */
-class ResultUnreadable extends OutcomeUnknown {
-  readonly #problem: string
-
-  constructor(problem: string) {
-    super()
-    this.#problem = problem
-  }
-
-  override get message(): string {
-    return `unknown: the command has run, so don't send it again, but ${this.#problem}`
-  }
-}
+const resultUnreadable = (problem: string): OutcomeUnknown =>
+  Object.defineProperty(new OutcomeUnknown(), "message", {
+    value: `unknown: the command has run, so don't send it again, but ${problem}`
+  })
 
 type Send<A, E> = (request: Uint8Array) => Effect.Effect<A, E>
 
@@ -113,7 +105,7 @@ export class Conversation {
         if (!Reply.isUnreadable(reply)) {
           const problem = Agreement.replyProblem(noticed ? this.#learn("command", noticed.terms) : expected, reply)
           // Every node and client has `OutcomeUnknown` among its errors.
-          return problem === undefined ? Effect.succeed(reply) : Effect.fail(new ResultUnreadable(problem) as E)
+          return problem === undefined ? Effect.succeed(reply) : Effect.fail(resultUnreadable(problem) as E)
         }
         const actual = this.#learn("command", noticed?.terms ?? oldest.encoded)
         const problem = actual.request(command)

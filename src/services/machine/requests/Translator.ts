@@ -107,6 +107,11 @@ export class Translator {
     const problem = client === undefined ? offer.withOldest.request(command) : undefined
     if (problem !== undefined) return { command, refusal: refuse(problem) }
     const finish = client === undefined ? undefined : offer.tellIfUnreadable
+    // Equal layouts don't show that the commands mean the same, and the conversion is gone.
+    if (client !== undefined && client < this.#oldest.version) {
+      const what = `the servers no longer have version ${client} of the state machine`
+      return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
+    }
     if (reader === running) return { command, finish }
     try {
       return { command: this.#dialects.convert(command, reader.version, running.version), finish }

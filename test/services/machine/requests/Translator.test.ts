@@ -72,6 +72,21 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
       })
   )
 
+  it.effect("refuses the commands of a version that has left the program", () =>
+    Effect.gen(function*() {
+      const InCents = StateMachine.make({
+        ...shared,
+        version: 2,
+        command: Add,
+        apply: (total, { add }) => reached(total + add),
+        respond
+      })
+      const { client } = yield* serving(InCents, name)
+      assert.strictEqual(yield* run(InCents.on(client, name).propose({ add: 100 })), 100)
+      assert.match((yield* refusalOf(First.on(client, name).propose({ add: 1 }))).message, /no longer have version 1/)
+      assert.strictEqual(yield* run(InCents.on(client, name).read()), 100)
+    }))
+
   it.effect("lets a new client send what the running version understands", () =>
     Effect.gen(function*() {
       const { client, deploy } = yield* begun
