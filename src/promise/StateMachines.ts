@@ -82,8 +82,10 @@ export const make = (
   const barriers = new Map<string, StartBarrier>()
   return <M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(
     name: string,
-    definition?: M
+    given?: M
   ): MachineClient<M> => {
+    // `names.map(titan.machine)` passes an index.
+    const definition = typeof given === "number" ? undefined : given
     if (!isNodeId(name)) {
       throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
     }

@@ -147,7 +147,9 @@ export class RunningVersion {
     }
     const { definition, timers } = this.current
     return Effect.gen({ self: this }, function*() {
-      if (beginning === undefined && version > this.number + 1) yield* Effect.fail(`it has version ${this.number}`)
+      if (beginning === undefined && version > this.number + 1) {
+        return yield* Effect.fail(`it has version ${this.number}`)
+      }
       this.isSwitching = true
       const waiting = yield* VersionConversion.timers(definition, next.definition, timers.all())
       const state = yield* this.#stateFor(next, beginning)

@@ -43,7 +43,7 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
   conversions?.state === undefined
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
 
-/** The function's result, its decoded tree and the new state, and one more because they may grow. */
+/** The function's result, its decoded tree and the new state, and one more for growth. */
 const copies = 4
 
 /** Estimates the memory that `state` needs beside the old state. */

@@ -5,7 +5,7 @@ import type { Proposal, RequestId } from "../../../domain/Event.ts"
 import { firstLevel } from "../../../domain/Features.ts"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { isLeader, type LeaderState, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { isLeader, type LeaderState, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
 import { announcedName, type Versioned } from "../../machine/interface/VersionedMachines.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
@@ -82,13 +82,23 @@ export class MachineSwitch implements Source {
   }
 
   /** Returns true while a new machine waits to begin at its newest version. */
-  isBeginning(state: NodeState): boolean {
+  #isBeginning(state: NodeState): boolean {
     const round = this.#round
     if (!round.isNew || this.#isCurrent || !isLeader(state)) return false
     const { now, transport } = this.#parts
     round.patientUntilMs ??= now() + absenceMsMax
     return now() < round.patientUntilMs
       && this.#lacking(state, this.machine.versions.newest).every((id) => !transport.supportedMachines().has(id))
+  }
+
+  /** A single server switches before it answers, so that its program meets only the new version. */
+  #switchesAlone(state: NodeState): boolean {
+    return !this.#isCurrent && this.#round.phase._tag !== "Failed" && listPeers(state).length === 0
+      && this.#parts.levels.hold.holders(state).length === 0
+  }
+
+  holdsReads(state: NodeState): boolean {
+    return this.#isBeginning(state) || this.#switchesAlone(state)
   }
 
   /** Returns true while the log must get no command or time for this machine. */
@@ -105,7 +115,7 @@ export class MachineSwitch implements Source {
   holdsCommands(state: NodeState): boolean {
     return isLeader(state)
       && (this.isFrozen(state) || this.machine.isUndeclared?.() === true ||
-        SwitchStep.holdsCommands(this.#round.phase) || this.isBeginning(state))
+        SwitchStep.holdsCommands(this.#round.phase) || this.holdsReads(state))
   }
 
   #log(line: Effect.Effect<void>, fields: Readonly<Record<string, unknown>>): void {

@@ -59,7 +59,7 @@ export class VersionSwitches {
         waiters: new StateWaiters({ state, run: fork }, (latest) => mustWait(one, latest))
       }))
     this.#commandGates = gates((one, latest) => one.holdsCommands(latest))
-    this.#readGates = gates((one, latest) => one.isBeginning(latest))
+    this.#readGates = gates((one, latest) => one.holdsReads(latest))
     this.sources = [...machines.map(refusingForgeries), ...this.#switches]
   }
 

@@ -87,6 +87,13 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
       assert.strictEqual(yield* run(InCents.on(client, name).read()), 100)
     }))
 
+  it.effect("switches a single server before it answers", () =>
+    Effect.gen(function*() {
+      const server = yield* begun
+      const firstRead = Effect.andThen(server.restartWith(InWords), () => InWords.on(server.node(), name).read())
+      assert.strictEqual(yield* run(firstRead), "1")
+    }))
+
   it.effect("lets a new client send what the running version understands", () =>
     Effect.gen(function*() {
       const { client, deploy } = yield* begun

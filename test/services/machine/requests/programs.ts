@@ -39,6 +39,7 @@ export const serving = Effect.fnUntraced(function*(first: Program, name: string 
         node().proposeInSession(bytes, { session, sequence: 1, firstUnanswered: 1 })
       )
     },
+    restartWith: (next: Program) => cluster.restartWith("n1", options(next)),
     deploy: Effect.fnUntraced(function*(next: Program, more: { readonly holdUpgrades?: boolean } = {}) {
       yield* run(node().takeSnapshot)
       yield* run(cluster.restartWith("n1", { ...options(next), ...more }))
