@@ -9,6 +9,7 @@ import { aheadFor } from "./ArchiveReader.ts"
 import * as Histories from "./Histories.ts"
 import * as Periods from "./Periods.ts"
 import * as RestorePlan from "./RestorePlan.ts"
+import * as Runs from "./Runs.ts"
 
 export interface Report {
   readonly history: string
@@ -35,23 +36,40 @@ const checkHistory = Effect.fnUntraced(function*(
   const seen = new Set<string>()
   const missing = new Set<string>()
   const damage = new Map<string, string>()
+  const unread: Array<Range> = []
+  let foldedLast = 0
   const check = (object: Base | LogPart): Effect.Effect<void, ArchiveError> =>
     Effect.catch(Effect.asVoid(verify(archive, object)), (error) => {
       if (error.reason === "Missing") missing.add(object.name)
       else if (error.reason === "Damaged") damage.set(object.name, error.message)
       else return Effect.fail(error)
+      if ("last" in object) unread.push(object)
       return Effect.void
     })
   for (;;) {
     // Listed only now, because the histories before this one may have taken long.
-    const listing = Periods.without(yield* Histories.list(archive, history), missing)
-    const objects = [...listing.bases, ...listing.logs]
+    const folded = yield* Histories.list(archive, history)
     const missingBefore = missing.size
-    const unseen = objects.filter(({ name }) => !seen.has(name))
+    const concurrency = aheadFor(folded.logs)
+    const isUnseen = ({ name }: Base | LogPart): boolean => !seen.has(name)
+    const unseen = [...folded.bases, ...folded.logs.filter((log) => !Runs.isRun(log) && log.last > foldedLast)]
+      .filter(isUnseen)
     for (const { name } of unseen) seen.add(name)
-    yield* Effect.forEach(unseen, check, { concurrency: aheadFor(listing.logs), discard: true })
+    yield* Effect.forEach(unseen, check, { concurrency, discard: true })
+    // One list serves all runs, because each list of a directory reads all its names.
+    const rest = { first: foldedLast + 1, last: folded.logs.findLast(Runs.isRun)?.last ?? 0 }
+    if (rest.first <= rest.last) {
+      yield* Stream.runForEachArray(
+        Stream.filter(Runs.logsOf(archive, history, rest), isUnseen),
+        (logs) => Effect.forEach(logs, check, { concurrency: aheadFor(logs), discard: true })
+      )
+      foldedLast = rest.last
+    }
     // A running cluster has merged or expired an object.
     if (missing.size > missingBefore) continue
+    const hasUnread = (run: Range): boolean => unread.some((log) => Runs.overlap(run, log))
+    const listing = Periods.without(yield* Runs.unfold(archive, history, folded, hasUnread), missing)
+    const objects = [...listing.bases, ...listing.logs]
     const periods = Periods.of(Periods.without(listing, damage))
     return {
       history,
@@ -62,7 +80,7 @@ const checkHistory = Effect.fnUntraced(function*(
         const problem = damage.get(name)
         return problem === undefined ? [] : [{ name, problem }]
       }),
-      objects: objects.length,
+      objects: listing.logs.reduce((sum, log) => sum + Runs.countOf(log), listing.bases.length),
       sizeBytes: objects.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     }
   }

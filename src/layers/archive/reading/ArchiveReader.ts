@@ -19,11 +19,13 @@ import type * as Restore from "../../storage/backups/Restore.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import type { LogPart, Range } from "../formats/ObjectNames.ts"
+import * as Objects from "../Objects.ts"
 import * as ArchivedSnapshot from "./ArchivedSnapshot.ts"
 import * as CommitTimes from "./CommitTimes.ts"
 import * as Histories from "./Histories.ts"
 import * as Periods from "./Periods.ts"
 import * as RestorePlan from "./RestorePlan.ts"
+import * as Runs from "./Runs.ts"
 
 export type Moment = RestorePlan.Moment
 
@@ -45,7 +47,7 @@ const aheadMax = 16
 
 /** Returns how many of these logs to download at once. */
 export const aheadFor = (logs: ReadonlyArray<LogPart>): number => {
-  const largestBytes = logs.reduce((largest, { sizeBytes }) => Math.max(largest, sizeBytes), 1)
+  const largestBytes = logs.reduce((largest, log) => Math.max(largest, log.sizeBytes / Runs.countOf(log)), 1)
   return Math.min(aheadMax, Math.max(2, Math.floor(aheadBytesMax / largestBytes)))
 }
 
@@ -58,6 +60,8 @@ interface State {
   readonly missing: Set<string>
   /** The message for each damaged object. */
   readonly damage: Map<string, string>
+  /** The logs that could not be read. A plan can avoid them only outside of a run. */
+  readonly unread: Array<Range>
   /** The download of the base that has begun and not ended. */
   unverified: Stream.Stream<Uint8Array, ArchiveError> | undefined
 }
@@ -73,14 +77,34 @@ const note = (state: State, name: string) => ({ message, reason }: ArchiveError)
     state.isStale = true
   })
 
-const refresh = Effect.fnUntraced(function*(state: State): Effect.fn.Return<void, ArchiveError> {
-  if (!state.isStale) return
+/** Brings the listing up to date, with single logs around `moment` and around unread logs. */
+const refresh = Effect.fnUntraced(function*(state: State, moment: Moment = {}): Effect.fn.Return<void, ArchiveError> {
+  const { archive, isStale, listing: { history }, unread } = state
+  const { index = -1 } = moment
   state.isStale = false
-  state.listing = Periods.without(yield* Histories.list(state.archive, state.listing.history), state.missing)
+  const listing = isStale ? yield* Histories.list(archive, history) : state.listing
+  const ranges = [...unread, { first: index, last: index + 1 }]
+  if (moment.timeMs !== undefined) ranges.push(...Runs.crossings(listing.logs, moment.timeMs))
+  const isNeeded = (run: LogPart): boolean => ranges.some((range) => Runs.overlap(run, range))
+  state.listing = Periods.without(yield* Runs.unfold(archive, history, listing, isNeeded), state.missing)
 })
 
+const noteLog = (state: State, log: LogPart) => (error: ArchiveError): Effect.Effect<void> => {
+  state.unread.push(log)
+  return note(state, log.name)(error)
+}
+
 const getLog = (state: State, log: LogPart): Effect.Effect<LogObject.Content, ArchiveError> =>
-  Effect.tapError(LogObject.get(state.archive, log), note(state, log.name))
+  Effect.tapError(LogObject.get(state.archive, log), noteLog(state, log))
+
+/** Returns the links to the logs of a run, or the link itself. Fails if some have disappeared. */
+const linksOf = Effect.fnUntraced(function*(state: State, link: Periods.Link) {
+  if (!Runs.isRun(link.log)) return [link]
+  const { archive, listing } = state
+  const links = Periods.chain(yield* Stream.runCollect(Runs.logsOf(archive, listing.history, link.log)), link)
+  if (links.at(-1)?.last === link.last) return links
+  return yield* Effect.tapError(Effect.fail(Objects.missing(archive.location, link.log.name)), noteLog(state, link.log))
+})
 
 const locationOf = ({ archive, listing }: State): string => RestorePlan.locationOf(archive.location, listing.history)
 
@@ -166,6 +190,7 @@ const entriesOf = (state: State, range: Range): Stream.Stream<ReadonlyArray<Entr
       Effect.map(getLog(state, link.log), (content) => ({ last: link.last, batches: within(content, link) }))
     let first = range.first
     return Stream.fromIterable(links).pipe(
+      Stream.flatMap((link) => Stream.fromIterableEffect(linksOf(state, link))),
       Stream.mapEffect(download, { concurrency }),
       Stream.rechunk(1),
       Stream.flatMap(({ batches, last }) => {
@@ -181,7 +206,7 @@ const entriesOf = (state: State, range: Range): Stream.Stream<ReadonlyArray<Entr
   }))
 
 const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effect.fn.Return<Opened, ArchiveError> {
-  yield* refresh(state)
+  yield* refresh(state, moment)
   const { index, period } = yield* locate(state, moment)
   const base = period.bases.reduce((newest, one) => one.index <= index ? one : newest)
   const path = `${state.archive.location}/${base.name}`
@@ -233,6 +258,7 @@ const begin = (archive: Archive["Service"], moment: Moment) =>
       isStale: false,
       missing: new Set(),
       damage: new Map(),
+      unread: [],
       unverified: undefined
     }
     return { state, opened: yield* plan(state, moment) }

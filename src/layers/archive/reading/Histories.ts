@@ -4,13 +4,14 @@ import * as Stream from "effect/Stream"
 import type { Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Listing } from "./Periods.ts"
+import * as Runs from "./Runs.ts"
 
 export const list = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   history: string
 ): Effect.fn.Return<Listing, ArchiveError> {
   const bases = yield* Stream.runCollect(ObjectNames.bases(archive, history))
-  const logs = yield* Stream.runCollect(ObjectNames.logs(archive, history))
+  const logs = yield* Runs.collect(ObjectNames.logs(archive, history), bases)
   return { history, bases, logs }
 })
 

@@ -12,6 +12,7 @@ export interface Listing {
   readonly history: string
   /** Ordered by index. */
   readonly bases: ReadonlyArray<Base>
+  /** A long history has runs among them (`Runs.ts`). */
   readonly logs: ReadonlyArray<LogPart>
 }
 

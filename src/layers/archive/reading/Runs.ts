@@ -1,0 +1,100 @@
+/**
+ * Folds consecutive logs into runs, because the names of a long history don't fit into memory.
+ *
+ * A run looks like one large log, so plans need not know the difference. It can't be downloaded: a
+ * reader lists its logs again when it needs them.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import type { Base, LogPart, Range } from "../formats/ObjectNames.ts"
+
+interface Run extends LogPart {
+  readonly count: number
+}
+
+/** The most logs in a run, which is one page of a list from S3. */
+const runLogsMax = 1000
+
+export const isRun = (log: LogPart): log is Run => "count" in log
+
+export const countOf = (log: LogPart): number => isRun(log) ? log.count : 1
+
+export const overlap = (a: Range, b: Range): boolean => a.first <= b.last && b.first <= a.last
+
+const continues = (a: LogPart | undefined, b: LogPart | undefined): boolean =>
+  a !== undefined && b !== undefined && b.first === a.last + 1 && b.earliestMs >= a.latestMs
+
+const join = (a: LogPart, b: LogPart): Run => ({
+  ...b,
+  name: `the logs up to ${b.name}`,
+  first: a.first,
+  earliestMs: a.earliestMs,
+  sizeBytes: a.sizeBytes + b.sizeBytes,
+  count: countOf(a) + 1
+})
+
+/** Folds the first `runLogsMax` logs. Those at a base, a gap or an overlap stay as they are. */
+const fold = (logs: ReadonlyArray<LogPart>, bases: ReadonlyArray<Base>): ReadonlyArray<LogPart> => {
+  const all = { first: logs[0]?.last ?? 0, last: logs.at(-1)?.last ?? 0 }
+  const edges = [
+    ...bases.filter(({ index }) => all.first <= index && index <= all.last)
+      .map(({ index }) => ({ first: index, last: index + 1 })),
+    ...logs.filter((log, i) => !continues(logs[i - 1], log) || !continues(log, logs[i + 1]))
+  ]
+  const folded: Array<LogPart> = []
+  let canGrow = false
+  for (const log of logs.slice(0, runLogsMax)) {
+    const isInner = !edges.some((edge) => edge === log || overlap(edge, log))
+    const previous = canGrow && isInner ? folded.pop() : undefined
+    folded.push(previous === undefined ? log : join(previous, log))
+    canGrow = isInner
+  }
+  // A name may be a slice that holds the whole page of its list.
+  return structuredClone(folded)
+}
+
+/** Collects a list of logs. The latest `runLogsMax` are never folded. */
+export const collect = Effect.fnUntraced(function*(
+  logs: Stream.Stream<LogPart, ArchiveError>,
+  bases: ReadonlyArray<Base>
+): Effect.fn.Return<ReadonlyArray<LogPart>, ArchiveError> {
+  const folded: Array<LogPart> = []
+  let latest: Array<LogPart> = []
+  yield* Stream.runForEachArray(logs, (page) =>
+    Effect.sync(() => {
+      for (const log of page) {
+        if (latest.push(log) < 2 * runLogsMax) continue
+        folded.push(...fold(latest, bases))
+        latest = latest.slice(runLogsMax)
+      }
+    }))
+  return [...folded, ...latest]
+})
+
+/** Returns the indices around which the times of the logs may pass `timeMs`. */
+export const crossings = (logs: ReadonlyArray<LogPart>, timeMs: number): ReadonlyArray<Range> =>
+  logs.filter(({ earliestMs, latestMs }, i) =>
+    earliestMs <= timeMs && timeMs < Math.max(latestMs, logs[i + 1]?.latestMs ?? Infinity)
+  ).map(({ first, last }) => ({ first: first - 1, last: last + 1 }))
+
+/** Lists the logs that end within `range`. */
+export const logsOf = (
+  archive: Archive["Service"],
+  history: string,
+  range: Range
+): Stream.Stream<LogPart, ArchiveError> =>
+  Stream.takeWhile(ObjectNames.logs(archive, history, range.first), ({ last }) => last <= range.last)
+
+/** Replaces the needed runs by the logs that the archive has in their place now. */
+export const unfold = <A extends { readonly logs: ReadonlyArray<LogPart> }>(
+  archive: Archive["Service"],
+  history: string,
+  holder: A,
+  isNeeded: (run: LogPart) => boolean
+): Effect.Effect<A, ArchiveError> => {
+  const replace = (log: LogPart): Effect.Effect<ReadonlyArray<LogPart>, ArchiveError> =>
+    isRun(log) && isNeeded(log) ? Stream.runCollect(logsOf(archive, history, log)) : Effect.succeed([log])
+  return Effect.map(Effect.forEach(holder.logs, replace), (logs) => ({ ...holder, logs: logs.flat() }))
+}
