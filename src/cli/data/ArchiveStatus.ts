@@ -4,14 +4,20 @@ import * as Effect from "effect/Effect"
 import type { Range } from "../../layers/archive/formats/ObjectNames.ts"
 import * as ArchiveCheck from "../../layers/archive/reading/ArchiveCheck.ts"
 import * as Periods from "../../layers/archive/reading/Periods.ts"
+import * as Provenance from "../../layers/archive/reading/Provenance.ts"
 import { byteSize, counted } from "../../services/text/Wording.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"
 import * as BackupSource from "./BackupSource.ts"
 
-const toText = ({ damaged, gaps, location, objects, periods, sizeBytes }: ArchiveCheck.Report): string =>
+interface Report extends ArchiveCheck.Report {
+  readonly origin: Provenance.Provenance
+}
+
+const toText = ({ damaged, gaps, location, objects, origin, periods, sizeBytes }: Report): string =>
   Table.format([
     ["history", location],
+    ["origin", Provenance.describe(origin)],
     ...(periods.length === 0 ? [["restorable", "nothing, because there is no intact snapshot"]] : []),
     ...periods.flatMap((period) => [
       ["restorable", Periods.describe(period)],
@@ -24,7 +30,7 @@ const toText = ({ damaged, gaps, location, objects, periods, sizeBytes }: Archiv
 
 const revisions = ({ first, last }: Range) => ({ firstRevision: first, lastRevision: last })
 
-const toJson = (report: ArchiveCheck.Report) => ({
+const toJson = (report: Report) => ({
   ...report,
   periods: report.periods.map((period) => ({
     from: Periods.formatTime(period.fromMs),
@@ -50,7 +56,10 @@ const endProblem = ({ gaps, location, periods }: ArchiveCheck.Report): string | 
 export const run = (location: string, isJson: boolean): Effect.Effect<void, CommandFailed> =>
   BackupSource.withArchive(location, (archive) =>
     Effect.gen(function*() {
-      const reports = yield* ArchiveCheck.run(archive)
+      const reports = yield* Effect.forEach(
+        yield* ArchiveCheck.run(archive),
+        (report) => Effect.map(Provenance.read(archive, report.history), (origin) => ({ ...report, origin }))
+      )
       const json = { location: archive.location, histories: reports.map(toJson) }
       yield* Console.log(isJson ? JSON.stringify(json) : reports.map(toText).join("\n\n"))
       const count = reports.reduce((sum, { damaged }) => sum + damaged.length, 0)

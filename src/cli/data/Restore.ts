@@ -15,6 +15,7 @@ import * as ObjectNames from "../../layers/archive/formats/ObjectNames.ts"
 import * as ArchiveReader from "../../layers/archive/reading/ArchiveReader.ts"
 import { formatTime } from "../../layers/archive/reading/Periods.ts"
 import { locationOf } from "../../layers/archive/reading/RestorePlan.ts"
+import * as UsedRevisions from "../../layers/archive/reading/UsedRevisions.ts"
 import * as ClusterSettings from "../../layers/server/settings/ClusterSettings.ts"
 import * as RestoreFiles from "../../layers/storage/backups/Restore.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
@@ -37,7 +38,7 @@ interface Flags extends Moment.Flags {
   readonly id: string
   readonly peers: ReadonlyArray<string>
   readonly directory: string
-  readonly skipRevisions: number
+  readonly skipRevisions: Option.Option<number>
   readonly restoredAt: Option.Option<Date>
   readonly json: boolean
 }
@@ -63,8 +64,8 @@ const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseCloc
 
 /** Parses the flags like `serve`, so that both get the same cluster id. */
 const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<ClusterSettings.Cluster, CommandFailed> => {
-  if (skipRevisions < 0) {
-    return Effect.fail(usageError(`--skip-revisions ${skipRevisions}: expected a whole number from 0`))
+  if (Option.isSome(skipRevisions) && skipRevisions.value < 0) {
+    return Effect.fail(usageError(`--skip-revisions ${skipRevisions.value}: expected a whole number from 0`))
   }
   const isTls = peers.some((peer) => /=https:/i.test(peer))
   const parsed = ClusterSettings.parse({ id, listen: undefined, peers, cluster: "", join: [], isTls })
@@ -81,12 +82,20 @@ const repetition = Effect.map(
 )
 
 /** Returns the command that restores `id` into the same cluster. */
-const commandFor = (id: string, source: string, { restoredAtMs, skippedIndices }: Target, peers: string): string =>
+const commandFor = (
+  id: string,
+  { skippedIndices, source }: Restored,
+  { restoredAtMs }: Target,
+  peers: string
+): string =>
   [
-    `titan snapshot restore ${source}`,
+    `titan snapshot restore ${source.arguments}`,
     ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
-    ...(skippedIndices === RestoreFiles.skippedIndicesDefault ? [] : [`--skip-revisions ${skippedIndices}`]),
-    `--id ${id} --data-dir DIR ${peers}`
+    `--id ${id} --data-dir DIR ${peers}`,
+    // The default for an archive depends on its histories, which may change meanwhile.
+    ...(source.kind === "file" && skippedIndices === RestoreFiles.skippedIndicesDefault
+      ? []
+      : [`--skip-revisions ${skippedIndices}`])
   ].join(" ")
 
 type Target = Omit<RestoreFiles.Options, "levelMin">
@@ -94,7 +103,12 @@ type Target = Omit<RestoreFiles.Options, "levelMin">
 const create = (source: RestoreFiles.Source, target: Target, hasStore: boolean) =>
   Effect.map(
     RestoreFiles.restore(source, { ...target, levelMin: hasStore ? firstLevel.timelines : 0 }),
-    ({ directory, identity: { clusterId }, snapshot }) => ({ directory, clusterId, index: snapshot?.last.index ?? 0 })
+    ({ directory, identity: { clusterId }, snapshot }) => ({
+      directory,
+      clusterId,
+      index: snapshot?.last.index ?? 0,
+      skippedIndices: target.skippedIndices
+    })
   )
 
 /** The result of a restore, as the output needs it. */
@@ -102,6 +116,7 @@ interface Restored {
   readonly directory: string
   readonly clusterId: string
   readonly index: number
+  readonly skippedIndices: number
   readonly hasStore: boolean
   readonly machines: ReadonlyArray<string>
   /** Completes "with the …". */
@@ -136,17 +151,40 @@ const archiveOf = (location: string, { folder, head, history }: ArchiveReader.Op
   return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
 }
 
-const fromArchive = (given: string, moment: ArchiveReader.Moment, target: Target) =>
-  BackupSource.withArchive(given, (archive) =>
+/** A key may be limited to one history. That must not prevent a restore. */
+const usedRevisions = (location: string): Effect.Effect<ReadonlyArray<UsedRevisions.Used>> =>
+  Effect.catch(BackupSource.withArchive(location, UsedRevisions.list), ({ message }) =>
+    Effect.as(
+      StandardError.warn(
+        `could not list all histories of ${location}: ${message}. If a replaced cluster had higher revisions than ` +
+          "the new one, fencing tokens go back. Restore again with a higher --skip-revisions then"
+      ),
+      []
+    ))
+
+const describeRepeat = ({ history, last }: UsedRevisions.Used, location: string): string =>
+  `${locationOf(location, history)} has reached revision ${last}, so fencing tokens can go back or repeat. If the ` +
+  "new cluster replaces that one, restore all its servers again, the first without --restored-at and --skip-revisions"
+
+const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Moment, target: Target) =>
+  BackupSource.withArchive(file, (archive) =>
     ArchiveReader.read(
       archive,
       moment,
       Effect.fnUntraced(function*(opened) {
         const { hasStore, machines, source } = yield* ArchivedMachines.observe(opened)
-        const created = yield* create(source, target, hasStore)
+        const revision = opened.log.last.index
+        const whole = archiveOf(archive.location, opened) ?? archive.location
+        const used = yield* usedRevisions(whole)
+        const skippedIndices = Option.getOrElse(
+          skipRevisions,
+          () => UsedRevisions.toSkip(used, revision, target.restoredAtMs ?? 0)
+        )
+        const created = yield* create(source, { ...target, skippedIndices }, hasStore)
+        const above = UsedRevisions.findAbove(used, created.clusterId, created.index)
+        if (above !== undefined) yield* StandardError.warn(describeRepeat(above, whole))
         for (const damage of opened.damage()) yield* StandardError.warn(`${damage}. The restore did not need it`)
         const location = locationOf(archive.location, opened.history)
-        const revision = opened.log.last.index
         const time = formatTime(opened.timeMs)
         return {
           ...created,
@@ -157,7 +195,7 @@ const fromArchive = (given: string, moment: ArchiveReader.Moment, target: Target
           history: location,
           archive: archiveOf(archive.location, opened),
           needsReplay: revision > opened.snapshot.last.index,
-          json: { machines: machines(), archive: { location, revision, time } }
+          json: { machines: machines(), skipRevisions: skippedIndices, archive: { location, revision, time } }
         } satisfies Restored
       })
     ))
@@ -194,10 +232,11 @@ const describe = (restored: Restored, target: Target): string => {
       `  Restore ${listed(others)} from the same ${source.kind}${
         target.restoredAtMs === undefined ? "" : " and with the same --restored-at"
       }, each into its own directory:`,
-      ...others.map((one) => `    ${commandFor(one, source.arguments, target, peers)}`)
+      ...others.map((one) => `    ${commandFor(one, restored, target, peers)}`)
     ]),
     `  ${start}`,
     ...(needsReplay ? ["  At its first start, a server replays the archived log before it answers."] : []),
+    ...(archive === undefined ? [] : ["  If this is only a copy for tests, give it another archive or none."]),
     "  Give each server the other settings of the old ones too, such as those for TLS and tokens."
   ].join("\n")
 }
@@ -216,9 +255,10 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
   const restoredAtMs = yield* chooseTime(flags, urls.size === 1 || kind === "archive")
   const problem = permissionProblem() ?? DisposableFolders.problem(flags.directory, "--data-dir")
   if (problem !== undefined) return yield* usageError(problem)
-  const target = { directory: flags.directory, nodeId: id, urls, skippedIndices: flags.skipRevisions, restoredAtMs }
+  const skippedIndices = Option.getOrElse(flags.skipRevisions, () => RestoreFiles.skippedIndicesDefault)
+  const target = { directory: flags.directory, nodeId: id, urls, skippedIndices, restoredAtMs }
   const restored: Restored = kind === "archive" || momentFlag !== undefined
-    ? yield* fromArchive(flags.file, moment, target)
+    ? yield* fromArchive(flags, moment, target)
     : yield* fromFile(flags, target)
   const { clusterId, directory, index } = restored
   const time = restoredAtMs === undefined ? {} : { restoredAt: timeText(restoredAtMs) }
@@ -249,10 +289,10 @@ export const command = Command.make(
       )
     ),
     skipRevisions: WholeNumber.flag("skip-revisions").pipe(
-      Flag.withDefault(RestoreFiles.skippedIndicesDefault),
+      Flag.optional,
       Flag.withDescription(
         "Number of revisions to skip before the next write, so that revisions that clients got after the backup are not reused. Use the same number for all " +
-          "servers; default 1000000000"
+          "servers; default 1000000000, or as many as it takes to pass all histories of the archive"
       )
     ),
     restoredAt: Flag.Date("restored-at").pipe(

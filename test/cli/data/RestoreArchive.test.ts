@@ -1,10 +1,13 @@
 /** Tests `titan snapshot restore` and `status` with an archive in a directory. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs"
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { command, type Entry } from "../../../src/domain/Entry.ts"
+import * as ObjectNames from "../../../src/layers/archive/formats/ObjectNames.ts"
 import * as ArchiveDirectory from "../../../src/layers/archive/places/ArchiveDirectory.ts"
+import * as Origin from "../../../src/layers/storage/backups/Origin.ts"
+import { indexAt } from "../../../src/layers/storage/backups/Restore.ts"
 import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
 import { flipped, snapshotAt, writer } from "../../layers/archive/archivedObjects.ts"
 import * as Titan from "../titan.ts"
@@ -69,6 +72,38 @@ describe("an archive", () => {
       const { stdout } = yield* restore("n2", join(location, "c.2/"), ...flags)
       assert.notInclude(stdout, clusterId)
       assert.include(stdout, `--archive ${location}\n`)
+    }))
+
+  it.live("begins above all histories, and its servers agree while these and their own grow", () =>
+    Effect.gen(function*() {
+      const { directory, location, restore } = yield* prepare
+      renameSync(join(location, "h"), join(location, "c.1"))
+      const now = new Date()
+      const reach = (history: string, index: number) =>
+        writer(ArchiveDirectory.make(location), history, opening).log(index, [now.getTime()])
+      const run = Effect.fnUntraced(function*(...flags: ReadonlyArray<string>) {
+        rmSync(join(directory, "n2"), { recursive: true, force: true })
+        return yield* restore("n2", join(location, "c.1"), "--restored-at", now.toISOString(), ...flags)
+      })
+      const ahead = (Math.floor(indexAt(now.getTime()) / 1e9) + 3) * 1e9
+      yield* reach("other", ahead + 1)
+      const { clusterId, index, skipRevisions } = JSON.parse((yield* run("--json")).stdout)
+      assert.strictEqual(index, ahead + 2e9)
+      const origin = yield* Origin.read(join(directory, "n2"))
+      assert.deepStrictEqual(origin, { version: 1, clusterId, history: "c.1", revision: 7 })
+
+      yield* reach("other", ahead + 1e6)
+      yield* reach(ObjectNames.history(clusterId, "1"), index + 5)
+      const second = yield* run()
+      assert.include(second.stdout, `new cluster ${clusterId},`)
+      assert.include(second.stdout, ` --skip-revisions ${skipRevisions}\n`)
+      assert.notInclude(second.stderr, "tokens")
+      assert.include((yield* run("--at-revision", "6")).stderr, `has reached revision ${index + 5}, so fencing tokens`)
+
+      yield* reach("later", index + 4e9)
+      const pinned = yield* run("--skip-revisions", `${skipRevisions}`)
+      assert.include(pinned.stdout, `new cluster ${clusterId},`)
+      assert.include(pinned.stderr, `${location}/later has reached revision ${index + 4e9}`)
     }))
 
   it.live("has a status with exit code 1 if the end of the latest history can't be restored", () =>

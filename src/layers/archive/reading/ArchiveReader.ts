@@ -23,6 +23,7 @@ import * as Objects from "../Objects.ts"
 import * as ArchivedSnapshot from "./ArchivedSnapshot.ts"
 import * as CommitTimes from "./CommitTimes.ts"
 import * as Histories from "./Histories.ts"
+import * as HistoryChoice from "./HistoryChoice.ts"
 import * as Periods from "./Periods.ts"
 import * as RestorePlan from "./RestorePlan.ts"
 import * as Runs from "./Runs.ts"
@@ -250,8 +251,7 @@ const verifyRest = ({ unverified }: State): Effect.Effect<void, ArchiveError> =>
 
 const begin = (archive: Archive["Service"], moment: Moment) =>
   Effect.gen(function*() {
-    const listing = RestorePlan.chooseHistory(archive.location, yield* Histories.listAll(archive), moment)
-    if (listing instanceof ArchiveError) return yield* listing
+    const listing = yield* HistoryChoice.only(archive)
     const state: State = {
       archive,
       listing,

@@ -17,11 +17,15 @@ export const list = Effect.fnUntraced(function*(
 
 const hasObjects = ({ bases, logs }: Listing): boolean => bases.length + logs.length > 0
 
+/** Returns the folders whose names a history can have. */
+export const foldersIn = (archive: Archive["Service"]): Effect.Effect<ReadonlyArray<string>, ArchiveError> =>
+  Effect.map(archive.folders, (names) => names.filter((name) => /^[\w-][\w.-]*$/.test(name)))
+
 /** Lists all histories with objects. If the location is the folder of a history, that one is "". */
 export const listAll = Effect.fnUntraced(function*(
   archive: Archive["Service"]
 ): Effect.fn.Return<ReadonlyArray<Listing>, ArchiveError> {
-  const folders = (yield* archive.folders).filter((name) => /^[\w-][\w.-]*$/.test(name))
+  const folders = yield* foldersIn(archive)
   const own = folders.includes("base") || folders.includes("log") ? yield* list(archive, "") : undefined
   if (own !== undefined && hasObjects(own)) return [own]
   return (yield* Effect.forEach(folders, (history) => list(archive, history), { concurrency: 4 })).filter(hasObjects)

@@ -1,4 +1,4 @@
-/** Chooses the history and the periods for a moment, or explains what can be restored instead. */
+/** Chooses the periods for a moment, or explains what can be restored instead. */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { ArchiveError } from "../../../services/Archive.ts"
 import { listed } from "../../../services/text/Wording.ts"
@@ -34,84 +34,38 @@ const covers = ({ first, fromMs, last, toMs }: Period, { index, timeMs }: Moment
 /** A message lists so many periods of a history, or so many revisions. */
 const listedMax = 10
 
-/** Lists the periods, each on a line of its own. */
-const possible = (location: string, listings: ReadonlyArray<Listing>): string =>
-  listings.flatMap((listing) => {
-    const periods = Periods.of(listing)
-    const lines = [
-      ...(periods.length === 0 ? ["nothing, because there is no intact snapshot"] : []),
-      ...(periods.length > listedMax ? ["… (titan snapshot status lists earlier periods)"] : []),
-      ...periods.slice(-listedMax).map(Periods.describe)
-    ]
-    return lines.map((line) => `\n  ${listings.length > 1 ? `${locationOf(location, listing.history)}: ` : ""}${line}`)
-  }).join("")
+/** Returns a line for each of the latest periods. */
+export const describePeriods = (listing: Listing): ReadonlyArray<string> => {
+  const periods = Periods.of(listing)
+  return [
+    ...(periods.length === 0 ? ["nothing, because there is no intact snapshot"] : []),
+    ...(periods.length > listedMax ? ["… (titan snapshot status lists earlier periods)"] : []),
+    ...periods.slice(-listedMax).map(Periods.describe)
+  ]
+}
 
 const flagOf = ({ timeMs }: Moment): string => timeMs === undefined ? "--at-revision" : "--at"
 
 /** Says why none of the periods covers the moment. */
-const whyNot = (listings: ReadonlyArray<Listing>, moment: Moment): string => {
+const whyNot = (listing: Listing, moment: Moment): string => {
   const { index, timeMs } = moment
-  const periods = listings.flatMap(Periods.of)
+  const periods = Periods.of(listing)
   if (periods.length === 0) return "a restore needs a snapshot, which a running cluster uploads by itself"
   if (periods.every(({ first, fromMs }) => timeMs === undefined ? (index ?? 0) < first : timeMs < fromMs)) {
     return "the archive begins later"
   }
   const isAfter = periods.every(({ last, toMs }) => timeMs === undefined ? (index ?? 0) > last : timeMs > toMs)
-  const isComplete = listings.every((listing) => Periods.of(listing).at(-1)?.last === Periods.lastIndex(listing))
+  const isComplete = periods.at(-1)?.last === Periods.lastIndex(listing)
   return isAfter && isComplete
     ? `nothing later is archived. Leave out ${flagOf(moment)} to restore all archived writes`
     : "the archive has a gap there"
 }
 
-const outside = (location: string, listings: ReadonlyArray<Listing>, moment: Moment, why: string): string =>
-  `${location} can't restore ${describeMoment(moment)}: ${why}. You can restore these periods:${
-    possible(location, listings)
-  }`
-
-/** Says which history is the last to end before the moment, unless one has a gap there. */
-const endBefore = (location: string, listings: ReadonlyArray<Listing>, moment: Moment): string | undefined => {
-  const at = moment.timeMs ?? moment.index ?? 0
-  const isTime = moment.timeMs !== undefined
-  const begun = listings.flatMap((listing) => {
-    const periods = Periods.of(listing)
-    const first = periods[0]
-    const last = periods.at(-1)
-    if (first === undefined || last === undefined || at < (isTime ? first.fromMs : first.first)) return []
-    return [{ listing, end: isTime ? last.toMs : last.last, isComplete: last.last === Periods.lastIndex(listing) }]
-  })
-  const latest = begun.toSorted((a, b) => a.end - b.end).at(-1)
-  if (latest === undefined || latest.end >= at || !latest.isComplete) return undefined
-  const end = describeMoment(isTime ? { timeMs: latest.end } : { index: latest.end })
-  return `the history ${locationOf(location, latest.listing.history)} ends at ${end}. ` +
-    `To restore all its writes, use that location without ${flagOf(moment)}`
-}
-
-/**
- * Chooses among histories that have objects. Damage plays no part here, so that it never leads to
- * the data of another cluster. The latest history is no default, because after the loss of all
- * disks it belongs to a new, empty cluster.
- */
-export const chooseHistory = (
-  location: string,
-  listings: ReadonlyArray<Listing>,
-  moment: Moment
-): Listing | ArchiveError => {
-  if (listings.length <= 1) return listings[0] ?? empty(location)
-  const isEnd = moment.timeMs === undefined && moment.index === undefined
-  const fitting = isEnd
-    ? listings
-    : listings.filter((listing) => Periods.of(listing).some((period) => covers(period, moment)))
-  if (fitting.length <= 1) {
-    const why = (): string => endBefore(location, listings, moment) ?? whyNot(listings, moment)
-    return fitting[0] ?? notRestorable(outside(location, listings, moment, why()))
-  }
-  const what = isEnd ? "" : ` with ${describeMoment(moment)}`
-  return notRestorable(
-    `${location} has the histories of several clusters${what}. Use one of these locations instead:${
-      possible(location, fitting)
-    }`
-  )
-}
+const outside = (location: string, listing: Listing, moment: Moment, why: string): string =>
+  [
+    `${location} can't restore ${describeMoment(moment)}: ${why}. You can restore these periods:`,
+    ...describePeriods(listing)
+  ].join("\n  ")
 
 /**
  * Returns the periods that contain the moment, without the objects in `damage`, which has a message
@@ -129,7 +83,7 @@ export const choosePeriods = (
     damage.size === 0
       ? notRestorable(message)
       : new ArchiveError({ reason: "Damaged", message: [message, ...damage.values()].join("\n") })
-  const why = (): string => damage.size === 0 ? whyNot([intact], moment) : "it needs an object that is damaged"
+  const why = (): string => damage.size === 0 ? whyNot(intact, moment) : "it needs an object that is damaged"
   const last = periods.at(-1)
   if (last === undefined) return refuse([`${location} can't restore anything`, why()].join(": "))
   if (moment.timeMs === undefined && moment.index === undefined) {
@@ -145,7 +99,7 @@ export const choosePeriods = (
   }
   const fitting = periods.filter((period) => covers(period, moment))
   const [first, ...others] = fitting
-  if (first === undefined) return refuse(outside(location, [intact], moment, why()))
+  if (first === undefined) return refuse(outside(location, intact, moment, why()))
   return others.every(({ fromMs }) => first.toMs - fromMs <= skewMsMax) ? [first] : fitting
 }
 

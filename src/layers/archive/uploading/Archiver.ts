@@ -17,7 +17,9 @@ import type { RaftNode } from "../../../services/node/NodeService.ts"
 import type { Watching } from "../../../services/node/Observers.ts"
 import type { Archiving } from "../../../services/status/NodeStatus.ts"
 import { bootMs } from "../../../services/time/BootClock.ts"
+import type { Origin } from "../../storage/backups/Origin.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
+import * as OriginObject from "../formats/OriginObject.ts"
 import * as Limits from "../Limits.ts"
 import { type Clocks, CommittedLog } from "./CommittedLog.ts"
 import * as Holdings from "./Holdings.ts"
@@ -28,6 +30,7 @@ import { Uploads } from "./Uploads.ts"
 export interface Options {
   /** How far back the archive can restore. */
   readonly keepMs: number
+  readonly origin?: Origin | undefined
 }
 
 type Node = Pick<RaftNode["Service"], "status" | "takeSnapshot" | "openSnapshot" | "watching">
@@ -105,6 +108,7 @@ class Archiver {
       return leads(state()) && this.#committed.ageAfter(0) > Limits.retryMsMax ? yield* notBegun() : undefined
     }
     const history = yield* ObjectNames.current(archive, clusterId, timeline)
+    if (this.#parts.origin?.clusterId === clusterId) yield* OriginObject.put(archive, history, this.#parts.origin)
     return this.#uploads = new Uploads({ ...this.#parts, history, hasTimeline, committed: this.#committed })
   })
 

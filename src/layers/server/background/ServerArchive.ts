@@ -8,6 +8,7 @@ import type { SettingsError } from "../../../services/errors/RaftErrors.ts"
 import * as Durations from "../../../services/options/Durations.ts"
 import { RaftNode } from "../../../services/RaftNode.ts"
 import type { Archiving } from "../../../services/status/NodeStatus.ts"
+import type { Origin } from "../../storage/backups/Origin.ts"
 import { invalid } from "../ServerError.ts"
 import { type Complete, complete } from "../settings/ServerSettings.ts"
 import type { Name } from "../settings/SettingNames.ts"
@@ -16,6 +17,8 @@ import { placeProblem } from "./AutomaticBackups.ts"
 export interface Options {
   readonly layer: Layer.Layer<Archive, ArchiveError | SettingsError>
   readonly keepMs: number
+  /** Present if the server was restored from an archive. */
+  readonly origin?: Origin | undefined
   /** Present if the archive is a directory. */
   readonly directory?: string | undefined
 }
@@ -86,7 +89,7 @@ export const layer = <E, R>(
     )
     const running = Effect.flatMap(
       RaftNode,
-      (started) => Archiver.run(started, Context.get(context, Archive), { keepMs: options.keepMs })
+      (started) => Archiver.run(started, Context.get(context, Archive), options)
     )
     return Layer.provideMerge(Layer.effect(ServerArchive, running), node)
   }))

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import type { SettingsError } from "../../../services/errors/RaftErrors.ts"
 import type { StorageError } from "../../../services/Storage.ts"
 import type * as RaftClientHttp from "../../client-protocol/RaftClientHttp.ts"
+import * as Origin from "../../storage/backups/Origin.ts"
 import * as DisposableFolders from "../../storage/DisposableFolders.ts"
 import { permissionProblem } from "../../storage/wal/File.ts"
 import * as Assembly from "../Assembly.ts"
@@ -97,7 +98,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     clusterId,
     directory,
     backups,
-    archive,
+    archive: archive && { ...archive, origin: yield* Origin.read(directory) },
     databases,
     token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
     allowedHosts,

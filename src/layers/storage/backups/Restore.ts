@@ -59,6 +59,7 @@ import { refused } from "../wal/File.ts"
 import * as Segment from "../wal/Segment.ts"
 import type { Backup } from "./BackupFile.ts"
 import * as LostQuorum from "./LostQuorum.ts"
+import * as Origin from "./Origin.ts"
 
 /** A backup, and the committed entries that follow it. Each stream is read once. */
 export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
@@ -106,7 +107,8 @@ export const indexMax = 2 ** 47
  */
 const isOtherFile = (name: string): boolean => name === "lost+found" || name === "lock" || name.startsWith(".")
 
-const isOfSnapshot = (name: string): boolean => name === pagesName || /^\d{15}-\d+\.snapshot$/.test(name)
+const isOfSnapshot = (name: string): boolean =>
+  name === pagesName || name === Origin.fileName || /^\d{15}-\d+\.snapshot$/.test(name)
 const isSegment = (name: string): boolean => name.endsWith(".wal")
 
 /**
@@ -138,6 +140,9 @@ const clear = Effect.fnUntraced(function*(directory: string, staging: string, ba
  */
 const aheadMax = 5 * lostIndicesMax
 
+/** Returns the lowest index at which a cluster begins that is restored at this time. */
+export const indexAt = (restoredAtMs: number): LogIndex => firstIndexAt(restoredAtMs) + aheadMax
+
 /** The state with which every server of the new cluster begins. */
 interface Beginning {
   readonly last: EntryId
@@ -153,7 +158,7 @@ export const planBeginning = (
   { levelMin = 0, restoredAtMs, skippedIndices, urls }: Omit<Options, "directory" | "nodeId" | "segmentBytes">
 ): Beginning => {
   const { index, term } = log?.last ?? snapshot.last
-  const present = restoredAtMs === undefined ? 0 : firstIndexAt(restoredAtMs) + aheadMax
+  const present = restoredAtMs === undefined ? 0 : indexAt(restoredAtMs)
   const last = { term, index: Math.max(index + skippedIndices, present) }
   const configuration = Configuration.ofVoters([...urls.keys()].toSorted(), urls)
   const level = ReplayContent.levelAtLeast(snapshot.level, levelMin, last.index)
@@ -177,10 +182,10 @@ const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
  * Returns a cluster id that is the same on every server restored from this state with this list of
  * servers and this time.
  */
-const deriveClusterId = (
+export const deriveClusterId = (
   { folder, head, log, snapshot }: Source,
   { last, level }: Beginning,
-  { levelMin = 0, restoredAtMs, urls }: Options
+  { levelMin = 0, restoredAtMs, urls }: Pick<Options, "levelMin" | "restoredAtMs" | "urls">
 ): string => {
   const servers = Array.from(urls, ([id, url]) => `${id}=${url}`).toSorted()
   // With a time, `last.index` says nothing about the state. Earlier versions hash only that,
@@ -255,13 +260,17 @@ export const begin = Effect.fnUntraced(function*(
 
 const write = Effect.fnUntraced(function*(staging: string, backup: Source, beginning: Beginning, options: Options) {
   const { nodeId, segmentBytes } = options
+  const clusterId = deriveClusterId(backup, beginning, options)
   const layer = StorageFile.layer({
     directory: staging,
-    clusterId: deriveClusterId(backup, beginning, options),
+    clusterId,
     nodeId,
     ...(segmentBytes === undefined ? {} : { segmentBytes })
   })
   yield* Effect.scoped(Effect.provide(begin(backup, beginning), layer, { local: true }))
+  if (backup.folder === undefined) return
+  const revision = (backup.log ?? backup.snapshot).last.index
+  yield* Origin.write(staging, { version: 1, clusterId, history: backup.folder, revision })
 })
 
 /** Reads the directory back as its server will. */

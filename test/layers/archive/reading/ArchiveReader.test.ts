@@ -182,27 +182,29 @@ describe("ArchiveReader", () => {
       assert.isBelow(gets.length, 25)
     }))
 
-  it.effect("chooses among histories only if there is no doubt", () =>
+  it.effect("never chooses between histories, even if only one has the moment", () =>
     Effect.gen(function*() {
       const { archive } = yield* whole
       const later = writer(archive, "a")
       yield* later.base(100, 20_000)
       yield* later.log(101, [21_000])
-      assert.match(yield* refusal(archive), /several clusters\. Use .*\n {2}memory\/a: .*\n {2}memory\/h: /)
-      for (const [timeMs, end] of [[15_000, "h ends at 1970-01-01T00:00:14Z"], [22_000, "a ends at"]] as const) {
-        assert.match(
-          yield* refusal(archive, { timeMs }),
-          new RegExp(`history memory/${end}.* location without --at\\.`)
-        )
+      archive.objects.set("a/origin/-damaged.json", new Uint8Array(3))
+      archive.objects.set("a/origin/1.json", Buffer.from(`{"version":1,"clusterId":"c","history":"h","revision":7}`))
+      yield* writer(archive, "b").log(200, [30_000])
+      for (const moment of [{}, { timeMs: 13_000 }, { timeMs: 20_500 }, { index: 13 }, { index: 50 }]) {
+        assert.deepStrictEqual((yield* refusal(archive, moment)).split("\n"), [
+          "NotRestorable: memory has the histories of several clusters. Use one of these locations instead:",
+          "  memory/h",
+          "    origin      cluster c, on n1",
+          "    restorable  1970-01-01T00:00:05Z to 1970-01-01T00:00:14Z (revisions 5 to 14)",
+          "  memory/a",
+          "    origin      cluster c from revision 7 of h, on n1",
+          "    restorable  1970-01-01T00:00:20Z to 1970-01-01T00:00:21Z (revisions 100 to 101)",
+          "  memory/b",
+          "    origin      unknown, because its latest snapshot is missing or unreadable",
+          "    restorable  nothing, because there is no intact snapshot"
+        ])
       }
-      assert.strictEqual(yield* restore(archive, { timeMs: 13_000 }), "state 10 to 13")
-      assert.match(yield* refusal(archive, { index: 50 }), /\n {2}memory\/a: .*\n {2}memory\/h: /)
-      yield* later.base(99, 12_500)
-      yield* later.log(100, [19_000])
-      for (const moment of [{}, { timeMs: 13_000 }]) {
-        assert.match(yield* refusal(archive, moment), /several clusters.*\n {2}memory\/a: .*\n {2}memory\/h: /)
-      }
-      assert.strictEqual(yield* restore(archive, { index: 13 }), "state 10 to 13")
     }))
 
   it.effect("reads the folder of one history, and refuses a location without any", () =>

@@ -1,0 +1,43 @@
+/**
+ * Records the moment of an archive from which a cluster was restored, as JSON in the file `origin`
+ * beside the log. The server uploads it, because a restore may only read the archive.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { Buffer } from "node:buffer"
+import type { StorageError } from "../../../services/Storage.ts"
+import * as WholeFile from "../wal/WholeFile.ts"
+
+const Origin = Schema.Struct({
+  version: Schema.Literal(1),
+  /** The restored cluster. The directory may later belong to another one. */
+  clusterId: Schema.String,
+  /** The folder that had the state. */
+  history: Schema.String,
+  revision: Schema.Int
+})
+
+export type Origin = typeof Origin.Type
+
+const Json = Schema.fromJsonString(Origin)
+
+export const fileName = "origin"
+
+/** Larger than any valid record. */
+export const bytesMax = 64 << 10
+
+export const encode = (origin: Origin): Buffer => Buffer.from(Schema.encodeSync(Json)(origin))
+
+/** Returns `undefined` for a damaged record. It only informs people, so damage is no error. */
+export const decode = (bytes: Buffer): Origin | undefined =>
+  Option.getOrUndefined(Schema.decodeUnknownOption(Json)(bytes.toString("utf8")))
+
+export const write = (directory: string, origin: Origin): Effect.Effect<void, StorageError> =>
+  WholeFile.write(directory, fileName, encode(origin))
+
+export const read = (directory: string): Effect.Effect<Origin | undefined> =>
+  WholeFile.read(directory, fileName, bytesMax).pipe(
+    Effect.map((bytes) => bytes && decode(bytes)),
+    Effect.orElseSucceed(() => undefined)
+  )
