@@ -55,3 +55,12 @@ export const mergesMax = 2
  */
 export const logBytesPerBase = 256 << 20
 export const baseEveryMsMin = 600_000
+
+/** Servers list the logs after the latest base, and these pile up if they can't be merged. */
+export const logsPerBaseMax = 10_000
+
+/** A search for gaps lists so many logs at a time. A busy cluster adds 4,500 in an hour. */
+export const searchedLogsMax = 20_000
+
+/** The pauses of merging after the archive has refused to delete. */
+export const deletePauses = { firstMs: 60_000, longestMs: expireEveryMs }

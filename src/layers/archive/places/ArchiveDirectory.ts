@@ -8,11 +8,12 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { randomUUID } from "node:crypto"
-import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from "node:fs/promises"
+import { mkdir, open, opendir, readdir, rename, stat, unlink } from "node:fs/promises"
 import * as Path from "node:path"
 import { Archive, type ArchiveError, type Listed } from "../../../services/Archive.ts"
 import { attempt } from "../../storage/backups/BackupFile.ts"
@@ -24,6 +25,8 @@ import * as DirectoryCalls from "./DirectoryCalls.ts"
 export interface Options {
   /** If the archive is on the disk of this directory, it leaves room for the server's data. */
   readonly dataDirectory?: string | undefined
+  /** The names that a list keeps from one pass over a folder. */
+  readonly namesPerPass?: number
 }
 
 const pieceBytes = 1 << 20
@@ -37,7 +40,13 @@ const leftoverMs = 3_600_000
 /** The number of files that a list examines in one turn. */
 const statsPerCall = 100
 
-/** A list reads its folder at most this often. */
+/** The number of names that are read from a folder in one turn. */
+const namesPerCall = 4096
+
+/** A folder has no order, so a list passes over all of it for each so many names. */
+const namesPerPassDefault = 200_000
+
+/** A list repeats a pass while files vanish, up to this number of rounds. */
 const listRoundsMax = 3
 
 const partialPattern = /~[0-9a-f-]{36}\.partial$/
@@ -56,14 +65,6 @@ const makeFolder = async (path: string): Promise<void> => {
     if (error.code !== "EEXIST") throw error
   })
   await BackupTarget.syncName(path)
-}
-
-const deleteLeftovers = async (folder: string, nowMs: number): Promise<void> => {
-  for (const name of await readdir(folder)) {
-    const path = Path.join(folder, name)
-    const found = partialPattern.test(name) ? await unlessMissing(stat(path)) : undefined
-    if (found !== undefined && found.mtimeMs < nowMs - leftoverMs) await unlessMissing(unlink(path))
-  }
 }
 
 /** Returns the bytes of all files below `folder`, except those in `skipped`. */
@@ -89,7 +90,7 @@ const pathOf = ({ location }: Place, name: string): Effect.Effect<string, Archiv
   Effect.as(Objects.checkName(name), Path.join(location, name))
 
 /** Opens a file until the scope ends. `end` runs after the file is closed. */
-const opened = Effect.fnUntraced(function*<A extends FileHandle | undefined>(
+const opened = Effect.fnUntraced(function*<A extends { close(): Promise<void> } | undefined>(
   { call, calls }: Place,
   doing: string,
   path: string,
@@ -103,6 +104,33 @@ const opened = Effect.fnUntraced(function*<A extends FileHandle | undefined>(
   return yield* call(doing, path, () => opening = begin())
 })
 
+/** Visits the names in a folder, in any order. Other calls get their turns meanwhile. */
+const visitNames = Effect.fnUntraced(function*(place: Place, path: string, visit: (name: string) => void) {
+  const folder = yield* opened(place, "list", path, () => unlessMissing(opendir(path, { bufferSize: namesPerCall })))
+  const readSome = async (): Promise<boolean> => {
+    for (let count = 0; count < namesPerCall; count++) {
+      const entry = await folder?.read()
+      if (!entry) return false
+      visit(entry.name)
+    }
+    return true
+  }
+  yield* Effect.repeat(place.call("list", path, readSome), { while: (hasMore) => hasMore })
+}, Effect.scoped)
+
+const deleteLeftovers = Effect.fnUntraced(function*(place: Place, folder: string, nowMs: number) {
+  const paths: Array<string> = []
+  yield* visitNames(place, folder, (name) => {
+    if (partialPattern.test(name)) paths.push(Path.join(folder, name))
+  })
+  yield* place.call("clean", folder, async () => {
+    for (const path of paths) {
+      const found = await unlessMissing(stat(path))
+      if (found !== undefined && found.mtimeMs < nowMs - leftoverMs) await unlessMissing(unlink(path))
+    }
+  })
+})
+
 const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["put"] => {
   const { call, calls, location } = place
   const sweptAtMs = new Map<string, number>()
@@ -110,7 +138,7 @@ const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["
     const nowMs = yield* Clock.currentTimeMillis
     if (Math.abs(nowMs - (sweptAtMs.get(folder) ?? -Infinity)) < leftoverMs) return
     sweptAtMs.set(folder, nowMs)
-    yield* Effect.ignore(call("clean", folder, () => deleteLeftovers(folder, nowMs)))
+    yield* Effect.ignore(deleteLeftovers(place, folder, nowMs))
   })
 
   // A small log says nothing about the size of the next snapshot, but the data directory does.
@@ -184,30 +212,53 @@ const get = (place: Place, name: string): Stream.Stream<Uint8Array, ArchiveError
 const namesIn = ({ call }: Place, path: string): Effect.Effect<ReadonlyArray<string>, ArchiveError> =>
   Effect.map(call("list", path, () => unlessMissing(readdir(path))), (names = []) => names.filter(Objects.isName))
 
-const list = Effect.fnUntraced(function*(place: Place, folder: string, after: string) {
+/** Returns the first `count` whole names after `after`, in order. */
+const firstNames = Effect.fnUntraced(function*(place: Place, folder: string, after: string, count: number) {
+  let names: Array<string> = []
+  let highest: string | undefined
+  yield* visitNames(place, Path.join(place.location, folder), (file) => {
+    if (highest !== undefined && file > highest) return
+    if (`${folder}/${file}` <= after || !Objects.isName(file) || names.push(file) < 2 * count) return
+    names = names.toSorted().slice(0, count)
+    highest = names.at(-1)
+  })
+  return names.toSorted().slice(0, count).map((file) => `${folder}/${file}`)
+})
+
+/** Returns the files among `names`, and tells whether one has vanished. */
+const examine = async (location: string, names: ReadonlyArray<string>) => {
+  const files: Array<Listed> = []
+  let hasVanished = false
+  for (const name of names) {
+    const found = await unlessMissing(stat(Path.join(location, name)))
+    if (found === undefined) hasVanished = true
+    else if (found.isFile()) files.push({ name, sizeBytes: found.size })
+  }
+  return { files, hasVanished }
+}
+
+const list = Effect.fnUntraced(function*(place: Place, folder: string, start: string, namesPerPass: number) {
   const { call, location } = place
   const path = yield* pathOf(place, folder)
   // An unrelated folder of the location may have a file with this name, such as `log`.
-  if ((yield* call("list", path, () => unlessMissing(stat(path))))?.isDirectory() === false) return []
-  const seen = new Set<string>()
-  const listed: Array<Listed> = []
-  // A file that vanishes may have been merged into a new one, without which the list has a gap.
-  for (let round = 0, hasVanished = true; hasVanished && round < listRoundsMax; round++) {
-    hasVanished = false
-    const names = (yield* namesIn(place, path)).map((name) => `${folder}/${name}`)
-      .filter((name) => name > after && !seen.has(name))
-    for (let at = 0; at < names.length; at += statsPerCall) {
-      yield* call("list", path, async () => {
-        for (const name of names.slice(at, at + statsPerCall)) {
-          const found = await unlessMissing(stat(Path.join(location, name)))
-          if (found === undefined) hasVanished = true
-          else seen.add(name)
-          if (found?.isFile() === true) listed.push({ name, sizeBytes: found.size })
-        }
-      })
+  if ((yield* call("list", path, () => unlessMissing(stat(path))))?.isDirectory() === false) return Stream.empty
+  let waiting: Array<string> = []
+  let hasMore = true
+  const nextPage = Effect.fnUntraced(function*(after: string) {
+    for (let round = 1;; round++) {
+      if (waiting.length === 0) {
+        waiting = yield* firstNames(place, folder, after, namesPerPass)
+        hasMore = waiting.length === namesPerPass
+      }
+      const names = waiting.splice(0, statsPerCall)
+      const { files, hasVanished } = yield* call("list", path, () => examine(location, names))
+      const next = Option.fromUndefinedOr(hasMore || waiting.length > 0 ? names.at(-1) : undefined)
+      if (!hasVanished || round === listRoundsMax) return [files, next] as const
+      // The file may have been merged into a new one, without which the list has a gap.
+      waiting = []
     }
-  }
-  return listed.toSorted((a, b) => a.name < b.name ? -1 : 1)
+  })
+  return Stream.paginate(start, nextPage)
 })
 
 /** Does no I/O until it is used. Only `put` creates the directory. */
@@ -223,7 +274,8 @@ export const make = (directory: string, options: Options = {}): Archive["Service
     location,
     put: makePut(place, options),
     get: (name) => get(place, name),
-    list: (folder, after = "") => Stream.fromIterableEffect(list(place, folder, after)),
+    list: (folder, after = "") =>
+      Stream.unwrap(list(place, folder, after, options.namesPerPass ?? namesPerPassDefault)),
     folders: Effect.flatMap(namesIn(place, location), (names) => Effect.filter(names.toSorted(), isFolder)),
     remove: (name) =>
       Effect.flatMap(pathOf(place, name), (path) => call("delete", path, () => unlessMissing(unlink(path))))

@@ -52,7 +52,7 @@ const checkHistory = Effect.fnUntraced(function*(
     const missingBefore = missing.size
     const concurrency = aheadFor(folded.logs)
     const isUnseen = ({ name }: Base | LogPart): boolean => !seen.has(name)
-    const unseen = [...folded.bases, ...folded.logs.filter((log) => !Runs.isRun(log) && log.last > foldedLast)]
+    const unseen = [...folded.bases, ...folded.logs.filter((log) => !Runs.isRun(log))]
       .filter(isUnseen)
     for (const { name } of unseen) seen.add(name)
     yield* Effect.forEach(unseen, check, { concurrency, discard: true })

@@ -1,7 +1,8 @@
 /** What a server knows of its history in the archive, and what it should upload next. */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { type Base, covered, type LogPart, type Range, reach } from "../formats/ObjectNames.ts"
-import { baseEveryMsMin, logBytesPerBase } from "../Limits.ts"
+import { baseEveryMsMin, logBytesPerBase, logsPerBaseMax } from "../Limits.ts"
+import * as Runs from "../reading/Runs.ts"
 
 export interface Holdings {
   /** All bases, ordered by index. */
@@ -74,7 +75,9 @@ export const baseReason = (
   if (reach([...logs, ...available], latest.index) < commitIndex) return "Gap"
   // A base from the future would otherwise stay the latest one until the clock gets there.
   const ageMs = Math.abs(timeMs - latest.timeMs)
-  const logBytes = logs.reduce((sum, { last, sizeBytes }) => last > latest.index ? sum + sizeBytes : sum, 0)
-  const isLong = logBytes >= Math.max(logBytesPerBase, latest.sizeBytes / 2) && ageMs >= baseEveryMsMin
+  const later = logs.filter(({ last }) => last > latest.index)
+  const logBytes = later.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  const hasMany = later.reduce((sum, log) => sum + Runs.countOf(log), 0) >= logsPerBaseMax
+  const isLong = (hasMany || logBytes >= Math.max(logBytesPerBase, latest.sizeBytes / 2)) && ageMs >= baseEveryMsMin
   return isLong || latest.index < deployedIndex || ageMs >= keepMs / 4 ? "Due" : undefined
 }

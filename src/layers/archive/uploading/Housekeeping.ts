@@ -5,12 +5,14 @@
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Entry } from "../../../domain/Entry.ts"
-import type { Archive, ArchiveError, Listed } from "../../../services/Archive.ts"
+import type { Entry, LogIndex } from "../../../domain/Entry.ts"
+import type { Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Base, LogPart } from "../formats/ObjectNames.ts"
 import { batchLimits, mergedCount, mergesMax, smallLogBytes } from "../Limits.ts"
+import * as Runs from "../reading/Runs.ts"
+import type { Deleting } from "./Deleting.ts"
 
 const concurrency = 4
 
@@ -21,7 +23,7 @@ export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPa
     let run: Array<LogPart> = []
     let last = 0
     for (const log of ordered) {
-      const isSmall = log.sizeBytes < smallLogBytes
+      const isSmall = log.sizeBytes < smallLogBytes && !Runs.isRun(log)
       if (log.first > last + 1) run = []
       if (isSmall && log.merges === merges) {
         last = Math.max(last, log.last)
@@ -46,14 +48,15 @@ const join = (contents: ReadonlyArray<LogObject.Content>): LogObject.Content => 
   return { marks, batches: Arr.chunksOf(entries, batchLimits.entriesMax) }
 }
 
-const removeAll = (archive: Archive["Service"], objects: ReadonlyArray<Listed>): Effect.Effect<void, ArchiveError> =>
-  Effect.forEach(objects, ({ name }) => archive.remove(name), { concurrency, discard: true })
-
-/** Replaces the result of `findMergeable` by one log. `onDamaged` gets a log that can't be read. */
+/**
+ * Returns one stored log with the entries of `run`, which is the result of `findMergeable(logs)`.
+ * `onDamaged` gets a log that can't be read.
+ */
 export const merge = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   history: string,
   run: ReadonlyArray<LogPart>,
+  logs: ReadonlyArray<LogPart>,
   onDamaged: (log: LogPart) => void
 ): Effect.fn.Return<LogPart, ArchiveError> {
   const read = (log: LogPart) =>
@@ -61,10 +64,13 @@ export const merge = Effect.fnUntraced(function*(
       Effect.sync(() => {
         if (reason === "Damaged") onDamaged(log)
       }))
+  const merges = (run[0]?.merges ?? 0) + 1
+  const [range] = ObjectNames.covered(run)
+  // The parts of an earlier merge stay if the archive refuses to delete them.
+  const earlier = logs.find((log) => log.merges === merges && log.first === range?.first && log.last === range.last)
+  if (earlier !== undefined) return yield* Effect.as(read(earlier), earlier)
   const contents = yield* Effect.forEach(run, read, { concurrency })
-  const merged = yield* LogObject.put(archive, history, join(contents), (run[0]?.merges ?? 0) + 1)
-  yield* removeAll(archive, run)
-  return merged
+  return yield* LogObject.put(archive, history, join(contents), merges)
 })
 
 export interface Expiry {
@@ -92,29 +98,25 @@ export const findOldestNeeded = (bases: ReadonlyArray<Base>, { keepMs, knownMs, 
   return undefined
 }
 
-/**
- * Returns the first index that is certainly of the cluster of the latest base. Clusters without a
- * timeline share a folder if they have the same id, and only a gap separates them.
- */
-const findOwnBeginning = Effect.fnUntraced(function*(archive: Archive["Service"], history: string, latest: Base) {
-  const ranges = ObjectNames.covered(yield* Stream.runCollect(ObjectNames.logs(archive, history)))
-  const own = ranges.find(({ first, last }) => first <= latest.index && latest.index <= last)
-  return own === undefined ? latest.index : own.first - 1
-})
+export interface Expiring extends Pick<Deleting, "removeAll"> {
+  readonly history: string
+  /** Returns the index before which objects may be those of another cluster. */
+  readonly beginning: Effect.Effect<LogIndex, ArchiveError>
+}
 
 /** Deletes what no restore within `keepMs` needs. Returns the names of the deleted bases. */
 export const expire = Effect.fnUntraced(function*(
   archive: Archive["Service"],
-  { hasTimeline, history }: { readonly history: string; readonly hasTimeline: boolean },
+  { beginning, history, removeAll }: Expiring,
   bases: ReadonlyArray<Base>,
   expiry: Expiry
 ): Effect.fn.Return<ReadonlySet<string>, ArchiveError> {
   const oldest = findOldestNeeded(bases, expiry)
   if (oldest === undefined) return new Set()
-  const from = hasTimeline ? 0 : yield* findOwnBeginning(archive, history, bases.at(-1) ?? oldest)
+  const from = yield* beginning
   const expired = bases.filter(({ index }) => index >= from && index < oldest.index)
-  yield* removeAll(archive, expired)
+  if (!(yield* removeAll(expired))) return new Set()
   const logs = Stream.takeWhile(ObjectNames.logs(archive, history, from), ({ last }) => last <= oldest.index)
-  yield* removeAll(archive, yield* Stream.runCollect(logs))
+  yield* Stream.runForEachWhile(Stream.chunks(logs), removeAll)
   return new Set(expired.map(({ name }) => name))
 })

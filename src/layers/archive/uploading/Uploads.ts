@@ -9,7 +9,10 @@ import type { SnapshotReader, StorageError } from "../../../services/Storage.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
+import * as Runs from "../reading/Runs.ts"
 import type { Clocks, CommittedLog } from "./CommittedLog.ts"
+import { Deleting } from "./Deleting.ts"
+import { GapSearch } from "./GapSearch.ts"
 import * as Holdings from "./Holdings.ts"
 import * as Housekeeping from "./Housekeeping.ts"
 
@@ -39,6 +42,9 @@ const verified = (reader: SnapshotReader): Stream.Stream<Uint8Array, StorageErro
 
 export class Uploads implements Holdings.Holdings {
   readonly #parts: Parts
+  readonly #gaps: GapSearch = new GapSearch((from) => this.#intactLogs(from))
+  /** These are separate, because a retention lock protects only young objects. */
+  readonly #deleting: Readonly<Record<"merged" | "expired", Deleting>>
   /** The names of logs that count as missing, so that a log or a base replaces them. */
   readonly #damaged = new Set<string>()
   /** The index of a first base on its way. Its upload may take longer than entries are kept. */
@@ -51,6 +57,15 @@ export class Uploads implements Holdings.Holdings {
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.#deleting = {
+      merged: new Deleting(parts.archive, parts.clocks.now, "small logs"),
+      expired: new Deleting(parts.archive, parts.clocks.now, "expired objects")
+    }
+  }
+
+  #intactLogs(from: LogIndex): Stream.Stream<ObjectNames.LogPart, ArchiveError> {
+    const { archive, history } = this.#parts
+    return Stream.filter(ObjectNames.logs(archive, history, from), ({ name }) => !this.#damaged.has(name))
   }
 
   #useBases(bases: ReadonlyArray<ObjectNames.Base>): void {
@@ -69,7 +84,7 @@ export class Uploads implements Holdings.Holdings {
       const before = new Set<object>([...this.bases, ...this.logs])
       const bases = yield* Stream.runCollect(ObjectNames.bases(archive, history))
       const from = Math.min(bases.at(-1)?.index ?? Infinity, committed.ranges[0]?.first ?? Infinity)
-      const logs = from === Infinity ? [] : yield* Stream.runCollect(ObjectNames.logs(archive, history, from))
+      const logs = from === Infinity ? [] : yield* Runs.collect(this.#intactLogs(from), bases)
       const isOwn = ({ last, lastCrc }: ObjectNames.LogPart): boolean => {
         const entry = committed.entryAt(last)
         return entry === undefined || LogObject.crcOf(entry) === lastCrc
@@ -106,17 +121,9 @@ export class Uploads implements Holdings.Holdings {
     return archive.put(ObjectNames.ofMove(history), 1, Stream.succeed(Uint8Array.of(10)))
   }
 
-  /** Lists the whole history, and returns its latest gap that this server can't fill. */
+  /** Searches a part of the history. Returns the latest known gap that this server can't fill. */
   findGap(): Effect.Effect<Holdings.Gap | undefined, ArchiveError> {
-    return Effect.suspend(() => {
-      const { archive, committed, history } = this.#parts
-      const { bases } = this
-      const available = committed.ranges
-      return bases.length < 2 ? Effect.undefined : Effect.map(
-        Stream.runCollect(ObjectNames.logs(archive, history)),
-        (logs) => Holdings.findGap(bases, [...logs.filter(({ name }) => !this.#damaged.has(name)), ...available])
-      )
-    })
+    return Effect.suspend(() => this.#gaps.find(this.bases, this.#parts.committed.ranges))
   }
 
   /** Returns the first entries that this server has and the archive needs. */
@@ -156,11 +163,18 @@ export class Uploads implements Holdings.Holdings {
   mergeAll(): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, history } = this.#parts
-      for (;;) {
+      while (!this.#deleting.merged.isPaused) {
         const run = Housekeeping.findMergeable(this.logs)
         if (run === undefined) return
-        const merged = yield* Housekeeping.merge(archive, history, run, ({ name }) => this.#damaged.add(name))
-        const replaced = new Set([...run, merged].map(({ name }) => name))
+        const merged = yield* Housekeeping.merge(
+          archive,
+          history,
+          run,
+          this.logs,
+          ({ name }) => this.#damaged.add(name)
+        )
+        const removed = (yield* this.#deleting.merged.removeAll(run)) ? run : []
+        const replaced = new Set([...removed, merged].map(({ name }) => name))
         this.logs = [...this.logs.filter(({ name }) => !replaced.has(name)), merged]
       }
     })
@@ -168,9 +182,11 @@ export class Uploads implements Holdings.Holdings {
 
   expire(): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
-      const { archive, clocks, keepMs } = this.#parts
+      const { archive, clocks, hasTimeline, history, keepMs } = this.#parts
       const expiry = { keepMs, timeMs: clocks.timeMs(), knownMs: clocks.now() - this.#latestBase.sinceMs }
-      const expired = yield* Housekeeping.expire(archive, this.#parts, this.bases, expiry)
+      const beginning = hasTimeline ? Effect.succeed(0) : this.#gaps.findOwnBeginning(this.bases.at(-1)?.index ?? 0)
+      const { removeAll } = this.#deleting.expired
+      const expired = yield* Housekeeping.expire(archive, { history, beginning, removeAll }, this.bases, expiry)
       this.#useBases(this.bases.filter(({ name }) => !expired.has(name)))
     })
   }

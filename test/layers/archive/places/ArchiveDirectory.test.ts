@@ -40,6 +40,17 @@ const onSync = (before: (file: FileHandle) => Promise<unknown>) =>
 describe("an archive in a directory", () => {
   archiveContract(Effect.map(prepare, ({ archive }) => archive))
 
+  it.effect("lists a folder in order if that takes several passes", () =>
+    Effect.gen(function*() {
+      const { path } = yield* prepare
+      const names = Array.from({ length: 40 }, (_, i) => `a/${i * 7 % 40}`)
+      mkdirSync(join(path, "a"), { recursive: true })
+      for (const name of names) writeFileSync(join(path, name), "")
+      for (const namesPerPass of [3, 20]) {
+        assert.deepStrictEqual(yield* namesIn(ArchiveDirectory.make(path, { namesPerPass }), "a"), names.toSorted())
+      }
+    }))
+
   it.effect("is not created by reading", () =>
     Effect.gen(function*() {
       const { archive, root } = yield* prepare

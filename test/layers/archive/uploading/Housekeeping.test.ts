@@ -5,6 +5,8 @@ import { command } from "../../../../src/domain/Entry.ts"
 import * as LogObject from "../../../../src/layers/archive/formats/LogObject.ts"
 import * as ObjectNames from "../../../../src/layers/archive/formats/ObjectNames.ts"
 import * as ArchiveMemory from "../../../../src/layers/archive/places/ArchiveMemory.ts"
+import { Deleting } from "../../../../src/layers/archive/uploading/Deleting.ts"
+import { GapSearch } from "../../../../src/layers/archive/uploading/GapSearch.ts"
 import * as Housekeeping from "../../../../src/layers/archive/uploading/Housekeeping.ts"
 import type { Archive } from "../../../../src/services/Archive.ts"
 
@@ -40,11 +42,11 @@ describe("merging", () => {
       const archive = ArchiveMemory.make()
       const ranges = [[3, 4], [1, 6], [5, 9], [10, 10, 1]] as const
       const logs = yield* Effect.forEach(ranges, ([first, last, merges]) => putLog(archive, first, last, merges))
-      const merged = yield* Housekeeping.merge(archive, "h", Housekeeping.findMergeable(logs) ?? [], () => {})
+      const merged = yield* Housekeeping.merge(archive, "h", Housekeeping.findMergeable(logs) ?? [], logs, () => {})
       const { batches, marks } = yield* LogObject.get(archive, merged)
       assert.deepStrictEqual(batches.flat().map(({ index }) => index), indices(1, 9))
       assert.deepStrictEqual(marks.map(({ timeMs }) => timeMs), indices(1, 9))
-      assert.sameMembers([...archive.objects.keys()], [merged.name, logs[3]?.name])
+      assert.sameMembers([...archive.objects.keys()], [merged, ...logs].map(({ name }) => name))
     }))
 })
 
@@ -70,7 +72,14 @@ describe("expiry", () => {
         const all = [base(5, 1), base(20, 2), base(30, 3), base(40, 4)]
         for (const { name } of all) yield* archive.put(name, 0, Stream.empty)
         for (const [first, last] of [[6, 9], [21, 28], [29, 35], [36, 40]] as const) yield* putLog(archive, first, last)
-        yield* Housekeeping.expire(archive, { history: "h", hasTimeline }, all, { keepMs: 2, timeMs: 5, knownMs: 0 })
+        const search = new GapSearch((from) => ObjectNames.logs(archive, "h", from))
+        const beginning = hasTimeline ? Effect.succeed(0) : search.findOwnBeginning(40)
+        const { removeAll } = new Deleting(archive, () => 0, "objects")
+        yield* Housekeeping.expire(archive, { history: "h", beginning, removeAll }, all, {
+          keepMs: 2,
+          timeMs: 5,
+          knownMs: 0
+        })
         const left = yield* Stream.runCollect(ObjectNames.bases(archive, "h"))
         const logs = yield* Stream.runCollect(ObjectNames.logs(archive, "h"))
         assert.deepStrictEqual([left.map(({ index }) => index), logs.map(({ last }) => last)], [keptBases, keptLogs])

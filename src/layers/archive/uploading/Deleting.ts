@@ -1,0 +1,45 @@
+/**
+ * Deletes objects if the archive allows it. A retention lock or a key without that permission only
+ * makes the archive larger, so a refusal is no failure.
+ */
+import * as Effect from "effect/Effect"
+import type { Archive, Listed } from "../../../services/Archive.ts"
+import * as Backoff from "../../../services/time/Backoff.ts"
+import { deletePauses } from "../Limits.ts"
+
+export class Deleting {
+  readonly #archive: Archive["Service"]
+  readonly #now: () => number
+  readonly #subject: string
+  #refusals = 0
+  #retryMs = -Infinity
+
+  /** `now` returns monotonic milliseconds. `subject` completes "the archive keeps …". */
+  constructor(archive: Archive["Service"], now: () => number, subject: string) {
+    this.#archive = archive
+    this.#now = now
+    this.#subject = subject
+  }
+
+  get isPaused(): boolean {
+    return this.#now() < this.#retryMs
+  }
+
+  /** Stops at the first object that stays, and then returns false. */
+  readonly removeAll = (objects: ReadonlyArray<Listed>): Effect.Effect<boolean> =>
+    Effect.matchEffect(Effect.forEach(objects, ({ name }) => this.#archive.remove(name), { concurrency: 4 }), {
+      onFailure: ({ message }) => Effect.as(this.#pause(message), false),
+      onSuccess: () => {
+        if (objects.length > 0) this.#refusals = 0
+        return Effect.succeed(true)
+      }
+    })
+
+  #pause(reason: string): Effect.Effect<void> {
+    this.#retryMs = this.#now() + Backoff.pauseMs(deletePauses, this.#refusals++)
+    return this.#refusals > 1 ? Effect.void : Effect.logWarning(
+      `the archive keeps ${this.#subject} until this server can delete them. Uploads go on. ` +
+        "This is normal with a retention lock, or with a key that may not delete"
+    ).pipe(Effect.annotateLogs({ reason }))
+  }
+}

@@ -1,0 +1,82 @@
+/** Looks for gaps in a history. It remembers what it has seen, so that it need not list it all. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { ArchiveError } from "../../../services/Archive.ts"
+import { type Base, covered, type Range } from "../formats/ObjectNames.ts"
+import { searchedLogsMax } from "../Limits.ts"
+import * as Holdings from "./Holdings.ts"
+
+/** Lists the intact logs that end at `from` or later. */
+type List = (from: LogIndex) => Stream.Stream<Range, ArchiveError>
+
+const outside = (ranges: ReadonlyArray<Range>, part: Range): ReadonlyArray<Range> =>
+  ranges.flatMap(({ first, last }) => [
+    { first, last: Math.min(last, part.first - 1) },
+    { first: Math.max(first, part.last + 1), last }
+  ]).filter(({ first, last }) => first <= last)
+
+export class GapSearch {
+  readonly #list: List
+  /** All indices except those that were found missing. */
+  #stored: ReadonlyArray<Range> = [{ first: 0, last: Infinity }]
+  /** The index at which the next search goes on. */
+  #next: LogIndex = 0
+  /** Entries without a gap that led to the latest base. */
+  #own: Range | undefined
+
+  constructor(list: List) {
+    this.#list = list
+  }
+
+  /** Examines a limited number of logs from `first` on. Returns the index that it has reached. */
+  #examine(first: LogIndex, end: LogIndex): Effect.Effect<LogIndex, ArchiveError> {
+    return Effect.map(Stream.runCollect(Stream.take(this.#list(first), searchedLogsMax)), (logs) => {
+      const last = Math.min(end, logs[searchedLogsMax - 1]?.last ?? end)
+      this.#stored = covered([...outside(this.#stored, { first, last }), ...logs])
+      return last
+    })
+  }
+
+  /**
+   * Returns the latest known gap that `available` can't fill. Each call examines the next part of
+   * the history, the logs after the last base but one, and the place of the gap.
+   */
+  find(
+    bases: ReadonlyArray<Base>,
+    available: ReadonlyArray<Range>
+  ): Effect.Effect<Holdings.Gap | undefined, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const [previous, latest] = bases.slice(-2)
+      if (previous === undefined || latest === undefined) return undefined
+      const known = (): Holdings.Gap | undefined => Holdings.findGap(bases, [...this.#stored, ...available])
+      const first = this.#next
+      const reached = yield* this.#examine(first, latest.index)
+      this.#next = reached < latest.index ? reached + 1 : 0
+      if (first === 0 && reached === latest.index) return known()
+      yield* this.#examine(previous.index + 1, latest.index)
+      const gap = known()
+      // A follower may have filled it, or a merged log beyond the examined part may cover it.
+      if (gap !== undefined) yield* this.#examine(gap.afterIndex + 1, latest.index)
+      return known()
+    })
+  }
+
+  /**
+   * Returns the first index that is certainly of the cluster of the base at `index`. Clusters
+   * without a timeline share a folder if they have the same id, and only a gap separates them.
+   * Only the first call lists the whole history.
+   */
+  findOwnBeginning(index: LogIndex): Effect.Effect<LogIndex, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      let ranges: ReadonlyArray<Range> = this.#own === undefined ? [] : [this.#own]
+      yield* Stream.runForEachArray(
+        this.#list(this.#own?.last ?? 0),
+        (logs) => Effect.sync(() => ranges = covered([...ranges, ...logs]))
+      )
+      const own = ranges.find(({ first, last }) => first <= index && index <= last)
+      this.#own = own ?? ranges.findLast(({ last }) => last < index)
+      return own === undefined ? index : own.first - 1
+    })
+  }
+}
