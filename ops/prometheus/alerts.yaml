@@ -401,6 +401,20 @@ groups:
           summary: "The archive is {{ $value | humanizeDuration }} behind the log of {{ $labels.instance }}"
           action: "A restore would lose the writes of this time. titan status shows whether uploads fail. If they don't, a large snapshot is being uploaded, or the archive or the network to it is too slow."
 
+      # A server of an idle cluster rarely lists the archive, so only a recent list counts.
+      - alert: TitanArchiveUnshared
+        expr: |
+          (titan_archive_snapshot_timestamp_seconds * on (job, instance) group_left (cluster, exported_cluster) titan_build_info)
+            < on (job, cluster, exported_cluster) group_left ()
+          max by (job, cluster, exported_cluster) (titan_archive_snapshot_timestamp_seconds * on (job, instance) group_left (cluster, exported_cluster) titan_build_info)
+            and on (job, instance) titan_archive_list_age_seconds < 180
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive of {{ $labels.instance }} lacks a snapshot that another server sees there"
+          action: "The servers don't share their archive, so the loss of one disk can lose archived writes. titan status shows what each can restore. Mount one shared directory on all servers, or use one bucket."
+
       - alert: TitanArchiveGap
         expr: titan_archive_gap_age_seconds < 86400
         labels:

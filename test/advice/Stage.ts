@@ -160,7 +160,7 @@ const parse = (args: ReadonlyArray<string>) =>
 
 /** Starts the server. Returns a function that runs a command, one at a time. */
 export const open = Effect.gen(function*() {
-  const { directory, titan, url } = yield* SqlServer.start()
+  const { directory, titan, url } = yield* SqlServer.start({ archive: yield* Titan.directory })
   yield* Effect.promise(() => titan.leases.grant({ ttl: "1 hour", id: 7 }))
   const files = join(directory, "files")
   mkdirSync(files)

@@ -134,6 +134,27 @@ tests:
           - { labels: '{alertname="TitanArchiveLags", instance="slow"}', value: 1 }
           - { labels: '{alertname="TitanArchiveGap", instance="gap"}', value: 1 }
 
+  - name: a server lists its archive, and misses the latest snapshot of its cluster
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="leads", cluster="c"}', values: "1x10" }
+      - { series: 'titan_archive_snapshot_timestamp_seconds{job="titan", instance="leads"}', values: "900x10" }
+      - { series: 'titan_archive_list_age_seconds{job="titan", instance="leads"}', values: "30x10" }
+      - { series: 'titan_build_info{job="titan", instance="apart", cluster="c"}', values: "1x10" }
+      - { series: 'titan_archive_snapshot_timestamp_seconds{job="titan", instance="apart"}', values: "0x10" }
+      - { series: 'titan_archive_list_age_seconds{job="titan", instance="apart"}', values: "30x10" }
+      - { series: 'titan_build_info{job="titan", instance="idle", cluster="c"}', values: "1x10" }
+      - { series: 'titan_archive_snapshot_timestamp_seconds{job="titan", instance="idle"}', values: "500x10" }
+      - { series: 'titan_archive_list_age_seconds{job="titan", instance="idle"}', values: "0+60x10" }
+      - { series: 'titan_build_info{job="titan", instance="other", cluster="d"}', values: "1x10" }
+      - { series: 'titan_archive_snapshot_timestamp_seconds{job="titan", instance="other"}', values: "500x10" }
+      - { series: 'titan_archive_list_age_seconds{job="titan", instance="other"}', values: "30x10" }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="TitanArchiveUnshared", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="apart"}', value: 1 }
+
   - name: jobs wait without workers, with workers, and in a paused queue
     interval: 1m
     input_series:

@@ -12,7 +12,6 @@ import * as ArchiveReader from "../../src/layers/archive/reading/ArchiveReader.t
 import * as Periods from "../../src/layers/archive/reading/Periods.ts"
 import * as Archiver from "../../src/layers/archive/uploading/Archiver.ts"
 import { type Archive, ArchiveError } from "../../src/services/Archive.ts"
-import type { Archiving } from "../../src/services/status/NodeStatus.ts"
 import * as Program from "../../src/testing/cluster/Program.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
@@ -41,7 +40,7 @@ export interface Faults {
 interface Run {
   readonly scope: Scope.Closeable
   isKilled: boolean
-  status?: () => Archiving
+  archiver?: Archiver.Running
 }
 
 const failure = (message: string) => Effect.fail(new ArchiveError({ reason: "Failed", message }))
@@ -95,7 +94,7 @@ export const start = Effect.fnUntraced(
         requests.push(`${id} ${method}`)
         return !run.isKilled && !faults.cutOff.includes(id)
       })
-      run.status = yield* Archiver.run(cluster.node(id), seen, { keepMs }).pipe(
+      run.archiver = yield* Archiver.run(cluster.node(id), seen, { keepMs }).pipe(
         Scope.provide(run.scope),
         Effect.provideService(Clock.Clock, process.unskippedClock),
         Effect.provideService(Scheduler.Scheduler, process)
@@ -108,7 +107,7 @@ export const start = Effect.fnUntraced(
       archive,
       faults,
       requests,
-      status: (id: string) => runOf(id).status?.() ?? assert.fail(id),
+      status: (id: string) => runOf(id).archiver?.status() ?? assert.fail(id),
       stop,
       kill: (id: string) =>
         Effect.suspend(() => {

@@ -79,6 +79,11 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   archiveFails: withLeader({ archive: { location: "/a", lagMs: 0, failures: 1, problem: "no room" } }),
   archiveLags: withLeader({ archive: { location: "/a", lagMs: 60_001, failures: 0 } }),
   archiveGap: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0, gap: { afterIndex: 7, ageMs: 0 } } }),
+  archiveUnshared: view([
+    up("n1", { archive: { lagMs: 0, failures: 0, snapshot: { index: 7, timeMs, knownMs: 60_000 } } }),
+    up("n2", { archive: { lagMs: 0, failures: 0, listAgeMs: 0 } }),
+    up("n3", { archive: { lagMs: 0, failures: 0 } })
+  ]),
   archivesDiffer: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0 } }),
   elections: recently({ leaderChanges: 5 }),
   slowDisk: recently({ logWrites: 200, slowLogWrites: 3 }),

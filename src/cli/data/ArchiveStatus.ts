@@ -66,7 +66,7 @@ export const run = (location: string, isJson: boolean): Effect.Effect<void, Comm
       const latest = reports.at(-1)
       const message = count > 0
         ? `${archive.location} has ${counted(count, "damaged object")}. You can still restore the listed periods. ` +
-          "Check the storage of the archive, and save a backup if the cluster still runs"
+          "Check the storage of the archive. If the cluster still runs, run titan snapshot upload, so that later moments need no damaged object"
         : latest && endProblem(latest)
       if (message === undefined) return
       return yield* new CommandFailed({ exitCode: failed, message, tag: "ArchiveError" })

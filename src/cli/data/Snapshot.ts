@@ -8,6 +8,7 @@ import * as Table from "../text/Table.ts"
 import * as Restore from "./Restore.ts"
 import * as SnapshotSave from "./SnapshotSave.ts"
 import * as SnapshotStatus from "./SnapshotStatus.ts"
+import * as SnapshotUpload from "./SnapshotUpload.ts"
 
 const heading = ["ENDPOINT", "INDEX", "TERM", "BYTES", "TOOK"]
 
@@ -60,5 +61,5 @@ export const command = Command.make("snapshot").pipe(
   Command.withDescription(
     "Save, inspect and restore backups; take snapshots, which servers also do by themselves as their logs grow"
   ),
-  Command.withSubcommands([SnapshotSave.command, SnapshotStatus.command, Restore.command, take])
+  Command.withSubcommands([SnapshotSave.command, SnapshotStatus.command, Restore.command, take, SnapshotUpload.command])
 )

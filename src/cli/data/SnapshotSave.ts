@@ -3,12 +3,9 @@ import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
-import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
-import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as HttpClientRequest from "effect/http/HttpClientRequest"
-import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { snapshotPath } from "../../layers/api/Api.ts"
@@ -20,7 +17,8 @@ import * as BackupTarget from "../../layers/storage/backups/BackupTarget.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, failed, unavailable, usageError } from "../ExitCodes.ts"
+import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
+import { askInTurn, FailedAttempt, readRefusal } from "./AnyServer.ts"
 
 interface Flags extends Client.Flags {
   /** The longest wait for a temporary condition, such as an election. */
@@ -28,16 +26,6 @@ interface Flags extends Client.Flags {
   readonly file: string
   readonly consistency: "follower" | "stale"
 }
-
-/**
- * A server didn't send a complete backup. If `isPassing`, another server, or a later attempt, may
- * succeed.
- */
-class FailedAttempt
-  extends Data.TaggedError("FailedAttempt")<{ readonly reason: string; readonly isPassing: boolean }>
-{}
-
-const pauseMs = 250
 
 const brokenOff = "the transfer broke off, so see that server's log, and try again"
 
@@ -54,20 +42,6 @@ export const toFailed =
 const describeTarget = (file: string): string => BackupTarget.isStandardOutput(file) ? "standard output" : file
 
 const noData = (timeoutMs: number) => new FailedAttempt({ reason: `no data for ${timeoutMs} ms`, isPassing: false })
-
-/** Converts a response that isn't a backup into an error. */
-const readRefusal = Effect.fnUntraced(function*(response: HttpClientResponse.HttpClientResponse) {
-  const text = yield* Effect.orElseSucceed(response.text, () => "")
-  const { _tag, message }: { readonly _tag?: string; readonly message?: string } = yield* Effect.try({
-    try: () => Object(JSON.parse(text)),
-    catch: () => new FailedAttempt({ reason: `it answered ${response.status}`, isPassing: false })
-  })
-  if (response.status === 401 || response.status === 403) {
-    return yield* new CommandFailed({ exitCode: failed, message: message ?? "refused", ...(_tag ? { tag: _tag } : {}) })
-  }
-  const reason = message === undefined || message === "" ? _tag ?? `it answered ${response.status}` : message
-  return yield* new FailedAttempt({ reason, isPassing: response.status === 503 })
-})
 
 const from = (url: string, { consistency, file, timeoutMs }: Flags, { tls, token }: Security) =>
   Effect.scoped(Effect.gen(function*() {
@@ -99,42 +73,22 @@ const from = (url: string, { consistency, file, timeoutMs }: Flags, { tls, token
     )
     return { url, ...written }
   })).pipe(
+    Effect.catchTag("StorageError", (error) => Effect.fail(toFailed("standard output")(error))),
     Effect.catchTag(
       "HttpClientError",
       (error) => Effect.fail(new FailedAttempt({ reason: describe(Cause.fail(error)), isPassing: false }))
     )
   )
 
-/**
- * Saves the backup of the first server that sends a complete one. Retries all servers while one of
- * them reports a temporary condition.
- */
-const save = Effect.fnUntraced(function*(flags: Flags) {
-  const { waitMs } = flags
-  const { endpoints, security } = yield* Client.findServers(flags, waitMs)
-  const untilMs = (yield* Clock.currentTimeMillis) + waitMs
-  for (;;) {
-    const failures: Array<{ readonly url: string; readonly why: FailedAttempt }> = []
-    for (const url of endpoints) {
-      const saved = yield* Effect.catchTag(from(url, flags, security), "FailedAttempt", (why) => Effect.succeed(why))
-      if (!(saved instanceof FailedAttempt)) return saved
-      failures.push({ url, why: saved })
-    }
-    const isPassing = failures.some(({ why }) => why.isPassing)
-    if (isPassing && (yield* Clock.currentTimeMillis) + pauseMs <= untilMs) {
-      yield* Effect.sleep(pauseMs)
-      continue
-    }
-    const reasons = failures.map(({ url, why }) => `${url}: ${why.reason}`).join("; ")
+/** Saves the backup of the first server that sends a complete one. */
+const save = (flags: Flags) =>
+  askInTurn(flags, (url, security) => from(url, flags, security), (reasons, isPassing) => {
     const other = isPassing && flags.consistency !== "stale"
       ? ". With --consistency stale, a server sends the state that it has, even without a majority"
       : ""
-    const message = `no server sent a complete backup, and nothing was written to ${
-      describeTarget(flags.file)
-    }: ${reasons}${other}`
-    return yield* new CommandFailed({ exitCode: unavailable, message, tag: "Unavailable" })
-  }
-})
+    const target = describeTarget(flags.file)
+    return `no server sent a complete backup, and nothing was written to ${target}: ${reasons}${other}`
+  })
 
 export const command = Command.make("save", {
   file: Argument.String("FILE").pipe(
@@ -166,8 +120,7 @@ export const command = Command.make("save", {
         `FILE ${flags.file}: a backup cannot be printed on a terminal; name a file, or redirect the output`
       )
     }
-    const { head, snapshot: { last, sizeBytes }, url } = yield* Effect.catchTag(save(flags), "StorageError", (error) =>
-      Effect.fail(toFailed("standard output")(error)))
+    const { head, snapshot: { last, sizeBytes }, url } = yield* save(flags)
     const json = {
       file: flags.file,
       clusterId: head.clusterId,

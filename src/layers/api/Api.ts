@@ -159,6 +159,9 @@ const verbose = {
 }
 
 export const snapshotPath = "/v1/snapshot"
+export const uploadPath = "/v1/archive/snapshot"
+
+export const UploadedSnapshot = Schema.Struct({ location: Schema.String, index: Schema.Int, sizeBytes: Schema.Int })
 
 const bytes = Schema.Uint8Array.pipe(HttpApiSchema.asUint8Array())
 
@@ -194,6 +197,13 @@ const node = HttpApiGroup.make("node").add(
     "A backup of all keys and sessions at one index of this server's log. It is the file that titan snapshot save writes. Its last four bytes " +
       "are a checksum of all others."
   ).middleware(NamesParameter),
+  HttpApiEndpoint.post("upload", uploadPath, {
+    success: UploadedSnapshot,
+    error: [BadRequest, Forbidden, NoLeader, Overloaded, ReadUnconfirmed, SnapshotFailed, Stopped]
+  }).annotate(
+    OpenApi.Description,
+    "Uploads a snapshot with all acknowledged writes to this server's archive. Responds once it is stored."
+  ),
   HttpApiEndpoint.get("livez", "/livez", {
     query: verbose,
     success: Schema.Struct({ status: Schema.Literal("ok") }),

@@ -29,6 +29,7 @@ import * as AllowedMethods from "./AllowedMethods.ts"
 import * as Api from "./Api.ts"
 import { completeHeaders } from "./ResponseHeaders.ts"
 import { type Answer, answerErrors, badRequest, discardBody, errorAnswer, libsqlHint, type Urls } from "./Responses.ts"
+import * as ArchiveUpload from "./routes/ArchiveUpload.ts"
 import * as Backup from "./routes/Backup.ts"
 import * as Keys from "./routes/Keys.ts"
 import * as Members from "./routes/Members.ts"
@@ -97,6 +98,7 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
       const { status, takeSnapshot } = raftNode
       const nodeOf = yield* AccessControl.nodes(options.tokens)
       const recentEvents = yield* RecentEvents.RecentEvents
+      const upload = ArchiveUpload.answer(raftNode, yield* ArchiveUpload.Upload)
       return handlers
         .handle("status", ({ request }) =>
           answerErrors(options, request)(Effect.map(nodeOf(request).status, (current) =>
@@ -113,6 +115,8 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
           ({ query: { consistency }, request }) =>
             answerErrors(options, request)(Backup.answer(raftNode, consistency ?? "follower"))
         )
+        .handle("upload", ({ request }) =>
+          answerErrors(options, request)(Effect.andThen(discardBody(request), upload)))
         .handle("livez", ({ query }) =>
           Effect.flatMap(
             status,

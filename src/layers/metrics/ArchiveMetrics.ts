@@ -13,6 +13,16 @@ export const all: ReadonlyArray<Metric> = [
     ({ status }) => status.archive?.index
   ),
   gauge(
+    "titan_archive_snapshot_timestamp_seconds",
+    "The time of the latest snapshot that this server sees in the archive; 0 if it sees none",
+    ({ status: { archive } }) => archive && (archive.snapshot?.timeMs ?? 0) / 1000
+  ),
+  gauge(
+    "titan_archive_list_age_seconds",
+    "Time since this server listed the archive; absent before its first list",
+    ({ status: { archive } }) => archive?.listAgeMs === undefined ? undefined : archive.listAgeMs / 1000
+  ),
+  gauge(
     "titan_archive_failed_attempts",
     "Attempts to use the archive that have failed since the last success",
     ({ status }) => status.archive?.failures

@@ -17,6 +17,7 @@ import * as ByteSize from "../../support/ByteSize.ts"
 import * as AccessControl from "../api/AccessControl.ts"
 import * as Gateway from "../api/Gateway.ts"
 import * as KvHttp from "../api/KeyValueHttp.ts"
+import * as ArchiveUpload from "../api/routes/ArchiveUpload.ts"
 import * as ClientHttp from "../client-protocol/ClientHttp.ts"
 import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import * as LogLevel from "../http/LogLevel.ts"
@@ -210,11 +211,12 @@ export const served = <E, R>(
     const electionMs = options.settings.electionTimeoutMsMin ?? defaults.electionTimeoutMsMin
     const isAlone = Effect.map(limited.status, ({ configuration }) => Configuration.members(configuration).length === 1)
     const eventLoop = yield* EventLoop.make({ node: id, electionMs, isAlone })
+    const archiver = yield* ServerArchive.ServerArchive
     const counted = yield* SymptomReport.watched(limited, {
       eventLoop,
       connectionsRefused: () => connections.counts.refused,
       backups: yield* AutomaticBackups.AutomaticBackups,
-      archive: yield* ServerArchive.ServerArchive
+      archive: archiver.status
     })
     const { events, node: raftNode } = yield* RecentEvents.record(counted)
     const urlOf = yield* ServerTransport.urlOf
@@ -241,6 +243,7 @@ export const served = <E, R>(
       Layer.provideMerge(ConnectionLimits.layer({ connections, node: id, drain: RequestBody.drain })),
       Layer.provide(Layer.succeed(MemberRequests.OnConnection, (socket) => connections.take(socket))),
       Layer.provide(Layer.succeed(RaftNode.RaftNode, raftNode)),
+      Layer.provide(Layer.succeed(ArchiveUpload.Upload, archiver.uploadBase)),
       Layer.provide(Layer.succeed(RecentEvents.RecentEvents, events))
     )
   }))

@@ -43,6 +43,13 @@ export const problems = {
       "the moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status LOCATION to see the times, and look for failed or slow uploads in the logs",
     alerts: ["TitanArchiveGap"]
   },
+  archiveUnshared: {
+    ...ofArchive,
+    text: "the archive of {servers} lacks a snapshot that another server sees there{detail}",
+    advice:
+      "the same --archive leads to different places, or objects were deleted. Mount one shared directory on all servers, or use one bucket. Until then, the loss of one disk can lose archived writes",
+    alerts: ["TitanArchiveUnshared"]
+  },
   archivesDiffer: {
     ...ofArchive,
     text: "the archives differ: {values}",

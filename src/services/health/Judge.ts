@@ -2,6 +2,7 @@
  * Judges a cluster by the answers of its servers. A server of an earlier version lacks some fields,
  * which is never a problem. `Problems.ts` has the thresholds and the words.
  */
+import { findUnshared } from "../status/ArchiveProgress.ts"
 import * as ClusterHealth from "../status/ClusterHealth.ts"
 import { measureLag } from "../status/FollowerLag.ts"
 import * as Limits from "../status/LimitAdvice.ts"
@@ -204,6 +205,12 @@ const archiveGaps = (statuses: Statuses): Findings => {
   })
 }
 
+const unsharedArchives = (statuses: Statuses): Findings =>
+  findUnshared(statuses).map(({ archive, id }) => {
+    const reach = archive?.index === undefined ? "nothing" : `up to revision ${archive.index}`
+    return finding("archiveUnshared", [id], { detail: `, and can restore ${reach}` })
+  })
+
 const keepUnits = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1000]] as const
 
 /** Doesn't round, so that two values never have the same text. */
@@ -339,6 +346,7 @@ export const judge = (answers: Answers): Findings => {
     ...statuses.flatMap(uploads),
     ...archiveGaps(statuses),
     ...archives(statuses),
+    ...unsharedArchives(statuses),
     ...measured(statuses),
     ...(leader === undefined ? [] : lag(answers, leader)),
     ...(trip !== undefined && trip.share >= problems.slowNetwork.threshold ? [trip] : []),

@@ -8,7 +8,29 @@ export interface ArchiveProgress {
   /** The latest revision that can be restored. `undefined` until a server knows one. */
   readonly index: number | undefined
   readonly lagMs: number
+  /** False if some servers see other objects at this location. */
+  readonly isShared: boolean
 }
+
+type Report = NonNullable<ServerStatus["archive"]>
+
+/** Allows for servers that report at different moments. */
+const marginMs = 10_000
+
+/**
+ * Returns true if a server's list lacked a snapshot that another server knew before. Servers never
+ * delete the latest snapshot, so a list of the same place has that one or a later one.
+ */
+const misses = ({ listAgeMs, location, snapshot: own }: Report, other: Report): boolean => {
+  const { snapshot } = other
+  if (location !== other.location || listAgeMs === undefined || snapshot === undefined) return false
+  if (snapshot.knownMs < listAgeMs + marginMs) return false
+  return own === undefined || (own.index === snapshot.index ? own.timeMs < snapshot.timeMs : own.index < snapshot.index)
+}
+
+/** Returns the servers that miss a snapshot which another one sees at the same location. */
+export const findUnshared = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<ServerStatus> =>
+  statuses.filter(({ archive }) => statuses.some((other) => archive && other.archive && misses(archive, other.archive)))
 
 /**
  * Returns one result for each archive. Only the servers that know the latest upload tell its lag.
@@ -20,14 +42,17 @@ export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Ar
     const same = reports.filter((one) => one.location === location)
     const indices = same.flatMap(({ index }) => index ?? [])
     const index = indices.length === 0 ? undefined : Math.max(...indices)
-    return { location, index, lagMs: Math.max(...same.map((one) => one.index === index ? one.lagMs : 0)) }
+    const isShared = !findUnshared(statuses).some(({ archive }) => archive?.location === location)
+    return { location, index, isShared, lagMs: Math.max(...same.map((one) => one.index === index ? one.lagMs : 0)) }
   })
 }
 
 /** Example: "the archive s3://acme has a lag of 400 ms, and can restore up to revision 57". */
-export const describe = ({ index, lagMs, location }: ArchiveProgress): string =>
+export const describe = ({ index, isShared, lagMs, location }: ArchiveProgress): string =>
   `the archive${location === undefined ? "" : ` ${location}`} ${
     index === undefined
       ? "can't restore anything yet, as far as the servers know"
-      : `has a lag of ${duration(lagMs)}, and can restore up to revision ${index}`
+      : `has a lag of ${duration(lagMs)}, and can restore up to revision ${index}${
+        isShared ? "" : ", but not from every server"
+      }`
   }`

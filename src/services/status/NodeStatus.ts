@@ -196,6 +196,10 @@ export interface Archiving {
   readonly failures: number
   /** The cause of the latest of these failures. */
   readonly problem?: string
+  /** The time since this server began its latest successful list of the archive. */
+  readonly listAgeMs?: number
+  /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
+  readonly snapshot?: { readonly index: number; readonly timeMs: number; readonly knownMs: number }
   /** The latest entries that this server has found missing, and could not upload any more. */
   readonly gap?: { readonly afterIndex: number; readonly ageMs: number }
 }

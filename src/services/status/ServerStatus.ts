@@ -131,6 +131,10 @@ const addedFields = {
     lagMs: Schema.Finite,
     failures: Schema.Int,
     problem: Schema.optionalKey(Schema.String),
+    /** The time since it listed the archive. */
+    listAgeMs: Schema.optionalKey(Schema.Finite),
+    /** The latest snapshot that it sees there, and for how long it has known it. */
+    snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
     gap: Schema.optionalKey(Schema.Struct({ afterIndex: Schema.Int, ageMs: Schema.Finite }))
   })),
   /** The feature level in force. */

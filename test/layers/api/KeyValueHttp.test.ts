@@ -361,6 +361,7 @@ describe("the server itself", () => {
       assert.deepStrictEqual(Object.keys(paths).toSorted(), [
         "/livez",
         "/readyz",
+        "/v1/archive/snapshot",
         "/v1/compaction",
         "/v1/configuration",
         "/v1/events",

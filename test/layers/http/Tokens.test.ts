@@ -171,6 +171,7 @@ const table: ReadonlyArray<readonly [string, string, Role | undefined]> = [
   ["POST", "/v1/members/n2/promote", "admin"],
   ["POST", "/v1/configuration", "admin"],
   ["POST", "/v1/leadership", "admin"],
+  ["POST", "/v1/archive/snapshot", "admin"],
   ["POST", "/v1/snapshot", "admin"],
   ["GET", "/v1/snapshot", "admin"],
   ["HEAD", "/v1/snapshot", "admin"],

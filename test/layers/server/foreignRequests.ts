@@ -162,6 +162,7 @@ export const routes = (): Readonly<Record<string, Route>> => {
     "POST /v1/members/{id}/promote": ["cluster"],
     "POST /v1/members/{id}/demote": ["cluster"],
     "POST /v1/configuration": ["cluster", "", { changes: [{ change: "demote", id: "n1" }] }],
+    "POST /v1/archive/snapshot": ["cluster", "", {}],
     "POST /v1/leadership": ["cluster", "", {}],
     "GET /v1/status": ["any"],
     "GET /v1/events": ["cluster"],

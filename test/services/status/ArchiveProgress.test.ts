@@ -63,6 +63,24 @@ describe("the archive in the status", () => {
     ])
   })
 
+  it("reports servers whose list lacked a snapshot that another server knew before", () => {
+    const seeing = (index: number, timeMs: number, listAgeMs = 0) => ({
+      ...good,
+      index,
+      listAgeMs,
+      snapshot: { index, timeMs, knownMs: 60_000 }
+    })
+    const reports = [seeing(9, 2), seeing(5, 3), { ...good, listAgeMs: 0 }]
+    assert.deepStrictEqual(texts(...reports), [
+      "the archive of n2 lacks a snapshot that another server sees there, and can restore up to revision 5",
+      "the archive of n3 lacks a snapshot that another server sees there, and can restore nothing"
+    ])
+    assert.include(StatusTable.text(survey(reports)), "up to revision 9, but not from every server")
+    assert.lengthOf(texts(seeing(9, 2), seeing(9, 2), seeing(9, 1)), 1)
+    // One server may have listed before the upload, and one runs an earlier version.
+    assert.isEmpty(texts(seeing(9, 2), seeing(5, 1, 55_000), good))
+  })
+
   it("reports a gap once, for a day", () => {
     const gap = (ageMs: number) => ({ ...good, gap: { afterIndex: 7, ageMs } })
     assert.deepStrictEqual(texts(gap(5000), gap(1000), gap(86_400_000)), [

@@ -14,9 +14,14 @@ export interface Opened {
 
 type Invalid = Exclude<SnapshotFormat.Checked, { readonly _tag: "Whole" }>
 
+const replacing = "If its cluster still runs, get a new snapshot with titan snapshot upload"
+
 const invalid = (path: string, checked: Invalid): ArchiveError =>
   checked._tag === "Damaged"
-    ? new ArchiveError({ reason: "Damaged", message: `${path} is damaged at byte ${checked.at}: ${checked.problem}` })
+    ? new ArchiveError({
+      reason: "Damaged",
+      message: `${path} is damaged at byte ${checked.at}: ${checked.problem}. ${replacing}`
+    })
     : new ArchiveError({
       reason: "Failed",
       message: `${path} has format version ${checked.version}; this program reads versions up to ` +

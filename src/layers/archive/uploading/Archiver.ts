@@ -7,8 +7,10 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
 import type { LogIndex, Term } from "../../../domain/Entry.ts"
 import { listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"
@@ -54,6 +56,9 @@ class Archiver {
   readonly #committed: CommittedLog
   readonly #jobs: Readonly<Record<"logs" | "base" | "housekeeping", Job>>
   readonly wake: Latch.Latch = Latch.makeUnsafe(true)
+  /** These keep an operator's request apart from a round, and from another base. */
+  readonly #oneRound = Semaphore.makeUnsafe(1)
+  readonly #oneBase = Semaphore.makeUnsafe(1)
   #uploads: Uploads | undefined
   /** The time of the latest list, and the term if this server led. A failure makes it invalid. */
   #listed: { readonly atMs: number; readonly term: Term | undefined; readonly isValid: boolean } | undefined
@@ -81,6 +86,7 @@ class Archiver {
   readonly observe = (state: NodeState): void => {
     this.#committed.observe(state)
     const isBehind = state.commitIndex > (this.#restorable ?? 0)
+    if (isBehind && leads(state)) this.#ledMs = this.#parts.clocks.now()
     const hasWork = leads(state) ? isBehind || this.#isFailing || this.#listed?.term !== state.term : this.#keepsMuch
     if (hasWork) this.wake.openUnsafe()
   }
@@ -167,16 +173,32 @@ class Archiver {
     return Effect.forkIn(job.run(work), this.#parts.scope)
   }
 
-  readonly #startBase = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
-    const { clocks, keepMs, node, watching } = this.#parts
+  #present(): Holdings.Present {
+    const { clocks, keepMs, watching } = this.#parts
     const state = watching.state()
-    const present = {
+    return {
       available: this.#committed.ranges,
       commitIndex: state.commitIndex,
       timeMs: clocks.timeMs(),
       keepMs,
       deployedIndex: watching.hasOwnMachines ? Math.min(this.#committed.recovered, state.lastApplied) : 0
     }
+  }
+
+  #putBase(uploads: Uploads): Effect.Effect<ObjectNames.Base, Error> {
+    const { clocks, node } = this.#parts
+    return Effect.tap(this.#oneBase.withPermit(uploads.putBase(node)), ({ name, sizeBytes }) => {
+      this.#needsBase = undefined
+      this.#expiresMs = Math.min(this.#expiresMs, clocks.now() + Limits.gapCheckMs)
+      this.#restorable = Holdings.restorable(uploads)
+      return Effect.annotateLogs(Effect.logInfo("uploaded a snapshot to the archive"), { name, bytes: sizeBytes })
+    })
+  }
+
+  readonly #startBase = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, watching } = this.#parts
+    const state = watching.state()
+    const present = this.#present()
     const reason = Holdings.baseReason(uploads, present)
     const isUrgent = reason !== "Due"
     const sinceMs = this.#needsBase?.isUrgent === isUrgent ? this.#needsBase.sinceMs : clocks.now()
@@ -187,13 +209,7 @@ class Archiver {
       const afterIndex = ObjectNames.reach([...uploads.logs, ...present.available], uploads.bases.at(-1)?.index ?? 0)
       yield* this.#noteGap({ afterIndex, timeMs: present.timeMs })
     }
-    const logged = Effect.flatMap(uploads.putBase(node), ({ name, sizeBytes }) => {
-      this.#needsBase = undefined
-      this.#expiresMs = Math.min(this.#expiresMs, clocks.now() + Limits.gapCheckMs)
-      this.#restorable = Holdings.restorable(uploads)
-      return Effect.annotateLogs(Effect.logInfo("uploaded a snapshot to the archive"), { name, bytes: sizeBytes })
-    })
-    yield* this.#fork(this.#jobs.base, logged)
+    yield* this.#fork(this.#jobs.base, this.#putBase(uploads))
   })
 
   #noteGap(gap: Holdings.Gap | undefined): Effect.Effect<void> {
@@ -249,7 +265,31 @@ class Archiver {
     if (leads(state)) this.#ledMs = clocks.now()
     const mustList = this.#mustList(state)
     const isDue = this.#jobs.logs.canRun && (mustList || leads(state))
-    return isDue ? this.#jobs.logs.run(this.#update(mustList)) : Effect.void
+    return isDue ? this.#jobs.logs.run(this.#oneRound.withPermit(this.#update(mustList))) : Effect.void
+  })
+
+  readonly #openAndList = Effect.fnUntraced({ self: this }, function*() {
+    const uploads = (yield* this.#open()) ?? (yield* notBegun())
+    yield* this.#list(uploads)
+    return uploads
+  })
+
+  /** Uploads a base even if none is due. The upload goes on if the caller stops waiting. */
+  readonly uploadBase = Effect.gen({ self: this }, function*() {
+    const { archive, scope } = this.#parts
+    const uploads = yield* this.#oneRound.withPermit(this.#openAndList())
+    const { index, name, sizeBytes } = yield* Fiber.join(yield* Effect.forkIn(this.#putBase(uploads), scope))
+    return { location: `${archive.location}/${name}`, index, sizeBytes }
+  })
+
+  /** A program may stop before its first round, or during the upload of its base. */
+  readonly #putRest = Effect.fnUntraced({ self: this }, function*(index: LogIndex) {
+    const needsBase = (uploads: Uploads): boolean => Holdings.baseReason(uploads, this.#present()) !== undefined
+    const known = this.#listed?.isValid === true ? this.#uploads : undefined
+    const uploads = known === undefined || needsBase(known) ? yield* this.#openAndList() : known
+    // Logs come first, because the time may not suffice for a base.
+    yield* this.#putLogs(uploads, index)
+    if (needsBase(uploads)) yield* Effect.andThen(this.#putBase(uploads), this.#putLogs(uploads, index))
   })
 
   /** Uploads the last entries of a leader that stops, because there may be no next one. */
@@ -258,14 +298,11 @@ class Archiver {
     const { commitIndex } = watching.state()
     const hasLed = clocks.now() - this.#ledMs < Limits.retryMsMax || leads(watching.state())
     const isBehind = (): boolean => (this.#restorable ?? 0) < commitIndex
-    const uploads = this.#uploads
     if (!hasLed || !isBehind()) return
-    if (uploads !== undefined) {
-      const listed = this.#listed?.isValid === true ? Effect.void : this.#list(uploads)
-      const stored = Effect.andThen(listed, this.#putLogs(uploads, commitIndex))
-      yield* Effect.ignoreCause(Effect.timeout(Effect.interruptible(stored), Limits.stopMsMax))
-      this.#restorable = Holdings.restorable(uploads)
-    }
+    // The first attempt fails if it has to begin a new history.
+    const stored = Effect.retry(this.#putRest(commitIndex), { times: 1 })
+    yield* Effect.ignoreCause(Effect.timeout(Effect.interruptible(stored), Limits.stopMsMax))
+    this.#restorable = this.#uploads && Holdings.restorable(this.#uploads)
     if (isBehind()) yield* Effect.logWarning("the server stops before the archive has its last entries")
   })
 
@@ -290,6 +327,7 @@ class Archiver {
       location,
       keepMs,
       ...(this.#restorable === undefined ? {} : { index: this.#restorable }),
+      ...this.#uploads?.view,
       lagMs: Math.max(0, Math.round(this.#lagMs())),
       failures,
       ...(problem === undefined ? {} : { problem }),
@@ -298,12 +336,14 @@ class Archiver {
   }
 }
 
-/** Uploads until the scope closes. Returns a function that reports the state of the uploads. */
+export type Running = Pick<Archiver, "status" | "uploadBase">
+
+/** Uploads until the scope closes. */
 export const run = Effect.fnUntraced(function*(
   node: Node,
   archive: Archive["Service"],
   options: Options
-): Effect.fn.Return<() => Archiving, never, Scope.Scope> {
+): Effect.fn.Return<Running, never, Scope.Scope> {
   const { watching } = node
   if (watching === undefined) return yield* Effect.die(new Error("an archive needs a node of RaftNode.layer"))
   const clock = yield* Clock.Clock
@@ -323,5 +363,5 @@ export const run = Effect.fnUntraced(function*(
   yield* watching.watch(archiver.observe)
   yield* Effect.addFinalizer(() => named(archiver.finish))
   yield* Effect.forkScoped(named(Effect.forever(next)))
-  return archiver.status
+  return { status: archiver.status, uploadBase: named(archiver.uploadBase) }
 })

@@ -5,6 +5,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as Backup from "../../../services/node/Backup.ts"
 import type { RaftNode } from "../../../services/node/NodeService.ts"
+import type { Archiving } from "../../../services/status/NodeStatus.ts"
 import type { SnapshotReader, StorageError } from "../../../services/Storage.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import * as LogObject from "../formats/LogObject.ts"
@@ -49,6 +50,8 @@ export class Uploads implements Holdings.Holdings {
   readonly #damaged = new Set<string>()
   /** The index of a first base on its way. Its upload may take longer than entries are kept. */
   #firstBase: LogIndex | undefined
+  /** The time at which the latest successful list began. */
+  #listedMs: number | undefined
   #latestBase = { name: "", sinceMs: 0 }
   bases: ReadonlyArray<ObjectNames.Base> = []
   logs: ReadonlyArray<ObjectNames.LogPart> = []
@@ -69,7 +72,7 @@ export class Uploads implements Holdings.Holdings {
   }
 
   #useBases(bases: ReadonlyArray<ObjectNames.Base>): void {
-    this.bases = bases.toSorted((a, b) => a.index - b.index)
+    this.bases = bases.toSorted((a, b) => a.index - b.index || a.timeMs - b.timeMs)
     const name = this.bases.at(-1)?.name ?? ""
     if (name !== this.#latestBase.name) this.#latestBase = { name, sinceMs: this.#parts.clocks.now() }
   }
@@ -81,6 +84,7 @@ export class Uploads implements Holdings.Holdings {
   list(lastIndex: () => LogIndex): Effect.Effect<boolean, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, committed, history } = this.#parts
+      const beganMs = this.#parts.clocks.now()
       const before = new Set<object>([...this.bases, ...this.logs])
       const bases = yield* Stream.runCollect(ObjectNames.bases(archive, history))
       const from = Math.min(bases.at(-1)?.index ?? Infinity, committed.ranges[0]?.first ?? Infinity)
@@ -96,6 +100,7 @@ export class Uploads implements Holdings.Holdings {
         known.filter((one) => !before.has(one) && !listed.some(({ name }) => name === one.name))
       const known = this.bases
       this.#useBases([...bases, ...added(known, bases)])
+      this.#listedMs = beganMs
       // Servers never delete the latest base.
       if ((this.bases.at(-1)?.index ?? 0) < (known.at(-1)?.index ?? 0)) yield* this.#noteLoss(known[0]?.index ?? 0)
       this.logs = [...logs, ...added(this.logs, logs)].filter(({ name }) => !this.#damaged.has(name))
@@ -109,6 +114,15 @@ export class Uploads implements Holdings.Holdings {
       `the latest snapshot has disappeared from ${this.location}, so earlier moments may be lost. ` +
         "Check the mount and the lifecycle rules of the archive"
     )
+  }
+
+  /** The facts by which `ArchiveProgress.ts` finds servers that don't share their archive. */
+  get view(): Pick<Archiving, "listAgeMs" | "snapshot"> {
+    if (this.#listedMs === undefined) return {}
+    const ageOf = (ms: number): number => Math.round(this.#parts.clocks.now() - ms)
+    const base = this.bases.at(-1)
+    const snapshot = base && { index: base.index, timeMs: base.timeMs, knownMs: ageOf(this.#latestBase.sinceMs) }
+    return { listAgeMs: ageOf(this.#listedMs), ...(snapshot && { snapshot }) }
   }
 
   get location(): string {

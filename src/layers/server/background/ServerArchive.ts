@@ -8,6 +8,7 @@ import type { SettingsError } from "../../../services/errors/RaftErrors.ts"
 import * as Durations from "../../../services/options/Durations.ts"
 import { RaftNode } from "../../../services/RaftNode.ts"
 import type { Archiving } from "../../../services/status/NodeStatus.ts"
+import type { Upload } from "../../api/routes/ArchiveUpload.ts"
 import type { Origin } from "../../storage/backups/Origin.ts"
 import { invalid } from "../ServerError.ts"
 import { type Complete, complete } from "../settings/ServerSettings.ts"
@@ -23,10 +24,13 @@ export interface Options {
   readonly directory?: string | undefined
 }
 
-/** Returns the state of the uploads, or `undefined` if this server has no archive. */
-export class ServerArchive
-  extends Context.Service<ServerArchive, () => Archiving | undefined>()("titan/layers/server/ServerArchive")
-{}
+interface Uploading {
+  /** Returns the state of the uploads, or `undefined` if this server has no archive. */
+  readonly status: () => Archiving | undefined
+  readonly uploadBase?: Upload
+}
+
+export class ServerArchive extends Context.Service<ServerArchive, Uploading>()("titan/layers/server/ServerArchive") {}
 
 const keepMsMin = 3_600_000
 
@@ -81,7 +85,9 @@ export const layer = <E, R>(
   node: Layer.Layer<RaftNode, E, R>
 ): Layer.Layer<ServerArchive | RaftNode, E | SettingsError, R> =>
   Layer.unwrap(Effect.gen(function*() {
-    if (options === undefined) return Layer.provideMerge(Layer.succeed(ServerArchive, () => undefined), node)
+    if (options === undefined) {
+      return Layer.provideMerge(Layer.succeed(ServerArchive, { status: () => undefined }), node)
+    }
     const Archiver = yield* Effect.promise(() => import("../../archive/uploading/Archiver.ts"))
     const context = yield* Effect.mapError(
       Layer.build(options.layer),

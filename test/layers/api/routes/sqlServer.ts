@@ -8,7 +8,9 @@ import * as Titan from "../../../cli/titan.ts"
 
 /** With `hasTokens`, the server needs `tokens.read` or `tokens.write`. */
 export const start = Effect.fnUntraced(function*(
-  { databases = { shop: {} }, hasTokens = false }: Pick<ServeOptions, "databases"> & { hasTokens?: boolean } = {}
+  { archive, databases = { shop: {} }, hasTokens = false }: Pick<ServeOptions, "archive" | "databases"> & {
+    hasTokens?: boolean
+  } = {}
 ) {
   const url = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
   const directory = yield* Titan.directory
@@ -16,7 +18,7 @@ export const start = Effect.fnUntraced(function*(
   const write = Tokens.create("writer", "write")
   const secured = { tokens: join(directory, "tokens"), token: write.token }
   if (hasTokens) writeFileSync(secured.tokens, `${read.line}\n${write.line}\n`, { mode: 0o600 })
-  const options = { id: "n1", peers: { n1: url }, directory: join(directory, "n1"), log: () => {}, databases }
+  const options = { id: "n1", peers: { n1: url }, directory: join(directory, "n1"), log: () => {}, databases, archive }
   const titan = yield* Effect.acquireRelease(
     Effect.promise(() => serve(hasTokens ? { ...options, ...secured } : options)),
     (served) => Effect.promise(() => served.close())

@@ -4,6 +4,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
 import * as Schema from "effect/Schema"
+import * as Struct from "effect/Struct"
 import * as TestClock from "effect/testing/TestClock"
 import * as ArchiveMemory from "../../../../src/layers/archive/places/ArchiveMemory.ts"
 import * as ArchiveReader from "../../../../src/layers/archive/reading/ArchiveReader.ts"
@@ -45,7 +46,7 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       const revision = yield* put(3)
       yield* TestClock.adjust(900)
       assert.deepStrictEqual(yield* ends, [revision])
-      assert.deepStrictEqual(status(leader), {
+      assert.deepStrictEqual(Struct.omit(status(leader), ["listAgeMs", "snapshot"]), {
         location: "memory",
         keepMs: Archived.dayMs,
         index: revision,

@@ -4,9 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
 import { readdirSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as ArchiveMemory from "../../../../src/layers/archive/places/ArchiveMemory.ts"
+import * as ArchiveReader from "../../../../src/layers/archive/reading/ArchiveReader.ts"
 import { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as ServerArchive from "../../../../src/layers/server/background/ServerArchive.ts"
 import * as Options from "../../../../src/layers/server/Options.ts"
@@ -76,7 +78,47 @@ const alone = Effect.gen(function*() {
 
 const put = Effect.flatMap(KeyValueClient, (store) => store.put("greeting", "hello"))
 
+/** Verifies the snapshot that a restore would use, and returns the last revision. */
+const restorable = (archive: Archive["Service"]) =>
+  ArchiveReader.read(archive, {}, ({ content, log }) => Effect.as(Stream.runDrain(content), log.last.index))
+
 describe("a server with an archive", () => {
+  it.live("archives the write of a program that stops at once, in each of its runs", () =>
+    Effect.gen(function*() {
+      const { options } = yield* alone
+      const memory = ArchiveMemory.make()
+      for (let run = 0; run < 2; run++) {
+        const server = Server.layer({ ...options, archive: Layer.succeed(Archive, memory) })
+        const { revision } = yield* Effect.provide(put, server)
+        assert.isAtLeast(yield* restorable(memory), revision)
+      }
+    }).pipe(quietly), { tags: "slow" })
+
+  it.live("stops although its archive hangs", () =>
+    Effect.gen(function*() {
+      const { options } = yield* alone
+      const archive = Layer.succeed(Archive, { ...ArchiveMemory.make(), put: () => Effect.never })
+      assert.isAbove((yield* Effect.provide(put, Server.layer({ ...options, archive }))).revision, 0)
+    }).pipe(Effect.provideService(References.MinimumLogLevel, "None")), { tags: "long/faults" })
+
+  it.live("replaces a damaged snapshot on request, without a write", () =>
+    Effect.gen(function*() {
+      const { options, statusWhen, url } = yield* alone
+      const memory = ArchiveMemory.make()
+      const upload = runHere(["snapshot", "upload", "--endpoint", url, "--json"])
+      const refused = yield* Effect.provide(Effect.andThen(put, upload), Server.layer(options))
+      assert.strictEqual(refused.code, 4)
+      assert.include(refused.stdout + refused.stderr, "this server has no archive")
+      yield* Effect.gen(function*() {
+        yield* statusWhen(({ archive }) => archive?.snapshot !== undefined)
+        const { index } = JSON.parse((yield* upload).stdout)
+        for (const [name, bytes] of memory.objects) if (name.endsWith(".snapshot")) bytes.fill(7, bytes.length - 4)
+        assert.include((yield* Effect.flip(restorable(memory))).message, "titan snapshot upload")
+        assert.strictEqual((yield* upload).code, 0)
+        assert.strictEqual(yield* restorable(memory), index)
+      }).pipe(Effect.provide(Server.layer({ ...options, archive: Layer.succeed(Archive, memory) })))
+    }).pipe(quietly), { tags: "slow" })
+
   it.live("starts and writes while the archive fails, reports that, and catches up", () =>
     Effect.gen(function*() {
       const { get, options, root, statusWhen, url } = yield* alone

@@ -1,0 +1,27 @@
+/** `POST /v1/archive/snapshot`: uploads a new snapshot, such as to replace a damaged one. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { SnapshotFailed } from "../../../services/errors/RaftErrors.ts"
+import { noQuery } from "../../../services/node/reads/NoQuery.ts"
+import type { Service } from "../../../services/RaftNode.ts"
+import { BadRequest, type UploadedSnapshot } from "../Api.ts"
+import { atFollower } from "../RequestOptions.ts"
+
+/** Is `undefined` on a server without an archive. */
+export type Upload = Effect.Effect<typeof UploadedSnapshot.Type, Error> | undefined
+
+export const Upload: Context.Reference<Upload> = Context.Reference<Upload>("titan/layers/api/ArchiveUpload", {
+  defaultValue: () => undefined
+})
+
+export const answer = Effect.fnUntraced(function*(node: Service, upload: Upload) {
+  if (upload === undefined) {
+    return yield* new BadRequest({ message: "this server has no archive; ask one that runs with --archive" })
+  }
+  // The snapshot of a server that is behind could be older than the damaged one.
+  yield* Effect.mapError(node.read(noQuery, { consistency: "follower" }), atFollower)
+  return yield* Effect.mapError(
+    upload,
+    ({ message }) => new SnapshotFailed({ message: `could not upload a snapshot to the archive: ${message}` })
+  )
+})
