@@ -57,7 +57,7 @@ export default defineConfig({
   test: {
     ...options.test,
     maxWorkers: workers,
-    env: { ...compileCache, ...hugePages, TEST_WORKERS: String(workers) },
+    env: { ...compileCache, ...hugePages, TEST_WORKERS: String(workers), AWS_EC2_METADATA_DISABLED: "true" },
     setupFiles: ["test/seedRandom.ts", "test/hugePages.ts"],
     globalSetup: ["test/packed.ts"],
     sequence: { sequencer: LongestFirst },

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify } from "node:util"
@@ -81,6 +81,28 @@ for (let count = 0; count < 30 && !hasQueue; count++) {
 console.log(hasQueue, (await fetch(url + "/ui")).status)
 await titan.close()
 `
+
+const withProfile = `
+import { serve } from "./promise.js"
+
+const url = process.env.TITAN_ENDPOINTS
+Object.assign(process.env, { HOME: process.cwd(), AWS_PROFILE: "a", AWS_ENDPOINT_URL: url, AWS_EC2_METADATA_DISABLED: "true" })
+await serve({ id: "n1", peers: { n1: url }, directory: "data", archive: "s3://bucket" })
+  .then((titan) => titan.close(), (error) => console.log(error.message))
+`
+
+describe("AWS's credential providers", () => {
+  it.live("load from beside a bundle, which says so if they are missing", () =>
+    Effect.gen(function*() {
+      const folder = yield* emptyFolder
+      for (const path of ["promise.js", "promise/chunks"]) {
+        cpSync(join(root, "dist", path), join(folder, path), { recursive: true })
+      }
+      assert.include(yield* runMain(folder, withProfile), "Install titan-raft with its optional dependencies")
+      symlinkSync(join(root, "node_modules"), join(folder, "node_modules"))
+      assert.include(yield* runMain(folder, withProfile), "AWS_PROFILE names no profile")
+    }), { tags: "slow" })
+})
 
 describe("node --eval", () => {
   it.live("loads the server with Effect, and runs the one with promises", () =>

@@ -191,7 +191,7 @@ describe("the tree is tidy", () => {
 
   it("dependencies have exact versions", () => {
     const manifest: Record<string, Record<string, string>> = JSON.parse(read("package.json"))
-    const all = { ...manifest["dependencies"], ...manifest["devDependencies"] }
+    const all = { ...manifest["dependencies"], ...manifest["optionalDependencies"], ...manifest["devDependencies"] }
     assertNone(Object.entries(all).filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)).map(([name]) => name))
   })
 

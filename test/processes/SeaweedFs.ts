@@ -58,10 +58,11 @@ export const make: Effect.Effect<SeaweedFs, never, Scope.Scope> = Effect.gen(fun
   }
   const parsed = Bucket.parse(`s3://${bucket}`, env)
   if (typeof parsed === "string") return yield* Effect.die(parsed)
+  const current = Effect.succeed({ accessKeyId: credentials.accessKey, secretAccessKey: credentials.secretKey })
   let child: ChildProcess | undefined
   let output = ""
   const send = (request: Requests.Request): Effect.Effect<void> =>
-    Effect.scoped(Requests.make(parsed).open(request)).pipe(
+    Effect.scoped(Requests.make(parsed, { current }).open(request)).pipe(
       Effect.retry({ schedule: Schedule.spaced(200), times: 450, while: () => child?.exitCode === null }),
       Effect.asVoid,
       Effect.catch(({ problem }) => Effect.die(`SeaweedFS has not started: ${problem}\n${output}`))

@@ -1,5 +1,6 @@
 /** The first argument of `titan snapshot status` and `restore`: a backup or an archive. */
 import * as Argument from "effect/cli/Argument"
+import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { readdir, stat } from "node:fs/promises"
 import * as ArchiveLocation from "../../layers/archive/places/ArchiveLocation.ts"
@@ -69,6 +70,9 @@ const describeOtherDirectory = async (path: string): Promise<string | undefined>
   return `${path} is the data directory of a server, and no archive. ${advice} with titan inspect, or use titan recover`
 }
 
+const onOutage = (problem: string): Effect.Effect<void> =>
+  Console.error(`Waiting a few minutes for the archive: ${problem}`)
+
 /** Runs `use` with the archive at `location`, and converts the errors of the archive. */
 export const withArchive = Effect.fnUntraced(function*<A, E, R>(
   location: string,
@@ -86,7 +90,7 @@ export const withArchive = Effect.fnUntraced(function*<A, E, R>(
     return yield* use(archive)
   })
   return yield* Effect.mapError(
-    Effect.provide(run, ArchiveLocation.layer(location)),
+    Effect.provide(run, ArchiveLocation.layer(location, process.env, { onOutage })),
     (error): E | CommandFailed =>
       error instanceof ArchiveError
         ? new CommandFailed({ exitCode: failed, message: error.message, tag: error._tag })

@@ -8,6 +8,7 @@ import * as Layer from "effect/Layer"
 import type { Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as Objects from "../Objects.ts"
 import * as Bucket from "../s3/Bucket.ts"
+import type * as Requests from "../s3/Requests.ts"
 import * as ArchiveDirectory from "./ArchiveDirectory.ts"
 
 export type Environment = Bucket.Environment
@@ -28,7 +29,7 @@ const parse = (location: string, env: Environment): Parsed => {
   return { problem: `an archive can't be at a URL that begins with ${scheme}://. ${forms}${forEndpoint}` }
 }
 
-/** Returns the reason why the location or the variables `AWS_*` are unusable. Does no I/O. */
+/** Returns the reason why the location or the variables `AWS_*` are unusable. Sends no request. */
 export const problem = (location: string, env: Environment = process.env): string | undefined => {
   const parsed = parse(location, env)
   return "problem" in parsed ? parsed.problem : undefined
@@ -38,7 +39,7 @@ export const problem = (location: string, env: Environment = process.env): strin
 export const layer = (
   location: string,
   env: Environment = process.env,
-  options: ArchiveDirectory.Options = {}
+  options: ArchiveDirectory.Options & Requests.Options = {}
 ): Layer.Layer<Archive, ArchiveError> =>
   Layer.unwrap(Effect.gen(function*() {
     const parsed = parse(location, env)
@@ -46,5 +47,5 @@ export const layer = (
     if ("directory" in parsed) return ArchiveDirectory.layer(parsed.directory, options)
     // The code loads at the start, because another version may replace the package later.
     const ArchiveS3 = yield* Effect.promise(() => import("./ArchiveS3.ts"))
-    return ArchiveS3.layer(parsed.bucket)
+    return ArchiveS3.layer(parsed.bucket, options)
   }))

@@ -2,12 +2,15 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
 import * as Stream from "effect/Stream"
 import { Archive, type ArchiveError, type Listed } from "../../../services/Archive.ts"
 import * as Objects from "../Objects.ts"
 import type { Bucket, Query } from "../s3/Bucket.ts"
 import * as Download from "../s3/Download.ts"
 import type { Failure } from "../s3/Failure.ts"
+import * as Providers from "../s3/Providers.ts"
+import * as Renewal from "../s3/Renewal.ts"
 import * as Requests from "../s3/Requests.ts"
 import * as Upload from "../s3/Upload.ts"
 import * as Xml from "../s3/Xml.ts"
@@ -28,9 +31,8 @@ const readPage = (token: string | undefined): Requests.Read<Page> => (answer) =>
 }
 
 /** Does no I/O until it is used. */
-export const make = (bucket: Bucket): Archive["Service"] => {
+const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] => {
   const { location, prefix } = bucket
-  const requests = Requests.make(bucket)
   const failed = (doing: string, name: string) => ({ problem }: Failure): ArchiveError =>
     Objects.failed(`could not ${doing} ${location}/${name}: ${problem}`)
 
@@ -98,4 +100,16 @@ export const make = (bucket: Bucket): Archive["Service"] => {
   }
 }
 
-export const layer = (bucket: Bucket): Layer.Layer<Archive> => Layer.sync(Archive, () => make(bucket))
+const keysOf = ({ credentials, region }: Bucket): Effect.Effect<Renewal.Keys, Failure> =>
+  credentials === undefined
+    ? Effect.map(Providers.make(region), Renewal.make)
+    : Effect.succeed({ current: Effect.sync(() => Redacted.value(credentials)) })
+
+export const layer = (bucket: Bucket, options: Requests.Options): Layer.Layer<Archive, ArchiveError> =>
+  Layer.effect(
+    Archive,
+    Effect.mapBoth(keysOf(bucket), {
+      onFailure: ({ problem }) => Objects.failed(problem),
+      onSuccess: (keys) => make(bucket, Requests.make(bucket, keys, options))
+    })
+  )

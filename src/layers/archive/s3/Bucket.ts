@@ -1,6 +1,7 @@
 /** Reads the address of a bucket and its credentials from `s3://…` and the variables `AWS_*`. */
 import * as Redacted from "effect/Redacted"
 import { listed } from "../../../services/text/Wording.ts"
+import * as CredentialSource from "./CredentialSource.ts"
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -18,8 +19,11 @@ export interface Bucket {
   readonly prefix: string
   /** The URL of the bucket, without a final `/`. */
   readonly url: string
+  /** The URL with the bucket in the host's name, for a server that refuses `url`. */
+  readonly virtualUrl?: string
   readonly region: string
-  readonly credentials: Redacted.Redacted<Credentials>
+  /** The keys in the variables, if there are any. */
+  readonly credentials: Redacted.Redacted<Credentials> | undefined
 }
 
 /** S3 allows keys of 1024 bytes, and the names of objects need some of them. */
@@ -58,14 +62,18 @@ const parseLocation = (location: string): Pick<Bucket, "location" | "name" | "pr
     : { location: `s3://${name}/${folder}`, name, prefix: `${folder}/` }
 }
 
-const parseCredentials = (env: Environment): Credentials | string => {
+const parseCredentials = (env: Environment): Credentials | string | undefined => {
   const [key, secret, token] = [...required, "AWS_SESSION_TOKEN"].map((name) => first(env, name))
+  if (key === undefined && secret === undefined) {
+    return CredentialSource.mayExist(env) ? undefined : CredentialSource.missing
+  }
   if (key === undefined || secret === undefined) {
     const missing = required.filter((name) => first(env, name) === undefined)
-    return `an archive in S3 needs credentials. Set ${listed(missing)}; profiles and instance roles are not read`
+    return `an archive in S3 needs credentials. Set ${
+      listed(missing)
+    }; a profile or role is used only if neither key is set`
   }
-  // These two are sent in headers, and Node's error for an invalid header would print them.
-  const invalid = [key, token].find((one) => one !== undefined && !/^[!-~]+$/.test(one.value))
+  const invalid = [key, token].find((one) => one !== undefined && !CredentialSource.fitsHeader(one.value))
   if (invalid !== undefined) return `${invalid.name} contains a space or a character outside of ASCII. Correct it`
   return { accessKeyId: key.value, secretAccessKey: secret.value, ...token && { sessionToken: token.value } }
 }
@@ -84,17 +92,28 @@ export const parse = (location: string, env: Environment): Bucket | string => {
   if (typeof credentials === "string") return credentials
   const { name: variable, value: region } = first(env, "AWS_REGION", "AWS_DEFAULT_REGION") ?? { value: "us-east-1" }
   if (!/^[\w-]{1,63}$/.test(region)) return `${variable} is not the name of a region. Set it to one such as eu-west-1`
-  const bucket = { ...place, region, credentials: Redacted.make(credentials) }
+  const bucket = { ...place, region, credentials: credentials && Redacted.make(credentials) }
   const endpoint = first(env, "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
   if (endpoint === undefined) return { ...bucket, url: urlAtAws(place.name, region) }
-  const url = URL.parse(endpoint.value)
+  const address = endpoint.value.replace("://{bucket}.", `://${place.name}.`)
+  const isVirtual = address !== endpoint.value
+  const url = /[{}]/.test(address) ? null : URL.parse(address)
   if (endpoint.value.includes("@")) {
     return `${endpoint.name} contains credentials. Remove them, and set ${listed(required)}`
   }
   if (url === null || !/^https?:$/.test(url.protocol) || url.search !== "" || url.hash !== "") {
-    return `${endpoint.name} is not the URL of a server. Write it as https://HOST or http://HOST:PORT`
+    return `${endpoint.name} is not the URL of a server. Write it as https://HOST, http://HOST:PORT or https://{bucket}.HOST`
   }
-  return { ...bucket, url: `${url.origin}${url.pathname.replace(/\/+$/, "")}/${place.name}` }
+  const server = `${url.origin}${url.pathname.replace(/\/+$/, "")}`
+  // A host's name loses its capitals, and would then name another bucket.
+  const fitsHost = place.name === place.name.toLowerCase()
+  if (isVirtual) {
+    return fitsHost
+      ? { ...bucket, url: server }
+      : `the bucket's name has capitals. Remove {bucket} from ${endpoint.name}`
+  }
+  const virtualUrl = server.replace("://", `://${place.name}.`)
+  return { ...bucket, url: `${server}/${place.name}`, ...fitsHost && URL.canParse(virtualUrl) && { virtualUrl } }
 }
 
 const escapeCharacter = (one: string): string => `%${one.charCodeAt(0).toString(16).toUpperCase()}`

@@ -5,7 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as Failure from "./Failure.ts"
-import * as Requests from "./Requests.ts"
+import type * as Requests from "./Requests.ts"
 
 /** A broken download of a larger object is retried for minutes, because it costs much to repeat. */
 const smallBytesMax = 8 << 20
@@ -47,7 +47,7 @@ export const stream = (requests: Requests.Requests, name: string): Stream.Stream
             yield* Scope.close(scope, Exit.void)
             scope = Scope.forkUnsafe(outer)
             pull = undefined
-            yield* Requests.backOff(failure, attempts, at > 0 && (sizeBytes ?? 0) > smallBytesMax)
+            yield* requests.backOff(failure, attempts, at > 0 && (sizeBytes ?? 0) > smallBytesMax)
             return yield* next(attempts + 1)
           })
       )

@@ -1,7 +1,6 @@
 /** Explains why a request to S3 has failed, and decides whether a retry can help. */
-import * as Redacted from "effect/Redacted"
 import type { IncomingHttpHeaders } from "node:http"
-import type { Bucket } from "./Bucket.ts"
+import type { Bucket, Credentials } from "./Bucket.ts"
 import * as Xml from "./Xml.ts"
 
 export interface Failure {
@@ -65,24 +64,45 @@ const adviceByStatus = (status: number): string =>
     ? "Check AWS_REGION and the endpoint, because redirects are not followed"
     : "Check the endpoint and the settings of the bucket"
 
-/** Makes a text from the server fit for one line of a log. Some servers repeat the credentials. */
-const quoted = ({ credentials }: Bucket, text: string): string =>
-  Object.values(Redacted.value(credentials))
-    .toSorted((a, b) => b.length - a.length)
-    .reduce((rest, secret) => rest.replaceAll(secret, "<redacted>"), text)
-    .replaceAll(/[\s\p{Cc}]+/gu, " ").slice(0, 300).replace(/[. ]+$/, "")
+/** Returns true if other credentials may help. */
+export const refusesKeys = ({ code = "" }: Pick<Failure, "code">): boolean =>
+  ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "SignatureDoesNotMatch"].includes(code)
 
-export const ofAnswer = (bucket: Bucket, status: number, headers: IncomingHttpHeaders, body: string): Failure => {
+/** Returns true if the server says that it accepts a bucket only in the host's name. */
+export const needsVirtualHost = ({ code = "" }: Failure): boolean =>
+  ["SecondLevelDomainForbidden", "PathStyleDomainForbidden", "VirtualHostDomainRequired"].includes(code)
+
+/** Makes a foreign text fit for one line of a log. */
+export const inOneLine = (text: string): string =>
+  text.replaceAll(/[\s\p{Cc}]+/gu, " ").slice(0, 300).replace(/[. ]+$/, "")
+
+/** Some servers repeat the credentials. */
+const quoted = (credentials: Credentials, text: string): string =>
+  inOneLine(
+    Object.values(credentials)
+      .toSorted((a, b) => b.length - a.length)
+      .reduce((rest, secret) => rest.replaceAll(secret, "<redacted>"), text)
+  )
+
+export const ofAnswer = (
+  bucket: Bucket,
+  credentials: Credentials,
+  { headers, status }: { readonly status: number; readonly headers: IncomingHttpHeaders },
+  body: string
+): Failure => {
   const code = Xml.text(body, "Code") ?? ""
   const isTransient = transientCodes.has(code) || status === 408 || status === 429 || (status >= 500 && status !== 501)
   const region = String(headers["x-amz-bucket-region"] ?? Xml.text(body, "Region") ?? "")
   // Some servers name their region in all errors, and accept any region in a signature.
   const isElsewhere = (status === 301 || status === 307 || status === 400) && region !== "" && region !== bucket.region
-  const advice = adviceByCode.get(code) ?? (isTransient
+  const specific = bucket.credentials === undefined && refusesKeys({ code })
+    ? "Check the credentials of the profile or role"
+    : adviceByCode.get(code)
+  const advice = specific ?? (isTransient
     ? "Check the S3 server, or try again later"
     : isElsewhere
-    ? `Set AWS_REGION to ${quoted(bucket, region)}, because the bucket is not in ${bucket.region}`
+    ? `Set AWS_REGION to ${quoted(credentials, region)}, because the bucket is not in ${bucket.region}`
     : adviceByStatus(status))
-  const said = quoted(bucket, [code, Xml.text(body, "Message") ?? ""].filter((part) => part !== "").join(": "))
+  const said = quoted(credentials, [code, Xml.text(body, "Message") ?? ""].filter((part) => part !== "").join(": "))
   return { problem: `S3 answered ${status}${said === "" ? "" : ` (${said})`}. ${advice}`, isTransient, code }
 }

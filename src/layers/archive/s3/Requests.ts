@@ -2,7 +2,6 @@
 import { AwsV4Signer } from "aws4fetch"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
-import * as Redacted from "effect/Redacted"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
@@ -12,6 +11,7 @@ import * as Bucket from "./Bucket.ts"
 import * as Exchange from "./Exchange.ts"
 import * as Failure from "./Failure.ts"
 import * as Md5 from "./Md5.ts"
+import type { Keys } from "./Renewal.ts"
 import * as Xml from "./Xml.ts"
 
 export interface Request {
@@ -33,6 +33,20 @@ export interface Requests {
   readonly open: (request: Request) => Effect.Effect<Exchange.Answer, Failure.Failure, Scope.Scope>
   /** Sends a request with a short answer, with retries. */
   readonly call: <A>(request: Request, read: Read<A>) => Effect.Effect<A, Failure.Failure>
+  /** Waits before the next attempt, or fails if there is none. */
+  readonly backOff: (
+    failure: Failure.Failure,
+    attempts: number,
+    isPatient?: boolean
+  ) => Effect.Effect<void, Failure.Failure>
+}
+
+export interface Options {
+  /**
+   * Makes every request wait minutes for the end of an outage, and reports that one does. Commands
+   * need this, because they would lose their work. Servers report the failure and try again later.
+   */
+  readonly onOutage?: (problem: string) => Effect.Effect<void>
 }
 
 export const attemptsMax = 5
@@ -45,8 +59,8 @@ const pauses: Backoff.Growth = { firstMs: 250, longestMs: 15_000 }
 /** A page of a list has at most 1000 keys of 1 KiB, which escapes can make six times as long. */
 const answerBytesMax = 8 << 20
 
-/** Waits before the next attempt, or fails if there is none. Jitter keeps servers out of step. */
-export const backOff = (
+/** Jitter keeps servers out of step. */
+const pause = (
   failure: Failure.Failure,
   attempts: number,
   isPatient = false
@@ -68,41 +82,73 @@ const textOf = ({ body }: Exchange.Answer): Effect.Effect<string, Failure.Failur
     return Effect.map(read, () => Buffer.concat(pieces).toString())
   })
 
-export const make = (bucket: Bucket.Bucket): Requests => {
-  // The signer adds a key for each day.
-  const cache = new Map<string, ArrayBuffer>()
+/** Returns the headers of a request, with its signature. */
+const sign = async (
+  { body = new Uint8Array(), headers, method }: Request,
+  url: URL,
+  signer: Bucket.Credentials & { readonly region: string; readonly cache: Map<string, ArrayBuffer> }
+): Promise<Record<string, string>> => {
+  // The signature covers the hash, so S3 refuses a damaged body. Another thread computes it.
+  const hash = Buffer.from(await crypto.subtle.digest("SHA-256", body)).toString("hex")
+  const md5 = method === "PUT" ? await Md5.headerOf(body) : {}
+  const signed = await new AwsV4Signer({
+    ...signer,
+    method,
+    url: url.href,
+    headers: { ...headers, ...md5, "x-amz-content-sha256": hash },
+    service: "s3"
+  }).sign()
+  const length = method === "PUT" || method === "POST" ? { "content-length": String(body.length) } : {}
+  return { ...Object.fromEntries(signed.headers), ...length }
+}
 
-  const open = Effect.fnUntraced(function*({ body = new Uint8Array(), headers, method, name, query }: Request) {
-    const url = Bucket.urlOf(bucket, name, query)
+export const make = (bucket: Bucket.Bucket, keys: Keys, { onOutage }: Options = {}): Requests => {
+  // The signer adds a key for each day and secret.
+  const cache = new Map<string, ArrayBuffer>()
+  let address = bucket.url
+  let hasSucceeded = false
+
+  const send = Effect.fnUntraced(function*(request: Request) {
+    const credentials = yield* keys.current
+    const url = Bucket.urlOf({ ...bucket, url: address }, request.name, request.query)
     if (cache.size > 1) cache.clear()
-    const signed = yield* Effect.promise(async () => {
-      // The signature covers the hash, so S3 refuses a damaged body. Another thread computes it.
-      const hash = Buffer.from(await crypto.subtle.digest("SHA-256", body)).toString("hex")
-      const md5 = method === "PUT" ? await Md5.headerOf(body) : {}
-      return new AwsV4Signer({
-        ...Redacted.value(bucket.credentials),
-        method,
-        url: url.href,
-        headers: { ...headers, ...md5, "x-amz-content-sha256": hash },
-        service: "s3",
-        region: bucket.region,
-        cache
-      }).sign()
-    })
-    const length = method === "PUT" || method === "POST" ? { "content-length": String(body.length) } : {}
-    const answer = yield* Exchange.send(method, url, { ...Object.fromEntries(signed.headers), ...length }, body)
-    if (answer.status >= 200 && answer.status < 300) return answer
-    return yield* Effect.fail(Failure.ofAnswer(bucket, answer.status, answer.headers, yield* textOf(answer)))
+    const headers = yield* Effect.promise(() => sign(request, url, { ...credentials, region: bucket.region, cache }))
+    const answer = yield* Exchange.send(request.method, url, headers, request.body ?? new Uint8Array())
+    const failureOf = (xml: string): Failure.Failure => Failure.ofAnswer(bucket, credentials, answer, xml)
+    if (answer.status >= 200 && answer.status < 300) return { ...answer, failureOf }
+    const failure = failureOf(yield* textOf(answer))
+    if (Failure.refusesKeys(failure)) keys.forget?.(credentials)
+    return yield* Effect.fail(failure)
   })
+
+  /** Repeats a request once if the server asks for another address or other credentials. */
+  const open: typeof send = (request) =>
+    Effect.catch(send(request), (failure) => {
+      if (Failure.needsVirtualHost(failure) && bucket.virtualUrl !== undefined) {
+        address = bucket.virtualUrl
+        return send(request)
+      }
+      return Failure.refusesKeys(failure) && keys.forget !== undefined ? send(request) : Effect.fail(failure)
+    })
 
   const attempt = Effect.fnUntraced(function*<A>(request: Request, read: Read<A>) {
     const answer = yield* open(request)
     const xml = yield* textOf(answer)
     // S3 sends the status before it completes an upload, so an error can follow a 200.
     const [error] = Xml.all(xml, "Error")
-    if (error !== undefined) return yield* Effect.fail(Failure.ofAnswer(bucket, answer.status, answer.headers, error))
-    return read(xml, answer.headers) ?? (yield* Effect.fail(Failure.notS3("the answer is incomplete")))
+    if (error !== undefined) return yield* Effect.fail(answer.failureOf(error))
+    const value = read(xml, answer.headers) ?? (yield* Effect.fail(Failure.notS3("the answer is incomplete")))
+    hasSucceeded = true
+    return value
   }, Effect.scoped)
+
+  const backOff: Requests["backOff"] = (failure, attempts, isPatient) => {
+    // An endpoint that has never answered is probably wrong, and the operator must hear that soon.
+    const isOutage = failure.isTransient && (hasSucceeded || failure.code !== undefined)
+    if (onOutage === undefined || !isOutage) return pause(failure, attempts, isPatient)
+    const report = attempts === attemptsMax ? onOutage(failure.problem) : Effect.void
+    return Effect.andThen(report, pause(failure, attempts, true))
+  }
 
   const call = <A>(request: Request, read: Read<A>, attempts = 1): Effect.Effect<A, Failure.Failure> =>
     Effect.catch(
@@ -111,5 +157,5 @@ export const make = (bucket: Bucket.Bucket): Requests => {
         Effect.flatMap(backOff(failure, attempts, request.isPatient), () => call(request, read, attempts + 1))
     )
 
-  return { open, call }
+  return { open, call, backOff }
 }

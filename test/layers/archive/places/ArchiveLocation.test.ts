@@ -37,6 +37,9 @@ describe("the location of an archive", () => {
     ["s3://bucket/a\n", {}, "control character"],
     [`s3://bucket/${"ü".repeat(351)}`, {}, "shorter"],
     ["s3://bucket", { AWS_SECRET_ACCESS_KEY: "" }, "Set AWS_SECRET_ACCESS_KEY;"],
+    ["s3://bucket", { AWS_ACCESS_KEY_ID: "", AWS_SECRET_ACCESS_KEY: "", HOME: import.meta.dirname }, "or AWS_PROFILE"],
+    ["s3://bucket", { AWS_ENDPOINT_URL: "https://a.test/{bucket}" }, "https://{bucket}.HOST"],
+    ["s3://Bucket", { AWS_ENDPOINT_URL: "https://{bucket}.a.test" }, "has capitals"],
     ["s3://bucket", { AWS_SESSION_TOKEN: "hush\nhush" }, "AWS_SESSION_TOKEN contains"],
     ["s3://bucket", { AWS_DEFAULT_REGION: "hush.example/" }, "AWS_DEFAULT_REGION is not"],
     ["s3://bucket", { AWS_ENDPOINT_URL: "localhost:9000" }, "AWS_ENDPOINT_URL is not"],
@@ -51,6 +54,8 @@ describe("the location of an archive", () => {
     }))
 
   it.each<readonly [string, ArchiveLocation.Environment, string]>([
+    ["s3://shop", { AWS_ENDPOINT_URL: "https://{bucket}.a.test/" }, "https://shop.a.test/a/1"],
+    ["s3://minio", { AWS_ENDPOINT_URL: "https://minio.a.test" }, "https://minio.a.test/minio/a/1"],
     ["s3://shop", {}, "https://shop.s3.us-east-1.amazonaws.com/a/1"],
     ["s3://shop", { AWS_REGION: "eu-west-1", AWS_DEFAULT_REGION: "x" }, "https://shop.s3.eu-west-1.amazonaws.com/a/1"],
     ["s3://shop", { AWS_DEFAULT_REGION: "cn-north-1" }, "https://shop.s3.cn-north-1.amazonaws.com.cn/a/1"],

@@ -7,6 +7,7 @@ import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import Crypto from "node:crypto"
+import Dns from "node:dns"
 import * as ArchiveLocation from "../../../../src/layers/archive/places/ArchiveLocation.ts"
 import { silenceMsMax } from "../../../../src/layers/archive/s3/Exchange.ts"
 import { partBytesFor } from "../../../../src/layers/archive/s3/Upload.ts"
@@ -167,6 +168,49 @@ describe("a request to S3", () => {
         s3.faults.push(...Array.from({ length: 5 }, (): Fault => (response) => response.end("<html></html>")))
         assert.include((yield* Effect.flip(request)).message, "Check that the endpoint is an S3 server")
       }
+    })
+  )
+})
+
+describe("a command that reads from S3", () => {
+  const open = (env: ArchiveLocation.Environment, said: Array<string> = []) => {
+    const onOutage = (problem: string) => Effect.sync(() => void said.push(problem))
+    return Effect.provide(Effect.service(Archive), ArchiveLocation.layer("s3://bucket", env, { onOutage }))
+  }
+
+  test(
+    "waits minutes for an outage, but not for an endpoint that has never answered",
+    Effect.fnUntraced(function*(s3, { pausesMs }) {
+      const said: Array<string> = []
+      const archive = yield* open(s3.env, said)
+      s3.objects.set("a/1", Buffer.from("x"))
+      s3.faults.push(...times(5, reset))
+      assert.include((yield* Effect.flip(archive.folders)).message, "ECONNRESET")
+      s3.faults.push(...times(23, slowDown))
+      assert.deepStrictEqual(yield* archive.folders, ["a"])
+      assert.isAbove(pausesMs.reduce((sum, ms) => sum + ms), 120_000)
+      s3.faults.push(...times(12, slowDown), ...times(11, reset))
+      assert.strictEqual(yield* textOf(archive, "a/1"), "x")
+      assert.lengthOf(said, 2)
+      s3.faults.push(...times(24, slowDown))
+      assert.include((yield* Effect.flip(archive.folders)).message, "503")
+    })
+  )
+
+  test(
+    "moves the bucket into the host's name if the server asks for that",
+    Effect.fnUntraced(function*(s3) {
+      const { lookup } = Dns
+      const spy = vi.spyOn(Dns, "lookup")
+        .mockImplementation((_, ...rest) => Reflect.apply(lookup, Dns, ["127.0.0.1", ...rest]))
+      onTestFinished(() => spy.mockRestore())
+      const urls: Array<string> = []
+      s3.server.on("request", ({ headers, url }) => urls.push(`${headers.host?.split(":")[0]}${url}`))
+      const endpoint = s3.env.AWS_ENDPOINT_URL.replace("127.0.0.1", "localhost")
+      const archive = yield* open({ ...s3.env, AWS_ENDPOINT_URL: endpoint })
+      s3.faults.push(refusal(403, "SecondLevelDomainForbidden"))
+      for (const name of ["a/1", "a/2"]) yield* put(archive, name, "x")
+      assert.deepStrictEqual(urls, ["localhost/bucket/a/1", "bucket.localhost/a/1", "bucket.localhost/a/2"])
     })
   )
 })
