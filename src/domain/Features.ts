@@ -10,6 +10,8 @@ export const firstLevel = {
   sessionOwners: 3,
   /** Snapshots share the pages of databases on the disk, which earlier versions can't read. */
   sharedPages: 5,
+  /** Names in the archive have hashes (`Proof.ts`). Earlier versions would overlook them. */
+  archiveProofs: 6,
 
   // Users' state machines
 

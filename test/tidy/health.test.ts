@@ -84,6 +84,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
     up("n2", { archive: { lagMs: 0, failures: 0, listAgeMs: 0 } }),
     up("n3", { archive: { lagMs: 0, failures: 0 } })
   ]),
+  archiveForked: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0, forkAgeMs: 0 } }),
   archivesDiffer: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0 } }),
   elections: recently({ leaderChanges: 5 }),
   slowDisk: recently({ logWrites: 200, slowLogWrites: 3 }),

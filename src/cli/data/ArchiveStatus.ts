@@ -68,6 +68,7 @@ export const run = (location: string, isJson: boolean): Effect.Effect<void, Comm
         ? `${archive.location} has ${counted(count, "damaged object")}. You can still restore the listed periods. ` +
           "Check the storage of the archive. If the cluster still runs, run titan snapshot upload, so that later moments need no damaged object"
         : latest && endProblem(latest)
-      if (message === undefined) return
-      return yield* new CommandFailed({ exitCode: failed, message, tag: "ArchiveError" })
+      const problems = [message, ...reports.map(({ fork }) => fork)].filter((one) => one !== undefined)
+      if (problems.length === 0) return
+      return yield* new CommandFailed({ exitCode: failed, message: problems.join("\n"), tag: "ArchiveError" })
     }))

@@ -4,6 +4,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { readdir, stat } from "node:fs/promises"
 import * as ArchiveLocation from "../../layers/archive/places/ArchiveLocation.ts"
+import * as Forks from "../../layers/archive/reading/Forks.ts"
 import * as Histories from "../../layers/archive/reading/Histories.ts"
 import { notReplayed, summarize } from "../../layers/kv/store/Summary.ts"
 import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
@@ -21,7 +22,7 @@ export const argument = Argument.String("FILE|LOCATION").pipe(
 export const kindOf = (path: string): Effect.Effect<"archive" | "file" | "missing"> =>
   Effect.promise(async () => {
     if (path === "-") return "file"
-    const found = await stat(path).catch(() => undefined)
+    const found = await stat(path).catch(() => stat(Forks.parse(path).location)).catch(() => undefined)
     if (found !== undefined) return found.isDirectory() ? "archive" : "file"
     return /^\s*(?:s3:|[a-z][a-z0-9+.-]+:\/)/i.test(path) ? "archive" : "missing"
   })
@@ -75,9 +76,10 @@ const onOutage = (problem: string): Effect.Effect<void> =>
 
 /** Runs `use` with the archive at `location`, and converts the errors of the archive. */
 export const withArchive = Effect.fnUntraced(function*<A, E, R>(
-  location: string,
+  given: string,
   use: (archive: Archive["Service"]) => Effect.Effect<A, E | ArchiveError, R>
 ): Effect.fn.Return<A, E | CommandFailed, R> {
+  const { location, side } = Forks.parse(given)
   const problem = ArchiveLocation.problem(location)
   if (problem !== undefined) return yield* usageError(problem)
   const other = yield* Effect.promise(() => describeOtherDirectory(location))
@@ -87,7 +89,7 @@ export const withArchive = Effect.fnUntraced(function*<A, E, R>(
     if (other !== undefined && (yield* Histories.listAll(archive)).length === 0) {
       return yield* new ArchiveError({ reason: "NotRestorable", message: other })
     }
-    return yield* use(archive)
+    return yield* use(side === undefined ? archive : yield* Forks.side(archive, side))
   })
   return yield* Effect.mapError(
     Effect.provide(run, ArchiveLocation.layer(location, process.env, { onOutage })),

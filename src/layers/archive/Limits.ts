@@ -9,6 +9,9 @@ export const uploadEveryMs = 800
  */
 export const followerEveryMs = 60_000
 
+/** A leader lists before each of its first uploads, because a copy may have started beside it. */
+export const earlyLists = 8
+
 /** A follower waits longer for a missing base, because the leader may still be uploading it. */
 export const followerBaseMs = 3_600_000
 

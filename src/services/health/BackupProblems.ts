@@ -50,6 +50,14 @@ export const problems = {
       "the same --archive leads to different places, or objects were deleted. Mount one shared directory on all servers, or use one bucket. Until then, the loss of one disk can lose archived writes",
     alerts: ["TitanArchiveUnshared"]
   },
+  archiveForked: {
+    ...ofArchive,
+    // In milliseconds.
+    threshold: 86_400_000,
+    text: "{servers} began a new archive history {time} ago, because the log doesn't continue the old one",
+    advice:
+      "if a copy of a data directory runs with the same --archive, give it another one. Otherwise a restart has lost entries that were not uploaded. Run titan snapshot status LOCATION to see the histories"
+  },
   archivesDiffer: {
     ...ofArchive,
     text: "the archives differ: {values}",

@@ -194,6 +194,12 @@ const uploads = ({ archive, id }: ServerStatus): Findings => {
   return [finding("archiveFails", [id], { detail: `${isLate ? `, and are ${time} behind` : ""} (${problem})` })]
 }
 
+const archiveForks = (statuses: Statuses): Findings =>
+  statuses.flatMap(({ archive, id }) => {
+    const ageMs = archive?.forkAgeMs ?? Infinity
+    return ageMs < problems.archiveForked.threshold ? [finding("archiveForked", [id], { time: duration(ageMs) })] : []
+  })
+
 /** Several servers may have found the same gap. */
 const archiveGaps = (statuses: Statuses): Findings => {
   const gaps = statuses.flatMap(({ archive, id }) => archive?.gap ? [{ id, ...archive.gap }] : [])
@@ -345,6 +351,7 @@ export const judge = (answers: Answers): Findings => {
     ...statuses.flatMap(backups),
     ...statuses.flatMap(uploads),
     ...archiveGaps(statuses),
+    ...archiveForks(statuses),
     ...archives(statuses),
     ...unsharedArchives(statuses),
     ...measured(statuses),

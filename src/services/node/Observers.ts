@@ -3,11 +3,14 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as NodeState from "../../domain/NodeState.ts"
 import type { StateMachine } from "../StateMachine.ts"
+import type { FeatureLevels } from "./cluster/FeatureLevels.ts"
 
 export type Watcher = (latest: NodeState.NodeState) => void
 
 export interface Watching {
   readonly state: () => NodeState.NodeState
+  /** Returns the feature level of Titan in the cluster. */
+  readonly level: () => number
   readonly hasTimelines: boolean
   /** True if a restart may change the rules of a machine, unlike those of Titan's machines. */
   readonly hasOwnMachines: boolean
@@ -16,8 +19,14 @@ export interface Watching {
 }
 
 /** The node calls `watchers` after each turn. */
-export const make = (machine: StateMachine["Service"], state: Watching["state"], watchers: Set<Watcher>): Watching => ({
+export const make = (
+  machine: StateMachine["Service"],
+  state: Watching["state"],
+  levels: FeatureLevels,
+  watchers: Set<Watcher>
+): Watching => ({
   state,
+  level: () => levels.titanLevel(state()),
   hasTimelines: machine.timelines !== undefined,
   hasOwnMachines: machine.hasFixedRules !== true,
   watch: (watcher) =>

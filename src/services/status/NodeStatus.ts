@@ -200,6 +200,8 @@ export interface Archiving {
   readonly listAgeMs?: number
   /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
   readonly snapshot?: { readonly index: number; readonly timeMs: number; readonly knownMs: number }
+  /** How long ago this server began a new history, because its log doesn't continue the old one. */
+  readonly forkAgeMs?: number
   /** The latest entries that this server has found missing, and could not upload any more. */
   readonly gap?: { readonly afterIndex: number; readonly ageMs: number }
 }

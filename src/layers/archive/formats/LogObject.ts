@@ -13,10 +13,11 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
-import { type Entry, type LogIndex, noop } from "../../../domain/Entry.ts"
+import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as EntryCodec from "../../wire/EntryCodec.ts"
 import * as ObjectNames from "./ObjectNames.ts"
+import * as Proof from "./Proof.ts"
 
 /** The entries after the previous mark, up to `index`, were committed by `timeMs`. */
 export interface Mark {
@@ -31,7 +32,17 @@ export interface Content {
   readonly marks: ReadonlyArray<Mark>
   /** Contiguous entries, in batches that are not empty. */
   readonly batches: ReadonlyArray<ReadonlyArray<Entry>>
+  /** The hash before the first entry. It is stored in the name. */
+  readonly start?: Pick<Proof.Point, "chain" | "hash"> | undefined
 }
+
+/** Leaves out the entries after `last`. */
+export const upTo = ({ batches, marks, start }: Content, last: LogIndex): Content => ({
+  start,
+  marks: marks.filter((_, i) => (marks[i - 1]?.index ?? 0) < last)
+    .map((mark) => ({ ...mark, index: Math.min(mark.index, last) })),
+  batches: batches.map((batch) => batch.filter(({ index }) => index <= last)).filter(({ length }) => length > 0)
+})
 
 const magic = "TITANARC"
 const version = 1
@@ -58,11 +69,7 @@ const encodeHead = (marks: ReadonlyArray<Mark>): Buffer => {
   return head
 }
 
-/** Leaves out a configuration, because another version may write other JSON for it. */
-export const crcOf = (entry: Entry): number =>
-  crc32(EntryCodec.encodeEntries([entry.payload._tag === "Configuration" ? { ...entry, payload: noop } : entry]))
-
-const describe = ({ batches, marks }: Content, merges: number): ObjectNames.LogDescription => {
+const describe = ({ batches, marks, start }: Content, merges: number): ObjectNames.LogDescription => {
   const first = batches[0]?.[0]
   const last = batches.at(-1)?.at(-1)
   if (first === undefined || last === undefined || marks.at(-1)?.index !== last.index) {
@@ -74,7 +81,9 @@ const describe = ({ batches, marks }: Content, merges: number): ObjectNames.LogD
     earliestMs: marks.reduce((lowest, { timeMs }) => Math.min(lowest, timeMs), Infinity),
     latestMs: marks.reduce((highest, { timeMs }) => Math.max(highest, timeMs), 0),
     merges,
-    lastCrc: crcOf(last)
+    lastCrc: Proof.crcOf(last),
+    ...(start &&
+      { proof: { chain: start.chain, before: start.hash, after: Proof.add(start.hash, Proof.sum(batches)) } })
   }
 }
 
@@ -108,7 +117,7 @@ export const put = Effect.fnUntraced(function*(
 })
 
 /** Returns the content, or the reason why the bytes have none. */
-const decode = (bytes: Buffer): Content | string => {
+const decode = (bytes: Buffer, proof: Proof.Proof | undefined): Content | string => {
   const end = bytes.length - crcBytes
   if (end < headBytes || bytes.toString("latin1", 0, 8) !== magic) return "it does not begin like a log"
   if (bytes.readUInt32BE(end) !== crc32(bytes.subarray(0, end))) return "its bytes do not match the CRC at its end"
@@ -125,7 +134,7 @@ const decode = (bytes: Buffer): Content | string => {
     batches.push(EntryCodec.decodeEntries(bytes.subarray(at + 4, blockEnd)))
     at = blockEnd
   }
-  return { marks, batches }
+  return { marks, batches, ...(proof && { start: { chain: proof.chain, hash: proof.before } }) }
 }
 
 const matches = (content: Content, part: ObjectNames.LogPart): boolean =>
@@ -141,7 +150,7 @@ export const get = Effect.fnUntraced(function*(
     new ArchiveError({ reason: "Damaged", message: `${archive.location}/${part.name} is damaged: ${problem}` })
   const content = yield* Effect.try({
     try: () => {
-      const decoded = decode(bytes)
+      const decoded = decode(bytes, part.proof)
       return typeof decoded === "string" || matches(decoded, part) ? decoded : "its entries do not match its name"
     },
     catch: (error) => damaged(String(Object(error).message))

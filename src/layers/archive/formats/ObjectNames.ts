@@ -10,18 +10,22 @@
  *
  * HISTORY is the cluster's id and its timeline, so a restored or recreated cluster has a folder of
  * its own. Times are milliseconds since 1970. Logs may overlap, because several servers upload.
- * Overlapping logs agree on their entries, because all of these are committed.
+ *
+ * From the feature `archiveProofs` on, the name of a base ends with `-CHAIN-HASH`, and that of a log
+ * with `-CHAIN-BEFORE-AFTER` (`Proof.ts`). Servers then move to `HISTORY-fork-ID`, without a note.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Archive, ArchiveError, Listed } from "../../../services/Archive.ts"
+import * as Proof from "./Proof.ts"
 
 /** A snapshot in the archive. */
 export interface Base extends Listed {
   readonly index: LogIndex
   /** A time at which all its entries were committed. */
   readonly timeMs: number
+  readonly proof?: Proof.Proof | undefined
 }
 
 /** The indices from `first` to `last`, including both. */
@@ -38,9 +42,15 @@ export interface LogDescription extends Range {
   readonly merges: number
   /** The CRC of its last entry, with which a server recognizes the log as its own. */
   readonly lastCrc: number
+  readonly proof?: Proof.Proof | undefined
 }
 
 export interface LogPart extends Listed, LogDescription {}
+
+/** Returns the index that an object continues. A base counts as a log without entries. */
+export const startOf = (object: Base | LogPart): LogIndex => "index" in object ? object.index : object.first - 1
+
+export const endOf = (object: Base | LogPart): LogIndex => "index" in object ? object.index : object.last
 
 /** Returns the folder of a cluster. A cluster with another state machine may have no timeline. */
 export const history = (clusterId: string, timeline: string | undefined): string => {
@@ -53,13 +63,21 @@ const digits = (value: number): string => String(value).padStart(15, "0")
 /** The empty history is for a location that is the folder of one history. */
 const folder = (history: string, kind: "base" | "log" | "moved"): string => history === "" ? kind : `${history}/${kind}`
 
-export const ofBase = (history: string, { index, timeMs }: Pick<Base, "index" | "timeMs">): string =>
-  `${folder(history, "base")}/${digits(index)}-${timeMs}.snapshot`
+const suffix = (hashes: ReadonlyArray<number> = []): string => hashes.map((hash) => `-${Proof.toText(hash)}`).join("")
+
+export const ofBase = (history: string, { index, proof, timeMs }: Omit<Base, keyof Listed>): string =>
+  `${folder(history, "base")}/${digits(index)}-${timeMs}${suffix(proof && [proof.chain, proof.after])}.snapshot`
 
 export const ofLog = (history: string, log: LogDescription): string => {
   const fields = [digits(log.last), log.first, log.earliestMs, log.latestMs, log.merges, log.lastCrc.toString(16)]
-  return `${folder(history, "log")}/${fields.join("-")}.log`
+  const hashes = log.proof && [log.proof.chain, log.proof.before, log.proof.after]
+  return `${folder(history, "log")}/${fields.join("-")}${suffix(hashes)}.log`
 }
+
+/** Returns the first folder of a history that has forked, or `undefined` for another name. */
+export const forkedFrom = (history: string): string | undefined => /^(.+)-fork-[0-9a-f]{12}$/.exec(history)?.[1]
+
+export const ofFork = (history: string, id: number): string => `${history}-fork-${Proof.toText(id)}`
 
 export const ofMove = (history: string): string => `${folder(history, "moved")}/next`
 
@@ -83,16 +101,35 @@ export const current = Effect.fnUntraced(function*(
   }
 })
 
+const parseProof = (text: string | undefined): Pick<Base, "proof"> => {
+  if (text === undefined) return {}
+  const [chain = 0, before = 0, after = before] = text.slice(1).split("-").map((hash) => Number.parseInt(hash, 16))
+  return { proof: { chain, before, after } }
+}
+
 const parseBase = (listed: Listed): Base | undefined => {
-  const found = /\/(\d{15})-(\d{1,16})\.snapshot$/.exec(listed.name)
-  return found === null ? undefined : { ...listed, index: Number(found[1]), timeMs: Number(found[2]) }
+  const found = /\/(\d{15})-(\d{1,16})((?:-[0-9a-f]{12}){2})?\.snapshot$/.exec(listed.name)
+  return found === null
+    ? undefined
+    : { ...listed, index: Number(found[1]), timeMs: Number(found[2]), ...parseProof(found[3]) }
 }
 
 const parseLog = (listed: Listed): LogPart | undefined => {
-  const found = /\/(\d{15})-(\d{1,15})-(\d{1,16})-(\d{1,16})-(\d)-([0-9a-f]{1,8})\.log$/.exec(listed.name)
+  const found = /\/(\d{15})-(\d{1,15})-(\d{1,16})-(\d{1,16})-(\d)-([0-9a-f]{1,8})((?:-[0-9a-f]{12}){3})?\.log$/.exec(
+    listed.name
+  )
   if (found === null) return undefined
   const [last = 0, first = 0, earliestMs = 0, latestMs = 0, merges = 0] = found.slice(1).map(Number)
-  return { ...listed, first, last, earliestMs, latestMs, merges, lastCrc: Number.parseInt(found[6] ?? "", 16) }
+  return {
+    ...listed,
+    first,
+    last,
+    earliestMs,
+    latestMs,
+    merges,
+    lastCrc: Number.parseInt(found[6] ?? "", 16),
+    ...parseProof(found[7])
+  }
 }
 
 const parsed = <A>(all: Stream.Stream<Listed, ArchiveError>, parse: (listed: Listed) => A | undefined) =>

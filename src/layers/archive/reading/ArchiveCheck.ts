@@ -6,6 +6,7 @@ import * as LogObject from "../formats/LogObject.ts"
 import type { Base, LogPart, Range } from "../formats/ObjectNames.ts"
 import * as ArchivedSnapshot from "./ArchivedSnapshot.ts"
 import { aheadFor } from "./ArchiveReader.ts"
+import * as Forks from "./Forks.ts"
 import * as Histories from "./Histories.ts"
 import * as Periods from "./Periods.ts"
 import * as RestorePlan from "./RestorePlan.ts"
@@ -20,6 +21,8 @@ export interface Report {
   /** The indices after the first period that can't be restored. */
   readonly gaps: ReadonlyArray<Range>
   readonly damaged: ReadonlyArray<{ readonly name: string; readonly problem: string }>
+  /** Says which sides there are to choose from, if the history forks. */
+  readonly fork?: string
   readonly objects: number
   readonly sizeBytes: number
 }
@@ -71,11 +74,13 @@ const checkHistory = Effect.fnUntraced(function*(
     const listing = Periods.without(yield* Runs.unfold(archive, history, folded, hasUnread), missing)
     const objects = [...listing.bases, ...listing.logs]
     const periods = Periods.of(Periods.without(listing, damage))
+    const fork = yield* Forks.find(archive, listing)
     return {
       history,
       location: RestorePlan.locationOf(archive.location, history),
       periods,
       gaps: Periods.gaps(periods, Periods.lastIndex(listing)),
+      ...(fork && { fork: fork.message }),
       damaged: objects.flatMap(({ name }) => {
         const problem = damage.get(name)
         return problem === undefined ? [] : [{ name, problem }]

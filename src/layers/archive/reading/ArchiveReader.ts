@@ -22,6 +22,7 @@ import type { LogPart, Range } from "../formats/ObjectNames.ts"
 import * as Objects from "../Objects.ts"
 import * as ArchivedSnapshot from "./ArchivedSnapshot.ts"
 import * as CommitTimes from "./CommitTimes.ts"
+import * as Forks from "./Forks.ts"
 import * as Histories from "./Histories.ts"
 import * as HistoryChoice from "./HistoryChoice.ts"
 import * as Periods from "./Periods.ts"
@@ -180,27 +181,27 @@ const unreachable = (state: State, index: LogIndex): ArchiveError =>
   })
 
 /** Streams the entries of `range`. If a log is missing or damaged, it goes on with other logs. */
-const entriesOf = (state: State, range: Range): Stream.Stream<ReadonlyArray<Entry>, ArchiveError> =>
+const entriesOf = (state: State, range: Range, seams: Forks.Seams): Stream.Stream<ReadonlyArray<Entry>, ArchiveError> =>
   Stream.unwrap(Effect.gen(function*() {
     yield* refresh(state)
     const links = Periods.chain(Periods.without(state.listing, state.damage).logs, range)
     const reached = links.at(-1)?.last ?? range.first - 1
     if (reached < range.last) return yield* unreachable(state, reached)
     const concurrency = aheadFor(links.map(({ log }) => log))
-    const download = (link: Periods.Link) =>
-      Effect.map(getLog(state, link.log), (content) => ({ last: link.last, batches: within(content, link) }))
+    const download = (link: Periods.Link) => Effect.map(getLog(state, link.log), (content) => ({ content, link }))
     let first = range.first
     return Stream.fromIterable(links).pipe(
       Stream.flatMap((link) => Stream.fromIterableEffect(linksOf(state, link))),
       Stream.mapEffect(download, { concurrency }),
       Stream.rechunk(1),
-      Stream.flatMap(({ batches, last }) => {
-        first = last + 1
-        return Stream.fromIterable(batches)
+      Stream.tap(({ content, link }) => seams.pass(link.log, content, link.first)),
+      Stream.flatMap(({ content, link }) => {
+        first = link.last + 1
+        return Stream.fromIterable(within(content, link))
       }),
       Stream.catch((error) =>
         error.reason === "Missing" || error.reason === "Damaged"
-          ? entriesOf(state, { first, last: range.last })
+          ? entriesOf(state, { first, last: range.last }, seams)
           : Stream.fail(error)
       )
     )
@@ -209,6 +210,10 @@ const entriesOf = (state: State, range: Range): Stream.Stream<ReadonlyArray<Entr
 const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effect.fn.Return<Opened, ArchiveError> {
   yield* refresh(state, moment)
   const { index, period } = yield* locate(state, moment)
+  const fork = yield* Forks.find(state.archive, state.listing)
+  if (fork !== undefined && index > fork.commonIndex) {
+    return yield* new ArchiveError({ reason: "NotRestorable", message: fork.message })
+  }
   const base = period.bases.reduce((newest, one) => one.index <= index ? one : newest)
   const path = `${state.archive.location}/${base.name}`
   const toStorageError = ({ message, reason }: ArchiveError): StorageError =>
@@ -223,7 +228,9 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
     Stream.mapError(toStorageError)
   )
   const { term, timeMs } = index === base.index ? { ...head.last, ...base } : yield* describeEntry(state, period, index)
-  const entries = Stream.mapError(entriesOf(state, { first: base.index + 1, last: index }), toStorageError)
+  const entries = Stream.suspend(() =>
+    entriesOf(state, { first: base.index + 1, last: index }, new Forks.Seams(state.archive.location, base))
+  ).pipe(Stream.mapError(toStorageError))
   return {
     path,
     head,

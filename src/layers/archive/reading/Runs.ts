@@ -9,6 +9,7 @@ import * as Stream from "effect/Stream"
 import type { Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Base, LogPart, Range } from "../formats/ObjectNames.ts"
+import * as Proof from "../formats/Proof.ts"
 
 interface Run extends LogPart {
   readonly count: number
@@ -24,12 +25,15 @@ export const countOf = (log: LogPart): number => isRun(log) ? log.count : 1
 export const overlap = (a: Range, b: Range): boolean => a.first <= b.last && b.first <= a.last
 
 const continues = (a: LogPart | undefined, b: LogPart | undefined): boolean =>
-  a !== undefined && b !== undefined && b.first === a.last + 1 && b.earliestMs >= a.latestMs
+  a !== undefined && b !== undefined && b.first === a.last + 1 && b.earliestMs >= a.latestMs &&
+  Proof.follows(a.proof, b.proof)
 
 const join = (a: LogPart, b: LogPart): Run => ({
   ...b,
   name: `the logs up to ${b.name}`,
   first: a.first,
+  // The hashes within a run follow each other, so it has no fork.
+  proof: undefined,
   earliestMs: a.earliestMs,
   sizeBytes: a.sizeBytes + b.sizeBytes,
   count: countOf(a) + 1

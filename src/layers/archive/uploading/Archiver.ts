@@ -3,7 +3,8 @@
  *
  * The leader uploads at once, and a follower uploads what is still missing after a while. Servers
  * need not agree on who uploads, because they upload only committed entries, which never change.
- * So two servers that both think they lead cause duplicates, but no fork.
+ * So two servers that both think they lead cause duplicates, but no fork. Only a copy of a server
+ * causes one (`OwnFolder.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -12,7 +13,7 @@ import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import type { LogIndex, Term } from "../../../domain/Entry.ts"
-import { listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"
 import { isSettled } from "../../../services/node/cluster/Leadership.ts"
 import type { RaftNode } from "../../../services/node/NodeService.ts"
@@ -27,7 +28,8 @@ import { type Clocks, CommittedLog } from "./CommittedLog.ts"
 import * as Holdings from "./Holdings.ts"
 import { findMergeable } from "./Housekeeping.ts"
 import { Job } from "./Job.ts"
-import { Uploads } from "./Uploads.ts"
+import { OwnFolder } from "./OwnFolder.ts"
+import type { Uploads } from "./Uploads.ts"
 
 export interface Options {
   /** How far back the archive can restore. */
@@ -54,6 +56,7 @@ const notBegun = (): ArchiveError => failed("the archive begins once all members
 class Archiver {
   readonly #parts: Parts
   readonly #committed: CommittedLog
+  readonly #folder: OwnFolder
   readonly #jobs: Readonly<Record<"logs" | "base" | "housekeeping", Job>>
   readonly wake: Latch.Latch = Latch.makeUnsafe(true)
   /** These keep an operator's request apart from a round, and from another base. */
@@ -69,6 +72,7 @@ class Archiver {
   #expiresMs = -Infinity
   #uploadedMs = -Infinity
   #ledMs = -Infinity
+  #earlyLists = Limits.earlyLists
 
   constructor(parts: Parts) {
     const { clocks, watching } = parts
@@ -76,6 +80,7 @@ class Archiver {
     this.#parts = parts
     // A small heap gets a small log, and so must get few kept entries.
     this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
+    this.#folder = new OwnFolder({ ...parts, leads, committed: this.#committed })
     this.#jobs = {
       logs: new Job("upload the log to the archive", clocks.now, Limits.retryMsMax),
       base: new Job("upload a snapshot to the archive", clocks.now, Limits.baseRetryMsMax),
@@ -115,7 +120,7 @@ class Archiver {
     }
     const history = yield* ObjectNames.current(archive, clusterId, timeline)
     if (this.#parts.origin?.clusterId === clusterId) yield* OriginObject.put(archive, history, this.#parts.origin)
-    return this.#uploads = new Uploads({ ...this.#parts, history, hasTimeline, committed: this.#committed })
+    return this.#uploads = yield* this.#folder.open(history)
   })
 
   #mustList(state: NodeState): boolean {
@@ -125,6 +130,7 @@ class Archiver {
     if (leads(state) && (!isValid || term !== state.term || ageMs >= Limits.expireEveryMs)) return true
     if (!leads(state) && this.#keepsMuch && ageMs >= Limits.releaseEveryMs) return true
     const isBehind = state.commitIndex > (this.#restorable ?? 0) || this.#needsBase !== undefined
+    if (leads(state) && isBehind && this.#earlyLists > 0) return true
     return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
   }
 
@@ -134,19 +140,12 @@ class Archiver {
     const termBefore = this.#listed?.term
     this.#listed = { ...listed, isValid: false }
     if (listed.term !== termBefore) this.#expiresMs = -Infinity
-    // A leader has all committed entries. One that was replaced may lack some, until it learns so.
-    if (yield* uploads.list(() => leads(state()) ? state().log.lastIndex : Infinity)) {
-      this.#listed = { ...listed, isValid: true }
-      return
-    }
-    const problem = `${uploads.location} has entries that this server lacks`
-    if (listPeers(state()).length > 0) {
-      return yield* failed(`${problem}. Unless another server leads by now, give this cluster another archive`)
-    }
-    // A single server may start from an old copy of its directory.
-    yield* uploads.leave()
-    this.#uploads = undefined
-    return yield* failed(`${problem}, probably because it runs on a copy of its directory. It begins a new history`)
+    yield* this.#folder.check(uploads, () => {
+      this.#uploads = undefined
+      this.#restorable = undefined
+    })
+    if (listed.term !== undefined) this.#earlyLists--
+    this.#listed = { ...listed, isValid: true }
   })
 
   #distrustList(): void {
@@ -331,6 +330,7 @@ class Archiver {
       lagMs: Math.max(0, Math.round(this.#lagMs())),
       failures,
       ...(problem === undefined ? {} : { problem }),
+      ...(this.#folder.forkedMs === undefined ? {} : { forkAgeMs: clocks.now() - this.#folder.forkedMs }),
       ...(gap === undefined ? {} : { gap })
     }
   }

@@ -132,11 +132,25 @@ export class CommittedLog {
     return covered(this.#sources())
   }
 
+  get nextIndex(): LogIndex {
+    return this.#state.commitIndex + 1
+  }
+
   #batchFrom(from: LogIndex, to: LogIndex): ReadonlyArray<Entry> {
     const source = this.#sources().find(({ first, last }) => first <= from && from <= last)
     if (source === undefined) return []
     const entriesMax = Math.min(batchLimits.entriesMax, Math.min(to, source.last) - from + 1)
     return Log.entriesFrom(source.log, from, { ...batchLimits, entriesMax })
+  }
+
+  /** Returns the entries of a part of `ranges`. */
+  *batches({ first, last }: Range): Iterable<ReadonlyArray<Entry>> {
+    for (let from = first; from <= last;) {
+      const batch = this.#batchFrom(from, last)
+      if (batch.length === 0) return
+      yield batch
+      from += batch.length
+    }
   }
 
   entryAt(index: LogIndex): Entry | undefined {

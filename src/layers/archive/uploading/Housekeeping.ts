@@ -10,7 +10,9 @@ import type { Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Base, LogPart } from "../formats/ObjectNames.ts"
+import * as Proof from "../formats/Proof.ts"
 import { batchLimits, mergedCount, mergesMax, smallLogBytes } from "../Limits.ts"
+import { failed } from "../Objects.ts"
 import * as Runs from "../reading/Runs.ts"
 import type { Deleting } from "./Deleting.ts"
 
@@ -24,7 +26,7 @@ export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPa
     let last = 0
     for (const log of ordered) {
       const isSmall = log.sizeBytes < smallLogBytes && !Runs.isRun(log)
-      if (log.first > last + 1) run = []
+      if (log.first > last + 1 || log.proof?.chain !== run[0]?.proof?.chain) run = []
       if (isSmall && log.merges === merges) {
         last = Math.max(last, log.last)
         if (run.push(log) === mergedCount) return run
@@ -37,6 +39,17 @@ export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPa
   return undefined
 }
 
+/** Returns true if the merged entries have the hash of each log, so that deleting loses nothing. */
+const proves = ({ batches, start }: LogObject.Content, run: ReadonlyArray<LogPart>): boolean => {
+  let hash = start?.hash ?? 0
+  let index = 0
+  return run.toSorted((a, b) => a.last - b.last).every(({ last, proof }) => {
+    hash = Proof.add(hash, Proof.sum(batches, index, last))
+    index = last
+    return proof === undefined || proof.after === hash
+  })
+}
+
 const join = (contents: ReadonlyArray<LogObject.Content>): LogObject.Content => {
   const entries: Array<Entry> = []
   const marks: Array<LogObject.Mark> = []
@@ -45,7 +58,7 @@ const join = (contents: ReadonlyArray<LogObject.Content>): LogObject.Content => 
     for (const entry of content.batches.flat()) if (entry.index > last) entries.push(entry)
     for (const mark of content.marks) if (mark.index > last) marks.push(mark)
   }
-  return { marks, batches: Arr.chunksOf(entries, batchLimits.entriesMax) }
+  return { start: contents[0]?.start, marks, batches: Arr.chunksOf(entries, batchLimits.entriesMax) }
 }
 
 /**
@@ -67,10 +80,13 @@ export const merge = Effect.fnUntraced(function*(
   const merges = (run[0]?.merges ?? 0) + 1
   const [range] = ObjectNames.covered(run)
   // The parts of an earlier merge stay if the archive refuses to delete them.
-  const earlier = logs.find((log) => log.merges === merges && log.first === range?.first && log.last === range.last)
-  if (earlier !== undefined) return yield* Effect.as(read(earlier), earlier)
-  const contents = yield* Effect.forEach(run, read, { concurrency })
-  return yield* LogObject.put(archive, history, join(contents), merges)
+  const earlier = logs.find((log) =>
+    log.merges === merges && log.first === range?.first && log.last === range.last &&
+    log.proof?.chain === run[0]?.proof?.chain
+  )
+  const content = earlier === undefined ? join(yield* Effect.forEach(run, read, { concurrency })) : yield* read(earlier)
+  if (!proves(content, run)) return yield* failed(`${archive.location}/${history} has logs that contradict each other`)
+  return earlier ?? (yield* LogObject.put(archive, history, content, merges))
 })
 
 export interface Expiry {

@@ -10,17 +10,21 @@ import type { SnapshotReader, StorageError } from "../../../services/Storage.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
+import type * as Proof from "../formats/Proof.ts"
 import * as Runs from "../reading/Runs.ts"
 import type { Clocks, CommittedLog } from "./CommittedLog.ts"
 import { Deleting } from "./Deleting.ts"
 import { GapSearch } from "./GapSearch.ts"
 import * as Holdings from "./Holdings.ts"
 import * as Housekeeping from "./Housekeeping.ts"
+import { OwnChain } from "./OwnChain.ts"
 
 export interface Parts {
   readonly archive: Archive["Service"]
   readonly history: string
   readonly hasTimeline: boolean
+  /** Returns true once all members read names with hashes. */
+  readonly hasProofs: () => boolean
   readonly keepMs: number
   readonly committed: CommittedLog
   readonly clocks: Clocks
@@ -43,6 +47,7 @@ const verified = (reader: SnapshotReader): Stream.Stream<Uint8Array, StorageErro
 
 export class Uploads implements Holdings.Holdings {
   readonly #parts: Parts
+  readonly chain: OwnChain
   readonly #gaps: GapSearch = new GapSearch((from) => this.#intactLogs(from))
   /** These are separate, because a retention lock protects only young objects. */
   readonly #deleting: Readonly<Record<"merged" | "expired", Deleting>>
@@ -60,6 +65,7 @@ export class Uploads implements Holdings.Holdings {
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.chain = new OwnChain(parts.archive, parts.committed)
     this.#deleting = {
       merged: new Deleting(parts.archive, parts.clocks.now, "small logs"),
       expired: new Deleting(parts.archive, parts.clocks.now, "expired objects")
@@ -78,23 +84,21 @@ export class Uploads implements Holdings.Holdings {
   }
 
   /**
-   * Lists the archive. Returns false if it has another log of this cluster. `lastIndex` is asked
-   * after the lists, and returns an index beyond which nothing can be committed.
+   * Lists the history, and compares it with this server's entries. `lastIndex` is asked after the
+   * lists, and returns an index beyond which nothing can be committed.
    */
-  list(lastIndex: () => LogIndex): Effect.Effect<boolean, ArchiveError> {
+  list(lastIndex: () => LogIndex): Effect.Effect<"Own" | "Ahead" | "Forked", ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, committed, history } = this.#parts
       const beganMs = this.#parts.clocks.now()
       const before = new Set<object>([...this.bases, ...this.logs])
       const bases = yield* Stream.runCollect(ObjectNames.bases(archive, history))
-      const from = Math.min(bases.at(-1)?.index ?? Infinity, committed.ranges[0]?.first ?? Infinity)
+      const from = Math.min(bases.at(-1)?.index ?? Infinity, (committed.ranges[0]?.first ?? Infinity) - 1)
       const logs = from === Infinity ? [] : yield* Runs.collect(this.#intactLogs(from), bases)
-      const isOwn = ({ last, lastCrc }: ObjectNames.LogPart): boolean => {
-        const entry = committed.entryAt(last)
-        return entry === undefined || LogObject.crcOf(entry) === lastCrc
-      }
       const end = Math.max(bases.at(-1)?.index ?? 0, logs.at(-1)?.last ?? 0)
-      if (end > lastIndex() || !logs.slice(-2).every(isOwn)) return false
+      const isAhead = end > lastIndex()
+      if (!(yield* this.chain.agrees([...bases, ...logs]))) return "Forked"
+      if (isAhead) return "Ahead"
       // A base or a merge of this server may have ended while the lists were on their way.
       const added = <A extends { readonly name: string }>(known: ReadonlyArray<A>, listed: ReadonlyArray<A>) =>
         known.filter((one) => !before.has(one) && !listed.some(({ name }) => name === one.name))
@@ -104,7 +108,7 @@ export class Uploads implements Holdings.Holdings {
       // Servers never delete the latest base.
       if ((this.bases.at(-1)?.index ?? 0) < (known.at(-1)?.index ?? 0)) yield* this.#noteLoss(known[0]?.index ?? 0)
       this.logs = [...logs, ...added(this.logs, logs)].filter(({ name }) => !this.#damaged.has(name))
-      return true
+      return "Own"
     })
   }
 
@@ -123,6 +127,20 @@ export class Uploads implements Holdings.Holdings {
     const base = this.bases.at(-1)
     const snapshot = base && { index: base.index, timeMs: base.timeMs, knownMs: ageOf(this.#latestBase.sinceMs) }
     return { listAgeMs: ageOf(this.#listedMs), ...(snapshot && { snapshot }) }
+  }
+
+  #pointAt(index: LogIndex): Proof.Point | undefined {
+    return this.#parts.hasProofs() ? this.chain.pointAt([...this.bases, ...this.logs], index) : undefined
+  }
+
+  /** True if the history ends before this server's entries begin, so that nothing links them. */
+  get isOutOfReach(): boolean {
+    const end = Math.max(this.bases.at(-1)?.index ?? 0, this.logs.at(-1)?.last ?? 0)
+    return end > 0 && end + 1 < (this.#parts.committed.ranges[0]?.first ?? this.#parts.committed.nextIndex)
+  }
+
+  get history(): string {
+    return this.#parts.history
   }
 
   get location(): string {
@@ -152,7 +170,8 @@ export class Uploads implements Holdings.Holdings {
       const { archive, committed, history } = this.#parts
       for (let next = this.findMissing(); next !== undefined && next.first <= index; next = this.findMissing()) {
         const content = committed.read({ first: next.first, last: Math.min(next.last, index) })
-        const stored = yield* LogObject.put(archive, history, content)
+        const stored = yield* LogObject.put(archive, history, { ...content, start: this.#pointAt(next.first - 1) })
+        this.chain.settle(stored)
         this.#damaged.delete(stored.name)
         this.logs = [...this.logs, stored]
         onStored()
@@ -166,7 +185,9 @@ export class Uploads implements Holdings.Holdings {
       const reader = yield* Backup.open(node)
       const { last: { index }, sizeBytes } = reader.snapshot
       const timeMs = clocks.timeMs()
-      const base = { name: ObjectNames.ofBase(history, { index, timeMs }), sizeBytes, index, timeMs }
+      const point = this.#pointAt(index)
+      const proof = point && { chain: point.chain, before: point.hash, after: point.hash }
+      const base = { name: ObjectNames.ofBase(history, { index, timeMs, proof }), sizeBytes, index, timeMs, proof }
       this.#firstBase = index
       yield* archive.put(base.name, sizeBytes, verified(reader))
       this.#useBases([...this.bases.filter(({ name }) => name !== base.name), base])

@@ -296,16 +296,16 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
         yield* Effect.andThen(copy.kill("n1"), copy.restart("n1"))
         const revision = yield* Effect.tap(copy.put(10), () => TestClock.adjust("5 seconds"))
         assert.includeDeepMembers([...copy.archive.objects], [...archive.objects])
-        const [history = ""] = yield* archive.folders
-        assert.deepStrictEqual(yield* copy.archive.folders, [history, `${history}-2`])
+        const [history = "", fork = "", ...others] = yield* copy.archive.folders
+        assert.deepStrictEqual([fork.slice(0, -12), others], [`${history}-fork-`, []])
         assert.deepStrictEqual(yield* copy.ends, [...yield* ends, revision])
 
-        // The operator deletes the old history, and with it the note of the move.
+        // The operator deletes the old history.
         const { objects } = copy.archive
         for (const name of objects.keys()) if (name.startsWith(`${history}/`)) objects.delete(name)
         yield* Effect.andThen(copy.kill("n1"), copy.restart("n1"))
         yield* Effect.andThen(copy.put(), TestClock.adjust("5 seconds"))
-        assert.deepStrictEqual(yield* copy.archive.folders, [`${history}-2`])
+        assert.deepStrictEqual(yield* copy.archive.folders, [fork])
       }).pipe(silently)
   )
 })

@@ -1,0 +1,109 @@
+/**
+ * Chooses the folder of a server. A cluster that meets the objects of its copy leaves the folder as
+ * it is, and its leader begins a new one. The other servers recognize that one by their entries.
+ */
+import * as Effect from "effect/Effect"
+import * as Random from "effect/Random"
+import type { LogIndex, Term } from "../../../domain/Entry.ts"
+import { hasFeature } from "../../../domain/Features.ts"
+import { listPeers, type NodeState } from "../../../domain/NodeState.ts"
+import type { ArchiveError } from "../../../services/Archive.ts"
+import type { Watching } from "../../../services/node/Observers.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import * as Proof from "../formats/Proof.ts"
+import { gapCheckMs, retryMsMax } from "../Limits.ts"
+import { failed } from "../Objects.ts"
+import { type Parts as UploadParts, Uploads } from "./Uploads.ts"
+
+interface Parts extends Omit<UploadParts, "history" | "hasTimeline" | "hasProofs"> {
+  readonly watching: Watching
+  readonly leads: (state: NodeState) => boolean
+}
+
+export class OwnFolder {
+  readonly #parts: Parts
+  /** The folder that this server has left to a copy of its cluster. */
+  #left: string | undefined
+  /** Since when this leader doubts that the folder is its own. */
+  #doubt: { readonly term: Term; readonly sinceMs: number } | undefined
+  /** The monotonic time at which this server began a new folder. */
+  forkedMs: number | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  readonly #hasProofs = (): boolean => hasFeature({ level: this.#parts.watching.level() }, "archiveProofs")
+
+  /** A leader has all committed entries. One that was replaced may lack some, until it learns so. */
+  readonly #lastIndex = (): LogIndex => {
+    const state = this.#parts.watching.state()
+    return this.#parts.leads(state) ? state.log.lastIndex : Infinity
+  }
+
+  #uploadsTo(history: string): Uploads {
+    const hasTimeline = this.#parts.watching.hasTimelines
+    return new Uploads({ ...this.#parts, history, hasTimeline, hasProofs: this.#hasProofs })
+  }
+
+  /** Returns true if no other server can remove the doubt, or none has within `patienceMs`. */
+  #hasWaited(patienceMs: number): boolean {
+    const { clocks, watching } = this.#parts
+    const state = watching.state()
+    if (this.#doubt?.term !== state.term) this.#doubt = { term: state.term, sinceMs: clocks.now() }
+    return listPeers(state).length === 0 || clocks.now() - this.#doubt.sinceMs >= patienceMs
+  }
+
+  /** Returns the folder that has the latest of this server's entries. */
+  readonly #find = Effect.fnUntraced({ self: this }, function*(first: string) {
+    const forks = (yield* this.#parts.archive.folders).filter((name) => ObjectNames.forkedFrom(name) === first)
+    let best: Uploads | undefined
+    for (const history of [...forks, first].filter((name) => name !== this.#left)) {
+      const uploads = this.#uploadsTo(history)
+      const isOwn = (yield* uploads.list(this.#lastIndex)) === "Own"
+      // `check` reports a contradiction. A copy whose log begins after the archive would meet none.
+      if (forks.length === 0) return isOwn && uploads.isOutOfReach ? undefined : uploads
+      if (isOwn && uploads.chain.provenIndex > (best?.chain.provenIndex ?? 0)) best = uploads
+    }
+    return best
+  })
+
+  /** Returns `first` or one of its forks, or `undefined` if a follower must wait for its leader. */
+  open(first: string): Effect.Effect<Uploads | undefined, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const { archive, clocks, committed, leads, watching } = this.#parts
+      const found = this.#hasProofs() ? yield* this.#find(first) : this.#uploadsTo(first)
+      if (found !== undefined || !leads(watching.state())) return found
+      const problem = `this server's log doesn't continue ${archive.location}/${this.#left ?? first}`
+      if (this.#left === undefined && !this.#hasWaited(gapCheckMs)) {
+        return yield* failed(`${problem}. It begins a new history unless a follower uploads the missing entries`)
+      }
+      // The clone of a running machine may draw the same random numbers.
+      const entry = committed.entryAt(watching.state().commitIndex)
+      const id = Proof.add(yield* Random.nextIntBetween(0, 2 ** 47), entry === undefined ? 0 : Proof.ofEntry(entry))
+      const uploads = this.#uploadsTo(ObjectNames.ofFork(first, id))
+      this.forkedMs = clocks.now()
+      yield* Effect.logWarning(`${problem}, so its archive goes on in ${uploads.location}`)
+      return uploads
+    })
+  }
+
+  /** Lists the folder, and fails if it has other entries. `onLeft` means that it is given up. */
+  check(uploads: Uploads, onLeft: () => void): Effect.Effect<void, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const verdict = yield* uploads.list(this.#lastIndex)
+      if (verdict === "Own") return this.#doubt = undefined
+      const problem = `${uploads.location} has entries that this server lacks`
+      // A replaced leader steps down within this time.
+      const replacedMs = retryMsMax + 4 * this.#parts.watching.state().settings.electionTimeoutMsMax
+      const patienceMs = !this.#hasProofs() ? Infinity : verdict === "Ahead" ? replacedMs : 0
+      if (!this.#hasWaited(patienceMs)) {
+        return yield* failed(`${problem}. Unless another server leads by now, give this cluster another archive`)
+      }
+      if (this.#hasProofs()) this.#left = uploads.history
+      else yield* uploads.leave()
+      onLeft()
+      return yield* failed(`${problem}, probably because a data directory was copied. It begins a new history`)
+    })
+  }
+}

@@ -1,0 +1,100 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as References from "effect/References"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import { Buffer } from "node:buffer"
+import * as ArchiveMemory from "../../../../src/layers/archive/places/ArchiveMemory.ts"
+import * as ArchiveReader from "../../../../src/layers/archive/reading/ArchiveReader.ts"
+import * as Forks from "../../../../src/layers/archive/reading/Forks.ts"
+import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
+import type { Archive } from "../../../../src/services/Archive.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import * as Archived from "../../../simulation/archivedCluster.ts"
+
+const silently = Effect.provideService(References.MinimumLogLevel, "None")
+
+/** Starts two clusters with the same seed at the same time, so that they are copies. */
+const startTwins = Effect.fnUntraced(function*(size: number, settings: TestCluster.Options["settings"] = {}) {
+  const archive = ArchiveMemory.make()
+  const start = Effect.fnUntraced(function*(name: string) {
+    const started = yield* Archived.start({ size, seed: 1, skipIdleTime: true, archive, settings, keepMs: 60_000 })
+    const store = KeyValueClient.make(started.cluster.client)
+    let count = 0
+    const put = TestCluster.whileTimePasses(Effect.suspend(() => store.put(`<${name}${++count}>`, "")))
+    return { ...started, put }
+  })
+  const twins = { archive, a: yield* start("a"), b: yield* start("b") }
+  yield* TestClock.adjust("3 seconds")
+  assert.lengthOf(yield* archive.folders, 1)
+  return twins
+})
+
+const folderOf = ({ objects }: Archived.Memory, history: string): Archived.Memory => {
+  const folder = ArchiveMemory.make()
+  for (const [name, bytes] of objects) {
+    if (name.startsWith(`${history}/`)) folder.objects.set(name.slice(history.length + 1), bytes)
+  }
+  return folder
+}
+
+const keysIn = Effect.fnUntraced(function*(archive: Archive["Service"]) {
+  const { content, log } = yield* ArchiveReader.open(archive, {})
+  const commands = (yield* Stream.runCollect(log.entries)).flat().flatMap(({ payload }) =>
+    "bytes" in payload ? [payload.bytes] : []
+  )
+  const text = Buffer.concat([...yield* Stream.runCollect(content), ...commands]).toString("latin1")
+  return [...new Set(text.match(/(?<=<)[ab]\d+(?=>)/g))].toSorted().join()
+})
+
+describe("a cluster and its copy with one archive", { tags: "slow", timeout: 120_000 }, () => {
+  it.effect.each([1, 3])(
+    "each go on in a history of their own, and keep the forked one: %i servers",
+    (size) =>
+      Effect.gen(function*() {
+        const { a, archive, b } = yield* startTwins(size)
+        const write = (waitMs: number) => Effect.all([a.put, b.put, TestClock.adjust(waitMs)])
+        // Both list before either has uploaded.
+        a.faults.delayMsMax = b.faults.delayMsMax = 500
+        yield* write(10_000)
+        a.faults.delayMsMax = b.faults.delayMsMax = 0
+        yield* write(5000)
+        const [first = ""] = yield* archive.folders
+        const forked = folderOf(archive, first)
+        const ids = (yield* Effect.flip(keysIn(forked))).message.match(/(?<=@)\w+/g) ?? []
+        const sides = yield* Effect.forEach(ids, (id) => Effect.flatMap(Forks.side(forked, id), keysIn))
+        assert.sameMembers(sides, ["a1", "b1"])
+        for (const { cluster, kill, restart, status } of [a, b]) {
+          const leader = yield* cluster.awaitLeader
+          assert.isDefined(status(leader).forkAgeMs)
+          yield* Effect.all([kill(leader), TestClock.adjust(3000), restart(leader)])
+        }
+        yield* write(200_000)
+        const later = (yield* archive.folders).slice(1).map((history) => folderOf(archive, history))
+        assert.sameMembers(yield* Effect.forEach(later, keysIn), ["a1,a2,a3", "b1,b2,b3"])
+        assert.deepStrictEqual(folderOf(archive, first).objects, forked.objects)
+        for (const id of a.cluster.ids) assert.deepInclude(a.status(id), { failures: 0, lagMs: 0 })
+      }).pipe(silently)
+  )
+
+  it.effect.each([[1, 30], [3, 30], [3, 0]] as const)(
+    "leave the history to the original if the copy starts later: %i servers, %i writes",
+    ([size, writes]) =>
+      Effect.gen(function*() {
+        const { a, archive, b } = yield* startTwins(size, {
+          snapshotEntries: 10,
+          snapshotGrowthPercent: 0,
+          logTailEntriesMax: 2
+        })
+        b.faults.cutOff = b.cluster.ids
+        yield* Effect.all([a.put, Effect.replicateEffect(b.put, writes), TestClock.adjust(2000)])
+        yield* Effect.forEach(b.cluster.ids, b.kill)
+        b.faults.cutOff = []
+        yield* Effect.forEach(b.cluster.ids, b.restart)
+        yield* Effect.all([TestClock.adjust("4 minutes"), a.put, TestClock.adjust(2000)])
+        const folders = (yield* archive.folders).map((history) => folderOf(archive, history))
+        const copied = Array.from({ length: writes }, (_, i) => `b${i + 1}`).toSorted().join()
+        assert.deepStrictEqual(yield* Effect.forEach(folders, keysIn), ["a1,a2", copied])
+      }).pipe(silently)
+  )
+})
