@@ -36,11 +36,13 @@ export interface Content {
   readonly start?: Pick<Proof.Point, "chain" | "hash"> | undefined
 }
 
+const endingBy = (mark: Mark, last: LogIndex): Mark => ({ ...mark, index: Math.min(mark.index, last) })
+
 /** Leaves out the entries after `last`. */
 export const upTo = ({ batches, marks, start }: Content, last: LogIndex): Content => ({
   start,
   marks: marks.filter((_, i) => (marks[i - 1]?.index ?? 0) < last)
-    .map((mark) => ({ ...mark, index: Math.min(mark.index, last) })),
+    .map((mark) => endingBy(mark, last)),
   batches: batches.map((batch) => batch.filter(({ index }) => index <= last)).filter(({ length }) => length > 0)
 })
 

@@ -69,6 +69,8 @@ export const side = Effect.fnUntraced(function*(
     return yield* new ArchiveError({ reason: "NotRestorable", message })
   }
   const hidden = new Set(outside(chosen, sides).map(({ name }) => name))
+  // Objects after the tip may have been uploaded since the list.
+  const isShown = ({ name }: Listed): boolean => !hidden.has(name) && !isLater(name, chosen)
   const memory = ArchiveMemory.make()
   const { shared } = chosen
   const cut = shared &&
@@ -76,8 +78,6 @@ export const side = Effect.fnUntraced(function*(
   const list = (folder: string, after = ""): Stream.Stream<Listed, ArchiveError> =>
     Stream.suspend(() => {
       const waiting = cut !== undefined && folder === "log" && cut.name > after ? [cut] : []
-      // Objects that were uploaded since have not been sorted into sides.
-      const isShown = ({ name }: Listed) => !hidden.has(name) && !isLater(name, chosen)
       return archive.list(folder, after || undefined).pipe(
         Stream.map((one) => cut !== undefined && one.name > cut.name ? [...waiting.splice(0), one] : [one]),
         Stream.flattenIterable,

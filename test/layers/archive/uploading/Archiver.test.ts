@@ -36,7 +36,12 @@ const start = Effect.fnUntraced(function*(options: Partial<Archived.Options> = {
   yield* TestClock.adjust("2 seconds")
   const ends = Effect.map(Archived.periodsIn(started.archive), (periods) => periods.map(({ last }) => last))
   const names = (kind: string) => [...started.archive.objects.keys()].filter((name) => name.endsWith(kind))
-  return { ...started, put, ends, names, leader: yield* started.cluster.awaitLeader }
+  /** Deletes logs whose entries the server no longer has. */
+  const loseLogs = Effect.gen(function*() {
+    yield* Effect.andThen(put(30), TestClock.adjust("61 seconds"))
+    for (const name of names(".log")) started.archive.objects.delete(name)
+  })
+  return { ...started, put, loseLogs, ends, names, leader: yield* started.cluster.awaitLeader }
 })
 
 describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
@@ -146,11 +151,8 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
 
   it.effect("reports that it was emptied even if it had an older gap", () =>
     Effect.gen(function*() {
-      const { archive, faults, kill, put, restart, status } = yield* start({ size: 1 })
-      faults.isFull = true
-      yield* Effect.andThen(put(30), kill("n1"))
-      faults.isFull = false
-      yield* Effect.andThen(restart("n1"), TestClock.adjust("10 minutes"))
+      const { archive, faults, loseLogs, put, status } = yield* start({ size: 1 })
+      yield* Effect.all([loseLogs, put(), TestClock.adjust("10 minutes")])
       assert.isAbove(status("n1").gap?.ageMs ?? 0, 60_000)
       archive.objects.clear()
       faults.isFull = true
@@ -162,11 +164,11 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
     "expires objects and keeps its lag while it is too full for the base after a gap",
     () =>
       Effect.gen(function*() {
-        const { faults, kill, names, put, restart, status } = yield* start({ size: 1, keepMs: 4 * hourMs })
+        const { faults, loseLogs, names, put, status } = yield* start({ size: 1, keepMs: 4 * hourMs })
         for (let i = 0; i < 3; i++) yield* Effect.andThen(put(), TestClock.adjust(hourMs + 1000))
+        yield* loseLogs
         faults.isFull = true
-        yield* Effect.andThen(put(30), kill("n1"))
-        yield* restart("n1")
+        yield* put()
         yield* TestClock.adjust(6 * hourMs)
         assert.lengthOf(names(".snapshot"), 1)
         assert.closeTo(status("n1").lagMs, 6 * hourMs, 10_000)

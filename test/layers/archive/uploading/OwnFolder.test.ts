@@ -74,7 +74,8 @@ describe("a cluster and its copy with one archive", { tags: "slow", timeout: 120
         assert.sameMembers(yield* Effect.forEach(later, keysIn), ["a1,a2,a3", "b1,b2,b3"])
         assert.deepStrictEqual(folderOf(archive, first).objects, forked.objects)
         for (const id of a.cluster.ids) assert.deepInclude(a.status(id), { failures: 0, lagMs: 0 })
-      }).pipe(silently)
+      }).pipe(silently),
+    { tags: "long/seeds" }
   )
 
   it.effect.each([[1, 30], [3, 30], [3, 0]] as const)(
