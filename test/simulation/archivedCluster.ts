@@ -12,6 +12,7 @@ import * as ArchiveReader from "../../src/layers/archive/reading/ArchiveReader.t
 import * as Periods from "../../src/layers/archive/reading/Periods.ts"
 import * as Archiver from "../../src/layers/archive/uploading/Archiver.ts"
 import { type Archive, ArchiveError } from "../../src/services/Archive.ts"
+import { ArchiveClock } from "../../src/services/node/own-entries/BatchTimes.ts"
 import * as Program from "../../src/testing/cluster/Program.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
@@ -77,7 +78,10 @@ const withFaults = (
 
 export const start = Effect.fnUntraced(
   function*({ archive = ArchiveMemory.make(), keepMs = dayMs, ...options }: Options) {
-    const cluster = yield* TestCluster.make(options)
+    const clock = yield* Clock.Clock
+    const clocks = new Map<string, Clock.Clock>()
+    const dated = Effect.provideService(ArchiveClock, (id) => (clocks.get(id) ?? clock).currentTimeMillisUnsafe())
+    const cluster = yield* dated(TestCluster.make(options))
     const parent = yield* Effect.scope
     const draws = new Draws(options.seed).fork()
     const faults: Faults = { failing: 0, isFull: false, delayMsMax: 0, cutOff: [] }
@@ -90,6 +94,7 @@ export const start = Effect.fnUntraced(
       // A stop waits for the archive, and nobody moves the clock at the end of a test.
       yield* Scope.addFinalizer(parent, Effect.sync(() => run.isKilled = true))
       runs.set(id, run)
+      clocks.set(id, process.unskippedClock)
       const seen = withFaults(archive, faults, draws, (method) => {
         requests.push(`${id} ${method}`)
         return !run.isKilled && !faults.cutOff.includes(id)
@@ -114,7 +119,7 @@ export const start = Effect.fnUntraced(
           runOf(id).isKilled = true
           return Effect.andThen(cluster.resume(id), stop(id))
         }),
-      restart: (id: string) => Effect.andThen(cluster.restart(id), begin(id))
+      restart: (id: string) => Effect.andThen(dated(cluster.restart(id)), begin(id))
     }
   }
 )

@@ -16,6 +16,7 @@ import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
 import * as DisksFile from "../../layers/storage/DisksFile.ts"
 import * as File from "../../layers/storage/wal/File.ts"
 import * as Inspection from "../../layers/storage/wal/Inspection.ts"
+import { timeIn } from "../../services/node/own-entries/BatchTimes.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
@@ -70,6 +71,8 @@ const readLog = Effect.fnUntraced(function*(path: string, range: Inspection.Rang
 })
 
 const describePayload = ({ payload }: Entry): Described => {
+  const timeMs = timeIn(payload)
+  if (timeMs !== undefined) return { json: { timeMs }, text: `the time is ${new Date(timeMs).toISOString()}` }
   switch (payload._tag) {
     case "Noop":
       return { json: {}, text: "" }

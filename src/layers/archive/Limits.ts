@@ -34,11 +34,8 @@ export const stopMsMax = 2000
 /** The memory for entries that the log has dropped and the archive may lack. */
 export const keptBytesMax = 128 << 20
 
-/**
- * A server that has heard no leader for this long may have missed commits. It distrusts its times
- * for as long again, because old messages may have waited in its sockets.
- */
-export const silenceMsMax = 1000
+/** A server searches so many entries for the time of a batch, because a log may have none. */
+export const timeSearchMax = 1 << 18
 
 /** Beyond this number of marks, a server keeps only half of them. */
 export const marksMax = 1 << 16

@@ -6,8 +6,8 @@
  * mark   = index u48 · timeMs u48 · isLate u8                                               (big-endian)
  * ```
  *
- * A block has the format of the log (`wire/EntryCodec.ts`). Entries have no time of day, so the
- * marks say when the uploading server saw them committed.
+ * A block has the format of the log (`wire/EntryCodec.ts`). The marks give each entry its time of
+ * day (`uploading/Marks.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -19,11 +19,11 @@ import * as EntryCodec from "../../wire/EntryCodec.ts"
 import * as ObjectNames from "./ObjectNames.ts"
 import * as Proof from "./Proof.ts"
 
-/** The entries after the previous mark, up to `index`, were committed by `timeMs`. */
+/** The entries after the previous mark, up to `index`, were written by `timeMs`. */
 export interface Mark {
   readonly index: LogIndex
   readonly timeMs: number
-  /** True if the real times may be much earlier, because the server restarted or was behind. */
+  /** True if the real times may be much earlier, because the log lacks them. */
   readonly isLate?: true
 }
 

@@ -116,7 +116,7 @@ export const ambiguous = (location: string, moment: Moment, indices: ReadonlyArr
 export const undated = (location: string, moment: Moment, { first, last }: Range): ArchiveError =>
   notRestorable(
     `${location} can't tell which of the revisions ${first} to ${last} were committed by ${describeMoment(moment)}, ` +
-      `because the server that uploaded them had restarted or was behind. Use --at-revision: ${
+      `because their leader had no archive or ran a release before 0.4.0. Use --at-revision: ${
         first - 1
       } has none of them, and ${last} has all`
   )

@@ -1,5 +1,5 @@
 /**
- * The committed entries that a server can upload, with the times of their commits.
+ * The committed entries that a server can upload, with their times.
  *
  * Compaction doesn't wait for the archive, because the archive must never delay a write or fill
  * the disk. But a `Log` never changes, so this keeps the logs from before each compaction, in
@@ -8,11 +8,12 @@
 import { type Entry, type LogIndex, sizeBytes } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import type { Content, Mark } from "../formats/LogObject.ts"
+import type { Content } from "../formats/LogObject.ts"
 import { covered, type Range } from "../formats/ObjectNames.ts"
-import { batchLimits, keptBytesMax, logBytesMax, marksMax, silenceMsMax } from "../Limits.ts"
+import { batchLimits, keptBytesMax, logBytesMax, marksMax, timeSearchMax } from "../Limits.ts"
+import * as Marks from "./Marks.ts"
 
-export type Observed = Pick<NodeState, "log" | "commitIndex" | "role" | "leaderContactMs" | "settings">
+export type Observed = Pick<NodeState, "log" | "commitIndex">
 
 export interface Clocks {
   /** Milliseconds since 1970. */
@@ -28,19 +29,14 @@ interface Source extends Range {
 export class CommittedLog {
   readonly #clocks: Clocks
   readonly #bytesMax: number
-  /** The entries up to here were in the log at the start, so their times are lost. */
+  /** The entries up to here were in the log at the start. */
   readonly recovered: LogIndex
-  /** The entries up to here may have been committed long before this server learns of it. */
-  #lateIndex: LogIndex
-  /** The latest time at which this server led or heard a leader. */
-  #contactMs: number
-  /** The latest time at which this server committed entries, or had none to commit. */
-  #progressMs: number
-  #distrustsUntilMs = -Infinity
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []
-  /** Never empty. The last one has the highest index that was committed. */
-  #marks: Array<Mark & { readonly atMs: number }>
+  /** The latest time among the entries that were freed last. Its batch may go on after `last`. */
+  #freed: { readonly last: LogIndex; readonly time: Marks.BatchTime | undefined } | undefined
+  /** When this server learned of commits, for the lag. The last one has the highest index. */
+  #marks: Array<{ readonly index: LogIndex; readonly atMs: number }>
   keptBytes = 0
 
   constructor(state: Observed, clocks: Clocks, bytesMax = keptBytesMax) {
@@ -48,39 +44,14 @@ export class CommittedLog {
     this.#clocks = clocks
     this.#bytesMax = bytesMax
     this.recovered = state.log.lastIndex
-    this.#lateIndex = this.recovered
-    this.#contactMs = clocks.now()
-    this.#progressMs = clocks.now()
-    this.#marks = [{ index: state.commitIndex, timeMs: clocks.timeMs(), atMs: clocks.now(), isLate: true }]
+    this.#marks = [{ index: state.commitIndex, atMs: clocks.now() }]
   }
 
   observe(state: Observed): void {
     const before = this.#state
     this.#state = state
     if (state.log.prev.index > before.log.prev.index) this.#keep(before, state.log)
-    this.#noteLateness(before, state)
-    if (before.commitIndex < this.#lateIndex && this.#lateIndex < state.commitIndex) this.#mark(this.#lateIndex)
     if (state.commitIndex > before.commitIndex) this.#mark(state.commitIndex)
-  }
-
-  #noteLateness(before: Observed, { commitIndex, leaderContactMs, log, role, settings }: Observed): void {
-    const nowMs = this.#clocks.now()
-    const overdueMs = nowMs - settings.heartbeatIntervalMs - silenceMsMax
-    if (this.#contactMs < overdueMs) this.#distrustsUntilMs = nowMs + silenceMsMax
-    if (role._tag === "Leader" || leaderContactMs !== before.leaderContactMs) this.#contactMs = nowMs
-    if (nowMs < this.#distrustsUntilMs) this.#lateIndex = log.lastIndex
-    // A follower without room or without a state hears its leader, but commits nothing.
-    const wasWaiting = before.commitIndex < before.log.lastIndex
-    if (wasWaiting && this.#progressMs < overdueMs) this.#lateIndex = log.lastIndex
-    if (!wasWaiting || commitIndex > before.commitIndex) this.#progressMs = nowMs
-    // A follower that keeps up gets each entry before its commit.
-    if (role._tag !== "Leader" && commitIndex > before.log.lastIndex) {
-      this.#lateIndex = Math.max(this.#lateIndex, commitIndex)
-    }
-    // A leader commits the entries of its term itself.
-    if (role._tag === "Leader") {
-      this.#lateIndex = Math.min(this.#lateIndex, Math.max(this.recovered, role.termStartIndex - 1))
-    }
   }
 
   #keep({ commitIndex, log }: Observed, compacted: Log.Log): void {
@@ -95,30 +66,22 @@ export class CommittedLog {
   }
 
   #dropOldest(): void {
+    const last = this.#kept[0]?.last ?? 0
+    this.#freed = { last, time: this.#findTime(last, -1) }
     this.keptBytes -= this.#kept.shift()?.bytes ?? 0
   }
 
   #mark(index: LogIndex): void {
-    const mark = { index, timeMs: this.#clocks.timeMs(), atMs: this.#clocks.now() }
-    const isLate = index <= this.#lateIndex || undefined
-    const previous = this.#marks.at(-1)
-    if (previous?.isLate === isLate && previous?.timeMs === mark.timeMs) this.#marks.pop()
-    if (this.#marks.length >= marksMax) this.#thin(mark.atMs)
-    this.#marks.push(isLate ? { ...mark, isLate } : mark)
+    const atMs = this.#clocks.now()
+    if (this.#marks.length >= marksMax) this.#thin(atMs)
+    this.#marks.push({ index, atMs })
   }
 
   /** Keeps the last mark of each interval, so an entry never appears earlier than it was. */
   #thin(nowMs: number): void {
     const intervalMs = Math.max(1, 2 * (nowMs - (this.#marks[0]?.atMs ?? 0)) / marksMax)
     const intervalOf = (atMs = Infinity): number => Math.floor(atMs / intervalMs)
-    // The first mark stands for the released ones, and is always late.
-    const first = this.#marks.splice(0, 1)
-    const late = new Set(this.#marks.filter(({ isLate }) => isLate).map(({ atMs }) => intervalOf(atMs)))
     this.#marks = this.#marks.filter(({ atMs }, i, all) => intervalOf(atMs) < intervalOf(all[i + 1]?.atMs))
-    for (const [i, mark] of this.#marks.entries()) {
-      if (late.has(intervalOf(mark.atMs))) this.#marks[i] = { ...mark, isLate: true }
-    }
-    this.#marks.unshift(...first)
   }
 
   #sources(): ReadonlyArray<Source> {
@@ -157,6 +120,18 @@ export class CommittedLog {
     return this.#batchFrom(index, index)[0]
   }
 
+  /** Returns the nearest time in one direction. A later one need not be committed yet. */
+  #findTime(from: LogIndex, step: 1 | -1): Marks.BatchTime | undefined {
+    for (let index = from; Math.abs(index - from) < timeSearchMax; index += step) {
+      if (step === -1 && index === this.#freed?.last) return this.#freed.time
+      const { log } = this.#kept.find(({ first, last }) => first <= index && index <= last) ?? this.#state
+      const entry = Log.entryAt(log, index)
+      const time = entry && Marks.timeOf(entry)
+      if (entry === undefined || time !== undefined) return time
+    }
+    return undefined
+  }
+
   /** Returns the first entries of a part of `ranges`, as many as one upload takes. */
   read({ first, last }: Range): Content {
     const batches: Array<ReadonlyArray<Entry>> = []
@@ -168,9 +143,9 @@ export class CommittedLog {
       end += batch.length
       for (const entry of batch) bytes += sizeBytes(entry)
     }
-    const within = this.#marks.filter(({ index }) => index >= first && index < end)
-    const next = this.#marks.find(({ index }) => index >= end) ?? { timeMs: this.#clocks.timeMs() }
-    return { batches, marks: [...within, { ...next, index: end }] }
+    const nextMs = (): number =>
+      this.#findTime(end + 1, 1)?.timeMs ?? Math.max(0, Math.ceil(this.#clocks.timeMs() - this.ageAfter(end - 1)))
+    return { batches, marks: Marks.of(batches.flat(), this.#findTime(first, -1), nextMs) }
   }
 
   /** Returns the last index that was committed at least `ageMs` ago, or 0. */
@@ -189,8 +164,7 @@ export class CommittedLog {
   release(index: LogIndex, markIndex = index): void {
     while (this.#kept[0] !== undefined && this.#kept[0].last <= index) this.#dropOldest()
     const dropped = this.#marks.findLastIndex((mark) => mark.index <= markIndex)
-    const last = this.#marks[dropped]
     // One mark stands for the others, in case the archive loses these entries.
-    if (last !== undefined) this.#marks.splice(0, dropped + 1, { ...last, isLate: true })
+    if (dropped > 0) this.#marks.splice(0, dropped)
   }
 }

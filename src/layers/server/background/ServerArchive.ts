@@ -1,10 +1,12 @@
 /** Connects a server to its archive. A server without one loads none of the archive's code. */
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as OwnLayers from "../../../services/adapters/OwnLayers.ts"
 import { Archive, type ArchiveError } from "../../../services/Archive.ts"
 import type { SettingsError } from "../../../services/errors/RaftErrors.ts"
+import { ArchiveClock } from "../../../services/node/own-entries/BatchTimes.ts"
 import * as Durations from "../../../services/options/Durations.ts"
 import { RaftNode } from "../../../services/RaftNode.ts"
 import type { Archiving } from "../../../services/status/NodeStatus.ts"
@@ -97,5 +99,7 @@ export const layer = <E, R>(
       RaftNode,
       (started) => Archiver.run(started, Context.get(context, Archive), options)
     )
-    return Layer.provideMerge(Layer.effect(ServerArchive, running), node)
+    const clock = yield* Clock.Clock
+    const dated = Layer.provide(node, Layer.succeed(ArchiveClock, () => clock.currentTimeMillisUnsafe()))
+    return Layer.provideMerge(Layer.effect(ServerArchive, running), dated)
   }))

@@ -7,6 +7,7 @@ import { type EntryId, origin, type Term } from "../../../domain/Entry.ts"
 import type { Event, Proposal, ReadBy } from "../../../domain/Event.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import * as BatchTimes from "./BatchTimes.ts"
 
 /** The pause before a source whose entries were not appended may ask for another batch. */
 export const retryMs = 100
@@ -66,10 +67,12 @@ const withoutCaller = 0
 export class OwnEntries {
   readonly #slots: ReadonlyArray<Slot>
   readonly #offer: (event: Event) => void
+  readonly #archiveClock: BatchTimes.ArchiveClock | undefined
 
-  constructor(sources: ReadonlyArray<Source>, offer: (event: Event) => void) {
+  constructor(sources: ReadonlyArray<Source>, offer: (event: Event) => void, archiveClock?: BatchTimes.ArchiveClock) {
     this.#slots = sources.map((source) => ({ source, askedTerm: undefined, retryAtMs: -Infinity, appended: origin }))
     this.#offer = offer
+    this.#archiveClock = archiveClock
   }
 
   /** Called after each turn. An event without proposals makes the turn loop form a batch. */
@@ -87,7 +90,8 @@ export class OwnEntries {
   /** Puts the entries that are due before `commands`. */
   batchOf(state: NodeState, commands: ReadonlyArray<Proposal>): Batch | "TooEarly" {
     if (!isLeader(state)) return { proposals: commands, shares: [] }
-    const own: Array<Proposal> = []
+    const timeMs = this.#archiveClock?.(state.id)
+    const own: Array<Proposal> = timeMs === undefined ? [] : [{ requestId: withoutCaller, ...BatchTimes.entry(timeMs) }]
     const shares: Array<Batch["shares"][number]> = []
     for (const slot of this.#slots) {
       const hasAsked = slot.askedTerm === state.term
@@ -99,6 +103,8 @@ export class OwnEntries {
       // A timer was cancelled meanwhile, for example. The next one must not wait for a retry.
       else if (hasAsked) slot.retryAtMs = -Infinity
     }
+    // An empty batch needs no time.
+    if (shares.length + commands.length === 0) return { proposals: commands, shares }
     return { proposals: own.length === 0 ? commands : [...own, ...commands], shares }
   }
 

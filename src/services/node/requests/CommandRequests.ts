@@ -13,7 +13,7 @@ import {
   type OutcomeUnknown,
   Overloaded,
   type ProposeError,
-  type SessionExpired,
+  SessionExpired,
   Stopped
 } from "../../errors/RaftErrors.ts"
 import { isUnreadable, unreadable } from "../../machine/encoding/Reply.ts"
@@ -24,6 +24,7 @@ import * as Reads from "../../options/Reads.ts"
 import { currentTeam, type Team } from "../../scheduling/Teams.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
+import * as BatchTimes from "../own-entries/BatchTimes.ts"
 import { gathered } from "../waiting/BatchAnswers.ts"
 import type { Resume } from "../waiting/PendingRequests.ts"
 import * as ByteArena from "./ByteArena.ts"
@@ -301,6 +302,10 @@ const registering = (parts: Parts, full: (fits?: boolean) => DiskFull | undefine
     const { command, sequenced } = asked
     if (sequenced !== undefined && !hasValidNumbers(sequenced)) {
       resume(Exit.die(new RangeError(`not applied: invalid session numbers: ${JSON.stringify(sequenced)}`)), at)
+      return undefined
+    }
+    if (sequenced !== undefined && BatchTimes.isReserved(sequenced)) {
+      resume(Exit.fail(new SessionExpired()), at)
       return undefined
     }
     const isEarly = work?.levelFor(command) !== undefined

@@ -5,6 +5,7 @@
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Log from "../../../domain/Log.ts"
 import { hasDiverged, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import type { Storage } from "../../Storage.ts"
@@ -22,6 +23,14 @@ const stopMsMax = 5000
 export const Deadline = Context.Reference<Effect.Effect<void>>("titan/StopDeadline", {
   defaultValue: () => Effect.provideService(Effect.sleep(stopMsMax), Clock.Clock, Clock.Clock.defaultValue())
 })
+
+/**
+ * Returns true if a start drops the entries that the snapshot covers; a stop never does. An archive
+ * may lack them, so they then stay until the next snapshot, unless they take half of the log.
+ */
+export const compactsAtStart = ({ log, settings, snapshot }: NodeState, hasArchive: boolean): boolean =>
+  snapshot.last.index > log.prev.index
+  && (!hasArchive || 2 * Log.length(log) >= settings.logEntriesMax || 2 * log.bytes >= settings.logBytesMax)
 
 interface Parts {
   readonly machine: StateMachine["Service"]

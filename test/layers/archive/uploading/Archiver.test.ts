@@ -188,22 +188,21 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       })
   )
 
-  it.effect("refuses a time among entries whose times a restart has lost", () =>
+  it.effect("restores a time among entries that were uploaded after a restart", () =>
     Effect.gen(function*() {
-      const { archive, ends, faults, kill, put, restart } = yield* start({ size: 1, settings: {} })
-      const [before = 0] = yield* ends
+      const { archive, faults, kill, put, restart } = yield* start({ size: 1, settings: {} })
       faults.cutOff = ["n1"]
       const revision = yield* Effect.tap(put(5), () => TestClock.adjust("10 minutes"))
       const timeMs = yield* Clock.currentTimeMillis
+      yield* Effect.andThen(TestClock.adjust(1), put(5))
       yield* Effect.andThen(kill("n1"), TestClock.adjust("1 second"))
       faults.cutOff = []
       yield* Effect.andThen(restart("n1"), TestClock.adjust("5 seconds"))
-      const { message } = yield* Effect.flip(ArchiveReader.open(archive, { timeMs }))
-      assert.include(message, `--at-revision: ${before} has none of them, and ${revision} has all`)
+      assert.strictEqual((yield* ArchiveReader.open(archive, { timeMs })).log.last.index, revision)
     }).pipe(silently))
 
   it.effect.each(["isolated", "paused", "killed"] as const)(
-    "refuses a time among entries that a follower got late, and no later time: %s",
+    "restores a time among entries that a follower got late: %s",
     (fault) =>
       Effect.gen(function*() {
         const started = yield* start({ settings: {}, skipIdleTime: false })
@@ -226,7 +225,7 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
         yield* whileTimePasses(cluster.node(leader).transferLeadership(id))
         yield* TestClock.adjust("2 seconds")
         const at = (timeMs: number) => Effect.map(ArchiveReader.open(archive, { timeMs }), ({ log }) => log.last.index)
-        assert.include((yield* Effect.flip(at(missed.timeMs))).message, `${missed.revision} has all`)
+        assert.strictEqual(yield* at(missed.timeMs), missed.revision)
         assert.strictEqual(yield* at(seen.timeMs), seen.revision)
       }).pipe(silently)
   )

@@ -1,0 +1,45 @@
+/**
+ * Takes the marks of an upload from the times in the log (`BatchTimes.ts`).
+ *
+ * A command has the latest time of its own term. All other entries get the next time in the log, by
+ * which they existed. For a command, whose leader then wrote no times, that mark is late.
+ */
+import type { Entry, Term } from "../../../domain/Entry.ts"
+import { timeIn } from "../../../services/node/own-entries/BatchTimes.ts"
+import type { Mark } from "../formats/LogObject.ts"
+
+export interface BatchTime {
+  readonly term: Term
+  readonly timeMs: number
+}
+
+export const timeOf = ({ payload, term }: Entry): BatchTime | undefined => {
+  const timeMs = timeIn(payload)
+  return timeMs === undefined ? undefined : { term, timeMs }
+}
+
+/** `before` is the time that precedes the entries. `nextMs` returns a time that follows them. */
+export const of = (
+  entries: ReadonlyArray<Entry>,
+  before: BatchTime | undefined,
+  nextMs: () => number
+): ReadonlyArray<Mark> => {
+  const marks: Array<Mark> = []
+  let latest = before
+  let undated: Omit<Mark, "timeMs"> | undefined
+  for (const entry of entries) {
+    const { index, payload, term } = entry
+    const isCommand = "bytes" in payload
+    latest = timeOf(entry) ?? latest
+    if (!isCommand || latest?.term !== term) {
+      undated = isCommand ? { index, isLate: true } : { ...undated, index }
+      continue
+    }
+    const { timeMs } = latest
+    if (undated?.isLate === true) marks.push({ ...undated, timeMs })
+    else if (marks.at(-1)?.timeMs === timeMs) marks.pop()
+    marks.push({ index, timeMs })
+    undated = undefined
+  }
+  return undated === undefined ? marks : [...marks, { ...undated, timeMs: nextMs() }]
+}

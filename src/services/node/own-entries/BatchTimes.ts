@@ -1,0 +1,43 @@
+/**
+ * A leader with an archive begins each batch with its time of day, so that any server can tell
+ * later when a write was made.
+ *
+ * The entry is one of `TimeEntries.ts`, in a session that never opens. Every release skips the
+ * commands of unknown sessions (rule R5). So no machine sees it, and it needs no feature level.
+ */
+import * as Context from "effect/Context"
+import type { Payload, Sequenced } from "../../../domain/Entry.ts"
+import type { Proposal } from "../../../domain/Event.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { sequenceMax } from "../../../domain/Session.ts"
+import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
+
+/** Returns the time of a server, in milliseconds since 1970. */
+export type ArchiveClock = (id: NodeId) => number
+
+/** Only a node with an archive has this clock. */
+export const ArchiveClock = Context.Reference<ArchiveClock | undefined>("titan/ArchiveClock", {
+  defaultValue: () => undefined
+})
+
+/** The id of a session is the index of its entry, and no log gets this far. */
+const sequenced: Sequenced = { session: sequenceMax, sequence: 1, firstUnanswered: 1 }
+
+/** The archive stores a time in 48 bits. */
+const bounded = (timeMs: number): number => Math.min(Math.max(0, Math.ceil(timeMs)), 2 ** 48 - 1)
+
+export const entry = (timeMs: number): Omit<Proposal, "requestId"> & { readonly sequenced: Sequenced } => ({
+  bytes: TimeEntries.encode(bounded(timeMs)),
+  sequenced,
+  isPrefix: true
+})
+
+/** Returns true for the session of these entries, which no client may use. */
+export const isReserved = ({ session }: Sequenced): boolean => session === sequenced.session
+
+/** Returns the time, or `undefined` for any other entry. */
+export const timeIn = (payload: Payload): number | undefined => {
+  if (payload._tag !== "SessionCommand" || !isReserved(payload.sequenced)) return undefined
+  const timeMs = TimeEntries.decode(payload.bytes)
+  return timeMs === undefined ? undefined : bounded(timeMs)
+}
