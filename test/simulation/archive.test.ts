@@ -106,6 +106,8 @@ const simulate = Effect.fnUntraced(function*(seed: number, rounds: number, resto
   const { revision: end } = yield* whileTimePasses(store.put("end", ""))
   // Followers fill gaps within two minutes, and a failed base waits for as long.
   yield* TestClock.adjust("150 seconds")
+  // If restarts have lost entries for good, the leader begins a new history after three minutes.
+  if (cluster.ids.some((id) => started.status(id).failures > 0)) yield* TestClock.adjust("130 seconds")
   const periods = yield* Archived.periodsIn(archive)
   assert.isAtLeast(periods.at(-1)?.last ?? 0, end)
   // Only a server that is killed forgets entries.
@@ -118,7 +120,12 @@ const simulate = Effect.fnUntraced(function*(seed: number, rounds: number, resto
     const { first, last } = draws.pick(periods)
     const index = i === 0 ? end : draws.between(first, Math.min(last, end))
     const { indices, items, rows } = yield* whileTimePasses(stateOf(cluster.client, index))
-    const restored = Archived.restore(archive, index, { ...program, seed, size: i === 0 ? 3 : 1 })
+    const base = periods.findLast((period) => period.first <= index)?.bases[0]
+    const restored = Archived.restore(Archived.folderOf(archive, base?.name.split("/")[0] ?? ""), index, {
+      ...program,
+      seed,
+      size: i === 0 ? 3 : 1
+    })
     const found = yield* Effect.scoped(Effect.flatMap(restored, (client) => whileTimePasses(stateOf(client))))
     const at = `at revision ${index}`
     assert.deepStrictEqual([found.items, found.indices], [items, indices.filter((one) => one <= index)], at)

@@ -124,6 +124,15 @@ export const start = Effect.fnUntraced(
   }
 )
 
+/** Returns a copy of one history. */
+export const folderOf = ({ objects }: Memory, history: string): Memory => {
+  const folder = ArchiveMemory.make()
+  for (const [name, bytes] of objects) {
+    if (name.startsWith(`${history}/`)) folder.objects.set(name.slice(history.length + 1), bytes)
+  }
+  return folder
+}
+
 /** Returns the periods of all histories. */
 export const periodsIn = Effect.fnUntraced(function*(archive: Memory) {
   const periods: Array<Periods.Period> = []

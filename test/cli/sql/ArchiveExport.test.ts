@@ -81,6 +81,18 @@ describe("titan sql --export --archive", () => {
       }
     }))
 
+  it.live("reads the directory archive-2, also by the location of a side", () =>
+    Effect.gen(function*() {
+      const archive = join(import.meta.dirname, "../../fixtures/archive-2")
+      for (const location of [archive, join(archive, "20c9782bf0503ac4.519aa66a7f5407cc@e0b6b610f3a3")]) {
+        const file = join(yield* temporaryDirectory, "shop.db")
+        const { code, stderr } = yield* Titan.runHere(["sql", "shop", "--export", file, "--archive", location])
+        assert.strictEqual(code, 0, stderr)
+        using database = new DatabaseSync(file, { readOnly: true })
+        assert.deepStrictEqual(database.prepare("select item from orders").all().map(({ item }) => item), ["tea"])
+      }
+    }))
+
   it.live("names a missing folder of the file, and does not create it", () =>
     Effect.gen(function*() {
       const folder = join(Fs.realpathSync(yield* temporaryDirectory), "missing")

@@ -9,6 +9,7 @@ import * as Proof from "../../../../src/layers/archive/formats/Proof.ts"
 import * as ArchiveMemory from "../../../../src/layers/archive/places/ArchiveMemory.ts"
 import * as ArchiveReader from "../../../../src/layers/archive/reading/ArchiveReader.ts"
 import * as Forks from "../../../../src/layers/archive/reading/Forks.ts"
+import * as Housekeeping from "../../../../src/layers/archive/uploading/Housekeeping.ts"
 import type { Archive } from "../../../../src/services/Archive.ts"
 import { Draws } from "../../../../src/testing/Draws.ts"
 import { snapshotAt } from "../archivedObjects.ts"
@@ -95,6 +96,27 @@ describe("a history that a cluster shares with its copy", () => {
         assert.deepStrictEqual(yield* restoreSides(archive), ["commonaa", "commonb"])
       })
   )
+
+  it.effect("has the logs of one side merged, but never those of two", () =>
+    Effect.gen(function*() {
+      const archive = ArchiveMemory.make()
+      const { log } = writer(archive, "commonaa")
+      const merge = (...run: ReadonlyArray<ObjectNames.LogPart>) => Housekeeping.merge(archive, "", run, run, () => {})
+      const first = yield* log(2, 7)
+      assert.deepStrictEqual((yield* merge(first, yield* log(6, 8))).proof, (yield* log(2, 8)).proof)
+      const other = yield* writer(archive, "commonba").log(8, 8)
+      assert.include((yield* Effect.flip(merge(first, other))).message, "contradict each other")
+    }))
+
+  it.effect("stops a replay that meets the other side only after its plan", () =>
+    Effect.gen(function*() {
+      const archive = ArchiveMemory.make()
+      const { base, log } = writer(archive, "commonaa")
+      const [, , last] = yield* Effect.all([base(1), log(2, 7), log(8, 8)])
+      const { log: { entries } } = yield* ArchiveReader.open(archive, {})
+      yield* Effect.andThen(archive.remove(last.name), writer(archive, "commonba").log(8, 8))
+      assert.include((yield* Effect.flip(Stream.runDrain(entries))).message, "Use --at-revision 7")
+    }))
 
   it.effect("has no fork where two chains have the same entries", () =>
     Effect.gen(function*() {

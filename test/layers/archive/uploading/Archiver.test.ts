@@ -128,6 +128,18 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       assert.strictEqual(status("n1").gap?.afterIndex, before)
     }).pipe(silently))
 
+  it.effect("goes on in a history whose names have no hashes", () =>
+    Effect.gen(function*() {
+      const { archive, ends, names, put, restart, stop } = yield* start({ size: 1, settings: {} })
+      yield* Effect.andThen(put(3), stop("n1"))
+      const hashed = [...archive.objects]
+      archive.objects.clear()
+      for (const [name, bytes] of hashed) archive.objects.set(name.replace(/(-[0-9a-f]{12})+\./, "."), bytes)
+      const revision = yield* Effect.tap(Effect.andThen(restart("n1"), put()), () => TestClock.adjust("2 seconds"))
+      assert.deepStrictEqual([yield* ends, names(".snapshot").length], [[revision], 1])
+      assert.strictEqual((yield* ArchiveReader.open(archive, {})).log.last.index, revision)
+    }))
+
   it.effect("gets the last writes of a server that stops", () =>
     Effect.gen(function*() {
       const { ends, faults, put, stop } = yield* start({ size: 1 })

@@ -30,14 +30,6 @@ const startTwins = Effect.fnUntraced(function*(size: number, settings: TestClust
   return twins
 })
 
-const folderOf = ({ objects }: Archived.Memory, history: string): Archived.Memory => {
-  const folder = ArchiveMemory.make()
-  for (const [name, bytes] of objects) {
-    if (name.startsWith(`${history}/`)) folder.objects.set(name.slice(history.length + 1), bytes)
-  }
-  return folder
-}
-
 const keysIn = Effect.fnUntraced(function*(archive: Archive["Service"]) {
   const { content, log } = yield* ArchiveReader.open(archive, {})
   const commands = (yield* Stream.runCollect(log.entries)).flat().flatMap(({ payload }) =>
@@ -60,7 +52,7 @@ describe("a cluster and its copy with one archive", { tags: "slow", timeout: 120
         a.faults.delayMsMax = b.faults.delayMsMax = 0
         yield* write(5000)
         const [first = ""] = yield* archive.folders
-        const forked = folderOf(archive, first)
+        const forked = Archived.folderOf(archive, first)
         const ids = (yield* Effect.flip(keysIn(forked))).message.match(/(?<=@)\w+/g) ?? []
         const sides = yield* Effect.forEach(ids, (id) => Effect.flatMap(Forks.side(forked, id), keysIn))
         assert.sameMembers(sides, ["a1", "b1"])
@@ -70,9 +62,9 @@ describe("a cluster and its copy with one archive", { tags: "slow", timeout: 120
           yield* Effect.all([kill(leader), TestClock.adjust(3000), restart(leader)])
         }
         yield* write(200_000)
-        const later = (yield* archive.folders).slice(1).map((history) => folderOf(archive, history))
+        const later = (yield* archive.folders).slice(1).map((history) => Archived.folderOf(archive, history))
         assert.sameMembers(yield* Effect.forEach(later, keysIn), ["a1,a2,a3", "b1,b2,b3"])
-        assert.deepStrictEqual(folderOf(archive, first).objects, forked.objects)
+        assert.deepStrictEqual(Archived.folderOf(archive, first).objects, forked.objects)
         for (const id of a.cluster.ids) assert.deepInclude(a.status(id), { failures: 0, lagMs: 0 })
       }).pipe(silently),
     { tags: "long/seeds" }
@@ -93,7 +85,7 @@ describe("a cluster and its copy with one archive", { tags: "slow", timeout: 120
         b.faults.cutOff = []
         yield* Effect.forEach(b.cluster.ids, b.restart)
         yield* Effect.all([TestClock.adjust("4 minutes"), a.put, TestClock.adjust(2000)])
-        const folders = (yield* archive.folders).map((history) => folderOf(archive, history))
+        const folders = (yield* archive.folders).map((history) => Archived.folderOf(archive, history))
         const copied = Array.from({ length: writes }, (_, i) => `b${i + 1}`).toSorted().join()
         assert.deepStrictEqual(yield* Effect.forEach(folders, keysIn), ["a1,a2", copied])
       }).pipe(silently)
