@@ -153,7 +153,9 @@ class Archiver {
   }
 
   #noteProgress(uploads: Uploads): void {
-    this.#restorable = Holdings.restorable(uploads)
+    const reached = Holdings.restorable(uploads)
+    // A follower can't compare later entries yet, and they may be those of a copy.
+    this.#restorable = reached && Math.min(reached, this.#parts.watching.state().commitIndex)
     // Without a base, the archive is still going to need entries that are kept now.
     if (this.#restorable === undefined && !leads(this.#parts.watching.state())) return
     const stored = (uploads.findMissing()?.first ?? Infinity) - 1
