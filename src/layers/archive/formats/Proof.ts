@@ -3,7 +3,7 @@
  * cluster id, timeline and terms as the original, so only the entries tell them apart.
  *
  * The hash at an index is the sum of the hashes of all entries of its chain up to there. So it
- * doesn't depend on where logs are cut, and a server can compute it from any object that its entries
+ * doesn't depend on where logs are cut, and a server computes it from any object that its entries
  * touch, in both directions. It detects accidents, and is no signature.
  */
 import { crc32 } from "node:zlib"

@@ -35,7 +35,7 @@ export class OwnFolder {
 
   readonly #hasProofs = (): boolean => hasFeature({ level: this.#parts.watching.level() }, "archiveProofs")
 
-  /** A leader has all committed entries. One that was replaced may lack some, until it learns so. */
+  /** A leader has all committed entries. A replaced one may lack some, until it learns so. */
   readonly #lastIndex = (): LogIndex => {
     const state = this.#parts.watching.state()
     return this.#parts.leads(state) ? state.log.lastIndex : Infinity

@@ -183,7 +183,8 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
         yield* put()
         yield* TestClock.adjust(6 * hourMs)
         assert.lengthOf(names(".snapshot"), 1)
-        assert.closeTo(status("n1").lagMs, 6 * hourMs, 10_000)
+        // The lost entries were 61 seconds old.
+        assert.closeTo(status("n1").lagMs, 6 * hourMs + 61_000, 10_000)
       }).pipe(silently),
     { tags: "long/seeds" }
   )
