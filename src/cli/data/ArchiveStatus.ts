@@ -66,7 +66,8 @@ export const run = (location: string, isJson: boolean): Effect.Effect<void, Comm
       const latest = reports.at(-1)
       const message = count > 0
         ? `${archive.location} has ${counted(count, "damaged object")}. You can still restore the listed periods. ` +
-          "Check the storage of the archive. If the cluster still runs, run titan snapshot upload, so that later moments need no damaged object"
+          "Check the storage of the archive. If the cluster still runs, run titan snapshot upload once, so that " +
+          "later moments need no damaged object. This check fails until damaged objects expire or you delete them"
         : latest && endProblem(latest)
       const problems = [message, ...reports.map(({ fork }) => fork)].filter((one) => one !== undefined)
       if (problems.length === 0) return

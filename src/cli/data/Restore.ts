@@ -8,10 +8,9 @@ import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { dirname, resolve } from "node:path"
+import { resolve } from "node:path"
 import { firstLevel } from "../../domain/Features.ts"
 import { termAt } from "../../domain/Numbering.ts"
-import * as ObjectNames from "../../layers/archive/formats/ObjectNames.ts"
 import * as ArchiveReader from "../../layers/archive/reading/ArchiveReader.ts"
 import { formatTime } from "../../layers/archive/reading/Periods.ts"
 import { locationOf } from "../../layers/archive/reading/RestorePlan.ts"
@@ -31,6 +30,7 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 import * as ArchivedMachines from "./ArchivedMachines.ts"
 import * as BackupSource from "./BackupSource.ts"
 import * as Moment from "./Moment.ts"
+import { archiveOf, warnOfForks } from "./OtherHistories.ts"
 import { toFailed } from "./SnapshotSave.ts"
 
 interface Flags extends Moment.Flags {
@@ -145,12 +145,6 @@ const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target:
   } satisfies Restored
 })
 
-/** Returns `undefined` for a renamed copy of a history, whose parent is probably no archive. */
-const archiveOf = (location: string, { folder, head, history }: ArchiveReader.Opened): string | undefined => {
-  if (history !== "") return location
-  return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
-}
-
 /** A key may be limited to one history. That must not prevent a restore. */
 const usedRevisions = (location: string): Effect.Effect<ReadonlyArray<UsedRevisions.Used>> =>
   Effect.catch(BackupSource.withArchive(location, UsedRevisions.list), ({ message }) =>
@@ -183,6 +177,7 @@ const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Momen
         const created = yield* create(source, { ...target, skippedIndices }, hasStore)
         const above = UsedRevisions.findAbove(used, created.clusterId, created.index)
         if (above !== undefined) yield* StandardError.warn(describeRepeat(above, whole))
+        yield* warnOfForks(archive.location, moment, opened)
         for (const damage of opened.damage()) yield* StandardError.warn(`${damage}. The restore did not need it`)
         const location = locationOf(archive.location, opened.history)
         const time = formatTime(opened.timeMs)

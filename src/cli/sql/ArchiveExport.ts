@@ -20,6 +20,7 @@ import { databaseOf } from "../../services/machine/interface/MachineNames.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { byteSize, listed } from "../../services/text/Wording.ts"
 import * as BackupSource from "../data/BackupSource.ts"
+import { warnOfForks } from "../data/OtherHistories.ts"
 import { type CommandFailed, failed, notMet } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
 import { failure, io, publish } from "./Export.ts"
@@ -90,7 +91,7 @@ const copy = (from: string, to: string, missing: ReadonlyArray<string> = []): vo
 }
 
 const save = Effect.fnUntraced(
-  function*({ location, mayOverwrite, name, path }: Options, opened: ArchiveReader.Opened) {
+  function*({ location, mayOverwrite, moment, name, path }: Options, opened: ArchiveReader.Opened) {
     const folder = yield* Effect.acquireRelease(
       io(path, () => mkdtemp(join(dirname(path), ".titan-export-"))),
       (made) => Effect.ignore(io(path, () => rm(made, { recursive: true, force: true })))
@@ -119,6 +120,7 @@ const save = Effect.fnUntraced(
     yield* io(path, async () => copy(file, temporary))
     const { size } = yield* io(path, () => handle.sync().then(() => handle.stat()))
     yield* publish(temporary, path, mayOverwrite)
+    yield* warnOfForks(location, moment, opened)
     for (const problem of opened.damage()) yield* StandardError.warn(problem)
     for (const doubt of doubts) {
       yield* StandardError.warn(

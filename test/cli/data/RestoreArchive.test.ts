@@ -106,6 +106,21 @@ describe("an archive", () => {
       assert.include(pinned.stderr, `${location}/later has reached revision ${index + 4e9}`)
     }))
 
+  it.live("warns at the end of a history whose cluster may have gone on in a fork", () =>
+    Effect.gen(function*() {
+      const { location, restore } = yield* prepare
+      const [chosen, later] = [ObjectNames.ofFork("c.1", 1), ObjectNames.ofFork("c.1", 2)]
+      renameSync(join(location, "h"), join(location, chosen))
+      for (const history of ["c.1", later, ObjectNames.ofFork("c.2", 3)]) {
+        yield* writer(ArchiveDirectory.make(location), history).base(9, Date.now(), storeAt(9))
+      }
+      const { code, stderr } = yield* restore("n1", join(location, chosen))
+      assert.strictEqual(code, 0)
+      assert.include(stderr, `later writes may be in ${location}/${later}. `)
+      const first = yield* restore("n2", join(location, "c.1"))
+      assert.include(first.stderr, `later writes may be in ${location}/${chosen} or ${location}/${later}. `)
+    }))
+
   it.live("has a status with exit code 1 if the end of the latest history can't be restored", () =>
     Effect.gen(function*() {
       const { location } = yield* prepare
