@@ -134,6 +134,7 @@ class Archiver {
     return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
   }
 
+  /** Returns the folder to go on with. */
   readonly #list = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
     const { clocks, watching: { state } } = this.#parts
     const listed = { atMs: clocks.now(), term: leads(state()) ? state().term : undefined }
@@ -144,8 +145,10 @@ class Archiver {
       this.#uploads = undefined
       this.#restorable = undefined
     })
+    const followed = yield* this.#folder.follow(uploads)
     if (listed.term !== undefined) this.#earlyLists--
     this.#listed = { ...listed, isValid: true }
+    return this.#uploads = followed
   })
 
   #distrustList(): void {
@@ -250,9 +253,9 @@ class Archiver {
 
   readonly #update = Effect.fnUntraced({ self: this }, function*(mustList: boolean) {
     const { state } = this.#parts.watching
-    const uploads = yield* this.#open()
-    if (uploads === undefined) return
-    if (mustList) yield* this.#list(uploads)
+    const opened = yield* this.#open()
+    if (opened === undefined) return
+    const uploads = mustList ? yield* this.#list(opened) : opened
     this.#noteProgress(uploads)
     yield* this.#startBase(uploads)
     yield* this.#startHousekeeping(uploads)
@@ -271,8 +274,7 @@ class Archiver {
 
   readonly #openAndList = Effect.fnUntraced({ self: this }, function*() {
     const uploads = (yield* this.#open()) ?? (yield* notBegun())
-    yield* this.#list(uploads)
-    return uploads
+    return yield* this.#list(uploads)
   })
 
   /** Uploads a base even if none is due. The upload goes on if the caller stops waiting. */

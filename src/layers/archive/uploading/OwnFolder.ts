@@ -11,8 +11,9 @@ import type { ArchiveError } from "../../../services/Archive.ts"
 import type { Watching } from "../../../services/node/Observers.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import * as Proof from "../formats/Proof.ts"
-import { gapCheckMs, retryMsMax } from "../Limits.ts"
+import { followerEveryMs, gapCheckMs, retryMsMax } from "../Limits.ts"
 import { failed } from "../Objects.ts"
+import * as Holdings from "./Holdings.ts"
 import { type Parts as UploadParts, Uploads } from "./Uploads.ts"
 
 interface Parts extends Omit<UploadParts, "history" | "hasTimeline" | "hasProofs"> {
@@ -54,9 +55,12 @@ export class OwnFolder {
     return listPeers(state).length === 0 || clocks.now() - this.#doubt.sinceMs >= patienceMs
   }
 
+  #forksOf(first: string): Effect.Effect<ReadonlyArray<string>, ArchiveError> {
+    return Effect.map(this.#parts.archive.folders, (all) => all.filter((one) => ObjectNames.forkedFrom(one) === first))
+  }
+
   /** Returns the folder that has the latest of this server's entries. */
-  readonly #find = Effect.fnUntraced({ self: this }, function*(first: string) {
-    const forks = (yield* this.#parts.archive.folders).filter((name) => ObjectNames.forkedFrom(name) === first)
+  readonly #find = Effect.fnUntraced({ self: this }, function*(first: string, forks: ReadonlyArray<string>) {
     let best: Uploads | undefined
     for (const history of [...forks, first].filter((name) => name !== this.#left)) {
       const uploads = this.#uploadsTo(history)
@@ -72,7 +76,7 @@ export class OwnFolder {
   open(first: string): Effect.Effect<Uploads | undefined, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, clocks, committed, leads, watching } = this.#parts
-      const found = this.#hasProofs() ? yield* this.#find(first) : this.#uploadsTo(first)
+      const found = this.#hasProofs() ? yield* this.#find(first, yield* this.#forksOf(first)) : this.#uploadsTo(first)
       if (found !== undefined || !leads(watching.state())) return found
       const problem = `this server's log doesn't continue ${archive.location}/${this.#left ?? first}`
       if (this.#left === undefined && !this.#hasWaited(gapCheckMs)) {
@@ -85,6 +89,24 @@ export class OwnFolder {
       this.forkedMs = clocks.now()
       yield* Effect.logWarning(`${problem}, so its archive goes on in ${uploads.location}`)
       return uploads
+    })
+  }
+
+  /**
+   * Returns the folder in which the cluster goes on, which is usually that of `uploads`. A server
+   * that was away while its leader moved meets no contradiction, only a folder that falls behind.
+   */
+  follow(uploads: Uploads): Effect.Effect<Uploads, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      const reached = Holdings.restorable(uploads) ?? 0
+      // A follower must look before it uploads the late entries itself.
+      if (this.#parts.committed.ageAfter(reached) < followerEveryMs / 2) return uploads
+      const first = ObjectNames.forkedFrom(uploads.history) ?? uploads.history
+      const forks = yield* this.#forksOf(first)
+      const found = forks.length === 0 ? undefined : yield* this.#find(first, forks)
+      if (found === undefined || found.history === uploads.history || found.chain.provenIndex <= reached) return uploads
+      yield* Effect.logInfo(`the archive of this cluster goes on in ${found.location}`)
+      return found
     })
   }
 

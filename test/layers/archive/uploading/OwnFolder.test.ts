@@ -91,3 +91,28 @@ describe("a cluster and its copy with one archive", { tags: "slow", timeout: 120
       }).pipe(silently)
   )
 })
+
+describe("a cluster that has begun a new history", { tags: "slow", timeout: 120_000 }, () => {
+  it.effect("is followed there by a server that was away", () =>
+    Effect.gen(function*() {
+      const settings = { snapshotEntries: 10, snapshotGrowthPercent: 0, logTailEntriesMax: 2 }
+      const started = yield* Archived.start({ size: 3, seed: 1, skipIdleTime: true, settings })
+      const { archive, cluster, faults, kill, restart, status } = started
+      const put = TestCluster.whileTimePasses(KeyValueClient.make(cluster.client).put("k", ""))
+      yield* Effect.all([put, TestClock.adjust("61 seconds"), put, TestClock.adjust(2000)])
+      faults.cutOff = cluster.ids
+      yield* Effect.replicateEffect(put, 30)
+      // The restart loses entries that the archive lacks.
+      yield* Effect.all([cluster.pause("n3"), kill("n1"), kill("n2"), restart("n1"), restart("n2")])
+      yield* Effect.replicateEffect(put, 30)
+      faults.cutOff = ["n3"]
+      yield* TestClock.adjust("5 minutes")
+      assert.lengthOf(yield* archive.folders, 2)
+      yield* Effect.all([cluster.resume("n3"), put, TestClock.adjust(5000), put])
+      faults.cutOff = []
+      yield* TestClock.adjust("3 minutes")
+      const { index = -1, snapshot } = status(yield* cluster.awaitLeader)
+      assert.deepInclude(status("n3"), { index, failures: 0, lagMs: 0 })
+      assert.strictEqual(status("n3").snapshot?.index, snapshot?.index)
+    }).pipe(silently), { tags: "long/seeds" })
+})
