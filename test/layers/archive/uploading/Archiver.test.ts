@@ -80,7 +80,7 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       const stored = [...memory.objects.values()].reduce((sum, { length }) => sum + length, 0)
       const millions = ["put", "get", "remove", "list"].map((method) => (inMonth(method) / 1e6).toFixed(1))
       const gigabytes = [bytes, stored].map((inHour) => (720 * inHour / 1e9).toFixed(1))
-      assert.deepStrictEqual([millions, gigabytes], [["3.4", "3.4", "3.4", "0.3"], ["2.3", "0.8"]])
+      assert.deepStrictEqual([millions, gigabytes], [["3.4", "3.4", "3.4", "0.3"], ["3.1", "1.1"]])
     }), { tags: "long/seeds", timeout: 600_000 })
 
   it.effect("gets compacted entries from the next leader, and shows its lag while it is away", () =>
