@@ -134,10 +134,11 @@ export const services: ReadonlyArray<ProgramScenario> = [
         { heartbeatMs: 100, client: { ...client, waitingMax: 1 } },
         Effect.gen(function*() {
           const writes = yield* Effect.all([tagged(put("1")), tagged(put("2"))], { concurrency: 2 })
-          return [writes, yield* tagged((yield* RaftClient).transferLeadership("n9"))]
+          // The simulation may run either fiber first.
+          return [writes.toSorted(), yield* tagged((yield* RaftClient).transferLeadership("n9"))]
         })
       ),
-    expected: [["ok", "Overloaded"], "ChangeRefused"]
+    expected: [["Overloaded", "ok"], "ChangeRefused"]
   },
   {
     claim: "a read ends at the client's deadline",
