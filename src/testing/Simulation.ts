@@ -30,7 +30,7 @@ import { properties } from "./versions/VersionRules.ts"
 
 export type { Service } from "./programs/Service.ts"
 export type { ServiceChecked, ServiceOptions } from "./programs/ServiceCheck.ts"
-export type { Previous }
+export type { Previous } from "./simulation/DeploymentWorkload.ts"
 
 /**
  * A run that broke a property, reduced to the fewest faults that still reproduce the failure.

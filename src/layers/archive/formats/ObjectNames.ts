@@ -11,7 +11,7 @@
  * HISTORY is the cluster's id and its timeline, so a restored or recreated cluster has a folder of
  * its own. Times are milliseconds since 1970. Logs may overlap, because several servers upload.
  *
- * From `archiveProofs` on, the name of a base ends with `-CHAIN-HASH`, and that of a log
+ * From `archiveProofs` on, a base's name ends with `-CHAIN-HASH`, and a log's name
  * with `-CHAIN-BEFORE-AFTER` (`Proof.ts`). Servers then move to `HISTORY-fork-ID`, without a note.
  */
 import * as Effect from "effect/Effect"

@@ -63,7 +63,7 @@ export const sum = (batches: Iterable<ReadonlyArray<Entry>>, after = 0, last = I
   return total
 }
 
-/** Returns true for a base whose hash is that of its last entry alone. */
+/** Returns true for a base whose hash covers only its last entry. */
 export const beginsChain = ({ after, chain }: Proof): boolean => chain !== 0 && after === chain
 
 /** Returns true if `next` has the chain of `previous`, and begins with its hash. */

@@ -1,6 +1,6 @@
 /**
  * Leaves the choice between histories to the operator. A moment can't decide it: the only history
- * that covers a time may be that of a test copy, while the wanted cluster was idle or cut off.
+ * that covers a time may belong to a test copy, while the wanted cluster was idle or cut off.
  */
 import * as Effect from "effect/Effect"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"

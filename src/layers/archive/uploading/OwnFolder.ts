@@ -93,7 +93,7 @@ export class OwnFolder {
   }
 
   /**
-   * Returns the folder in which the cluster goes on, which is usually that of `uploads`. A server
+   * Returns the folder in which the cluster goes on, which is usually the same. A server
    * that was away while its leader moved meets no contradiction, only a folder that falls behind.
    */
   follow(uploads: Uploads): Effect.Effect<Uploads, ArchiveError> {

@@ -19,7 +19,7 @@ export const keyOf = (page: Uint8Array, crc: number = crc32(page)): Buffer => {
 
 /**
  * This process has neither written nor read a page that is `Unverified` or `Listed`. The key of the
- * first is from a snapshot, and that of the second from `KeptFile.ts`, which may be outdated.
+ * first is from a snapshot, and the second's from `KeptFile.ts`, which may be outdated.
  */
 const states = ["Empty", "Unverified", "Listed", "Verified", "Damaged"] as const
 export type State = typeof states[number]
@@ -117,7 +117,7 @@ export class Slots {
     first[this.#bucketOf(slot)] = slot + 1
   }
 
-  /** Returns true if `page` is the one that belongs into the slot. */
+  /** Returns true if `page` belongs in the slot. */
   matches(slot: number, page: Uint8Array): boolean {
     if (page.length !== pageBytes) return false
     return this.stateOf(slot) === "Listed" ? keyOf(page).equals(this.keyOf(slot)) : crc32(page) === this.crcOf(slot)

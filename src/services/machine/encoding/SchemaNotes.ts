@@ -32,7 +32,7 @@ const Writer = Schema.Struct({
 export type Writer = typeof Writer.Type
 
 const Notes = Schema.Struct({
-  /** Those of one version are sorted by `from`. */
+  /** The writers of one version are sorted by `from`. */
   writers: Schema.Array(Writer),
   /** The state schema of the program that last ran here. */
   state: Schema.optionalKey(SchemaLayout.SchemaLayout),

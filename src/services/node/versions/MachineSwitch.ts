@@ -20,7 +20,7 @@ import type { Question, TrialNote } from "./TrialNotes.ts"
 export interface Parts extends MemberParts {
   readonly levels: FeatureLevels
   readonly transport: Announcing
-  /** Returns an id that is at least that of every request so far, and less than all later ones. */
+  /** Returns an id that no earlier request exceeds, and that every later one does. */
   readonly lastRequestId: () => RequestId
   readonly lastApplied: () => number
   readonly takeSnapshot: Effect.Effect<void>
