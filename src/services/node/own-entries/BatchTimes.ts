@@ -20,8 +20,11 @@ export const ArchiveClock = Context.Reference<ArchiveClock | undefined>("titan/A
   defaultValue: () => undefined
 })
 
-/** The id of a session is the index of its entry, and no log gets this far. */
-const sequenced: Sequenced = { session: sequenceMax, sequence: 1, firstUnanswered: 1 }
+/**
+ * The id of a session is the index of its entry, and no log gets this far. `SessionOwners.ts` puts
+ * clients' commands into the log under the highest id.
+ */
+const sequenced: Sequenced = { session: sequenceMax - 1, sequence: 1, firstUnanswered: 1 }
 
 /** The archive stores a time in 48 bits. */
 const bounded = (timeMs: number): number => Math.min(Math.max(0, Math.ceil(timeMs)), 2 ** 48 - 1)
