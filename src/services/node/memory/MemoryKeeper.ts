@@ -99,6 +99,7 @@ export class MemoryKeeper {
     const verdict = MemoryPlan.decide(room, {
       stateBytes: this.#bytesOf(claim.user),
       unweighedBytes: account.unweighedBytes,
+      isOutdated: Effect.isEffect(claim.user.weigh) && account.term !== this.#parts.state().term,
       commandBytes,
       demand: () => demandOf(claim, room.max)
     })

@@ -42,6 +42,8 @@ export interface Request {
   readonly stateBytes: number
   /** The expected growth by earlier commands, which `stateBytes` lacks. */
   readonly unweighedBytes: number
+  /** True if `stateBytes` may also lack the growth under earlier leaders. */
+  readonly isOutdated?: boolean
   readonly commandBytes: number
   /** Decodes the command, so it is called only when room is short. */
   readonly demand: () => Demand
@@ -49,11 +51,13 @@ export interface Request {
 
 export type Verdict = "Fits" | "Later" | "Full"
 
-export const decide = (room: Room, { commandBytes, demand, stateBytes, unweighedBytes }: Request): Verdict => {
+export const decide = (room: Room, request: Request): Verdict => {
+  const { commandBytes, demand, isOutdated, stateBytes, unweighedBytes } = request
   const { max, states, used } = room
   const allowed = Math.max(max - (used - stateBytes), smallShare * max / states)
   const excess = stateBytes + commandBytes - allowed
-  if (excess <= 0 && unweighedBytes <= unweighedMax(room)) return "Fits"
+  const unweighedBytesMax = isOutdated === true ? unweighedShare * max : unweighedMax(room)
+  if (excess <= 0 && unweighedBytes <= unweighedBytesMax) return "Fits"
   switch (demand()) {
     case "None":
       return "Fits"

@@ -43,6 +43,7 @@ export class ServerLimits {
   #peerRefusingUntilMs = -Infinity
   #stateBytes = 0
   #wasCopying = false
+  #isMeasured = false
   /** The live bytes of the heap that belong to no state. */
   otherBytes = 0
   lowest: { readonly id: NodeId; readonly bytesMax: number }
@@ -90,13 +91,24 @@ export class ServerLimits {
     this.#nextCollectionMs = now() + Math.min(pauseMs, collectionPauseMsMax)
   }
 
+  /** V8 may collect late after a start, and the states would outgrow the true limit meanwhile. */
+  #measureFirst(stateBytes: number): void {
+    const heap = this.#heap
+    if (2 * stateBytes <= limitOf(heap.bytesMax, heap.usedBytes() - stateBytes)) return
+    heap.collect()
+    this.otherBytes = (heap.takeCollected() ?? heap.usedBytes()) - stateBytes
+    this.#isMeasured = true
+  }
+
   /** Only the result of a garbage collection lowers the limit, so garbage never does. */
   measure(stateBytes: number, collectedBytes: number | undefined): void {
     const isCopying = this.#parts.isCopying()
     if (!isCopying && !this.#wasCopying) {
       if (collectedBytes !== undefined) this.otherBytes = collectedBytes - Math.max(stateBytes, this.#stateBytes)
+      this.#isMeasured ||= collectedBytes !== undefined
       this.#collectIfDecisive(stateBytes)
     }
+    if (!this.#isMeasured) this.#measureFirst(stateBytes)
     this.otherBytes = Math.max(0, Math.min(this.otherBytes, this.#heap.usedBytes() - stateBytes))
     this.#stateBytes = stateBytes
     this.#wasCopying = isCopying

@@ -110,6 +110,13 @@ it.effect("a program that fills the heap leaves room for a small state, and more
     assert.strictEqual((yield* fill(() => add(100_000))).count, 7)
   }))
 
+it.effect("the program's own memory counts even if V8 has collected nothing since the start", () =>
+  Effect.gen(function*() {
+    const { add, heapOf, leader } = yield* setup()
+    heapOf(leader).live = 3_500_000
+    assert.strictEqual((yield* fill(() => add(100_000))).count, 3)
+  }))
+
 it.effect("keys that fill the heap are refused before locks", () =>
   Effect.gen(function*() {
     const { heapOf, leader, node } = yield* setup(KeyValueStore.layer)
@@ -192,6 +199,14 @@ it.effect("garbage doesn't bring back the refusals of a hand-written machine tha
     yield* TestClock.adjust(300)
     heapOf(leader).used = 3_700_000
     assert.strictEqual((yield* fill(() => node.propose(ofLength(100_000)))).count, 5)
+  }))
+
+it.effect("a new leader accepts little growth until it has weighed the state", () =>
+  Effect.gen(function*() {
+    const { node } = yield* setup(pile(() => ({ stateInHeap: { bytes: () => 0, weigh: Effect.never } })))
+    const send = whileTimePasses(node.propose(ofLength(40_000)))
+    yield* send
+    assert.strictEqual((yield* Effect.flip(send))._tag, "Overloaded")
   }))
 
 it.effect("a new leader doesn't blame its first command for the growth under the previous one", () =>
