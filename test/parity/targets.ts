@@ -66,7 +66,7 @@ const layered = async (options: Options): Promise<TitanClient> => {
     rateLimit: RateLimit.make(promises),
     cache: Cache.make(promises),
     circuitBreaker: CircuitBreaker.make(promises),
-    machine: StateMachines.make(promises, runtime),
+    machine: StateMachines.make(promises, runtime, undefined),
     database: Database.make(promises, runtime),
     close: promises.close,
     closing: promises.closing,
