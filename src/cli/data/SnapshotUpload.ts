@@ -29,7 +29,7 @@ const ask = (url: string, { tls, token }: Security, timeoutMs: number) =>
     if (response.status === 404) return yield* lasting("it has no such route, which needs Titan 0.4.0 or later")
     if (response.status !== 200) return yield* readRefusal(response)
     const answer: unknown = yield* response.json
-    if (!Schema.is(UploadedSnapshot)(answer)) return yield* lasting("its answer is not that of a Titan server")
+    if (!Schema.is(UploadedSnapshot)(answer)) return yield* lasting("it does not answer like a Titan server")
     return { ...answer, endpoint: url }
   })).pipe(
     Effect.catchTag("HttpClientError", (error) => Effect.fail(lasting(describe(Cause.fail(error))))),

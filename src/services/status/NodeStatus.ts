@@ -65,7 +65,7 @@ export interface Status {
   readonly followers: ReadonlyArray<FollowerStatus>
   /**
    * On a leader: the servers that help no majority, because entries have waited `ms` for them. It
-   * may name the leader itself, and is absent if there are none.
+   * may name the leader itself, and is absent if all servers store entries.
    */
   readonly notStoring?: ReadonlyArray<{ readonly id: NodeId; readonly ms: number }>
   /** The milliseconds for which a write to this server's log has hung, if one does. */
@@ -200,7 +200,7 @@ export interface Archiving {
   readonly listAgeMs?: number
   /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
   readonly snapshot?: { readonly index: number; readonly timeMs: number; readonly knownMs: number }
-  /** How long ago this server began a new history, because its log doesn't continue the old one. */
+  /** The time since it began a new history, because its log doesn't continue the old one. */
   readonly forkAgeMs?: number
   /** The latest entries that this server has found missing, and could not upload any more. */
   readonly gap?: { readonly afterIndex: number; readonly ageMs: number }

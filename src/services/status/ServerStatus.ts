@@ -135,7 +135,7 @@ const addedFields = {
     listAgeMs: Schema.optionalKey(Schema.Finite),
     /** The latest snapshot that it sees there, and for how long it has known it. */
     snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
-    /** How long ago it began a new history, because its log doesn't continue the old one. */
+    /** The time since it began a new history, because its log doesn't continue the old one. */
     forkAgeMs: Schema.optionalKey(Schema.Finite),
     gap: Schema.optionalKey(Schema.Struct({ afterIndex: Schema.Int, ageMs: Schema.Finite }))
   })),

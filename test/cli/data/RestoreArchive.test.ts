@@ -109,7 +109,8 @@ describe("an archive", () => {
   it.live("warns at the end of a history whose cluster may have gone on in a fork", () =>
     Effect.gen(function*() {
       const { location, restore } = yield* prepare
-      const [chosen, later] = [ObjectNames.ofFork("c.1", 1), ObjectNames.ofFork("c.1", 2)]
+      const chosen = ObjectNames.ofFork("c.1", 1)
+      const later = ObjectNames.ofFork("c.1", 2)
       renameSync(join(location, "h"), join(location, chosen))
       for (const history of ["c.1", later, ObjectNames.ofFork("c.2", 3)]) {
         yield* writer(ArchiveDirectory.make(location), history).base(9, Date.now(), storeAt(9))

@@ -33,7 +33,7 @@ export interface Requests {
   readonly open: (request: Request) => Effect.Effect<Exchange.Answer, Failure.Failure, Scope.Scope>
   /** Sends a request with a short answer, with retries. */
   readonly call: <A>(request: Request, read: Read<A>) => Effect.Effect<A, Failure.Failure>
-  /** Waits before the next attempt, or fails if there is none. */
+  /** Waits before the next attempt, or fails after the last one. */
   readonly backOff: (
     failure: Failure.Failure,
     attempts: number,

@@ -61,10 +61,6 @@ export const strip = (bytes: Uint8Array): Uint8Array => {
   return at === 0 ? bytes : bytes.subarray(at)
 }
 
-/** Changes a request, and keeps its envelope. */
-export const mapRequest = (bytes: Uint8Array, change: (request: Uint8Array) => Uint8Array): Uint8Array =>
-  beginsAt(bytes, 0) ? join(bytes.subarray(0, headBytes), change(strip(bytes))) : change(bytes)
-
 const afterName = (bytes: Uint8Array): number => NamedRequests.isNamed(bytes) ? NamedRequests.nameEnd(bytes) : 0
 
 /** Returns true if a request, with or without a name, has an envelope that expects version 1. */

@@ -93,7 +93,7 @@ describe("a switch", () => {
       }
     }))
 
-  it.effect("of the rules alone takes over even a state that its schema refuses", () =>
+  it.effect("keeps a state that its schema refuses, if only the rules change", () =>
     Effect.gen(function*() {
       const shared = { command: Schema.Int, state: Schema.Int, initial: 0.5 }
       const { apply, state, versions } = yield* built(StateMachine.upgrade(
