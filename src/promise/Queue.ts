@@ -138,6 +138,16 @@ export interface Queue<A = Json, B = Json> {
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
   /**
+   * Runs jobs that have steps, like `work`. A step retries in place, and its stored outcome never
+   * changes. A job whose history does not fit the handler waits for a worker with other code.
+   *
+   * @since 0.4.0
+   */
+  readonly workflow: (
+    perform: (payload: A, job: DurableJob) => Promise<B> | B,
+    options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
+  ) => Promise<void>
+  /**
    * Gives a job a message for its `waitFor` with this name. Returns false if it is repeated
    * or late, or if the job has completed. Without a `key`, only the first one can precede its wait.
    */
@@ -291,6 +301,12 @@ export const make =
           const added = Effect.flatMap(on(store), (queue) => of(queue)(payload, others))
           return Effect.andThen(refuseIf(nameProblem(called, more)), added)
         }, options)
+    const working = (method: "work" | "workflow"): Queue<A, B>["work"] => (perform, options) =>
+      workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
+        const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
+        const attempt = attempting({ untilDisposed, untilSettled }, name, perform, signal)
+        return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue[method](attempt, others)))
+      }, options)
     return {
       name,
       add: offering("add", (queue) => queue.add),
@@ -298,12 +314,8 @@ export const make =
       adding: offering("adding", (queue) => queue.adding),
       run: offering("run", (queue) => queue.run),
       result: byId((queue) => queue.result),
-      work: (perform, options) =>
-        workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
-          const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
-          const attempt = attempting({ untilDisposed, untilSettled }, name, perform, signal)
-          return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue.work(attempt, others)))
-        }, options),
+      work: working("work"),
+      workflow: working("workflow"),
       send: (id, name, message, options) =>
         run((store, others) => Effect.flatMap(on(store), sending(id, name, message, others)), options),
       cancel: byId((queue) => queue.cancel),

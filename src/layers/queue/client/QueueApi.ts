@@ -32,7 +32,9 @@ import * as Removal from "./managing/DrainAndDelete.ts"
 import { cancel, changeOne } from "./managing/RetryAndRemove.ts"
 import { nameProblem, namesOf, overriding, problem, shortTextProblem } from "./OptionChecks.ts"
 import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
+import { releasedRules } from "./steps/legacy/ReleasedRules.ts"
 import { retryStep } from "./steps/Reopening.ts"
+import { type RunRules, strictRules } from "./steps/RunRules.ts"
 import type { SendOptions, StepOptions } from "./steps/StepApi.ts"
 import { stepsOf } from "./steps/StepList.ts"
 import * as Logs from "./working/JobLogs.ts"
@@ -127,6 +129,16 @@ export interface JobQueue<A, B> {
   readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
   /** Runs jobs until it is interrupted. */
   readonly work: <E, R>(
+    perform: (payload: A, job: Work.DurableJob) => Effect.Effect<B, E, R>,
+    options?: WorkOptions
+  ) => Effect.Effect<void, Malformed, R>
+  /**
+   * Runs jobs that have steps, like `work`. A step retries in place, and its stored outcome never
+   * changes. A job whose history does not fit the handler waits for a worker with other code.
+   *
+   * @since 0.4.0
+   */
+  readonly workflow: <E, R>(
     perform: (payload: A, job: Work.DurableJob) => Effect.Effect<B, E, R>,
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
@@ -314,6 +326,11 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
     const job = yield* Adder.toSingleJob(queue, input, payload, options)
     return { id: job.id, isNew: yield* addOne(job) }
   }, (adding) => producing("send", name, adding))
+  const working = (rules: RunRules): JobQueue<A, B>["work"] => (perform, options = {}) =>
+    Effect.andThen(
+      refuseIf(Arguments.optionsNotNull(options)),
+      () => Work.work(queue, { formats, input, perform, rules }, overriding<WorkOptions>(ofWorkers, options))
+    )
   return {
     name,
     add: (payload, options) => add(input, payload, options),
@@ -322,11 +339,8 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
       return yield* Adder.adding(queue, yield* Adder.toSingleJob(queue, input, payload, options))
     }, (adding) => producing("create", name, adding)),
     ...awaiting(queue, formats.result, input, add),
-    work: (perform, options = {}) =>
-      Effect.andThen(
-        refuseIf(Arguments.optionsNotNull(options)),
-        () => Work.work(queue, { formats, input, perform }, overriding<WorkOptions>(ofWorkers, options))
-      ),
+    work: working(releasedRules),
+    workflow: working(strictRules),
     send: (id, name, message, options = {}) => send(queue, id, name, message, options),
     cancel: (id) => cancel(queue, id),
     ...scheduling(queue, input, formats.payload),

@@ -13,6 +13,7 @@ import { HeldJobs } from "../HeldJobs.ts"
 import { roomWarnings, type WarnOfRoom } from "../ParkedEnds.ts"
 import type { QueueClient } from "../QueueClient.ts"
 import { WorkerSteps } from "../steps/records/WorkerSteps.ts"
+import { type RunRules, strictRules } from "../steps/RunRules.ts"
 import { type Holder, WorkerLease } from "../WorkerLease.ts"
 import { WorkReporter } from "./WorkReporter.ts"
 
@@ -29,9 +30,14 @@ export class QueueWorker {
   readonly #reporter: WorkReporter
   #phase: Phase = "Running"
 
-  private constructor(queue: QueueClient, options: WorkOptions, later: (effect: Effect.Effect<void>) => void) {
+  private constructor(
+    queue: QueueClient,
+    options: WorkOptions,
+    rules: RunRules,
+    later: (effect: Effect.Effect<void>) => void
+  ) {
     this.queue = queue
-    this.steps = new WorkerSteps(queue, options.errors)
+    this.steps = new WorkerSteps(queue, rules, options.errors)
     this.later = later
     this.warnOfRoom = roomWarnings(queue)
     this.jobs = new HeldJobs(queue.clock, {
@@ -54,10 +60,11 @@ export class QueueWorker {
   /** Starts a worker. When the scope closes, it stores its ends and returns its other jobs. */
   static readonly make = Effect.fnUntraced(function*(
     queue: QueueClient,
-    options: WorkOptions
+    options: WorkOptions,
+    rules: RunRules = strictRules
   ): Effect.fn.Return<QueueWorker, never, Scope.Scope> {
     const later = yield* detached(FiberSet.makeRuntime())
-    const worker = new QueueWorker(queue, options, later)
+    const worker = new QueueWorker(queue, options, rules, later)
     later(worker.#lease.run)
     later(Effect.forever(worker.#reporter.sendNext()))
     later(Effect.forever(worker.#reporter.parked.retryLater()))

@@ -29,6 +29,7 @@ import * as OptionChecks from "../OptionChecks.ts"
 import type { QueueClient, RequestError } from "../QueueClient.ts"
 import type { JobSteps } from "../steps/calls/JobSteps.ts"
 import type { Restore } from "../steps/RunEnd.ts"
+import type { RunRules } from "../steps/RunRules.ts"
 import { effectOf, type Steps, stepsOf } from "../steps/StepApi.ts"
 import { untilEnded } from "./JobEnd.ts"
 import { JobRun } from "./JobRun.ts"
@@ -87,7 +88,7 @@ export interface JobWithSteps extends RunningJob, Steps {
 }
 
 /**
- * A running job with its steps and clean-ups, as `work` passes it.
+ * A running job with its steps and clean-ups, as `workflow` and `work` pass it.
  *
  * @category models
  * @since 0.3.0
@@ -143,6 +144,7 @@ interface Performer<A, B, E, R> {
   readonly formats: Formats<A, B>
   /** For the children that a job adds. */
   readonly input: Input
+  readonly rules: RunRules
 }
 
 const viewOf = (worker: QueueWorker, job: HeldJob, { reports }: JobRun) => {
@@ -264,7 +266,7 @@ export const work = <A, B, E, R>(
     })
   const running = finishWithin(options.finishWithin, (requested) =>
     Effect.scoped(Effect.gen(function*() {
-      const worker = yield* QueueWorker.make(queue, options)
+      const worker = yield* QueueWorker.make(queue, options, performer.rules)
       const ofWorker = OptionChecks.toStoredOptions(options)
       yield* Effect.forkScoped(Effect.andThen(requested, Effect.sync(() => worker.refuseJobs())))
       const next = (onLost: () => void) =>

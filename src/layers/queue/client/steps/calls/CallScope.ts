@@ -30,7 +30,7 @@ export class CallScope {
     this.sequencer = new Sequencer(
       run,
       step,
-      run.timelineOf(step),
+      Effect.tap(run.timelineOf(step), () => run.rules.onSteps(run.worker.steps)),
       (missing, hasNewCall) => run.onJump(this.failures, missing, hasNewCall)
     )
     this.failures = new Failures(run.journal, this.sequencer, run.worker.steps, step)

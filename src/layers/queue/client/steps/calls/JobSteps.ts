@@ -24,6 +24,7 @@ import type { Call } from "../order/Sequencer.ts"
 import * as History from "../records/History.ts"
 import { type StepError, StepJournal } from "../records/StepJournal.ts"
 import type { StepWorker } from "../records/WorkerSteps.ts"
+import type { RunRules } from "../RunRules.ts"
 import { CallScope, type RunOfScopes, type StepWork, Within } from "./CallScope.ts"
 
 interface Calling {
@@ -53,6 +54,7 @@ export interface Host {
 
 export class JobSteps implements RunOfScopes {
   readonly worker: StepWorker
+  readonly rules: RunRules
   readonly queue: QueueClient
   readonly clock: LeaderClock
   readonly job: HeldJob
@@ -95,6 +97,7 @@ export class JobSteps implements RunOfScopes {
 
   constructor(worker: StepWorker, job: HeldJob, input: Input, reports: Reports, limitMs: number = Infinity) {
     this.worker = worker
+    this.rules = worker.steps.rules
     this.queue = worker.queue
     this.clock = worker.queue.clock
     this.job = job

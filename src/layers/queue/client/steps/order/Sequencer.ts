@@ -11,6 +11,7 @@ import { briefWaitMs, overlapMs } from "../../../model/Limits.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
 import type { Entry, Gate, Timeline } from "../records/History.ts"
 import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.ts"
+import type { RunRules } from "../RunRules.ts"
 import { HistoryWriter } from "./HistoryWriter.ts"
 import { OpenWaits, type Wait } from "./OpenWaits.ts"
 import { Patience } from "./Patience.ts"
@@ -30,6 +31,7 @@ export interface Call {
 
 /** The run of a job, as its sequencers see it. */
 export interface Run {
+  readonly rules: RunRules
   readonly journal: StepJournal
   readonly clock: LeaderClock
   /** The time of this machine at which the run reaches its time limit. */

@@ -6,6 +6,7 @@ import { cachedStepBytesMax } from "../../../model/Limits.ts"
 import type { WarnOfRoom } from "../../ParkedEnds.ts"
 import type { QueueClient } from "../../QueueClient.ts"
 import { shared } from "../../SharedCommands.ts"
+import type { RunRules } from "../RunRules.ts"
 import type { StoredSteps } from "./StepLookup.ts"
 
 /** A worker, as the steps of its jobs see it. */
@@ -39,6 +40,7 @@ export class WorkerSteps {
   readonly #cache = new Map<string, { readonly steps: StoredSteps; readonly bytes: number }>()
   #cachedBytes = 0
   readonly #warnings = new Set<string>()
+  readonly rules: RunRules
   readonly errors: ReadonlyArray<ErrorClass>
   /** True from the refusal of a step until there is room for the steps of new jobs again. */
   isShortOfRoom = false
@@ -57,8 +59,9 @@ export class WorkerSteps {
     (steps) => sum(steps, ({ id, name }) => weightOf(this.#queue.keys.root + id + name))
   )
 
-  constructor(queue: QueueClient, errors: ReadonlyArray<ErrorClass> = []) {
+  constructor(queue: QueueClient, rules: RunRules, errors: ReadonlyArray<ErrorClass> = []) {
     this.#queue = queue
+    this.rules = rules
     this.errors = errors
   }
 
@@ -84,8 +87,12 @@ export class WorkerSteps {
 
   /** Logs a warning about the work unless this worker has done so, because each job would. */
   warnOnce(problem: string): Effect.Effect<void> {
+    return this.logOnce("Warn", problem)
+  }
+
+  logOnce(level: "Info" | "Warn", problem: string): Effect.Effect<void> {
     if (this.#warnings.has(problem) || this.#warnings.size >= warningsMax) return Effect.void
     this.#warnings.add(problem)
-    return Effect.logWarning(`a job of queue ${JSON.stringify(this.#queue.keys.name)} ${problem}`)
+    return Effect.logWithLevel(level)(`a job of queue ${JSON.stringify(this.#queue.keys.name)} ${problem}`)
   }
 }
