@@ -79,6 +79,8 @@ export const firstLevel = {
   messageQueues: 5,
   /** A woken job says so, and earlier workers get no job whose history they would misread. */
   histories: 5,
+  /** Servers mark and delay a job whose run has left its history (`StuckRules.ts`). */
+  stuckJobs: 6,
 
   /** A woken job waits at its original place, and does not count for the rate of its group. */
   wokenKeepsPlace: 5,

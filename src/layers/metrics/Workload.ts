@@ -14,6 +14,7 @@ export type QueueField =
   | "running"
   | "failed"
   | "completed"
+  | "stuck"
   | "workers"
   | "paused"
   | "oldestMs"

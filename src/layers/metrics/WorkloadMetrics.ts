@@ -47,6 +47,7 @@ export const workload: ReadonlyArray<Metric> = [
   ),
   duration("titan_queue_wait_duration_seconds", "waited", "How long jobs waited for a worker before an attempt"),
   duration("titan_queue_run_duration_seconds", "ran", "How long workers held jobs in an attempt, whatever its outcome"),
+  ofQueues("titan_queue_stuck_jobs", "stuck", "Jobs that wait for a worker whose code fits their step history"),
   ofQueues("titan_queue_workers", "workers", "Programs that work on a queue"),
   ofQueues("titan_queue_paused", "paused", "1 if a queue is paused"),
   ofCron(

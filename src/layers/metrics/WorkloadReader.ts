@@ -56,7 +56,7 @@ const behindPriority = (rest: string): string => {
 }
 
 const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageOf: AgeOf) {
-  const { isPaused, ...counts } = yield* (yield* JobQueue.make({ name })).counts
+  const { isPaused, stuck = 0, ...counts } = yield* (yield* JobQueue.make({ name })).counts
   const keys = keysOf(name)
   const revision = counts.waiting === 0 ? Infinity : Math.min(
     yield* oldestFirst(store, keys.waiting, behindPriority),
@@ -69,7 +69,8 @@ const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageO
     ageOf(Math.min(revision, abandoned)),
     counts.delayed === 0 ? 0 : yield* overdueMs(store, keys)
   )
-  return { labels: { name }, values: { ...counts, paused: Number(isPaused), oldestMs } } satisfies Row<QueueField>
+  const values = { ...counts, stuck, paused: Number(isPaused), oldestMs }
+  return { labels: { name }, values } satisfies Row<QueueField>
 })
 
 /** Returns the time of the earliest due run. `due` is the time of the latest one. */
@@ -174,8 +175,8 @@ const longMs = 60_000
 /** Returns an effect that reads the workload. It must not run twice at the same time. */
 export const make = (store: Service, ageOf: AgeOf): Effect.Effect<Workload, { readonly _tag: string }> => {
   const readLocks = makeLockReader(store, ageOf)
-  const limitQueues = CardinalityLimit.make<QueueField>(({ failed = 0, oldestMs = 0, paused }) =>
-    failed + (paused === 1 ? 0 : Math.floor(oldestMs / longMs))
+  const limitQueues = CardinalityLimit.make<QueueField>(({ failed = 0, oldestMs = 0, paused, stuck = 0 }) =>
+    failed + stuck + (paused === 1 ? 0 : Math.floor(oldestMs / longMs))
   )
   const limitCron = CardinalityLimit.make<CronField>(({ failed = 0, overdueMs = 0 }) =>
     failed + Math.floor(overdueMs / longMs)

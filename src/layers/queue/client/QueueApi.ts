@@ -95,6 +95,8 @@ export interface Counts {
   /** The number of programs that work on the queue. */
   readonly workers: number
   readonly isPaused: boolean
+  /** Waiting and delayed jobs whose last run has left its history. Absent if there are none. */
+  readonly stuck?: number
 }
 
 /**

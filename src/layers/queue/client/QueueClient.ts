@@ -23,6 +23,7 @@ import {
   type Cancellation,
   type Delivery,
   isExplanation,
+  isStuck,
   levelOf,
   type NewJob
 } from "../model/JobCommands.ts"
@@ -30,6 +31,7 @@ import { decodeResult, type ResultOf } from "../model/JobResults.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeHeader } from "../model/QueueRecords.ts"
 import { Moves } from "../model/rules/JobMoves.ts"
+import { withoutStuck } from "../model/StuckJobs.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
 import * as Fallback from "./legacy/OldServerFallback.ts"
 import { type ServerLevel, serverLevelOf } from "./ServerLevel.ts"
@@ -171,14 +173,28 @@ export class QueueClient {
 
   /** Executes a command, at the servers if their feature level allows it. */
   send<A extends Action>(action: A): Effect.Effect<ResultOf<A>, RequestError> {
-    const executed = action._tag === "Work" && action.ends.some(isExplanation)
-      ? this.#executeExplained(action, this.#execute({ ...action, ends: action.ends.filter((e) => !isExplanation(e)) }))
-      : this.#execute(action)
+    const executed = action._tag === "Work" ? this.#executeWork(action) : this.#execute(action)
     return Effect.map(executed, (flags) => decodeResult(action, flags) as ResultOf<A>)
   }
 
   #toCommand(action: Action, nowMs: number) {
     return { _tag: "Jobs", queue: this.keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
+  }
+
+  /** Replaces or leaves out the ends that the servers refuse. */
+  #executeWork(work: Extract<Action, { readonly _tag: "Work" }>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+    const { ends } = work
+    if (ends.some(isStuck)) {
+      return Effect.flatMap(this.clock.nowMs, (nowMs) => {
+        const delay = () => this.#executeWork({ ...work, ends: ends.map((end) => withoutStuck(end, nowMs)) })
+        if (this.#commands === undefined) return delay()
+        const sent = Effect.map(this.#commands(this.#toCommand(work, nowMs), ["Jobs"]), ({ flags }) => flags)
+        return Effect.catchIf(sent, (error) => lacksLevel(error) || isRefused(error), delay)
+      })
+    }
+    return ends.some(isExplanation)
+      ? this.#executeExplained(work, this.#execute({ ...work, ends: ends.filter((end) => !isExplanation(end)) }))
+      : this.#execute(work)
   }
 
   /** Ends attempts `without` the details of errors in a full store, and below feature level 4. */

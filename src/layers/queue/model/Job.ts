@@ -64,6 +64,19 @@ export interface JobStep {
 }
 
 /**
+ * The point at which a run has left the history of its job.
+ *
+ * @category models
+ * @since 0.4.0
+ */
+export interface Mismatch {
+  /** The call that the history has, such as `step "ship"`. */
+  readonly expected: string
+  /** The call that the handler has made instead, or its end. */
+  readonly actual: string
+}
+
+/**
  * The reaction of a job to a child that fails for good.
  *
  * @category options
@@ -97,6 +110,8 @@ export interface Job<A, B> extends Relatives {
    * next attempt. For a parent, `get` names the failed job that holds it up.
    */
   readonly error: string | undefined
+  /** Present while the job waits for a worker whose code fits its history. */
+  readonly stuck?: Mismatch
   /** Only from `get`: the errors of its attempts, the oldest first, if it has any. */
   readonly errors?: ReadonlyArray<AttemptError>
   /** Only from `get`: its steps, the oldest first, if it has any. */
@@ -144,6 +159,8 @@ export interface StoredOptions {
    * The number of times that a worker has left the job to others, because its schema refused it.
    */
   readonly declines?: number | undefined
+  /** Set if the latest `runs` have left the history, from feature level 6 on. */
+  readonly stuck?: Mismatch & { readonly runs: number } | undefined
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
   /** The `keep` of a child, if it is shorter than the time that earlier levels need. */

@@ -61,7 +61,9 @@ const outcome = union({
    * The job waits until `dueMs`, a message, or the end of children. With `isForChildren`, a failed
    * child holds it up. It needs level 4.
    */
-  Suspended: struct({ dueMs: count, isForChildren: flag })
+  Suspended: struct({ dueMs: count, isForChildren: flag }),
+  /** The run has left the history of its job. It needs level 6. */
+  Stuck: struct({ expected: text, actual: text })
 })
 export type Outcome = Exclude<TypeOf<typeof outcome>, { readonly _tag: "Explained" }>
 
@@ -183,6 +185,8 @@ export type Message = Omit<Extract<Action, { readonly _tag: "Send" }>, "_tag"> &
 
 export const isExplanation = ({ outcome }: AttemptEnd): boolean => outcome._tag === "Explained"
 
+export const isStuck = ({ outcome }: AttemptEnd): boolean => outcome._tag === "Stuck"
+
 /** Returns the feature level from which servers know an action. */
 export const levelOf = (action: Action): number => {
   switch (action._tag) {
@@ -191,6 +195,7 @@ export const levelOf = (action: Action): number => {
     case "Log":
       return firstLevel.queueCommands
     case "Work":
+      if (action.ends.some(isStuck)) return firstLevel.stuckJobs
       // The details of errors have the same level as steps.
       return action.ends.some((end) => isExplanation(end) || end.outcome._tag === "Suspended")
         ? firstLevel.steps

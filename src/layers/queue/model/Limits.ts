@@ -17,6 +17,8 @@ export const concurrencyMax = 1000
 export const flowJobsMax = 10_000
 /** A job that the schemas of its workers refuse waits for a new version for about an hour. */
 export const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } } as const
+/** The pause of a stuck job below feature level 6. */
+export const unmarkedStuckMs = 15_000
 /** The record of a job whose result `run` waits for is kept for at least this time. */
 export const awaitedMs = 60_000
 /** Longer lines of a log are cut, in characters. Any line fits into `logBytesMax`. */
@@ -130,5 +132,7 @@ export const messagesMax = 10_000
 export const refusalsMax = 16
 /** The delay of a job whose history an earlier worker would misread. */
 export const newerWorkerMs = { present: 1000, absent: 15_000 } as const
+/** The pauses between the runs of a stuck job. */
+export const stuckPauses = { firstMs: [1000, 2000, 4000, 8000, 16_000, 32_000], laterMs: 60_000 } as const
 /** A command deletes so many steps of a job that has gone. The leader deletes the rest. */
 export const sweptStepsMax = 16

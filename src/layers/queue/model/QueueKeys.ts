@@ -23,6 +23,7 @@
  * | `logs/ID`, `older-logs/ID` | the job or its record has a log | see `LogRules.ts` |
  * | `errors/ID` | the same, and an attempt has failed | see `LogRules.ts` |
  * | `steps/ID/KIND/NAME` | the job or its record has this step | see `StepRecords.ts` |
+ * | `stuck/ID` | the job waits for code that fits its history (`StuckRules.ts`) | empty |
  * | `schedules/NAME` | the schedule exists | see `ScheduleRules.ts` |
  * | `due/TIME/NAME` | the same; it adds its next job at this time | empty |
  * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | their starts |
@@ -91,6 +92,7 @@ const makeKeys = (name: string) => {
     hosts: `${root}hosts/`,
     receiver: `${root}receiver`,
     logs: `${root}logs/`,
+    stuck: `${root}stuck/`,
     limits: `${root}limits/`,
     limited: `${root}limited/`,
     groupLimits: `${root}group-limits/`,

@@ -16,6 +16,7 @@ import type { JobRef, Range } from "../../model/JobCommands.ts"
 import { timeMax } from "../../model/Limits.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../../model/QueueKeys.ts"
 import * as Records from "../../model/QueueRecords.ts"
+import { stuckInWords } from "../../model/StuckJobs.ts"
 import { attemptError, failedStep, JobFailed, JobNotFound } from "../JobErrors.ts"
 import { count, countKey, findKey, readAll, revisionNow, run } from "../QueueClient.ts"
 import type { EndAfter, SharedEndWatch } from "./SharedEndWatch.ts"
@@ -74,7 +75,7 @@ export const places = (store: Store, keys: QueueKeys, state: JobState, at: numbe
 
 /** Counts the jobs in each state, at one revision. Those below `waitingIn` count as waiting. */
 export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, waitingIn: ReadonlyArray<string>) {
-  const { results: [paused, running, delayed, failed, ended, workers, ...waiting] } = yield* run(
+  const { results: [paused, running, delayed, failed, ended, workers, stuck, ...waiting] } = yield* run(
     store,
     Txn.get(keys.paused),
     count(keys.running),
@@ -82,6 +83,7 @@ export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys,
     count(keys.failed),
     count(keys.ended),
     count(keys.workers),
+    count(keys.stuck),
     ...waitingIn.map(count)
   )
   const abandoned = workers.count === 0 ? running.count : 0
@@ -93,7 +95,8 @@ export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys,
     // Failed jobs have both keys.
     completed: Math.max(0, ended.count - failed.count),
     workers: workers.count,
-    isPaused: paused !== undefined
+    isPaused: paused !== undefined,
+    ...stuck.count > 0 && { stuck: stuck.count }
   }
 })
 
@@ -152,6 +155,7 @@ export const complete = Effect.fnUntraced(function*(
   const below = isHeldByChild(place, header)
     ? yield* failureBelow(store, { queue: keys.name, id }, "latest")
     : undefined
+  const stuck = state === "delayed" || state === "waiting" ? header?.options?.stuck : undefined
   return {
     id,
     state,
@@ -164,7 +168,8 @@ export const complete = Effect.fnUntraced(function*(
     worker: state === "running" ? yield* readWorker(store, keys, place) : undefined,
     progress,
     error: below?.message ?? error,
-    result
+    result,
+    ...stuck && { stuck: { expected: stuck.expected, actual: stuck.actual }, error: stuckInWords(stuck) }
   }
 })
 

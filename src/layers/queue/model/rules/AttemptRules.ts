@@ -11,6 +11,7 @@ import type { Stored } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
 import * as Steps from "./StepRules.ts"
+import * as Stuck from "./StuckRules.ts"
 
 const workerDied = Buffer.from(
   JSON.stringify({ tag: "WorkerDied", message: "the worker stopped during the attempt", fields: {} })
@@ -28,6 +29,7 @@ export const end = (context: RuleContext, worker: string, { id, outcome, revisio
     Suspects.unmark(store, keys, running)
     if (clearsSuspect(outcome)) header = Suspects.cleared(header)
   }
+  if (outcome._tag !== "Stuck" && outcome._tag !== "Returned") header = Stuck.cleared(context, header)
   switch (outcome._tag) {
     case "Completed":
       return complete(context, id, header, outcome.result)
@@ -35,7 +37,10 @@ export const end = (context: RuleContext, worker: string, { id, outcome, revisio
       return moves.fail(id, header, outcome.error, timeMs)
     case "Suspended":
       return Steps.suspend(store, keys, moves, id, uncounted(header), outcome)
+    case "Stuck":
+      return Stuck.delay(context, id, uncounted(header), outcome)
     case "Returned":
+      Stuck.mark(context, id, header)
       return offerAgain(context, id, uncounted(header), 0)
     case "Released":
       return offerAgain(context, id, outcome.isCounted ? header : uncounted(header), revision)
@@ -50,7 +55,7 @@ export const end = (context: RuleContext, worker: string, { id, outcome, revisio
 /** Ends the attempt of a dead worker. The attempt counts. */
 export const endAfterCrash = (context: RuleContext, id: string, running: Stored): void => {
   const { keys, moves, store, timeMs } = context
-  const header = Records.decodeHeader(running.value)
+  const header = Stuck.cleared(context, Records.decodeHeader(running.value))
   context.take(running.key, running.value)
   if (isSuspect(context, header)) Suspects.unmark(store, keys, running)
   explain(context, id, header, workerDied)
@@ -64,7 +69,7 @@ const isSuspect = ({ store }: RuleContext, { options }: JobHeader): boolean =>
 
 /** An attempt that a deployment has interrupted proves nothing. */
 const clearsSuspect = (outcome: Outcome): boolean =>
-  outcome._tag === "Delayed" || outcome._tag === "Suspended" || (outcome._tag === "Released" && outcome.isCounted)
+  ["Delayed", "Suspended", "Stuck"].includes(outcome._tag) || (outcome._tag === "Released" && outcome.isCounted)
 
 const uncounted = (header: JobHeader): JobHeader => ({ ...header, attempts: Math.max(0, header.attempts - 1) })
 

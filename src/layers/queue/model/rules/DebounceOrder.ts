@@ -14,6 +14,7 @@ import * as Records from "../QueueRecords.ts"
 import { complete } from "./AttemptRules.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
 import type { RuleContext } from "./RuleContext.ts"
+import * as Stuck from "./StuckRules.ts"
 import { continuesAttempt, originalPlace } from "./WakeRules.ts"
 
 /** A job that waits or is delayed. */
@@ -124,6 +125,7 @@ const answer = (context: RuleContext, job: Placed, ended: Stored): void => {
   const { keys, moves, store, timeMs } = context
   const { at, type } = Records.decodeOutcome(ended.value)
   take(context, job)
+  Stuck.unmark(context, job.id, job.header)
   context.budget -= Math.floor((ended.value.length + job.header.payloadBytes) / flowChangeBytes)
   if (type === "completed") return complete(context, job.id, job.header, Records.resultOf(ended.value))
   const failure = store.get(keys.failedAt(at, ended.key.slice(keys.ended.length)))?.value

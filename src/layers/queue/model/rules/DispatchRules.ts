@@ -14,6 +14,7 @@ import type { Stored } from "./JobMoves.ts"
 import * as RateLimits from "./RateLimitRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
 import * as Steps from "./StepRules.ts"
+import * as Stuck from "./StuckRules.ts"
 import { continuesAttempt } from "./WakeRules.ts"
 
 /** A waiting job that a worker may get. */
@@ -129,6 +130,7 @@ const begin = (context: RuleContext, worker: string, candidate: Candidate): Disp
   const { keys, moves, store, timeMs } = context
   const { header, id, isSuspect, maxAttempts, stored } = candidate
   store.delete(stored.key)
+  Stuck.unmark(context, id, header)
   const job = store.get(keys.job(id))
   if (job === undefined) {
     moves.endTurn(id, header)

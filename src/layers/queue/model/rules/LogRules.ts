@@ -61,6 +61,7 @@ export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolea
   store.delete(log.key)
   store.delete(keys.olderLog(id))
   if (hasFeature(store, "attemptErrors")) store.delete(keys.errorsOf(id))
+  if (hasFeature(store, "stuckJobs")) store.delete(keys.stuck + id)
   if (!hasFeature(store, "steps")) return
   const steps = store.first(keys.stepsOf(id), sweptStepsMax)
   const gone = steps.filter(({ revision }) => isEnding || revision < (job?.createRevision ?? Infinity))

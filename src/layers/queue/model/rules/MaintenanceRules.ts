@@ -11,6 +11,7 @@ import type { Stored } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 import * as RateLimits from "./RateLimitRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
+import * as Stuck from "./StuckRules.ts"
 import { wokenPlace } from "./WakeRules.ts"
 
 export const maintain = (context: RuleContext, toCheck: ReadonlyArray<string>, seen: number | undefined): void => {
@@ -19,7 +20,7 @@ export const maintain = (context: RuleContext, toCheck: ReadonlyArray<string>, s
   for (const { key, value } of takeDue(context, keys.delayed)) {
     const { id } = splitKey(keys.delayed, key)
     const header = Records.decodeHeader(value)
-    moves.wait(id, header, wokenPlace(store, keys, id, header))
+    moves.wait(id, header, wokenPlace(store, keys, id, header) ?? Stuck.lastPlace(context, header))
   }
   for (const due of takeDue(context, keys.expiring)) expire(context, due)
   for (const key of toCheck) if (context.budget > 0) correct(context, key)

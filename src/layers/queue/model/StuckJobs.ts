@@ -1,0 +1,30 @@
+/** The end of a run that has left its history, and its description. `StuckRules.ts` applies it. */
+import type { Mismatch } from "./Job.ts"
+import type { AttemptEnd, Outcome } from "./JobCommands.ts"
+import { shortTextMax, unmarkedStuckMs } from "./Limits.ts"
+import { parsePath } from "./StepRecords.ts"
+
+const methods: Readonly<Record<string, string>> = { wait: "waitFor", children: "waitForChildren" }
+
+const callInWords = (call: string): string => {
+  const { kind, name, occurrence } = parsePath(call)
+  return `${methods[kind] ?? kind} ${JSON.stringify(name)}${occurrence > 1 ? ` (call ${occurrence})` : ""}`
+}
+
+/** Takes the paths of two calls. Without `actual`, the handler has made no further call. */
+export const stuck = (expected: string, actual: string | undefined): Extract<Outcome, { readonly _tag: "Stuck" }> => ({
+  _tag: "Stuck",
+  expected: callInWords(expected),
+  actual: actual === undefined ? "the end of the handler" : callInWords(actual)
+})
+
+export const stuckInWords = ({ actual, expected }: Mismatch): string =>
+  `stuck: expected ${expected}, but got ${actual}; deploy code that fits the job's history, or restart the job`
+
+/** Returns an end that servers below feature level 6 know, and that a full store accepts. */
+export const withoutStuck = (end: AttemptEnd, nowMs: number): AttemptEnd => {
+  if (end.outcome._tag !== "Stuck") return end
+  const error = stuckInWords(end.outcome).slice(0, shortTextMax).toWellFormed()
+  const dueMs = Math.ceil(nowMs) + unmarkedStuckMs
+  return { ...end, outcome: { _tag: "Delayed", dueMs, delayMs: unmarkedStuckMs, isCounted: false, error } }
+}

@@ -1,0 +1,47 @@
+/**
+ * Delays jobs whose run has left its history, from feature level 6 on. Only a run can tell whether
+ * a worker's code fits, so such a job is offered again after growing pauses. Its header has the
+ * reason. Between its runs, a key marks it, so that counting stuck jobs reads none of them.
+ */
+import { hasFeature } from "../../../../domain/Features.ts"
+import { isAmount, type JobHeader, type Mismatch } from "../Job.ts"
+import { priorityMax, shortTextMax, stuckPauses } from "../Limits.ts"
+import { placeAfter } from "../QueueKeys.ts"
+import * as Logs from "./LogRules.ts"
+import type { RuleContext } from "./RuleContext.ts"
+
+/** Returns the number of runs in a row that have left the history. */
+const runsOf = ({ store }: RuleContext, { options }: JobHeader): number => {
+  const runs = options?.stuck?.runs
+  return isAmount(runs) && hasFeature(store, "stuckJobs") ? Math.floor(runs) : 0
+}
+
+const pauseMs = (runs: number): number => stuckPauses.firstMs[runs - 1] ?? stuckPauses.laterMs
+
+export const mark = (context: RuleContext, id: string, header: JobHeader): void => {
+  if (runsOf(context, header) === 0) return
+  // The mark of a removed job goes with its log.
+  Logs.begin(context.store, context.keys, id)
+  context.store.put(context.keys.stuck + id, "")
+}
+
+export const unmark = (context: RuleContext, id: string, header: JobHeader): void => {
+  if (runsOf(context, header) > 0) context.store.delete(context.keys.stuck + id)
+}
+
+/** Returns the header after a run that has ended in another way. */
+export const cleared = (context: RuleContext, header: JobHeader): JobHeader =>
+  runsOf(context, header) === 0 ? header : { ...header, options: { ...header.options, stuck: undefined } }
+
+export const delay = (context: RuleContext, id: string, header: JobHeader, { actual, expected }: Mismatch): void => {
+  const runs = runsOf(context, header) + 1
+  const stuck = { expected: expected.slice(0, shortTextMax), actual: actual.slice(0, shortTextMax), runs }
+  // `hasWaited` keeps the next runs from repeating the lines of the log.
+  const next: JobHeader = { ...header, options: { ...header.options, stuck, hasWaited: true } }
+  context.moves.delay(id, next, context.timeMs + pauseMs(runs), pauseMs(runs))
+  mark(context, id, next)
+}
+
+/** After its first pauses, a stuck job has the lowest priority, so that many can't block a queue. */
+export const lastPlace = (context: RuleContext, header: JobHeader): string | undefined =>
+  runsOf(context, header) > stuckPauses.firstMs.length ? placeAfter(context.store.revision, 0, -priorityMax) : undefined
