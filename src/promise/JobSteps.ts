@@ -13,6 +13,7 @@ import { plainJson } from "../layers/queue/client/steps/StepFormats.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import { fromProgram } from "./Errors.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
+import { type StepDatabase, type TransactionOf, transactOf } from "./sql/StepDatabase.ts"
 import { type Attempt, StepHost } from "./StepHost.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
@@ -36,11 +37,14 @@ export interface Steps {
     work: (step: { readonly key: string }) => Promise<A> | A,
     options?: JobQueue.StepRetries
   ) => Promise<AsJson<A>>
-  /** Runs a transaction of a database, which takes effect exactly once. */
-  readonly transaction: <A>(
+  /**
+   * Runs a transaction, which takes effect exactly once. With Kysely or Drizzle, `tx` is theirs.
+   * `body` runs again after a conflict, so it must have no other effects.
+   */
+  readonly transaction: <A, D extends StepDatabase = Database>(
     name: string,
-    database: Database,
-    body: (tx: Transaction) => Promise<A> | A,
+    database: D,
+    body: (tx: TransactionOf<D>) => Promise<A> | A,
     options?: JobQueue.StepRetries
   ) => Promise<AsJson<A>>
   /**
@@ -73,6 +77,10 @@ const unlessAborted = <A>({ controller: { signal } }: Attempt, work: () => Promi
 const functionProblem = (given: unknown, example: string): string | undefined =>
   typeof given === "function" ? undefined : `wrong arguments; write ${example}`
 
+const unknownDatabase = "job.transaction takes a database of Titan, or of Kysely or Drizzle with Titan's driver, "
+  + "and no open transaction; write job.transaction(\"book\", titan.database(\"shop\"), (tx) => tx.run(…)), "
+  + "or use job.step for another database"
+
 export const deferOf = (attempt: Attempt, defer: JobQueue.DurableJob["defer"]) => (cleanUp: () => unknown): void => {
   const problem = functionProblem(cleanUp, "job.defer(() => connection.close())")
   if (problem !== undefined) throw new Unrecoverable(problem)
@@ -98,18 +106,19 @@ export const stepsOf = (attempt: Attempt): Steps => {
       return call(checked(options, retryNames, () => step(steps(), name, plainJson, options, whole), problem)) as never
     },
     transaction: (name, database, body, options = {}) => {
+      const transact = transactOf(database)
+      if (transact === undefined) return call(Effect.fail(new Unrecoverable(unknownDatabase)))
       const here = contextOfStep(attempt)
       const begin = () =>
         transaction(steps(), name, plainJson, options, (seal, within) => {
-          const sealed = async (tx: Transaction): Promise<void> => {
-            const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(tx)))
+          const sealed = async (own: TransactionOf<typeof database>, tx: Transaction): Promise<void> => {
+            const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(own)))
             await tx.require(condition)
             await tx.store(operation)
           }
-          return unlessAborted(attempt, () => here(within, () => database.transaction(sealed)))
+          return unlessAborted(attempt, () => here(within, () => transact(database, sealed)))
         })
-      const given = typeof database?.transaction === "function" ? body : undefined
-      const problem = functionProblem(given, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
+      const problem = functionProblem(body, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
       return call(checked(options, retryNames, begin, problem)) as never
     },
     sleep: (name, until) => call(sleep(steps(), name, until)),

@@ -7,6 +7,7 @@ import {
   createTableRelationsHelpers,
   DefaultLogger,
   type DrizzleConfig,
+  DrizzleQueryError,
   extractTablesRelationalConfig,
   type ExtractTablesWithRelations,
   type Logger,
@@ -17,13 +18,19 @@ import {
 } from "drizzle-orm"
 import type { BatchItem, BatchResponse } from "drizzle-orm/batch"
 import { type MigrationConfig, readMigrationFiles } from "drizzle-orm/migrator"
-import { BaseSQLiteDatabase, SQLiteAsyncDialect, SQLiteTransaction } from "drizzle-orm/sqlite-core"
+import {
+  BaseSQLiteDatabase,
+  SQLiteAsyncDialect,
+  SQLiteTransaction,
+  type SQLiteTransactionConfig
+} from "drizzle-orm/sqlite-core"
 import { SQLiteRemoteSession } from "drizzle-orm/sqlite-proxy"
 import type { Changed, Result } from "../../layers/sql/client/Service.ts"
 import { toRow } from "../../layers/sql/model/Rows.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import type { Database, Transaction } from "./Database.ts"
 import { checkDatabase } from "./DriverChecks.ts"
+import { transactKey } from "./StepDatabase.ts"
 
 type Schema = Record<string, unknown>
 
@@ -55,8 +62,8 @@ export interface TitanDatabase<S extends Schema = Record<string, never>>
   /** Runs queries as one transaction, in one command. */
   batch<U extends BatchItem<"sqlite">, T extends Readonly<[U, ...Array<U>]>>(batch: T): Promise<BatchResponse<T>>
   /**
-   * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
-   * again, so it must have no other effects. `behavior` changes nothing.
+   * Waits for the write lock, and runs `body` once, as a serializable transaction. With the
+   * `behavior` "deferred", it reads a snapshot, and its first write can fail with a conflict.
    */
   transaction<A>(
     body: (tx: TitanTransaction<S>) => Promise<A>,
@@ -169,6 +176,25 @@ class Level extends SQLiteTransaction<"async", unknown, Schema, TablesRelational
   }
 }
 
+/** Programs for Drizzle expect one run of `body`, which may use up a stream or send an email. */
+const runOnce = async <A>(database: Database, deferred: boolean, body: (tx: Transaction) => Promise<A>): Promise<A> => {
+  const { commit, rollback, [Symbol.asyncDispose]: _dispose, ...tx } = await database.begin({ deferred })
+  try {
+    const result = await body(tx)
+    await commit()
+    return result
+  } catch (error) {
+    // A closed client refuses the rollback, which must not hide the first error.
+    await rollback().catch(() => {})
+    throw error
+  }
+}
+
+/** A step needs Titan's own error, to tell an outage from a failure. */
+const throwUnwrapped = (error: unknown): never => {
+  throw error instanceof DrizzleQueryError ? error.cause ?? error : error
+}
+
 const schemaOf = (fullSchema: Schema): Setup["schema"] => {
   const { tableNamesMap, tables } = extractTablesRelationalConfig(fullSchema, createTableRelationsHelpers)
   return { fullSchema, schema: tables, tableNamesMap }
@@ -214,7 +240,10 @@ export const drizzle = <S extends Schema = Record<string, never>>(
   return Object.assign(new BaseSQLiteDatabase("async", setup.dialect, session, setup.schema), {
     $client: database,
     batch: (queries: Array<BatchItem<"sqlite">>) => session.batch(queries),
-    transaction: <A>(body: (tx: Level) => Promise<A>) => database.transaction((tx) => body(new Level(tx, setup)))
+    transaction: <A>(body: (tx: Level) => Promise<A>, options?: SQLiteTransactionConfig) =>
+      runOnce(database, options?.behavior === "deferred", (tx) => body(new Level(tx, setup))),
+    [transactKey]: (_: unknown, body: (own: Level, tx: Transaction) => Promise<void>) =>
+      database.transaction((tx) => body(new Level(tx, setup), tx).catch(throwUnwrapped))
   }) as never
 }
 

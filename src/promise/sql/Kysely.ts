@@ -9,6 +9,7 @@ import { Savepoints } from "../../layers/sql/model/Savepoints.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 import type { Database, OpenTransaction, Transaction } from "./Database.ts"
 import { checkDatabase } from "./DriverChecks.ts"
+import { type Transact, transactKey } from "./StepDatabase.ts"
 
 /**
  * Options for `TitanDialect`.
@@ -108,6 +109,8 @@ const driverOf = (config: TitanDialectConfig): Kysely.Driver => ({
 })
 
 class Adapter extends Kysely.SqliteAdapter {
+  readonly [transactKey]: Transact<Kysely.Kysely<unknown>> = transaction
+
   /** Migrations then run in a transaction, so two programs can't both apply one. */
   override get supportsTransactionalDdl(): boolean {
     return true

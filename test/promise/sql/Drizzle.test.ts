@@ -89,12 +89,14 @@ describe("the driver of Drizzle", { concurrent: false }, () => {
 
   it("keeps other calls out of a transaction that is taken back", async () => {
     const db = open()
+    let outside: Promise<unknown> | undefined
     const error = await failure(db.transaction(async (tx) => {
       await tx.insert(users).values({ name: "inside" })
-      await db.insert(users).values({ name: "outside" })
-      assert.deepEqual(await names(), ["outside"])
+      outside = db.insert(users).values({ name: "outside" }).execute()
+      assert.notInclude(await names(), "inside")
       tx.rollback()
     }))
+    await outside
     assert.instanceOf(error, TransactionRollbackError)
     assert.deepEqual(await names(), ["outside"])
   })
@@ -110,20 +112,33 @@ describe("the driver of Drizzle", { concurrent: false }, () => {
     assert.sameMembers(await names(), Array.from({ length: 10 }, (_, i) => `${i + 1}`))
   })
 
-  it.each([[false, 1], [true, 2]])(
-    "if it reads lastInsertRowid (%s), runs a transaction %i times",
-    async (reads, runs) => {
+  it.each([undefined, "immediate", "exclusive"] as const)(
+    "runs each of several callbacks once, with the behavior %s",
+    async (behavior) => {
       const db = open()
-      const ids = [] as Array<string>
-      await db.transaction(async (tx) => {
-        const result = await tx.insert(users).values({ name: "inside" })
-        ids.push((await tx.$titan.add(server.titan.queue("ids"), reads ? Number(result.lastInsertRowid) : 2)).id)
-        if (ids.length === 1) await db.insert(users).values({ name: "outside" })
-      })
-      assert.deepEqual([ids.length, await names()], [runs, ["outside", "inside"]])
-      assert.deepEqual(await payloadsOf(server.titan, "ids", ids), [2])
+      const counts: Array<number> = []
+      const upload = (items: Iterable<string>) =>
+        db.transaction(async (tx) => {
+          counts.push(await tx.$count(orders))
+          for (const item of items) await tx.insert(orders).values({ item })
+        }, behavior && { behavior })
+      await Promise.all([1, 2, 3, 4].map(() => upload(["tea", "jam"].values())))
+      assert.deepEqual([counts, await db.$count(orders)], [[0, 2, 4, 6], 8])
     }
   )
+
+  it("reads a snapshot in a deferred transaction, and reports its conflict", async () => {
+    const db = open()
+    const counts: Array<number> = []
+    const error = await failure(db.transaction(async (tx) => {
+      counts.push(await tx.$count(users))
+      await db.insert(users).values({ name: "outside" })
+      counts.push(await tx.$count(users))
+      await tx.insert(users).values({ name: "inside" })
+    }, { behavior: "deferred" }))
+    assert.deepInclude(error.cause, { reason: "Conflict" })
+    assert.deepEqual([counts, await names()], [[0, 0], ["outside"]])
+  })
 
   it("takes back the rows and jobs of a nested transaction", async () => {
     const ids: Array<string> = []

@@ -54,8 +54,15 @@ class Attempt {
     this.#toConflict = toConflict
   }
 
-  lock(): Effect.Effect<unknown> {
-    return Effect.catch(this.#steps.lock, (error) => Effect.sync(() => this.#lockFailure = error))
+  /** Waits for the write lock. Returns false if the token has no right to it. */
+  lock(): Effect.Effect<boolean> {
+    return Effect.match(this.#steps.lock, {
+      onSuccess: () => true,
+      onFailure: (error) => {
+        this.#lockFailure = error
+        return error._tag !== "Unauthorized"
+      }
+    })
   }
 
   #run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
@@ -249,6 +256,16 @@ const IsDeferred = Context.Reference<boolean>("titan/sql/IsDeferred", { defaultV
 export const beginDeferred = ({ begin }: Service.Database): Service.Database["begin"] =>
   Effect.provideService(begin, IsDeferred, true)
 
+/** A token for reading gets a snapshot, because libraries begin all their transactions alike. */
+const beginOnce = (access: Access, isDeferred: boolean): Service.Database["begin"] =>
+  Effect.flatMap(access.circumstances, (given) => {
+    const options: Options = { holdMs: lockHoldMs, usesSnapshot: isDeferred, isTiedToConnection: true }
+    const attempt = new Attempt(new OpenTransaction(access, given, options), isDeferred ? outdated : lostLock)
+    const begun = Effect.succeed(toTransaction(attempt))
+    if (isDeferred) return begun
+    return Effect.flatMap(attempt.lock(), (mayWrite) => mayWrite ? begun : beginOnce(access, true))
+  })
+
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   let plainAttempts = 0
   const contention = new Contention()
@@ -279,11 +296,6 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   return {
     attempts,
     transaction: (body) => attempts((open) => Effect.tap(body(Struct.omit(open, ["commit", "rollback"])), open.commit)),
-    begin: Effect.flatMap(IsDeferred, (isDeferred) =>
-      Effect.flatMap(access.circumstances, (given) => {
-        const options: Options = { holdMs: lockHoldMs, usesSnapshot: isDeferred, isTiedToConnection: true }
-        const attempt = new Attempt(new OpenTransaction(access, given, options), isDeferred ? outdated : lostLock)
-        return Effect.as(isDeferred ? Effect.void : attempt.lock(), toTransaction(attempt))
-      }))
+    begin: Effect.flatMap(IsDeferred, (isDeferred) => beginOnce(access, isDeferred))
   }
 }

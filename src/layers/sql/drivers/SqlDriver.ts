@@ -19,6 +19,7 @@ import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import { RaftClient } from "../../../services/RaftClient.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as StatementSpans from "../client/StatementSpans.ts"
+import { beginDeferred } from "../client/Transactions.ts"
 import * as Database from "../Database.ts"
 import { nameProblem } from "../model/Limits.ts"
 import { toRow } from "../model/Rows.ts"
@@ -100,15 +101,15 @@ const plainOf = (database: Database.Database): Connection => ({
     )
 })
 
-/** The connection of one attempt of a transaction. */
-interface Attempt extends Connection {
+/** The connection of a transaction. */
+interface InTransaction extends Connection {
   readonly titan: Database.OpenTransaction
   /** The savepoints of the nested transactions, by depth. */
   readonly savepoints: Map<number, Database.Savepoint>
 }
 
-/** Passes an attempt to Effect's `withTransaction`, which takes no arguments for a connection. */
-const NextAttempt = Context.Service<Attempt>("titan/sql/SqlDriver/NextAttempt")
+/** Matches the values of `SqlClient.BeginTransaction` with which SQLite takes no lock. */
+const deferredBegin = /^\s*begin(?:\s+deferred)?(?:\s+transaction)?[\s;]*$/i
 
 type Key = SqlClient.SqlClient["transactionService"]
 
@@ -121,10 +122,16 @@ const withTransactionOf = (
   spanAttributes: ReadonlyArray<readonly [string, unknown]>
 ): SqlClient.SqlClient["withTransaction"] => {
   // Effect's part keeps track of nesting, spans, `afterCommit` and reactivity.
-  const once = SqlClient.makeWithTransaction<SqlClient.TransactionConnection, Attempt>({
+  const withTransaction = SqlClient.makeWithTransaction<SqlClient.TransactionConnection, InTransaction>({
     transactionService: transactionService as never,
     spanAttributes,
-    acquireConnection: () => Effect.withFiber((fiber) => Effect.succeed(Context.getUnsafe(fiber.context, NextAttempt))),
+    // Only this part may be interrupted, so it waits for the lock. Its scope rolls back.
+    acquireConnection: Effect.fnUntraced(function*(restore) {
+      const isDeferred = deferredBegin.test((yield* SqlClient.BeginTransaction) ?? "")
+      const titan = yield* restore(isDeferred ? beginDeferred(database) : database.begin)
+      yield* Effect.addFinalizer(() => titan.rollback)
+      return { ...connectionOf(titan), titan, savepoints: new Map() }
+    }),
     begin: () => Effect.void,
     commit: ({ titan }) => Effect.mapError(titan.commit, toSqlError("commit")),
     rollback: () => Effect.void,
@@ -134,17 +141,13 @@ const withTransactionOf = (
         onSuccess: (savepoint) => void savepoints.set(depth, savepoint)
       }),
     rollbackSavepoint: ({ savepoints }, depth) =>
-      Effect.mapError(savepoints.get(depth)?.rollback ?? Effect.void, toSqlError("rollback"))
+      (savepoints.get(depth)?.rollback ?? Effect.void).pipe(
+        // Effect would make a defect of it. After a conflict, all statements and the commit fail.
+        Effect.catchIf((error) => error._tag === "DatabaseError" && error.reason === "Conflict", () => Effect.void),
+        Effect.mapError(toSqlError("rollback"))
+      )
   })
-  return (effect) =>
-    Effect.flatMap(
-      Effect.serviceOption(transactionService),
-      (outer) =>
-        outer._tag === "Some" ? once(effect) : database.attempts((titan) => {
-          const attempt: Attempt = { ...connectionOf(titan), titan, savepoints: new Map() }
-          return Effect.exit(Effect.provideService(once(effect), NextAttempt, attempt))
-        }).pipe(Effect.mapError(toSqlError("commit")), Effect.flatten)
-    ).pipe(Effect.provideService(Innermost, transactionService))
+  return (effect) => Effect.provideService(withTransaction(effect), Innermost, transactionService)
 }
 
 const make = Effect.fnUntraced(function*(options: Options) {
@@ -171,8 +174,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
  *
  * **Details**
  *
- * If other writes change what the effect of `withTransaction` has read, the effect runs again, so
- * put other work into `sql.afterCommit`. The `reason.cause` of a `SqlError` is the error of Titan.
+ * `withTransaction` waits for the write lock, and runs its effect once. Other writes wait for its
+ * end. The `reason.cause` of a `SqlError` is the error of Titan.
  *
  * **Example** (Counting orders)
  *
@@ -227,7 +230,7 @@ const outside = "SqlDriver.transaction needs a transaction; use it within sql.wi
  */
 export const transaction: Effect.Effect<Database.Transaction, SqlError> = Effect.withFiber(({ context }) => {
   const of = (key: Key | undefined) =>
-    key && (Context.getOrUndefined(context, key)?.[0] as Partial<Attempt> | undefined)?.titan
+    key && (Context.getOrUndefined(context, key)?.[0] as Partial<InTransaction> | undefined)?.titan
   const titan = of(Context.getOrUndefined(context, SqlClient.SqlClient)?.transactionService) ??
     of(Context.get(context, Innermost))
   return titan === undefined ? Effect.fail(toSqlError("transaction")(malformed(outside))) : Effect.succeed(titan)

@@ -15,5 +15,5 @@ it.effect("a SQL transaction passes a decorator of propose", () =>
       Effect.provideService(RaftClient, { ...client, propose }),
       TestCluster.whileTimePasses
     )
-    assert.strictEqual(seen, 2)
+    assert.strictEqual(seen, 3)
   }))

@@ -51,6 +51,8 @@ const add = (sql: SqlClient.SqlClient, name: string) => sql`insert into users (n
 const names = (sql: SqlClient.SqlClient) =>
   Effect.map(sql`select name from users order by id`.values, (all) => all.flat())
 
+const deferred = Effect.provideService(SqlClient.BeginTransaction, "BEGIN DEFERRED")
+
 describe("the statements of SqlClient", () => {
   test(
     "return rows, values, raw results and streams",
@@ -145,47 +147,60 @@ describe("withTransaction", () => {
       const error = new Database.DatabaseError({ reason: "Limit", message: "of the program" })
       const failed = yield* Effect.flip(sql.withTransaction(Effect.gen(function*() {
         yield* add(sql, "inside")
-        assert.deepEqual(yield* shop.all("insert into users (name) values ('outside') returning id"), [{ id: 1 }])
+        assert.deepEqual(yield* shop.all("select * from users"), [])
         return yield* error
       })))
       assert.strictEqual(failed, error)
+      yield* Effect.timeout(add(sql, "outside"), "10 seconds")
       assert.deepEqual(yield* names(sql), ["outside"])
     })
   )
 
   test(
-    "runs again after a conflict, with one job and one afterCommit",
-    Effect.fn(function*(sql, shop) {
+    "runs each of several effects once, with its job and its afterCommit",
+    Effect.fn(function*(sql) {
       const emails = yield* JobQueue.make({ name: "emails", payload: Schema.Int })
       const ids = [] as Array<string>
-      const after = [] as Array<unknown>
       const closed = [] as Array<number>
-      yield* sql.withTransaction(Effect.gen(function*() {
-        const count = (yield* names(sql)).length
+      const signUp = sql.withTransaction(Effect.gen(function*() {
+        const count = (yield* sql`select * from users where name like 'user%'`).length
         yield* Effect.addFinalizer(() => Effect.sync(() => closed.push(count)))
-        yield* add(sql, `after ${count}`)
         ids.push((yield* (yield* SqlDriver.transaction).add(emails, count)).id)
-        yield* sql.afterCommit(Effect.orDie(Effect.map(sql.withTransaction(names(sql)), (all) => void after.push(all))))
-        if (count === 0) yield* shop.run("insert into users (name) values ('other')")
+        yield* add(sql, `user ${count}`)
+        yield* sql.afterCommit(Effect.orDie(Effect.asVoid(sql.withTransaction(add(sql, `after ${count}`)))))
       }))
-      assert.deepEqual([after, closed], [[["other", "after 1"]], []])
+      yield* Effect.all([signUp, signUp], { concurrency: "unbounded" })
+      assert.sameMembers(yield* names(sql), ["user 0", "user 1", "after 0", "after 1"])
       const jobs = yield* Effect.forEach(ids, (id) => emails.get(id))
-      assert.deepEqual(jobs.flatMap(Option.toArray).map(({ payload }) => payload), [1])
+      assert.deepEqual([jobs.map((job) => Option.getOrUndefined(job)?.payload), closed], [[0, 1], []])
     })
   )
 
   test(
-    "runs again after a conflict within a nested one that is caught",
+    "fails after a conflict, even if a nested one catches it",
     Effect.fn(function*(sql, shop) {
-      let runs = 0
-      yield* sql.withTransaction(Effect.gen(function*() {
+      const error = yield* sql.withTransaction(Effect.gen(function*() {
         yield* names(sql)
-        yield* Effect.ignore(sql.withTransaction(Effect.gen(function*() {
-          if (++runs === 1) yield* shop.run("insert into users (name) values ('other')")
-          yield* add(sql, "nested")
-        })))
-      }))
-      assert.deepEqual([runs, yield* names(sql)], [2, ["other", "nested"]])
+        yield* Effect.timeout(shop.run("insert into users (name) values ('other')"), "10 seconds").pipe(Effect.orDie)
+        assert.deepEqual(yield* names(sql), [])
+        yield* Effect.flip(sql.withTransaction(add(sql, "nested"))).pipe(Effect.orDie)
+      })).pipe(deferred, Effect.flip)
+      assert.deepEqual([error.reason._tag, error.isRetryable], ["SerializationError", true])
+      assert.deepEqual(yield* names(sql), ["other"])
+    })
+  )
+
+  test(
+    "frees the lock if it is interrupted while it holds it or waits for it",
+    Effect.fn(function*(sql) {
+      const locked = yield* Deferred.make<void>()
+      const holding = Effect.all([add(sql, "holder"), Deferred.succeed(locked, undefined), Effect.never])
+      const holder = yield* Effect.forkChild(sql.withTransaction(holding))
+      yield* Deferred.await(locked)
+      yield* Effect.flip(Effect.timeout(sql.withTransaction(add(sql, "waiter")), "1 second"))
+      yield* Fiber.interrupt(holder)
+      yield* Effect.timeout(sql.withTransaction(add(sql, "next")), "10 seconds")
+      assert.deepEqual(yield* names(sql), ["next"])
     })
   )
 
@@ -277,7 +292,7 @@ describe("withTransaction", () => {
       )
       const [outer, [chosen, innermost]] = yield* sql.withTransaction(
         Effect.all([SqlDriver.transaction, other.withTransaction(Effect.all([SqlDriver.transaction, withoutClient]))])
-      )
+      ).pipe(deferred)
       assert.deepEqual([chosen === outer, innermost === outer], [true, false])
     })
   )
@@ -302,7 +317,7 @@ describe("withTransaction", () => {
       const cluster = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
       const lost = { _tag: "OutcomeUnknown", outcome: "unknown", message: "unknown" } as never
       let requests = 0
-      const lane = () => (command: Uint8Array) => ++requests > 1 ? Effect.fail(lost) : cluster.client.propose(command)
+      const lane = () => (command: Uint8Array) => ++requests > 2 ? Effect.fail(lost) : cluster.client.propose(command)
       const error = yield* Effect.flatMap(SqlClient.SqlClient, (sql) => sql.withTransaction(sql`create table a (b)`))
         .pipe(
           Effect.provide(SqlDriver.layer({ database: "shop" })),

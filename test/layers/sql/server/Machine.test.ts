@@ -86,15 +86,19 @@ it.effect("no program can put pages into the log", () =>
       assert.deepEqual(yield* Database.make(client, "shop").all("select * from orders"), [])
     }))))
 
-it.effect("a deferred transaction goes on reading without the lock after a write that its token forbids", () =>
-  Effect.flatMap(started, ({ cluster }) =>
-    whileTimePasses(Effect.gen(function*() {
-      const { client } = yield* clientOf(cluster, () => ({ ...holderOf("reports", "database:shop"), role: "read" }))
-      const tx = yield* beginDeferred(Database.make(client, "shop"))
-      const rows = tx.all("select * from orders")
-      assert.isEmpty(yield* rows)
-      assert.strictEqual(yield* outcomeOf(tx.run(order)), "Unauthorized")
-      assert.isEmpty(yield* rows)
-      yield* Database.make(cluster.client, "shop").run(order)
-      assert.isEmpty(yield* rows)
-    }))))
+it.effect.each(["deferred", "plain"])(
+  "a %s transaction reads without the lock if its token forbids writes",
+  (kind) =>
+    Effect.flatMap(started, ({ cluster }) =>
+      whileTimePasses(Effect.gen(function*() {
+        const { client } = yield* clientOf(cluster, () => ({ ...holderOf("reports", "database:shop"), role: "read" }))
+        const shop = Database.make(client, "shop")
+        const tx = yield* kind === "deferred" ? beginDeferred(shop) : shop.begin
+        const rows = tx.all("select * from orders")
+        assert.isEmpty(yield* rows)
+        assert.strictEqual(yield* outcomeOf(tx.run(order)), "Unauthorized")
+        assert.isEmpty(yield* rows)
+        yield* Database.make(cluster.client, "shop").run(order)
+        assert.isEmpty(yield* rows)
+      })))
+)

@@ -131,6 +131,17 @@ export const effectOf = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A
     ? work
     : Effect.die(new TypeError("the work of a job or step must be an effect; wrap a promise in Effect.tryPromise"))
 
+const wrongTransaction = "with Effect, job.transaction takes the result of Database.named, and a function; "
+  + "write job.transaction(\"book\", shop, (tx) => tx.run(…)), or use job.step for another database"
+
+/** A program may wrap its database, so only the result shows that a library is not for Effect. */
+const transactionEffect = (result: unknown): Effect.Effect<void, Unrecoverable> => {
+  if (Effect.isEffect(result)) return result as Effect.Effect<void>
+  // Such a library runs no effect, so its transaction is empty.
+  if (result instanceof Promise) result.catch(() => {})
+  return Effect.fail(new Unrecoverable(wrongTransaction))
+}
+
 const interruptsOthers = Effect.logWarning(
   "a job has left to wait, which interrupts all effects beside the wait, even Effect.timeout; put them into steps, or use the option timeout"
 )
@@ -161,12 +172,13 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
       ["schema", ...retryNames],
       () =>
         transaction(steps(), name, formatIn(options), options, (seal) =>
-          database.transaction(Effect.fnUntraced(function*(tx: Parameters<typeof body>[0]) {
+          transactionEffect(database.transaction(Effect.fnUntraced(function*(tx: Parameters<typeof body>[0]) {
             const { condition, operation } = yield* seal(yield* body(tx))
             yield* tx.require(condition)
             yield* tx.store(operation)
             // A database passes on the errors and the needs of its body.
-          }) as never) as Effect.Effect<void>)
+          }) as never))),
+      isFunction(database?.transaction) && isFunction(body) ? undefined : wrongTransaction
     ) as never,
   sleep: (name, until) => Effect.suspend(() => waiting(steps(), fiber, sleep(steps(), name, until))),
   waitFor: (name, options = {}) =>

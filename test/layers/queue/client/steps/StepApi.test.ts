@@ -309,6 +309,17 @@ describe("the transaction of a job", { tags: "slow" }, () => {
       assert.deepStrictEqual(seen, ["ask", "book", "ask", "book"])
     }))
 
+  it.effect("refuses a database that is not for Effect", () =>
+    Effect.gen(function*() {
+      const { jobs } = yield* startWith({})
+      const others = [undefined, { transaction: () => ({}) }, { transaction: () => Promise.reject(new Error("no")) }]
+      yield* inBackground(jobs.work((i, job) => job.transaction("book", others[Number(i)] as never, () => Effect.void)))
+      for (const id of Object.keys(others)) {
+        yield* run(jobs.add(id, { id }))
+        assert.include((yield* run(Effect.flip(jobs.result(id)))).message, "takes the result of Database.named")
+      }
+    }))
+
   it.effect("uses no attempt in an outage", () =>
     Effect.gen(function*() {
       const { cluster, jobs, shop } = yield* startWith({ databases })

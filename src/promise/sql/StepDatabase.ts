@@ -1,0 +1,56 @@
+/** The databases that `job.transaction` takes. This module loads no SQL library, and no Effect. */
+import type { Database, Transaction } from "./Database.ts"
+
+/** The shape of a `Kysely` whose transactions have the type `T`. */
+interface OfKysely<T> {
+  getExecutor(): { readonly adapter: object }
+  transaction(): { execute(body: (trx: T) => Promise<never>): Promise<unknown> }
+}
+
+/** The shape of a database of Drizzle whose transactions have the type `T`. */
+interface OfDrizzle<T> {
+  readonly $client: Database
+  transaction(body: (tx: T) => Promise<never>): Promise<unknown>
+}
+
+/**
+ * A database of Titan, or a database of Kysely or Drizzle with Titan's driver.
+ *
+ * @category models
+ * @since 0.4.0
+ */
+export type StepDatabase = Database | OfKysely<unknown> | OfDrizzle<unknown>
+
+/**
+ * The type of a `StepDatabase`'s transactions.
+ *
+ * @category models
+ * @since 0.4.0
+ */
+export type TransactionOf<D> = D extends Database ? Transaction
+  : D extends OfDrizzle<infer T> ? T
+  : D extends OfKysely<infer T> ? T
+  : never
+
+/**
+ * Works like `Database.transaction`. `body` gets the transaction of the database's own library, and
+ * that of Titan behind it.
+ */
+export type Transact<D> = (
+  database: D,
+  body: (own: TransactionOf<D>, tx: Transaction) => Promise<void>
+) => Promise<void>
+
+/** The key of a driver's `Transact`. It is registered, because a program may load Titan twice. */
+export const transactKey: unique symbol = Symbol.for("titan-raft/sql/transact")
+
+const ofTitan: Transact<Database> = (database, body) => database.transaction((tx) => body(tx, tx))
+
+/** Returns `undefined` for any other value, whose method `transaction` could mean anything. */
+export const transactOf = <D extends StepDatabase>(database: D): Transact<D> | undefined => {
+  const given = Object(database)
+  const has = (method: string): boolean => typeof given[method] === "function"
+  // Kysely shows only the adapter of its dialect, and its transactions share that.
+  if (has("getExecutor")) return given.isTransaction ? undefined : given.getExecutor()?.adapter?.[transactKey]
+  return given[transactKey] ?? (["transaction", "begin", "migrate"].every(has) ? ofTitan as never : undefined)
+}
