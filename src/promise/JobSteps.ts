@@ -6,6 +6,7 @@ import { Unrecoverable } from "../layers/queue/client/JobErrors.ts"
 import { retryNames } from "../layers/queue/client/RetryBackoff.ts"
 import { type StepWork, Within } from "../layers/queue/client/steps/calls/CallScope.ts"
 import { waitForChildren } from "../layers/queue/client/steps/calls/ChildCalls.ts"
+import { patched } from "../layers/queue/client/steps/calls/PatchCalls.ts"
 import { step, transaction } from "../layers/queue/client/steps/calls/StepCalls.ts"
 import { sleep, type Until, waitFor } from "../layers/queue/client/steps/calls/WaitCalls.ts"
 import { type AsJson, checked } from "../layers/queue/client/steps/StepApi.ts"
@@ -89,7 +90,7 @@ export const deferOf = (attempt: Attempt, defer: JobQueue.DurableJob["defer"]) =
   Effect.runForkWith(attempt.context)(defer(cleaning))
 }
 
-export const stepsOf = (attempt: Attempt): Steps => {
+export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: string) => Promise<boolean> } => {
   const { context, mayBeCut, readReason, steps } = attempt
   let host: StepHost | undefined
   const call = <A>(effect: Effect.Effect<A, unknown>): Promise<A> => (host ??= new StepHost(attempt)).call(effect)
@@ -121,6 +122,7 @@ export const stepsOf = (attempt: Attempt): Steps => {
       const problem = functionProblem(body, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
       return call(checked(options, retryNames, begin, problem)) as never
     },
+    patched: (name) => call(patched(steps(), name)),
     sleep: (name, until) => call(sleep(steps(), name, until)),
     waitFor: (name, options = {}) => {
       const begin = () => Effect.map(waitFor(steps(), name, plainJson, options.timeout), Option.getOrUndefined)

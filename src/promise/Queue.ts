@@ -85,7 +85,7 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
 export interface JobWithSteps extends RunningJob, Steps {}
 
 /**
- * A running job with its steps and clean-ups, as `work` passes it.
+ * A running job with its steps and clean-ups.
  *
  * @category models
  * @since 0.3.0
@@ -96,6 +96,20 @@ export interface DurableJob extends JobWithSteps {
    * and the last one first. It can't begin steps, and its errors are logged.
    */
   readonly defer: (cleanUp: () => unknown) => void
+}
+
+/**
+ * A running job, as `workflow` and `work` pass it.
+ *
+ * @category models
+ * @since 0.4.0
+ */
+export interface WorkflowJob extends DurableJob {
+  /**
+   * Lets a deployment change the steps behind this point. Returns false for a job that had passed
+   * it before, and true for all others. A job keeps its answer for each name.
+   */
+  readonly patched: (name: string) => Promise<boolean>
 }
 
 /**
@@ -134,7 +148,7 @@ export interface Queue<A = Json, B = Json> {
    * unhandled rejection in a program that doesn't await it.
    */
   readonly work: (
-    perform: (payload: A, job: DurableJob) => Promise<B> | B,
+    perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
   /**
@@ -144,7 +158,7 @@ export interface Queue<A = Json, B = Json> {
    * @since 0.4.0
    */
   readonly workflow: (
-    perform: (payload: A, job: DurableJob) => Promise<B> | B,
+    perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
   /**
@@ -239,7 +253,7 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
 const attempting = <A, B>(
   { untilDisposed, untilSettled }: Pick<Promises, "untilDisposed" | "untilSettled">,
   queue: string,
-  perform: (payload: A, job: DurableJob) => Promise<B> | B,
+  perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
   stopping: AbortSignal
 ) =>
 (

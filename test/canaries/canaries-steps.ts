@@ -54,7 +54,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JS5",
     bug: "finished steps return in any order, so a race gets another winner",
     file: "src/layers/queue/client/steps/order/Sequencer.ts",
-    find: "const next = replay.next()",
+    find: "const next = this.#course.next(replay)",
     replace: "const next = { _tag: \"Live\" } as ReturnType<Replay[\"next\"]>",
     ...simulated,
     property: /^a step has one result/
@@ -89,7 +89,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS9",
     bug: "a replay does not wait for a timer that has won against a step",
-    file: "src/layers/queue/client/steps/order/Patience.ts",
+    file: "src/layers/queue/client/steps/legacy/Patience.ts",
     find: "this.#ms + Math.max(0, slowMs)",
     replace: "this.#ms",
     ...inWaits,

@@ -131,7 +131,7 @@ export interface JobQueue<A, B> {
   readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
   /** Runs jobs until it is interrupted. */
   readonly work: <E, R>(
-    perform: (payload: A, job: Work.DurableJob) => Effect.Effect<B, E, R>,
+    perform: (payload: A, job: Work.WorkflowJob) => Effect.Effect<B, E, R>,
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /**
@@ -141,7 +141,7 @@ export interface JobQueue<A, B> {
    * @since 0.4.0
    */
   readonly workflow: <E, R>(
-    perform: (payload: A, job: Work.DurableJob) => Effect.Effect<B, E, R>,
+    perform: (payload: A, job: Work.WorkflowJob) => Effect.Effect<B, E, R>,
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /**

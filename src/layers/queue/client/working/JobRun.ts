@@ -55,6 +55,11 @@ export class JobRun {
 
   /** Ends the steps, and then runs the clean-ups. A run without either returns `undefined`. */
   end(exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore): Effect.Effect<void> | undefined {
+    const check = exit && this.#worker.steps.rules.checkEnd?.(this.steps(), exit, restore)
+    return check ? Effect.flatMap(check, () => this.#end(exit, restore) ?? Effect.void) : this.#end(exit, restore)
+  }
+
+  #end(exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore): Effect.Effect<void> | undefined {
     this.#phase = this.#steps === undefined ? "Over" : "EndingSteps"
     return this.#steps && Effect.flatMap(endSteps(this.#steps, exit, restore), () => {
       this.#phase = "Over"

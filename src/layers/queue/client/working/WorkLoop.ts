@@ -28,6 +28,8 @@ import * as Spans from "../JobSpans.ts"
 import * as OptionChecks from "../OptionChecks.ts"
 import type { QueueClient, RequestError } from "../QueueClient.ts"
 import type { JobSteps } from "../steps/calls/JobSteps.ts"
+import { patched } from "../steps/calls/PatchCalls.ts"
+import type { StepError } from "../steps/records/StepJournal.ts"
 import type { Restore } from "../steps/RunEnd.ts"
 import type { RunRules } from "../steps/RunRules.ts"
 import { effectOf, type Steps, stepsOf } from "../steps/StepApi.ts"
@@ -88,7 +90,7 @@ export interface JobWithSteps extends RunningJob, Steps {
 }
 
 /**
- * A running job with its steps and clean-ups, as `workflow` and `work` pass it.
+ * A running job with its steps and clean-ups.
  *
  * @category models
  * @since 0.3.0
@@ -105,6 +107,20 @@ export interface DurableJob extends JobWithSteps {
    * @internal
    */
   readonly untilEnded: () => Effect.Effect<void>
+}
+
+/**
+ * A running job, as `workflow` and `work` pass it.
+ *
+ * @category models
+ * @since 0.4.0
+ */
+export interface WorkflowJob extends DurableJob {
+  /**
+   * Lets a deployment change the steps behind this point. Returns false for a job that had passed
+   * it before, and true for all others. A job keeps its answer for each name.
+   */
+  readonly patched: (name: string) => Effect.Effect<boolean, StepError>
 }
 
 const workNames: KnownOptions.Names<WorkOptions> = {
@@ -140,14 +156,14 @@ export interface Formats<A, B> {
 
 /** The work of a job. */
 interface Performer<A, B, E, R> {
-  readonly perform: (payload: A, job: DurableJob) => Effect.Effect<B, E, R>
+  readonly perform: (payload: A, job: WorkflowJob) => Effect.Effect<B, E, R>
   readonly formats: Formats<A, B>
   /** For the children that a job adds. */
   readonly input: Input
   readonly rules: RunRules
 }
 
-const viewOf = (worker: QueueWorker, job: HeldJob, { reports }: JobRun) => {
+const viewOf = (worker: QueueWorker, job: HeldJob, { reports, steps }: JobRun) => {
   const { id, revision, header } = job
   const isHeld = Txn.createRevision(worker.queue.keys.runningAt(job.worker, id)).is(revision)
   const progress = (value: unknown) => reports.progress(isHeld, value)
@@ -162,6 +178,7 @@ const viewOf = (worker: QueueWorker, job: HeldJob, { reports }: JobRun) => {
     progress,
     log,
     isLost,
+    patched: (name: string) => Effect.suspend(() => patched(steps(), name)),
     untilEnded: ended
   }
 }

@@ -87,7 +87,7 @@ describe("a step", () => {
   it.effect("warns if its wait interrupts an effect that is no step", () =>
     Effect.gen(function*() {
       const { jobs, seen } = yield* start
-      const working = jobs.work((kind, job) => {
+      const working = jobs.workflow((kind, job) => {
         const wait = Effect.annotateLogs(job.waitFor("go"), { kind })
         if (kind === "alone") return wait
         return kind === "steps" ? Effect.race(wait, job.sleep("limit", "1 day")) : Effect.timeout(wait, "1 day")

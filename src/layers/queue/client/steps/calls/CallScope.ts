@@ -10,6 +10,7 @@ import type { StepWorker } from "../records/WorkerSteps.ts"
 
 /** The run of a job, as its scopes see it. */
 export interface RunOfScopes extends Run {
+  stopAt(expected: string, actual: string | undefined): Effect.Effect<never>
   readonly worker: StepWorker
   readonly timelineOf: (scope: string) => Effect.Effect<Timeline, StepError>
   onJump(failures: Failures, missing: string | undefined, hasNewCall: boolean): Effect.Effect<void, StepError>
@@ -31,7 +32,7 @@ export class CallScope {
       run,
       step,
       Effect.tap(run.timelineOf(step), () => run.rules.onSteps(run.worker.steps)),
-      (missing, hasNewCall) => run.onJump(this.failures, missing, hasNewCall)
+      run.rules.courseOf(run, this)
     )
     this.failures = new Failures(run.journal, this.sequencer, run.worker.steps, step)
   }

@@ -12,6 +12,7 @@ import type { Outcome } from "../../../model/JobCommands.ts"
 import { overlapMs, roomMs, timeMax } from "../../../model/Limits.ts"
 import { seriesOf } from "../../../model/QueueKeys.ts"
 import { type CallKind, overrun, parsePath, pathOf } from "../../../model/StepRecords.ts"
+import { stuck, stuckInWords } from "../../../model/StuckJobs.ts"
 import type { Input } from "../../adding/AddJob.ts"
 import { type HeldJob, released } from "../../HeldJobs.ts"
 import { named, Unrecoverable } from "../../JobErrors.ts"
@@ -284,6 +285,19 @@ export class JobSteps implements RunOfScopes {
       : { _tag: "Suspended", dueMs, isForChildren: waits.every((wait) => wait.isForChildren) }
     this.#leftMs = this.clock.elapsedMs
     return this.#interrupt()
+  }
+
+  /** Hands the job back without using an attempt, because this run has left its history. */
+  markStuck(expected: string, actual: string | undefined): Effect.Effect<void> {
+    const outcome = stuck(expected, actual)
+    this.suspension = outcome
+    const isNews = this.job.header.options?.stuck === undefined
+    return isNews ? Effect.logWarning(`${this.title} is ${stuckInWords(outcome)}`) : Effect.void
+  }
+
+  /** Does the same while the work goes on, and interrupts it. */
+  stopAt(expected: string, actual: string | undefined): Effect.Effect<never> {
+    return this.#isOver ? Effect.interrupt : Effect.flatMap(this.markStuck(expected, actual), () => this.#interrupt())
   }
 
   leave(waits: ReadonlyArray<Wait>): Effect.Effect<boolean, StepError> {

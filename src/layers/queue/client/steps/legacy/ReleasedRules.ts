@@ -1,7 +1,10 @@
 /** The rules of steps inside of `work`, on which programs for 0.2 and 0.3 rely. */
 import type { RunRules } from "../RunRules.ts"
+import { GuessedCourse } from "./GuessedCourse.ts"
 
 export const releasedRules: RunRules = {
+  courseOf: (run, scope) =>
+    new GuessedCourse(run.limitAtMs, (missing, hasNewCall) => run.onJump(scope.failures, missing, hasNewCall)),
   onSteps: (worker) =>
     worker.logOnce(
       "Info",

@@ -17,6 +17,9 @@ export class HistoryWriter {
   readonly #unlisted = new Map<string, number>()
   /** The call whose outcome is stored, although the work has not got it. */
   #unseen: string | undefined
+  /** The answers of `job.patched` in this run, and those that no note has yet. */
+  readonly #patches = new Map<string, boolean>()
+  readonly #newPatches: Array<readonly [string, boolean]> = []
   /** True once this run has got a new outcome. */
   hasAppended = false
   hasSlowCalls = false
@@ -34,6 +37,19 @@ export class HistoryWriter {
   end(call: string): void {
     this.#unlisted.delete(call)
     this.#unseen = undefined
+  }
+
+  /**
+   * Returns the one answer of a job for a patch. It is stored with the next call or outcome, so a
+   * run that stops before leaves the job to old and new code alike.
+   */
+  patched(replay: Replay, name: string): boolean {
+    const known = replay.timeline.patches.get(name) ?? this.#patches.get(name)
+    if (known !== undefined) return known
+    const isPatched = replay.isAtEnd
+    this.#patches.set(name, isPatched)
+    this.#newPatches.push([name, isPatched])
+    return isPatched
   }
 
   #newCalls({ timeline }: Replay): ReadonlyArray<string> {
@@ -61,8 +77,10 @@ export class HistoryWriter {
         isLast = from + noteCallsMax >= calls.length && replay.jumps.length === 0
         const slowMs = Math.max(0, ...begun.map((call) => this.#unlisted.get(call) ?? 0)) || undefined
         const note: Note = { ...own, scope: this.#scope, begun: unlessEmpty(begun), jumps: unlessEmpty(jumps), slowMs }
-        const record = { path: this.#journal.newPath("note"), text: JSON.stringify(note) }
+        const patches = unlessEmpty(this.#newPatches.slice())
+        const record = { path: this.#journal.newPath("note"), text: JSON.stringify({ ...note, patches }) }
         yield* isLast && outcome !== undefined ? this.#journal.write(outcome, record) : this.#journal.write(record)
+        this.#newPatches.splice(0, patches?.length ?? 0)
         this.hasSlowCalls ||= slowMs !== undefined
         for (const call of begun) this.#unlisted.delete(call)
       }
@@ -70,13 +88,14 @@ export class HistoryWriter {
   )
 
   /**
-   * Stores the calls that a timer may have caused, before they start. After a crash, the replay
-   * must know that a timer of the work has won against a step.
+   * Stores calls before they start, if that `isRequired`, or a patch or timer may have caused them.
+   * After a crash, the replay must know which path this run has taken.
    */
-  noteSlowCalls(replay: Replay): Effect.Effect<void, StepError> | undefined {
+  noteCalls(replay: Replay, isRequired: (call: string) => boolean): Effect.Effect<void, StepError> | undefined {
     const calls = this.#newCalls(replay)
-    const isSlow = calls.some((call) => this.#unlisted.get(call) !== 0)
-    return isSlow ? this.#write(replay, calls, { before: this.#unseen }) : undefined
+    const isDue = this.#newPatches.length > 0 ||
+      calls.some((call) => isRequired(call) || this.#unlisted.get(call) !== 0)
+    return isDue ? this.#write(replay, calls, { before: this.#unseen }) : undefined
   }
 
   readonly append = Effect.fnUntraced(function*(this: HistoryWriter, replay: Replay, call: string, outcome: NewRecord) {
@@ -87,7 +106,8 @@ export class HistoryWriter {
     this.#unseen = call
     this.hasAppended = true
     const calls = this.#newCalls(replay)
-    if (namesCall && calls.length + replay.jumps.length === 0) yield* this.#journal.write(outcome)
+    const hasNews = calls.length + replay.jumps.length + this.#newPatches.length > 0
+    if (namesCall && !hasNews) yield* this.#journal.write(outcome)
     else yield* this.#write(replay, calls, { call }, outcome)
     // A rival can win a race while this outcome is being stored.
     for (let round = 0; round < amendmentsMax && this.#newCalls(replay).length > 0; round++) {

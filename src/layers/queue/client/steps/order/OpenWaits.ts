@@ -24,19 +24,26 @@ const checksAtOnce = 16
 const isBefore = (a: Moment, b: Moment): boolean =>
   a.revision !== undefined && b.revision !== undefined ? a.revision < b.revision : a.atMs < b.atMs
 
+type Waiting<C> = ReadonlyMap<string, { readonly call: C; readonly wait: Wait }>
+
 export class OpenWaits<C> {
   readonly #journal: StepJournal
-  readonly all = new Map<C, Wait>()
+  readonly #waiting: Waiting<C>
   /** The news of the job at the last check of each wait. */
   readonly #checked = new WeakMap<Wait, number>()
 
-  constructor(journal: StepJournal) {
+  constructor(journal: StepJournal, waiting: Waiting<C>) {
     this.#journal = journal
+    this.#waiting = waiting
+  }
+
+  get all(): ReadonlyArray<Wait> {
+    return Array.from(this.#waiting.values(), ({ wait }) => wait)
   }
 
   /** Returns the call whose wait has ended first, and when. One read tells if any needs a check. */
   readonly first = Effect.fnUntraced(function*(this: OpenWaits<C>, nowMs: number) {
-    const open = [...this.all.values()].filter(({ check, event }) => check !== undefined && event === undefined)
+    const open = this.all.filter(({ check, event }) => check !== undefined && event === undefined)
     if (open.length > 0) {
       const news = yield* this.#journal.look()
       const stale = open.filter((wait) => wait.isForChildren || this.#checked.get(wait) !== news)
@@ -44,7 +51,7 @@ export class OpenWaits<C> {
       for (const wait of stale) this.#checked.set(wait, news)
     }
     let first: (Moment & { readonly call: C }) | undefined
-    for (const [call, { dueMs, event }] of this.all) {
+    for (const { call, wait: { dueMs, event } } of this.#waiting.values()) {
       if (event === undefined && dueMs > nowMs) continue
       const ended = event !== undefined && event.atMs <= dueMs ? event : { atMs: dueMs }
       if (first === undefined || isBefore(ended, first)) first = { ...ended, call }

@@ -1,26 +1,29 @@
 /**
- * Chooses the next stored outcome for a run. It follows the order of the timeline, and leaves it
- * only when the caller gives up on calls that a deployment has removed or moved.
+ * Chooses the next stored outcome for a run. It follows the order of the timeline, with the jumps
+ * that runs of `work` have stored. The `Course` of the run decides what happens if it is blocked.
  */
 import type { Entry, Gate, Jump, Timeline } from "../records/History.ts"
+import type { Call, CallStates } from "./CallStates.ts"
 
-/** The calls of a run. */
-export interface Calls {
-  readonly begun: ReadonlySet<string>
-  /** The calls that have neither got an outcome nor started. */
-  readonly asking: ReadonlyMap<string, unknown>
-  /** The calls that have ended without their outcome, such as interrupted ones. */
-  readonly gone: ReadonlySet<string>
+export interface Blocked {
+  readonly _tag: "Blocked"
+  readonly gate: Gate
+  readonly position: number
 }
 
 export type Next =
   | { readonly _tag: "Entry"; readonly entry: Entry }
-  | { readonly _tag: "Blocked"; readonly gate: Gate; readonly position: number }
-  | { readonly _tag: "Live" }
+  | Blocked
+  /** All calls that ask may start, or `only` these. */
+  | { readonly _tag: "Live"; readonly only?: ReadonlyArray<string> }
 
 export class Replay {
   readonly timeline: Timeline
-  readonly #calls: Calls
+  readonly #calls: CallStates
+  /** The required calls that may not have begun, the last one first. */
+  readonly #awaited: Array<string>
+  /** The calls that no earlier run has made, and that may still ask. */
+  readonly #new = new Set<string>()
   readonly #given = new Set<Entry>()
   /** The number of calls at the start of a gate that have begun. A gate can have thousands. */
   readonly #passed = new Map<Gate, number>()
@@ -34,9 +37,49 @@ export class Replay {
   /** The jumps that are not stored yet. Later runs take them without waiting. */
   readonly jumps: Array<Jump> = []
 
-  constructor(timeline: Timeline, calls: Calls) {
+  constructor(timeline: Timeline, calls: CallStates) {
     this.timeline = timeline
     this.#calls = calls
+    this.#awaited = [...timeline.required].toReversed()
+    for (const { id } of this.asking) this.begin(id)
+  }
+
+  begin(call: string): void {
+    if (!this.timeline.knows(call)) this.#new.add(call)
+  }
+
+  get asking(): ReadonlyArray<Call> {
+    return Array.from(this.#calls.in("Asking").values(), ({ call }) => call)
+  }
+
+  /** The first recorded call that this run has yet to make. */
+  get missing(): string | undefined {
+    while (this.#calls.hasBegun(this.#awaited.at(-1) ?? "")) this.#awaited.pop()
+    return this.#awaited.at(-1)
+  }
+
+  /** The first call that asks, although no earlier run has made it. */
+  get firstNew(): string | undefined {
+    for (const call of this.#new) {
+      if (this.#calls.in("Asking").has(call)) return call
+      this.#new.delete(call)
+    }
+    return undefined
+  }
+
+  /** True if no earlier run has got further than this one. */
+  get isAtEnd(): boolean {
+    return this.next()._tag === "Live" && this.missing === undefined
+  }
+
+  isGone(call: string): boolean {
+    return this.#calls.in("Gone").has(call)
+  }
+
+  /** Returns the point before an entry, or behind the last one. */
+  blockedAt(entry: Entry | undefined): Blocked {
+    const { entries, tail } = this.timeline
+    return { _tag: "Blocked", gate: entry?.gate ?? tail, position: entry?.position ?? entries.length }
   }
 
   /** False after a jump that the next entry has to store. */
@@ -45,7 +88,7 @@ export class Replay {
   }
 
   #isLeft(entry: Entry): boolean {
-    return !this.#given.has(entry) && !this.#calls.gone.has(entry.call) &&
+    return !this.#given.has(entry) && !this.isGone(entry.call) &&
       this.timeline.entryOf.get(entry.call) === entry
   }
 
@@ -59,18 +102,18 @@ export class Replay {
   /** Returns a call for which a gate waits. */
   missingAt(gate: Gate): string | undefined {
     let passed = this.#passed.get(gate) ?? 0
-    while (this.#calls.begun.has(gate.begun[passed] ?? "")) passed++
+    while (this.#calls.hasBegun(gate.begun[passed] ?? "")) passed++
     if (passed > 1) this.#passed.set(gate, passed)
     return gate.begun[passed]
   }
 
   #isReady(entry: Entry | undefined): entry is Entry {
-    return entry !== undefined && this.#calls.asking.has(entry.call) && this.missingAt(entry.gate) === undefined
+    return entry !== undefined && this.#calls.in("Asking").has(entry.call) && this.missingAt(entry.gate) === undefined
   }
 
-  #firstAsked(): Entry | undefined {
+  firstAsked(): Entry | undefined {
     let first: Entry | undefined
-    for (const call of this.#calls.asking.keys()) {
+    for (const call of this.#calls.in("Asking").keys()) {
       const entry = this.timeline.entryOf.get(call)
       if (entry !== undefined && entry.position < (first?.position ?? Infinity)) first = entry
     }
@@ -80,17 +123,17 @@ export class Replay {
   next(): Next {
     const { entries, entryOf, jumps, tail } = this.timeline
     const target = entryOf.get(jumps.get(this.#latest) ?? "")
-    if (target !== undefined && this.#calls.asking.has(target.call)) return { _tag: "Entry", entry: target }
+    if (target !== undefined && this.#calls.in("Asking").has(target.call)) return { _tag: "Entry", entry: target }
     this.#first = this.#nextLeft(this.#first)
     this.#cursor = this.#nextLeft(this.#cursor)
     const first = entries[this.#first]
     if (this.#isReady(first)) return { _tag: "Entry", entry: first }
     const atCursor = entries[this.#cursor]
     if (this.#isReady(atCursor)) return { _tag: "Entry", entry: atCursor }
-    const blocked = entries[this.#cursor] ?? (first === undefined ? undefined : this.#firstAsked())
-    if (blocked !== undefined) return { _tag: "Blocked", gate: blocked.gate, position: blocked.position }
+    const blocked = entries[this.#cursor] ?? (first === undefined ? undefined : this.firstAsked())
+    if (blocked !== undefined) return this.blockedAt(blocked)
     this.#hasPassedTail ||= this.missingAt(tail) === undefined
-    return this.#hasPassedTail ? { _tag: "Live" } : { _tag: "Blocked", gate: tail, position: entries.length }
+    return this.#hasPassedTail ? { _tag: "Live" } : this.blockedAt(undefined)
   }
 
   /** Notes that the work gets a stored outcome. */
@@ -108,16 +151,16 @@ export class Replay {
     this.#latest = call
   }
 
-  /** Leaves the stored order. Returns the first entry that a call asks for, if any. */
-  jump(): Entry | undefined {
-    const entry = this.#firstAsked()
-    if (entry !== undefined) {
-      this.jumps.push([this.#latest, entry.call])
-      return entry
-    }
+  /** Lets the next new outcome follow the latest one in later runs, before the entries left. */
+  jumpToNew(): void {
+    this.#hasJumpedToEnd = true
+  }
+
+  /** Leaves the stored order for an entry, or for the end of the history. */
+  jumpTo(entry: Entry | undefined): void {
+    if (entry !== undefined) return void this.jumps.push([this.#latest, entry.call])
     this.#cursor = this.timeline.entries.length
     this.#hasPassedTail = true
-    this.#hasJumpedToEnd = true
-    return undefined
+    this.jumpToNew()
   }
 }

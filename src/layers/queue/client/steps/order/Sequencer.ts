@@ -12,22 +12,14 @@ import type { LeaderClock } from "../../LeaderClock.ts"
 import type { Entry, Gate, Timeline } from "../records/History.ts"
 import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.ts"
 import type { RunRules } from "../RunRules.ts"
+import { type Call, type CallState, CallStates, type NextTurn, type Turn } from "./CallStates.ts"
+import { CallTimes } from "./CallTimes.ts"
+import type { Course } from "./Course.ts"
 import { HistoryWriter } from "./HistoryWriter.ts"
 import { OpenWaits, type Wait } from "./OpenWaits.ts"
-import { Patience } from "./Patience.ts"
-import { Replay } from "./Replay.ts"
+import { type Blocked, Replay } from "./Replay.ts"
 
-/** The first turn of a call. `Implied`: it has succeeded alone, and so has needed no entry. */
-export type Turn = Entry | "Implied" | "New"
-
-export interface Call {
-  readonly id: string
-  readonly isWait: boolean
-  /** Returns true if the call's own records show that it had succeeded before a gate. */
-  readonly endedBefore?: ((gate: Gate, id: string) => Effect.Effect<boolean, StepError>) | undefined
-  /** The time of its outcome by the leader's clock, if it has competed with waits. */
-  endedAtMs?: number
-}
+export type { Call } from "./CallStates.ts"
 
 /** The run of a job, as its sequencers see it. */
 export interface Run {
@@ -44,9 +36,6 @@ export interface Run {
   readonly leave: (waits: ReadonlyArray<Wait>) => Effect.Effect<boolean, StepError>
 }
 
-/** The work has left the stored order. With `hasNewCall`, it makes a call that no run has made. */
-export type OnJump = (missing: string | undefined, hasNewCall: boolean) => Effect.Effect<void, StepError>
-
 /** Fibers beside each other can need so many turns to decide a race. */
 const settleTurns = 3
 
@@ -56,22 +45,14 @@ const reportsMax = 16
 export class Sequencer {
   readonly #run: Run
   readonly #timeline: Effect.Effect<Timeline, StepError>
-  readonly #onJump: OnJump
-  readonly #patience: Patience
+  readonly #course: Course
+  readonly #times: CallTimes
   readonly writer: HistoryWriter
   #replay: Replay | undefined
 
-  readonly #begun = new Set<string>()
-  readonly #gone = new Set<string>()
-  /** An open call is in one of the next four collections, or runs the work of its step. */
-  readonly #open = new Set<Call>()
-  readonly #asking = new Map<string, Call>()
-  /** The calls that have the turn. No other call gets one meanwhile. */
-  readonly #busy = new Set<Call>()
-  /** The steps whose work has ended, with the time of this machine. */
-  readonly #finished = new Map<Call, number>()
+  readonly #calls = new CallStates()
+  readonly #asking = this.#calls.in("Asking")
   readonly #waits: OpenWaits<Call>
-  readonly #turns = new Map<Call, Deferred.Deferred<Turn, StepError>>()
 
   readonly #hasChanged = Latch.makeUnsafe()
   readonly isDrained = Latch.makeUnsafe(true)
@@ -85,16 +66,19 @@ export class Sequencer {
   #stayUntilMs = 0
   /** The end of the last call without an entry. The times of later entries prove that end. */
   #aloneAtMs = 0
+  #blockedSinceMs: number | undefined
+  #probeCount = 0
+  callCount = 0
   /** The number of calls that have begun, without those in the moment in which the work ended. */
   settledCount = 0
 
-  constructor(run: Run, scope: string, timeline: Effect.Effect<Timeline, StepError>, onJump: OnJump) {
+  constructor(run: Run, scope: string, timeline: Effect.Effect<Timeline, StepError>, course: Course) {
     this.#run = run
     this.#timeline = timeline
-    this.#onJump = onJump
-    this.#patience = new Patience(run.clock, run.limitAtMs)
+    this.#course = course
+    this.#times = new CallTimes(run.clock)
     this.writer = new HistoryWriter(run.journal, scope)
-    this.#waits = new OpenWaits(run.journal)
+    this.#waits = new OpenWaits(run.journal, this.#calls.in("Waiting"))
   }
 
   /** The history before this run. It is known from the first turn on. */
@@ -102,8 +86,8 @@ export class Sequencer {
     return this.#replay?.timeline
   }
 
-  get callCount(): number {
-    return this.#begun.size
+  hasBegun(id: string): boolean {
+    return this.#calls.hasBegun(id)
   }
 
   get isClosed(): boolean {
@@ -115,8 +99,9 @@ export class Sequencer {
    * its own. That saves a write, and lets jobs finish in a full store.
    */
   endsAlone(call: Call): boolean {
+    if (this.#course.recordsAll) return false
     const replay = this.#replay
-    const isAlone = call.endedBefore !== undefined && this.#open.size === 1 && replay?.isOnCourse === true
+    const isAlone = call.endedBefore !== undefined && this.#calls.openCount === 1 && replay?.isOnCourse === true
       && this.writer.skip(replay, call.id)
     if (isAlone) this.#aloneAtMs = Math.max(this.#aloneAtMs, call.endedAtMs ?? 0)
     return isAlone
@@ -124,33 +109,42 @@ export class Sequencer {
 
   /** Opens a call, and waits for its first turn. Call `exit` when it has ended in any way. */
   begin(call: Call): Effect.Effect<Turn, StepError> {
-    this.#begun.add(call.id)
-    this.#open.add(call)
-    this.#asking.set(call.id, call)
-    this.writer.begin(call.id, this.#patience.begin(call.id, call.isWait, this.#isReacting))
+    this.callCount++
+    this.#replay?.begin(call.id)
+    this.writer.begin(call.id, this.#times.begin(call.id, call.isWait, this.#isReacting))
     this.isDrained.closeUnsafe()
     this.#needsSettling = true
     if (call.isWait) this.#stayUntilMs = 0
-    return this.#nextTurn(call)
+    return this.#nextTurn((turn) => ({ _tag: "Asking", call, turn }))
+  }
+
+  /** Answers `job.patched` before the next outcome, so that the question decides no race. */
+  patched(name: string): Effect.Effect<boolean, StepError> {
+    if (this.#isClosed) return Effect.interrupt
+    const call: Call = { id: `patch/${++this.#probeCount}`, isWait: true }
+    const answer = Effect.suspend(() => {
+      this.#needsSettling = true
+      const turn = this.#nextTurn((turn) => ({ _tag: "Probing", call, turn }))
+      return Effect.map(turn, () => this.#replay !== undefined && this.writer.patched(this.#replay, name))
+    })
+    return Effect.onExit(answer, (exit) => Effect.sync(() => this.exit(call, Exit.isFailure(exit))))
   }
 
   /** Gives up the turn while the work of a step runs, and waits for the turn of its outcome. */
   work<A, E, R>(call: Call, work: Effect.Effect<A, E, R>): Effect.Effect<Exit.Exit<A, E>, StepError, R> {
-    this.#busy.delete(call)
+    this.#calls.set({ _tag: "Working", call })
     this.#hasChanged.openUnsafe()
     return Effect.flatMap(Effect.exit(work), (exit) => {
-      this.#finished.set(call, this.#run.clock.elapsedMs)
-      return Effect.as(this.#nextTurn(call), exit)
+      const atMs = this.#run.clock.elapsedMs
+      return Effect.as(this.#nextTurn((turn) => ({ _tag: "Finished", call, turn, atMs })), exit)
     })
   }
 
   /** Gives up the turn until the wait has ended, and all earlier outcomes are handed over. */
   wait(call: Call, wait: Wait): Effect.Effect<unknown, StepError> {
     if (this.#isClosed) return Effect.interrupt
-    this.#busy.delete(call)
-    this.#waits.all.set(call, wait)
-    if (!call.isWait && this.#open.size === 1) this.#stayUntilMs = 0
-    return this.#nextTurn(call)
+    if (!call.isWait && this.#calls.openCount === 1) this.#stayUntilMs = 0
+    return this.#nextTurn((turn) => ({ _tag: "Waiting", call, turn, wait }))
   }
 
   /** Stores the outcome of a call as the next entry. */
@@ -161,18 +155,16 @@ export class Sequencer {
   }
 
   exit(call: Call, isInterrupted: boolean): void {
-    this.#withdraw(call)
-    this.#busy.delete(call)
-    this.#open.delete(call)
-    this.#gone.add(call.id)
+    this.#calls.set({ _tag: "Gone", call })
+    this.#blockedSinceMs = undefined
     if (!isInterrupted) {
       this.writer.end(call.id)
       this.#isReacting = true
       this.#reportsLeft = reportsMax
     }
     this.#needsSettling = true
-    this.#patience.exit(call.id, !this.#isReacting)
-    if (this.#open.size === 0) this.isDrained.openUnsafe()
+    this.#times.exit(call.id, !this.#isReacting)
+    if (this.#calls.openCount === 0) this.isDrained.openUnsafe()
     else this.#stayUntilMs = this.#run.clock.elapsedMs + overlapMs
     this.#hasChanged.openUnsafe()
   }
@@ -180,21 +172,14 @@ export class Sequencer {
   /** Interrupts the waits, because the work has ended. Steps that have begun go on. */
   close(): void {
     this.#isClosed = true
-    const waiting = [...this.#turns.keys()].filter((call) => call.isWait || this.#waits.all.has(call))
-    for (const call of waiting) this.#resume(call, Effect.interrupt)
+    const waiting = this.#calls.open.filter(({ _tag, call }) => call.isWait || _tag === "Waiting")
+    for (const { call } of waiting) this.#resume(call, Effect.interrupt)
     this.#hasChanged.openUnsafe()
   }
 
-  #withdraw(call: Call): void {
-    this.#turns.delete(call)
-    this.#asking.delete(call.id)
-    this.#finished.delete(call)
-    this.#waits.all.delete(call)
-  }
-
-  #nextTurn(call: Call): Effect.Effect<Turn, StepError> {
+  #nextTurn(stateWith: (turn: NextTurn) => CallState): Effect.Effect<Turn, StepError> {
     const turn = Deferred.makeUnsafe<Turn, StepError>()
-    this.#turns.set(call, turn)
+    this.#calls.set(stateWith(turn))
     this.#hasChanged.openUnsafe()
     return Effect.withFiber((fiber) => {
       // The loop serves all calls, so the interruption of this one must not end it.
@@ -209,23 +194,21 @@ export class Sequencer {
   #fail(failure: Effect.Effect<never, StepError>): Effect.Effect<void> {
     this.#isRunning = false
     // The work can begin further calls at once, which start another loop.
-    for (const call of Array.from(this.#turns.keys())) this.#resume(call, failure)
+    for (const { call } of this.#calls.open) this.#resume(call, failure)
     return Effect.void
   }
 
   #resume(call: Call, turn: Effect.Effect<Turn, StepError>): void {
-    const waiting = this.#turns.get(call)
-    if (waiting === undefined) return
-    this.#withdraw(call)
-    this.#busy.add(call)
-    Deferred.doneUnsafe(waiting, turn)
+    const state = this.#calls.get(call.id)
+    if (state === undefined || !("turn" in state)) return
+    this.#calls.set({ _tag: "Active", call })
+    Deferred.doneUnsafe(state.turn, turn)
   }
 
   readonly #loop = Effect.fnUntraced(function*(this: Sequencer) {
-    const calls = { begun: this.#begun, asking: this.#asking, gone: this.#gone }
     const loading = this.#timeline
-    const replay = this.#replay ??= new Replay(yield* loading, calls)
-    while (this.#open.size > 0) {
+    const replay = this.#replay ??= new Replay(yield* loading, this.#calls)
+    while (this.#calls.openCount > 0) {
       this.#hasChanged.closeUnsafe()
       yield* this.#advance(replay)
     }
@@ -233,11 +216,12 @@ export class Sequencer {
   })
 
   #advance(replay: Replay): Effect.Effect<unknown, StepError> {
-    if (this.#busy.size > 0) return this.#hasChanged.await
+    if (this.#calls.in("Active").size > 0) return this.#hasChanged.await
     if (this.#needsSettling) return this.#settle()
-    if (this.#turns.size === 0) return this.#hasChanged.await
-    const next = replay.next()
-    const mayStart = next._tag === "Live" && this.#asking.size > 0
+    if (this.#calls.in("Working").size === this.#calls.openCount) return this.#hasChanged.await
+    const next = this.#course.next(replay)
+    const starting = next._tag === "Live" ? replay.asking.filter(({ id }) => next.only?.includes(id) ?? true) : []
+    const mayStart = starting.length > 0
     // A replay skips lines of the log, so they must not decide a race, or restart its loser.
     const mayBeLoser = (id: string): boolean => replay.timeline.begunAt.has(id)
     const needsReports = this.#reportsLeft > 0 && (!mayStart || [...this.#asking.keys()].some(mayBeLoser))
@@ -247,35 +231,38 @@ export class Sequencer {
       this.#needsSettling = true
       return reports
     }
-    if (mayStart) return this.writer.noteSlowCalls(replay) ?? this.#startAll()
+    const [probing] = this.#calls.in("Probing").values()
+    if (probing !== undefined) return this.#start([probing.call])
+    // A wait stores its own beginning.
+    const needsNote = (id: string): boolean => this.#course.recordsAll && this.#asking.get(id)?.call.isWait === false
+    if (mayStart) return this.writer.noteCalls(replay, needsNote) ?? this.#start(starting)
     if (next._tag === "Entry") {
       const { entry } = next
       if (this.#asking.size === 1) return this.#give(replay, entry)
       const implied = this.#giveImplied(replay, entry.gate, entry.gate.begun)
       return Effect.flatMap(implied, (isGiven) => isGiven ? Effect.void : this.#give(replay, entry))
     }
-    if (next._tag === "Blocked") return this.#whileBlocked(replay, next.gate, next.position)
-    if (this.#waits.all.size > 0) return this.#endFirst()
-    const [finished] = this.#finished.keys()
-    if (finished !== undefined) this.#resume(finished, Exit.succeed("New"))
-    return Effect.void
+    if (next._tag === "Blocked") return this.#whileBlocked(replay, next)
+    if (this.#calls.in("Waiting").size > 0) return this.#endFirst()
+    const [finished] = this.#calls.in("Finished").values()
+    return finished === undefined ? this.#hasChanged.await : this.#start([finished.call])
   }
 
   readonly #settle = Effect.fnUntraced(function*(this: Sequencer) {
-    const turns = this.#stayUntilMs > this.#run.clock.elapsedMs || this.#open.size > 1 ? settleTurns : 1
+    const turns = this.#stayUntilMs > this.#run.clock.elapsedMs || this.#calls.openCount > 1 ? settleTurns : 1
     for (let turn = 0; turn < turns; turn++) yield* this.#run.settle
     this.#needsSettling = false
     this.#isReacting = false
-    if (!this.#isClosed) this.settledCount = this.#begun.size
+    if (!this.#isClosed) this.settledCount = this.callCount
   })
 
-  #startAll(): Effect.Effect<void> {
-    for (const call of Array.from(this.#asking.values())) this.#resume(call, Exit.succeed("New"))
+  #start(calls: ReadonlyArray<Call>): Effect.Effect<void> {
+    for (const call of calls) this.#resume(call, Exit.succeed("New"))
     return Effect.void
   }
 
   #give(replay: Replay, entry: Entry): Effect.Effect<void> {
-    const call = this.#asking.get(entry.call)
+    const call = this.#asking.get(entry.call)?.call
     replay.give(entry)
     if (call !== undefined) this.#resume(call, Exit.succeed(entry))
     return Effect.void
@@ -285,7 +272,7 @@ export class Sequencer {
   readonly #giveImplied = Effect.fnUntraced(
     function*(this: Sequencer, { timeline }: Replay, gate: Gate, ids: Iterable<string>) {
       for (const id of ids) {
-        const call = this.#asking.get(id)
+        const call = this.#asking.get(id)?.call
         if (call?.endedBefore === undefined || timeline.entryOf.has(id) || timeline.noted.has(id)) continue
         if (!(yield* call.endedBefore(gate, id))) continue
         this.#resume(call, Exit.succeed("Implied"))
@@ -295,22 +282,20 @@ export class Sequencer {
     }
   )
 
-  /** Waits for the calls that earlier runs had begun by now, and then goes on without them. */
-  readonly #whileBlocked = Effect.fnUntraced(function*(this: Sequencer, replay: Replay, gate: Gate, position: number) {
-    if (yield* this.#giveImplied(replay, gate, this.#asking.keys())) return undefined
-    const { begunAt, reopenedAt } = replay.timeline
-    const asking = [...this.#asking.values()]
-    if (this.#isClosed) {
-      for (const call of asking) this.#resume(call, Effect.interrupt)
-      return void replay.jump()
+  /** Waits for the calls that earlier runs had begun by now, and then lets the course decide. */
+  readonly #whileBlocked = Effect.fnUntraced(function*(this: Sequencer, replay: Replay, blocked: Blocked) {
+    if (yield* this.#giveImplied(replay, blocked.gate, this.#asking.keys())) return
+    if (this.#isClosed && this.#asking.size > 0) {
+      for (const call of replay.asking) this.#resume(call, Effect.interrupt)
+      return
     }
-    const leftMs = this.#patience.leftMs(replay.timeline, gate, position, [...this.#asking.keys()])
-    if (leftMs > 0) return yield* Effect.timeoutOption(this.#hasChanged.await, leftMs)
-    const missing = gate.isGuessed === true ? undefined : replay.missingAt(gate)
-    yield* this.#onJump(missing, asking.some(({ id }) => !begunAt.has(id) && !reopenedAt.has(id)))
-    this.#patience.jump()
-    const entry = replay.jump()
-    return entry && (yield* this.#give(replay, entry))
+    const nowMs = this.#run.clock.elapsedMs
+    const sinceMs = this.#blockedSinceMs ??= nowMs
+    const leftMs = sinceMs + this.#course.patienceMs(replay, blocked, sinceMs) - nowMs
+    if (leftMs > 0) return yield* Effect.asVoid(Effect.timeoutOption(this.#hasChanged.await, leftMs))
+    const entry = yield* this.#course.giveUp(replay, blocked)
+    this.#blockedSinceMs = undefined
+    if (entry !== undefined) yield* this.#give(replay, entry)
   })
 
   /** Gives the turn to the step or wait that has ended first. Without one, the job may leave. */
@@ -318,19 +303,19 @@ export class Sequencer {
     const { clock } = this.#run
     const nowMs = yield* clock.nowMs
     const offsetMs = nowMs - clock.elapsedMs
-    const [finishedBefore] = this.#finished.keys()
+    const [finishedBefore] = this.#calls.in("Finished").values()
     const ended = yield* this.#waits.first(nowMs)
-    const [[finished, finishedMs] = []] = this.#finished
+    const [finished] = this.#calls.in("Finished").values()
     if (this.#needsSettling || finished !== finishedBefore) return
-    const step = finished && { call: finished, atMs: offsetMs + (finishedMs ?? 0) }
+    const step = finished && { call: finished.call, atMs: offsetMs + finished.atMs }
     const first = ended !== undefined && ended.atMs <= (step?.atMs ?? Infinity) ? ended : step
     if (first !== undefined) {
       first.call.endedAtMs = first.atMs
       return this.#resume(first.call, Exit.succeed("New"))
     }
-    const waits = [...this.#waits.all.values()]
+    const waits = this.#waits.all
     const leftMs = Math.min(...waits.map(({ dueMs }) => dueMs)) - offsetMs - clock.elapsedMs
-    const isIdle = waits.length === this.#open.size && clock.elapsedMs >= this.#stayUntilMs
+    const isIdle = waits.length === this.#calls.openCount && clock.elapsedMs >= this.#stayUntilMs
     // The servers would wake the job at once if any of its waits is about to end.
     if (isIdle && leftMs > briefWaitMs && (yield* this.#run.leave(waits))) return
     yield* Effect.timeoutOption(this.#hasChanged.await, Math.max(1, Math.min(leftMs, overlapMs)))

@@ -16,7 +16,7 @@ export type Records = ReadonlyMap<string, StoredRecord>
 /** A replay has left the stored order: the outcome of `to` has followed the outcome of `from`. */
 export type Jump = readonly [from: string, to: string]
 
-/** Adds to the history what other records don't show. A step that runs alone needs none. */
+/** Adds to the history what other records don't show. In `work`, a lone step needs none. */
 export interface Note {
   /** The step in whose work the calls were made. The work of the job has none. */
   readonly scope?: string | undefined
@@ -28,6 +28,8 @@ export interface Note {
   /** Code outside of steps, such as a timer, may have needed this time to begin the calls. */
   readonly slowMs?: number | undefined
   readonly jumps?: ReadonlyArray<Jump> | undefined
+  /** The answers that `job.patched` has given since the last note. */
+  readonly patches?: ReadonlyArray<readonly [name: string, isPatched: boolean]> | undefined
 }
 
 export interface Failure {
@@ -83,6 +85,11 @@ export class Timeline {
   /** The number of entries that there were when the failure of a call was reopened. */
   readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
+  readonly patches = new Map<string, boolean>()
+  /** The calls that a workflow must make again, in their order: all since the last jump. */
+  readonly required = new Set<string>()
+  /** The transactions that have committed. In `work`, a lone one has no other record. */
+  readonly sealed = new Set<string>()
   /** The gate behind the last entry. */
   tail: Gate = newGate()
   /** The number of entries that there were when the last call began. */
@@ -90,11 +97,17 @@ export class Timeline {
   /** True if a call has begun after a timer of the work, or after other code outside of steps. */
   hasSlowCalls = false
 
+  /** Returns true if an earlier run has made this call. */
+  knows(call: string): boolean {
+    return this.begunAt.has(call) || this.reopenedAt.has(call) || this.sealed.has(call)
+  }
+
   begin(call: string, before?: Entry): void {
     if (this.begunAt.has(call)) return
     const position = before?.position ?? this.entries.length
     const gate = before?.gate ?? this.tail
     gate.begun.push(call)
+    this.required.add(call)
     this.begunAt.set(call, position)
     this.lastBegunAt = Math.max(this.lastBegunAt, position)
   }
@@ -111,12 +124,14 @@ export class Timeline {
     this.tail.revision = revision
   }
 
-  addNote({ before = "", begun = [], jumps = [], slowMs = 0 }: Note, isLifted: boolean): void {
+  addNote({ before = "", begun = [], jumps = [], patches = [], slowMs = 0 }: Note, isLifted: boolean): void {
     const entry = this.entryOf.get(before)
     const gate = entry?.gate ?? this.tail
     if (slowMs > 0) gate.isLifted = isLifted
     gate.slowMs = Math.max(gate.slowMs, slowMs)
     this.hasSlowCalls ||= slowMs > 0
+    if (jumps.length > 0) this.required.clear()
+    for (const [name, isPatched] of patches) this.patches.set(name, isPatched)
     for (const call of begun) {
       this.begin(call, entry)
       this.noted.add(call)
@@ -168,6 +183,8 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
         // The record doesn't tell its scope or occurrence, so it can't be part of a gate.
         of().lastBegunAt = of().entries.length
         of().reach(record)
+        of().sealed.add(path)
+        of().required.add(path)
         break
       case "attempt":
         of().addCall(failureIn(record).call, record)
@@ -188,6 +205,10 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
       default:
         break
     }
+  }
+  // A transaction inside of a step is no call of the handler.
+  for (const { begunAt } of timelines.values()) {
+    for (const call of begunAt.keys()) if (!of().begunAt.has(call)) of().required.delete(call)
   }
   return timelines
 }

@@ -1,0 +1,39 @@
+/**
+ * Decides how long a replay waits for the calls that earlier runs had begun. Either code outside of
+ * steps is still on its way to them, or the work has changed and never makes them.
+ */
+import { changedWorkMs, missingCallMs } from "../../../model/Limits.ts"
+import type { Blocked } from "../order/Replay.ts"
+import type { Timeline } from "../records/History.ts"
+
+export class Patience {
+  readonly #limitAtMs: number
+  /** Halves with each jump, so that a changed loop does not wait in each round. */
+  #ms = missingCallMs
+
+  constructor(limitAtMs: number) {
+    this.#limitAtMs = limitAtMs
+  }
+
+  /** Returns the time for which the calls in `asking` wait at a gate, from `sinceMs` on. */
+  ms(
+    { begunAt, reopenedAt, entryOf }: Timeline,
+    { gate, position }: Blocked,
+    asking: ReadonlyArray<string>,
+    sinceMs: number
+  ): number {
+    const mustRun = (id: string): boolean => !entryOf.has(id) && (reopenedAt.has(id) || !begunAt.has(id))
+    const isRetry = gate.slowMs === 0 && asking.some((id) => mustRun(id) && reopenedAt.has(id))
+    // A timer of the work must not end a step that only waits for its turn.
+    if (gate.isLifted === true || gate.isGuessed === true || isRetry || asking.every(mustRun)) {
+      return Math.min(this.#ms, changedWorkMs)
+    }
+    const isOnCourse = asking.every((id) => !mustRun(id) && (begunAt.get(id) ?? Infinity) <= position)
+    const slowMs = isOnCourse ? Math.min(2 * gate.slowMs, this.#limitAtMs - sinceMs - 2 * missingCallMs) : 0
+    return this.#ms + Math.max(0, slowMs)
+  }
+
+  jump(): void {
+    this.#ms = Math.floor(this.#ms / 2)
+  }
+}

@@ -1,0 +1,83 @@
+/** The calls of one scope, each in one state. */
+import type * as Deferred from "effect/Deferred"
+import type * as Effect from "effect/Effect"
+import type { Entry, Gate } from "../records/History.ts"
+import type { StepError } from "../records/StepJournal.ts"
+import type { Wait } from "./OpenWaits.ts"
+
+/** The first turn of a call. `Implied`: it has succeeded alone in `work`, and has no entry. */
+export type Turn = Entry | "Implied" | "New"
+
+export interface Call {
+  readonly id: string
+  readonly isWait: boolean
+  /** Returns true if the call's own records show that it had succeeded before a gate. */
+  readonly endedBefore?: ((gate: Gate, id: string) => Effect.Effect<boolean, StepError>) | undefined
+  /** The time of its outcome by the leader's clock, if it has competed with waits. */
+  endedAtMs?: number
+}
+
+export type NextTurn = Deferred.Deferred<Turn, StepError>
+
+/** A call begins as `Asking` or `Probing`, and is `Active` between any two states but `Working`. */
+export type CallState =
+  /** Has neither got a stored outcome nor started. */
+  | { readonly _tag: "Asking"; readonly call: Call; readonly turn: NextTurn }
+  /** Asks only whether the history goes on, for `job.patched`. */
+  | { readonly _tag: "Probing"; readonly call: Call; readonly turn: NextTurn }
+  /** Has the turn. No other call gets one meanwhile. */
+  | { readonly _tag: "Active"; readonly call: Call }
+  /** Runs the work of its step. */
+  | { readonly _tag: "Working"; readonly call: Call }
+  /** Its work has ended at this time of the machine. */
+  | { readonly _tag: "Finished"; readonly call: Call; readonly turn: NextTurn; readonly atMs: number }
+  | { readonly _tag: "Waiting"; readonly call: Call; readonly turn: NextTurn; readonly wait: Wait }
+  /** Has ended, with or without an outcome. */
+  | { readonly _tag: "Gone"; readonly call: Call }
+
+type Tag = CallState["_tag"]
+
+type StateOf<T extends Tag> = Extract<CallState, { readonly _tag: T }>
+
+export class CallStates {
+  readonly #all = new Map<string, CallState>()
+  /** An index of `#all`, because a job can have thousands of calls. */
+  readonly #byTag: Record<Tag, Map<string, CallState>> = {
+    Asking: new Map(),
+    Probing: new Map(),
+    Active: new Map(),
+    Working: new Map(),
+    Finished: new Map(),
+    Waiting: new Map(),
+    Gone: new Map()
+  }
+
+  get(id: string): CallState | undefined {
+    return this.#all.get(id)
+  }
+
+  hasBegun(id: string): boolean {
+    return this.#all.has(id)
+  }
+
+  set(state: CallState): void {
+    const { id } = state.call
+    const earlier = this.#all.get(id)
+    if (earlier !== undefined) this.#byTag[earlier._tag].delete(id)
+    this.#all.set(id, state)
+    this.#byTag[state._tag].set(id, state)
+  }
+
+  /** Returns a live view of the calls in a state, in the order in which they have reached it. */
+  in<T extends Tag>(tag: T): ReadonlyMap<string, StateOf<T>> {
+    return this.#byTag[tag] as Map<string, StateOf<T>>
+  }
+
+  get open(): ReadonlyArray<CallState> {
+    return [...this.#all.values()].filter(({ _tag }) => _tag !== "Gone")
+  }
+
+  get openCount(): number {
+    return this.#all.size - this.#byTag.Gone.size
+  }
+}

@@ -1,0 +1,34 @@
+/** Measures how long code outside of steps takes to begin a call, so that a replay waits for it. */
+import { missingCallMs, rivalMsMax } from "../../../model/Limits.ts"
+import type { LeaderClock } from "../../LeaderClock.ts"
+
+export class CallTimes {
+  readonly #clock: LeaderClock
+  readonly #startMs: number
+  /** The beginnings of the steps that a timer of the work may be racing, the oldest first. */
+  readonly #rivals = new Map<string, number>()
+  #interruptedAgeMs = 0
+
+  constructor(clock: LeaderClock) {
+    this.#clock = clock
+    this.#startMs = clock.elapsedMs
+  }
+
+  /** Returns the time that a later run may need to begin this call, or 0 if the usual one does. */
+  begin(id: string, isWait: boolean, isReaction: boolean): number {
+    const nowMs = this.#clock.elapsedMs
+    const [oldestMs = nowMs] = this.#rivals.values()
+    const ageMs = Math.ceil(Math.max(nowMs - oldestMs, this.#interruptedAgeMs))
+    if (this.#rivals.size === 0) this.#interruptedAgeMs = 0
+    if (!isWait) this.#rivals.set(id, nowMs)
+    if (!isReaction) return Math.ceil(nowMs - this.#startMs) + 1
+    return ageMs > missingCallMs / 2 ? Math.min(ageMs, rivalMsMax) : 0
+  }
+
+  /** With `isTimedOut`, something other than an outcome has interrupted the call. */
+  exit(id: string, isTimedOut: boolean): void {
+    const ageMs = isTimedOut ? this.#clock.elapsedMs - (this.#rivals.get(id) ?? this.#startMs) : 0
+    this.#interruptedAgeMs = Math.max(this.#interruptedAgeMs, ageMs)
+    this.#rivals.delete(id)
+  }
+}

@@ -1,0 +1,43 @@
+/** The rules by which a run follows its history, and those of a workflow. */
+import * as Effect from "effect/Effect"
+import { missingCallMs } from "../../../model/Limits.ts"
+import { parsePath } from "../../../model/StepRecords.ts"
+import type { Entry } from "../records/History.ts"
+import type { StepError } from "../records/StepJournal.ts"
+import type { Blocked, Next, Replay } from "./Replay.ts"
+
+export interface Course {
+  /** True if steps store their beginning, and all calls their end, even when they run alone. */
+  readonly recordsAll: boolean
+  /** Returns `Entry` for a stored outcome, and `Live` if calls may start and get new ones. */
+  next(replay: Replay): Next
+  /** Returns the time for which a run waits for a missing call, from `sinceMs` on. */
+  patienceMs(replay: Replay, blocked: Blocked, sinceMs: number): number
+  /** Runs after that time. Stops the run, or lets it go on, if need be with a stored outcome. */
+  giveUp(replay: Replay, blocked: Blocked): Effect.Effect<Entry | undefined, StepError>
+}
+
+/** Hands the job back, because its history has the call `expected`. */
+export type Stop = (expected: string, actual: string | undefined) => Effect.Effect<never>
+
+const isStep = (call: string): boolean => ["step", "transaction"].includes(parsePath(call).kind)
+
+/** Nothing new starts until the handler has made every recorded call. */
+export const strictCourse = (stop: Stop): Course => ({
+  recordsAll: true,
+  next: (replay) => {
+    const next = replay.next()
+    const isBehind = replay.missing !== undefined
+    if (next._tag === "Live" && isBehind) return replay.blockedAt(undefined)
+    if (next._tag !== "Entry" || replay.firstNew === undefined) return next
+    // A new call holds up its branch, so this outcome could win a race that it had lost. Only the
+    // results of steps on which no call depends may pass, because a limiter varies their overlap.
+    return isBehind || !isStep(next.entry.call) ? replay.blockedAt(next.entry) : next
+  },
+  patienceMs: (replay, { gate }) => missingCallMs + (replay.firstNew === undefined ? 2 * gate.slowMs : 0),
+  giveUp: (replay, { gate, position }) =>
+    Effect.suspend(() => {
+      const expected = replay.missingAt(gate) ?? replay.missing ?? replay.timeline.entries[position]?.call
+      return stop(expected ?? "", replay.firstNew ?? replay.asking.at(-1)?.id)
+    })
+})
