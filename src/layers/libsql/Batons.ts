@@ -15,6 +15,8 @@ export interface Owner {
   readonly database: string
 }
 
+const tickMs = 1000
+
 const format = /^[\da-f-]{36} (\d{1,9}) (-?\d{1,19}) ([01]) (.*)$/
 
 export const expired = (): LibsqlError =>
@@ -67,12 +69,19 @@ export class Batons {
     return Effect.succeed(baton)
   }
 
-  /** Closes idle streams. It counts its own ticks, because the wall clock can jump. */
+  /**
+   * Closes idle streams, and frees the lock of a program that has gone. It counts its own ticks,
+   * because the wall clock can jump.
+   */
   readonly expire: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
-    yield* Effect.sleep(1000)
+    yield* Effect.sleep(tickMs)
     for (const ofToken of this.#kept.values()) {
       for (const [baton, kept] of ofToken) {
-        if ((kept.leftMs -= 1000) < 0 && ofToken.delete(baton)) yield* kept.stream.connection.close
+        const { connection, presence } = kept.stream
+        presence.onIdle(tickMs)
+        if (presence.isGone) connection.yieldLock()
+        kept.leftMs -= tickMs
+        if (kept.leftMs < 0 && ofToken.delete(baton)) yield* connection.close
       }
     }
   }))

@@ -71,6 +71,10 @@ export class Connection {
     return open?.close ?? Effect.void
   })
 
+  yieldLock(): void {
+    this.#transaction?.yieldLock()
+  }
+
   /** Checks a statement after which its new stream closes. */
   checkOnly(sql: string): Effect.Effect<void, LibsqlError> {
     return Effect.mapErrorEager(TableRebuilds.check(this.#access, sql), fromError)

@@ -23,6 +23,7 @@ import { Connection } from "./Connection.ts"
 import { type LibsqlError, problem } from "./Errors.ts"
 import { passOn } from "./Forwarding.ts"
 import { drainMs, idleMs } from "./Limits.ts"
+import { linkOf } from "./Presence.ts"
 import * as Requests from "./Requests.ts"
 import { cursorText } from "./Responses.ts"
 import { Stream } from "./Stream.ts"
@@ -109,6 +110,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
       ? new Stream(new Connection(accessTo(database), state, host))
       : batons.take(owner, body.baton ?? "")
     if (stream === undefined) return yield* expired()
+    stream.presence.onRequest(linkOf(request))
     const use = { stream }
     yield* Effect.acquireRelease(Effect.sync(() => answering.add(use)), () => Effect.sync(() => answering.delete(use)))
     stream.connection.responseBytes = 0

@@ -3,7 +3,10 @@
 /** A server closes a stream with a transaction or stored texts after so many idle milliseconds. */
 export const idleMs = 30_000
 
-/** The most such streams of one token on one server. */
+/** A stream keeps the write lock for so many milliseconds after its connections have closed. */
+export const goneMs = 8000
+
+/** The most streams with a transaction or stored texts of one token on one server. */
 export const streamsMax = 256
 
 /** A planned stop waits so many milliseconds for the transactions of this server's streams. */

@@ -7,6 +7,7 @@ import { piecesOf } from "../sql/model/StatementSplitter.ts"
 import type { Connection } from "./Connection.ts"
 import { LibsqlError, problem } from "./Errors.ts"
 import { textCharactersMax, textsMax } from "./Limits.ts"
+import { Presence } from "./Presence.ts"
 import type { Condition, Request, Step, Stmt } from "./Requests.ts"
 import { batchText, columnsText, type Ending, errorText, resultText, type Text } from "./Responses.ts"
 import { bind, type Bound, parametersOf, toControl } from "./Statements.ts"
@@ -16,6 +17,7 @@ const follows = (step: Step | undefined, before: number): boolean =>
 
 export class Stream {
   readonly connection: Connection
+  readonly presence = new Presence()
   readonly #texts = new Map<number, string>()
   #characters = 0
   isClosed = false

@@ -84,6 +84,10 @@ export class Transaction {
     return this.#steps !== undefined
   }
 
+  yieldLock(): void {
+    this.#steps?.yieldLock()
+  }
+
   readonly #unlock: Effect.Effect<void> = Effect.suspend(() => {
     const steps = this.#steps
     this.#steps = undefined

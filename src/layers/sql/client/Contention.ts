@@ -1,4 +1,7 @@
-/** Decides whether a client's transactions take the write lock in their first attempt. */
+/**
+ * Decides whether transactions take the write lock in their first attempt. A client has one for
+ * each first statement, so that conflicts between its writers don't give the lock to its reports.
+ */
 
 /** Under contention, one of so many transactions tries without the lock, to see if it has ended. */
 const probeEvery = 32
@@ -7,10 +10,12 @@ export class Contention {
   /** The share of recent attempts without the lock that have met a conflict. */
   #share = 0
   #locked = 0
+  /** True once a transaction has succeeded without a write. The next one may do so too. */
+  hasReaders = false
 
   /** Call it once for each attempt that could do without the lock. */
   needsLock(): boolean {
-    return this.#share > 0.5 && ++this.#locked % probeEvery !== 0
+    return !this.hasReaders && this.#share > 0.5 && ++this.#locked % probeEvery !== 0
   }
 
   /** Notes the end of an attempt without the lock. Probes are rare, so they count more. */

@@ -11,7 +11,7 @@ import { changesRows } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
-import { isQuery, SnapshotReads } from "./SnapshotReads.ts"
+import { SnapshotReads } from "./SnapshotReads.ts"
 import { initial, isRepeatable, type RequestKind, type State, step } from "./TransactionStep.ts"
 import { repeatedBytes, sizeOf, type Step, Transcript, unrepeatable } from "./Transcript.ts"
 import { attemptsMax } from "./Writes.ts"
@@ -21,6 +21,8 @@ export interface Options {
    * The first `State.holdMs`. With `lockHoldMs`, the first request to the writer takes the lock.
    */
   readonly holdMs: number
+  /** Gets the first statement, and may return a `holdMs` with which that takes the lock. */
+  readonly onFirst?: ((statement: Statement) => number | undefined) | undefined
   /** Reads one snapshot until the first write. */
   readonly usesSnapshot?: boolean
   /** Lets the leader free the lock when this client disconnects. */
@@ -82,6 +84,7 @@ export class OpenTransaction {
   readonly transcript = new Transcript()
   #circumstances: Omit<Work, "statements">
   #state: State
+  #onFirst: Options["onFirst"]
   /** True once a leader was too old for tentative results. */
   isTentativeRefused = false
 
@@ -89,6 +92,7 @@ export class OpenTransaction {
     const { holdMs, isTiedToConnection = false, usesSnapshot = false } = options
     this.#access = access
     this.#options = options
+    this.#onFirst = options.onFirst
     this.#connection = isTiedToConnection ? new LockConnection(access) : undefined
     this.#circumstances = circumstances
     this.#state = initial(holdMs, usesSnapshot || holdMs === 0 ? new SnapshotReads(access, usesSnapshot) : undefined)
@@ -223,6 +227,9 @@ export class OpenTransaction {
 
   /** Runs statements until one fails. The caller then adds those that have run to `transcript`. */
   run(statement: Statement, ...others: ReadonlyArray<Statement>): Effect.Effect<Outcome, SqlFailure> {
+    const holdMs = this.#onFirst?.(statement)
+    this.#onFirst = undefined
+    if (holdMs !== undefined) this.#state = initial(holdMs, undefined)
     const { phase } = this.#state
     if (phase._tag === "Holding" && this.transcript.bytes > (this.#options.keptBytes ?? keptBytesMax)) {
       this.transcript.forget(phase.ran)
@@ -231,9 +238,6 @@ export class OpenTransaction {
     if (others.length > 0 || unrepeatable.test(statement.sql)) this.#state = step(this.#state, { _tag: "NeedsTurn" })
     const end: End = { _tag: "Statements", statements: [statement, ...others] }
     if (phase._tag !== "Reading" || others.length > 0) return this.#toWriter(end)
-    // Without a snapshot, the next read would repeat this one.
-    const mayRead = phase.reads.isEager || (this.#state.holdMs === 0 && isQuery(statement))
-    if (!mayRead) return this.#toWriter(end)
     return Effect.flatMap(phase.reads.read(this.transcript.steps, statement), (outcome) => {
       if (outcome === undefined) return this.#toWriter(end)
       if (outcome._tag === "Done") this.#state = step(this.#state, { _tag: "Read", revision: outcome.revision })
@@ -315,6 +319,11 @@ export class OpenTransaction {
     this.#state = step(this.#state, { _tag: "Rewound" })
     return Effect.void
   })
+
+  /** Lets others take a lock that is tied to the connection. If none does, nothing is lost. */
+  yieldLock(): void {
+    this.#connection?.close()
+  }
 
   /** Gives up the turn, without waiting for the leader. */
   readonly release: Effect.Effect<void> = Effect.suspend(() => {

@@ -9,7 +9,7 @@ import type { Access } from "./Access.ts"
 import { fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type { Result } from "./Service.ts"
 import { toResult } from "./Statements.ts"
-import { isAsSeen, isSetting, type Step } from "./Transcript.ts"
+import { isAsSeen, isSetting, type Step, unrepeatable } from "./Transcript.ts"
 
 type Reads = Omit<Extract<Query, { readonly _tag: "Reads" }>, "_tag">
 type Reading<A> = Effect.Effect<A | undefined, SqlFailure>
@@ -18,7 +18,16 @@ type Reading<A> = Effect.Effect<A | undefined, SqlFailure>
 const statementsMax = 1000
 
 /** Spares a request to readers for statements that seldom read. SQLite tells if it writes. */
-export const isQuery = ({ sql }: Statement): boolean => /^(?:select|with|values)$/.test(keywordOf(sql))
+const isQuery = ({ sql }: Statement): boolean => /^(?:select|with|values)$/.test(keywordOf(sql))
+
+/** Returns true for a read that may differ in a second run, or that needs its own connection. */
+const needsSnapshot = (statement: Statement): boolean =>
+  isQuery(statement)
+    ? unrepeatable.test(statement.sql)
+    : /^(?:explain|pragma|savepoint)$/.test(keywordOf(statement.sql))
+
+/** A failure names no revision. This one is never current. */
+const unknownRevision = -1
 
 const conflict: Outcome = { _tag: "Conflict" }
 
@@ -52,9 +61,10 @@ export class SnapshotReads {
   readonly #access: Access
   /**
    * Gives every statement to a snapshot, until SQLite finds a write. Otherwise only queries go to
-   * readers, and a write between the first ones can conflict.
+   * readers, and a write between the first ones can conflict. It becomes true with the first
+   * statement that needs a snapshot.
    */
-  readonly isEager: boolean
+  isEager: boolean
   #snapshot: string | undefined
   /** The revision at which all reads have their results. Absent until one looks at the database. */
   #revision: number | undefined
@@ -82,8 +92,11 @@ export class SnapshotReads {
   /** Without a snapshot, the earlier reads run again, and changed results are a `Conflict`. */
   readonly read: (steps: ReadonlyArray<Step>, statement: Statement) => Reading<Outcome> = Effect.fnUntraced(
     function*(this: SnapshotReads, steps: ReadonlyArray<Step>, statement: Statement) {
+      this.isEager ||= needsSnapshot(statement)
+      if (!this.isEager && !isQuery(statement)) return undefined
       if (steps.length === 0 && !this.isEager) {
         const outcome = yield* this.#access.ask({ _tag: "Read", statement })
+        this.#revision = outcome._tag === "Done" ? outcome.revision : unknownRevision
         return isFinal(outcome) ? outcome : undefined
       }
       const snapshot = this.#snapshot

@@ -13,6 +13,7 @@ import { lockHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
 import { type Failure, isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
 import { Savepoints } from "../model/Savepoints.ts"
 import { savepointOf, type SavepointStatement } from "../model/StatementSplitter.ts"
+import { TextCache } from "../model/TextCache.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { Contention } from "./Contention.ts"
@@ -247,6 +248,9 @@ const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
 /** Others wait so long for the next statement of a function's second attempt. */
 const secondHoldMs = 500
 
+/** A function that can't keep a snapshot in so many attempts would starve without the lock. */
+const readingAttemptsMax = 5
+
 /** So many attempts ask for no tentative results after a leader of level 4 has refused them. */
 const plainAttemptsMax = 1000
 
@@ -268,7 +272,7 @@ const beginOnce = (access: Access, isDeferred: boolean): Service.Database["begin
 
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   let plainAttempts = 0
-  const contention = new Contention()
+  const contentions = new TextCache<Contention>()
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     // A replay may never have the same results, and must not hide the error of the function.
     let hasFailedToConfirm = false
@@ -276,10 +280,18 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
     let attemptsWithoutLock = 1
     for (let count = 1; count <= transactionAttemptsMax; count++) {
       // A function that is slow between its statements gets more time with each attempt.
-      const takesNoLock = count === attemptsWithoutLock && !contention.needsLock()
-      const holdMs = takesNoLock ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
+      const holdMs = secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
+      let takesNoLock = count === attemptsWithoutLock
+      let contention: Contention | undefined
+      const onFirst = ({ sql }: Statement): number | undefined => {
+        contention = contentions.get(sql) ?? contentions.set(sql, new Contention())
+        takesNoLock = !contention.needsLock()
+        return takesNoLock ? undefined : holdMs
+      }
       const acceptsTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
-      const options: Options = { holdMs, usesSnapshot: takesNoLock && count > 1, acceptsTentative }
+      const options: Options = takesNoLock
+        ? { holdMs: 0, onFirst, usesSnapshot: count > 1, acceptsTentative }
+        : { holdMs, acceptsTentative }
       const steps = new OpenTransaction(access, yield* access.circumstances, options)
       const attempt = new Attempt(steps, () => conflict(1))
       const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
@@ -287,9 +299,11 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
       const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
       if (steps.isTentativeRefused) plainAttempts = plainAttemptsMax
       hasFailedToConfirm ||= attempt.hasFailedToConfirm
-      if (count === 1 && attempt.hasConflict && steps.isReading) attemptsWithoutLock++
-      else if (takesNoLock) contention.note(attempt.hasConflict)
-      if (!attempt.hasConflict) return yield* exit
+      if (count < readingAttemptsMax && attempt.hasConflict && steps.isReading) attemptsWithoutLock++
+      else if (takesNoLock) contention?.note(attempt.hasConflict)
+      if (attempt.hasConflict) continue
+      if (contention !== undefined && Exit.isSuccess(exit) && !steps.isWrite) contention.hasReaders = true
+      return yield* exit
     }
     return yield* conflict(transactionAttemptsMax)
   })

@@ -303,6 +303,7 @@ export const timeLimit = (limitMs: number): Uint8Array =>
 export const kindOf = (given: Outcome): number | undefined => replies.encode(given)[1]
 
 export const doneKind = kindOf({ _tag: "Done", revision: 0, results: [] })
+export const isWriteKind = kindOf({ _tag: "IsWrite" })
 export const stoppedKind = kindOf({ _tag: "Stopped", reason: "Full", code: 0, message: "", position: 0, results: [] })
 export const severalKind = kindOf({ _tag: "Several", revision: 0, replies: [] })
 

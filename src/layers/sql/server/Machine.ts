@@ -96,7 +96,17 @@ const answering = (
   const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.map(gate?.around(() => read(statement)) ?? read(statement), (reply) => usage.count(reply, "reads"))
   const bytesMax = RequestLimits.limitOf(options)
-  const transactions = new ReadTransactions({ replica, local, read: counted, statementMsMax, bytesMax, fork })
+  const { transferEnd } = writes
+  const transactions = new ReadTransactions({
+    replica,
+    local,
+    read: counted,
+    statementMsMax,
+    bytesMax,
+    fork,
+    transferEnd
+  })
+  writes.drainReads = () => transactions.drain()
   const ask = (query: Query, context: ReadContext | undefined): Effect.Effect<Uint8Array> => {
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (query._tag === "Revision") {

@@ -16,3 +16,9 @@ it("few transactions try without the lock while they conflict, and all once that
   assert.strictEqual(unlocked(contention, 96, false), 3)
   assert.strictEqual(unlocked(contention, 10, false), 10)
 })
+
+it("no transaction takes the lock once one of its kind has only read", () => {
+  const contention = new Contention()
+  contention.hasReaders = true
+  assert.strictEqual(unlocked(contention, 100, true), 100)
+})

@@ -88,6 +88,69 @@ describe("reads without the lock", { tags: "slow" }, () => {
 
 const atOnce = <A, E>(effect: Effect.Effect<A, E>) => Effect.timeout(effect, 500)
 
+describe("a function", { tags: "slow" }, () => {
+  shopTest(
+    "needs no lock for times, random numbers, pragmas and savepoints",
+    Effect.fn(function*({ shop }) {
+      yield* shop.begin
+      const times = ["select date(item) from orders", "select current_timestamp", "select random()"]
+      for (const text of [...times, "pragma table_info(orders)", "explain select 1", "savepoint a"]) {
+        for (const texts of [[text, sql, sql], [sql, text, sql]]) {
+          const results = yield* atOnce(shop.transaction((tx) => Effect.forEach(texts, (one) => tx.execute(one))))
+          assert.deepEqual(results[2]?.rows, [[0]])
+        }
+      }
+    }),
+    single
+  )
+
+  shopTest(
+    "sees one state before and after it reads the time",
+    Effect.fn(function*({ shop }) {
+      const counts = yield* shop.transaction(Effect.fn(function*(tx) {
+        const before = yield* count(tx)
+        yield* atOnce(shop.run(order, ["other"]))
+        yield* tx.get("select datetime('now')")
+        return [before, yield* count(tx)]
+      }))
+      assert.deepEqual(counts, [1, 1])
+    }),
+    single
+  )
+
+  shopTest(
+    "loses no update after random results",
+    Effect.fn(function*({ items, shop }) {
+      const append = shop.transaction(Effect.fn(function*(tx) {
+        const { rows } = yield* tx.execute("select count(*), random() from orders")
+        yield* tx.run(order, [Number(rows[0]?.[0])])
+      }))
+      yield* Effect.replicateEffect(append, 5, { concurrency: "unbounded" })
+      assert.deepEqual(yield* items, [0, 1, 2, 3, 4])
+    }),
+    single
+  )
+
+  shopTest(
+    "reads without the lock while other functions of its client conflict",
+    Effect.fn(function*({ shop }) {
+      let runs = 0
+      const append = shop.transaction(Effect.fn(function*(tx) {
+        runs++
+        yield* tx.get("select max(id) from orders")
+        yield* tx.run(order, ["next"])
+      }))
+      yield* Effect.replicateEffect(append, 12, { concurrency: "unbounded" })
+      runs = 0
+      yield* Effect.replicateEffect(append, 5, { concurrency: "unbounded" })
+      assert.strictEqual(runs, 5)
+      yield* shop.begin
+      assert.strictEqual(yield* atOnce(shop.transaction(count)), 17)
+    }),
+    single
+  )
+})
+
 describe("a deferred transaction", { tags: "slow" }, () => {
   shopTest(
     "needs no lock for a statement that writes nothing",

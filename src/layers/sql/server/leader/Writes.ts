@@ -7,7 +7,7 @@ import * as Stream from "effect/Stream"
 import { firstLevel } from "../../../../domain/Features.ts"
 import { Overloaded } from "../../../../services/errors/RaftErrors.ts"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
-import type { EarlyCommand, EarlyWork } from "../../../../services/machine/interface/EarlyWork.ts"
+import { type EarlyCommand, type EarlyWork, together } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Leader } from "../../../../services/StateMachine.ts"
 import {
   decodeCommand,
@@ -44,6 +44,8 @@ export class Writes implements EarlyWork {
   #uploads: Uploads | undefined
   #serial = 0
   #handedOver = { term: 0, atMs: -Infinity }
+  /** Returns the wait for read transactions, whose clients reach only the leader's snapshots. */
+  drainReads: EarlyWork["drain"] = () => undefined
 
   constructor(parts: Lasting) {
     this.#parts = parts
@@ -68,7 +70,14 @@ export class Writes implements EarlyWork {
     return Effect.ignore(Effect.andThen(announced, checks.announcedCheck))
   }
 
-  readonly drain = (): Effect.Effect<unknown> | undefined => this.#lead?.drain()
+  readonly drain = (): Effect.Effect<unknown> | undefined =>
+    this.#lead && together([this.#lead.drain(), this.drainReads()])
+
+  readonly transferEnd = (): Effect.Effect<void> | undefined => {
+    const events = this.#lead?.events
+    if (events?.state.admission._tag !== "Draining") return undefined
+    return events.until(({ admission, writer }) => admission._tag === "Open" || writer === "Ended")
+  }
 
   readonly resume = (afterMs: number): void => this.#lead?.resume(afterMs)
 

@@ -9,11 +9,12 @@ import * as Semaphore from "effect/Semaphore"
 import { randomUUID } from "node:crypto"
 import { understood } from "../../../../services/machine/encoding/Reply.ts"
 import { slowReadsMax } from "../../model/Limits.ts"
-import { doneKind, type Query, replies, type Statement, timeLimit } from "../../model/Messages.ts"
+import { doneKind, isWriteKind, type Query, replies, type Statement, timeLimit } from "../../model/Messages.ts"
 import type { Replica } from "../Replica.ts"
 import { again } from "../replica/PageReplica.ts"
 import type { Lent, Snapshot } from "../replica/ReadSnapshots.ts"
 import type { LocalDatabase } from "./LocalDatabase.ts"
+import { noTicket } from "./SlowQueryTickets.ts"
 
 type Reads = Extract<Query, { readonly _tag: "Reads" }>
 type Replies = ReadonlyArray<Uint8Array> | undefined
@@ -26,7 +27,21 @@ export interface Parts {
   readonly statementMsMax: number
   readonly bytesMax: number
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
+  /** Returns the wait for the end of a planned transfer of the leadership, if there is one. */
+  readonly transferEnd: () => Effect.Effect<void> | undefined
 }
+
+interface Kept {
+  readonly snapshot: Snapshot
+  readonly expiry: Fiber.Fiber<unknown>
+  /** True if its transaction has come to a write. Before a transfer, it would wait in vain. */
+  readonly needsLock: boolean
+}
+
+/** A postponed client asks again after this time, because it expects answers within a second. */
+const postponedMs = 750
+
+const drainPollMs = 10
 
 /** More statements get a snapshot at once. */
 const fewStatements = 4
@@ -36,7 +51,9 @@ const toReply = (revision: number, all: Replies, state?: { snapshot: string } | 
 
 export class ReadTransactions {
   readonly #parts: Parts
-  readonly #kept = new Map<string, { readonly snapshot: Snapshot; readonly expiry: Fiber.Fiber<unknown> }>()
+  readonly #kept = new Map<string, Kept>()
+  /** The number of running requests whose transactions keep their snapshot. */
+  #running = 0
   /** Limits the snapshots beyond `snapshotLimits.count`. Each lasts for one request. */
   readonly #extras = Semaphore.makeUnsafe(slowReadsMax)
 
@@ -85,13 +102,13 @@ export class ReadTransactions {
     return kept?.snapshot
   }
 
-  #keep(id: string, snapshot: Snapshot): void {
+  #keep(id: string, snapshot: Snapshot, needsLock: boolean): void {
     const { fork, local } = this.#parts
     const end = Effect.suspend(() => {
       this.#kept.delete(id)
       return snapshot.close
     })
-    this.#kept.set(id, { snapshot, expiry: fork(Effect.delay(end, local.transactionIdleMs)) })
+    this.#kept.set(id, { snapshot, needsLock, expiry: fork(Effect.delay(end, local.transactionIdleMs)) })
   }
 
   readonly #answerFrom = Effect.fnUntraced(
@@ -105,13 +122,24 @@ export class ReadTransactions {
       }
       if (all === undefined || !mayKeep) return yield* Effect.as(close, toReply(revision, all))
       const id = query.snapshot ?? randomUUID()
-      this.#keep(id, snapshot)
+      this.#keep(id, snapshot, all.at(-1)?.[1] === isWriteKind)
       return toReply(revision, all, { snapshot: id })
     }
   )
 
+  readonly #withSnapshot = Effect.fnUntraced(function*(this: ReadTransactions, query: Reads, revision: number) {
+    const { local } = this.#parts
+    const { keeps, snapshot: known } = query
+    const lent = known === undefined ? yield* local.snapshot(revision) : this.#take(known)
+    if (lent !== "TooMany") return yield* this.#answerFrom(lent, query, keeps !== "Never")
+    // The client repeats its reads in each request, which delays no write.
+    return yield* this.#extras.withPermit(
+      Effect.flatMap(local.snapshot(revision, undefined, true), (extra) => this.#answerFrom(extra, query, false))
+    )
+  })
+
   readonly answer = Effect.fnUntraced(function*(this: ReadTransactions, query: Reads): Effect.fn.Return<Uint8Array> {
-    const { local, replica } = this.#parts
+    const { replica, transferEnd } = this.#parts
     // A file that statements make can be ahead of its revision.
     if (replica.current._tag === "Statements") return again
     const { revision } = replica
@@ -120,11 +148,20 @@ export class ReadTransactions {
       const all = yield* this.#withoutSnapshot(query, revision)
       if (all !== undefined) return toReply(revision, all)
     }
-    const lent = known === undefined ? yield* local.snapshot(revision) : this.#take(known)
-    if (lent !== "TooMany") return yield* this.#answerFrom(lent, query, keeps !== "Never")
-    // The client repeats its reads in each request, which delays no write.
-    return yield* this.#extras.withPermit(
-      Effect.flatMap(local.snapshot(revision, undefined, true), (extra) => this.#answerFrom(extra, query, false))
+    if (keeps === "Never") return yield* this.#withSnapshot(query, revision)
+    // A snapshot that began now would end with the transfer, so the next leader takes it.
+    const transfer = known === undefined ? transferEnd() : undefined
+    if (transfer !== undefined) return yield* Effect.as(Effect.timeoutOption(transfer, postponedMs), noTicket)
+    return yield* Effect.acquireUseRelease(
+      Effect.sync(() => this.#running++),
+      () => this.#withSnapshot(query, revision),
+      () => Effect.sync(() => this.#running--)
     )
   })
+
+  /** Returns the wait for the transactions that are reading, if there are any. */
+  drain(): Effect.Effect<unknown> | undefined {
+    const isReading = (): boolean => this.#running > 0 || [...this.#kept.values()].some((one) => !one.needsLock)
+    return isReading() ? Effect.repeat(Effect.sleep(drainPollMs), { while: isReading }) : undefined
+  }
 }
