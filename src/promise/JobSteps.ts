@@ -93,7 +93,8 @@ export const deferOf = (attempt: Attempt, defer: JobQueue.DurableJob["defer"]) =
 export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: string) => Promise<boolean> } => {
   const { context, mayBeCut, readReason, steps } = attempt
   let host: StepHost | undefined
-  const call = <A>(effect: Effect.Effect<A, unknown>): Promise<A> => (host ??= new StepHost(attempt)).call(effect)
+  const call = <A>(effect: Effect.Effect<A, unknown>, kind: "step" | "wait" = "wait"): Promise<A> =>
+    (host ??= new StepHost(attempt)).call(effect, kind)
   return {
     step: (name, work, options = {}) => {
       const here = contextOfStep(attempt)
@@ -104,7 +105,10 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
           return result
         })
       const problem = functionProblem(work, `job.step("charge", () => charge(id))`)
-      return call(checked(options, retryNames, () => step(steps(), name, plainJson, options, whole), problem)) as never
+      return call(
+        checked(options, retryNames, () => step(steps(), name, plainJson, options, whole), problem),
+        "step"
+      ) as never
     },
     transaction: (name, database, body, options = {}) => {
       const transact = transactOf(database)
@@ -120,7 +124,7 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
           return unlessAborted(attempt, () => here(within, () => transact(database, sealed)))
         })
       const problem = functionProblem(body, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
-      return call(checked(options, retryNames, begin, problem)) as never
+      return call(checked(options, retryNames, begin, problem), "step") as never
     },
     patched: (name) => call(patched(steps(), name)),
     sleep: (name, until) => call(sleep(steps(), name, until)),

@@ -7,6 +7,7 @@ import { Unrecoverable } from "../layers/queue/client/JobErrors.ts"
 import { Within } from "../layers/queue/client/steps/calls/CallScope.ts"
 import type { Host, JobSteps } from "../layers/queue/client/steps/calls/JobSteps.ts"
 import { isCopy } from "../layers/queue/client/steps/records/ErrorCopy.ts"
+import { stepsMax } from "../layers/queue/model/Limits.ts"
 import { forCaller } from "./Errors.ts"
 import { currentPart, type JobLocks } from "./JobLocks.ts"
 import { StepPromise } from "./StepPromise.ts"
@@ -43,11 +44,16 @@ export class StepHost implements Host {
   readonly #ignored = new Map<object, unknown>()
   /** Reject the calls without which the work has ended. A running step may await one. */
   readonly #abandoned: Array<(error: unknown) => void> = []
+  /** Bounds a loop that catches each refusal and calls its step again. */
+  #refusalsLeft = stepsMax
+  #refusal: DOMException | undefined
+  readonly signal: AbortSignal
   readonly settle: Effect.Effect<void> = afterMicrotasks
   readonly mustStay: () => boolean
 
   constructor(attempt: Attempt) {
     this.#attempt = attempt
+    this.signal = attempt.controller.signal
     this.mustStay = attempt.locks.mustStay
     attempt.steps().host = this
   }
@@ -55,16 +61,33 @@ export class StepHost implements Host {
   abort(): void {
     const { controller } = this.#attempt
     controller.abort(new DOMException("the attempt has failed, and waits for this step; stop the work", "AbortError"))
+    if (this.#attempt.steps().hasFailed) return
     for (const reject of this.#abandoned.splice(0)) reject(controller.signal.reason)
   }
 
   ignored(): ReadonlySet<unknown> {
-    const { signal } = this.#attempt.controller
-    return new Set([...this.#ignored.values()].filter((error) => !signal.aborted || error !== signal.reason))
+    const errors = new Set(this.#ignored.values())
+    if (this.signal.aborted) errors.delete(this.signal.reason)
+    if (this.#refusal !== undefined) errors.delete(this.#refusal)
+    return errors
+  }
+
+  /**
+   * Rejects a step without which the work has ended, so that a limiter gets its slot back. Running
+   * steps end first, because one that awaits it would store the error as its own outcome.
+   */
+  #refuse(reject: (error: unknown) => void): Effect.Effect<void> {
+    if (this.#refusalsLeft-- <= 0) return Effect.void
+    this.#refusal ??= new DOMException(
+      "this run of the job has ended, so its step does not run; stop the work",
+      "AbortError"
+    )
+    const drained = Effect.andThen(Effect.yieldNow, this.#attempt.steps().isDrained.await)
+    return Effect.map(drained, () => reject(this.#refusal))
   }
 
   /** Makes a call. None begins after an abort, and none returns after the job has left to wait. */
-  call<A>(effect: Effect.Effect<A, unknown>): Promise<A> {
+  call<A>(effect: Effect.Effect<A, unknown>, kind: "step" | "wait"): Promise<A> {
     const { context, controller: { signal }, locks, readReason } = this.#attempt
     const steps = this.#attempt.steps()
     const caller = currentPart()
@@ -75,7 +98,7 @@ export class StepHost implements Host {
         call.isSettled = true
         fail(error)
       }
-      if (signal.aborted) return reject(readReason())
+      if (signal.aborted && !steps.hasFailed) return reject(readReason())
       if (caller?.run === locks && caller.held.size > 0) {
         return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`))
       }
@@ -87,6 +110,7 @@ export class StepHost implements Host {
         const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
         if (hasLeft || (isInterrupted && !signal.aborted)) {
           this.#abandoned.push(reject)
+          if (!hasLeft && kind === "step") fork(this.#refuse(reject))
           return locks.abandonStep()
         }
         if (Exit.isFailure(exit)) return reject(isInterrupted ? readReason() : forWork(Cause.squash(exit.cause)))

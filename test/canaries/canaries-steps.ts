@@ -62,7 +62,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS6",
     bug: "a caught error is not stored",
-    file: "src/layers/queue/client/steps/calls/StepCalls.ts",
+    file: "src/layers/queue/client/steps/calls/StepAttempts.ts",
     find: "isKept ? failures.store(call, exit.cause) : exit",
     replace: "exit",
     ...inErrors,
@@ -71,7 +71,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS7",
     bug: "a retry runs a compensated step again",
-    file: "src/layers/queue/client/steps/order/Failures.ts",
+    file: "src/layers/queue/client/steps/legacy/ReopenedFailures.ts",
     find: "hasNewAttempts && isUnused",
     replace: "hasNewAttempts",
     ...inErrors,
@@ -80,7 +80,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS8",
     bug: "RetryLater uses an attempt of a step",
-    file: "src/layers/queue/client/steps/calls/StepCalls.ts",
+    file: "src/layers/queue/client/steps/calls/StepAttempts.ts",
     find: "find(exit.cause, RetryLater)?.when",
     replace: "undefined as RetryLater[\"when\"] | undefined",
     ...inErrors,
@@ -126,8 +126,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JS13",
     bug: "a transaction ignores its attempts",
     file: "src/layers/queue/client/steps/calls/StepCalls.ts",
-    find: "known === undefined ? retries : {}",
-    replace: "{}",
+    find: "retries, commitOnce",
+    replace: "{}, commitOnce",
     ...inEffect,
     property: /attempts of its own/
   },

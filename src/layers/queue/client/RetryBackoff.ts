@@ -79,15 +79,16 @@ export const afterFailure = (
 
 /**
  * Lets a step retry by itself, without using attempts of its job. The work gets only its last
- * error. If the work throws that error, the job fails for good.
+ * error. If the work throws that error, the job fails for good. In a workflow, every step
+ * retries, and both options default to those of the job.
  *
  * @category options
  * @since 0.3.0
  */
 export interface StepRetries {
-  /** The number of times that the step may fail, from 1 to 1,000. Default with `backoff`: 10. */
+  /** The number of times that the step may fail, from 1 to 1,000. Default in `work`: 10. */
   readonly attempts?: number | undefined
-  /** The pause before each further attempt, which is like a sleep. Default: as for jobs. */
+  /** The pause before each further attempt, written as for a job. */
   readonly backoff?: JobOptions["backoff"] | undefined
 }
 
@@ -100,8 +101,14 @@ export const retriesProblem = ({ attempts, backoff }: StepRetries): string | und
 export const hasRetries = ({ attempts, backoff }: StepRetries): boolean =>
   attempts !== undefined || backoff !== undefined
 
-/** Returns the pause of a step after so many failures, or nothing if it has no attempt left. */
-export const stepPauseMs = (retries: StepRetries, count: number): number | undefined => {
-  const { attempts = attemptsDefault, backoff = backoffDefault } = toStoredOptions(retries as JobOptions) ?? {}
-  return count < attempts ? pauseMs(backoff, count) : undefined
+/** The retries of a step, with their defaults. */
+export interface RetryPolicy extends Pick<StoredOptions, "jitterMs"> {
+  readonly attempts: number
+  readonly backoff: NonNullable<StoredOptions["backoff"]>
+}
+
+/** Takes the options that a step lacks from `around`, which is its job or its outer step. */
+export const policyOf = (own: StepRetries, around: StoredOptions = {}): RetryPolicy => {
+  const { attempts = attemptsDefault, backoff = backoffDefault } = { ...around, ...toStoredOptions(own as JobOptions) }
+  return { attempts: Math.min(attempts, stepAttemptsMax), backoff, jitterMs: around.jitterMs ?? 0 }
 }

@@ -16,7 +16,10 @@ export const plainJson: Format<unknown, never> = {
 }
 
 export const encode = <A>(name: string, format: Format<A, A>, result: A): Effect.Effect<string, Unrecoverable> =>
-  Effect.mapError(format.encode(result), ({ message }) => unstorable(name, message))
+  Effect.suspend(() => format.encode(result)).pipe(
+    Effect.mapError(({ message }) => unstorable(name, message)),
+    Effect.catchDefect((defect) => Effect.fail(unstorable(name, String(defect))))
+  )
 
 /** During a deployment, a worker with another version of the schema may know the value. */
 export const decode = <A>(name: string, format: Format<A, A>, text: string): Effect.Effect<A, Unrecoverable> =>

@@ -3,14 +3,13 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type { StoredOptions } from "../../model/Job.ts"
-import type { Outcome } from "../../model/JobCommands.ts"
 import type { Input } from "../adding/AddJob.ts"
-import { type Ending, type HeldJob, released } from "../HeldJobs.ts"
-import { RetryLater, Unrecoverable } from "../JobErrors.ts"
-import { afterFailure, find } from "../RetryBackoff.ts"
+import type { Ending, HeldJob } from "../HeldJobs.ts"
+import { afterFailure } from "../RetryBackoff.ts"
 import { JobSteps } from "../steps/calls/JobSteps.ts"
 import { CleanUps } from "../steps/CleanUps.ts"
-import { endSteps, reopen, type Restore } from "../steps/RunEnd.ts"
+import type { Restore } from "../steps/order/Failures.ts"
+import { endSteps } from "../steps/RunEnd.ts"
 import { Reports } from "./JobReports.ts"
 import type { QueueWorker } from "./QueueWorker.ts"
 
@@ -39,7 +38,7 @@ export class JobRun {
       this.#job,
       this.#input,
       this.reports,
-      this.#options.timeLimitMs
+      this.#options
     )
     this.reports.attach(steps)
     if (this.#phase !== "Working") steps.root.sequencer.close()
@@ -49,7 +48,7 @@ export class JobRun {
   readonly defer = <R>(cleanUp: Effect.Effect<unknown, unknown, R>): Effect.Effect<void, never, R> =>
     (this.#cleanUps ??= new CleanUps(this.steps(), this.#phase === "Over")).add(cleanUp)
 
-  get suspension(): Outcome | undefined {
+  get suspension(): Ending | undefined {
     return this.#steps?.suspension
   }
 
@@ -74,11 +73,6 @@ export class JobRun {
     const limited = steps?.root.failures.isExhausted(cause) === true ? { ...header, maxAttempts: 0 } : header
     const step = steps?.failed.get(Cause.squash(cause))
     const ending = afterFailure(this.#worker.queue, limited, this.#options, cause, step)
-    if (steps === undefined) return ending
-    // Parallel branches throw their errors one at a time, which must not cost an attempt each.
-    const isFree = steps.root.failures.isStale(cause) && !find(cause, Unrecoverable) && !find(cause, RetryLater)
-    if (!isFree) return Effect.tap(ending, ({ _tag }) => reopen(steps, cause, _tag === "Failed", restore))
-    // An error that stays would restart the job for ever.
-    return Effect.flatMap(reopen(steps, cause, false, restore), (isDone) => isDone ? Effect.succeed(released) : ending)
+    return steps?.root.failures.afterAttempt(cause, ending, restore) ?? ending
   }
 }

@@ -2,16 +2,15 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { type CallKind, endedPath, parsePath, pathOf } from "../../../model/StepRecords.ts"
-import { Failures } from "../order/Failures.ts"
+import type { RetryPolicy } from "../../RetryBackoff.ts"
+import type { Failures, RunOfFailures } from "../order/Failures.ts"
 import { type Call, type Run, Sequencer } from "../order/Sequencer.ts"
 import type { Timeline } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
-import type { StepWorker } from "../records/WorkerSteps.ts"
 
 /** The run of a job, as its scopes see it. */
-export interface RunOfScopes extends Run {
+export interface RunOfScopes extends Run, RunOfFailures {
   stopAt(expected: string, actual: string | undefined): Effect.Effect<never>
-  readonly worker: StepWorker
   readonly timelineOf: (scope: string) => Effect.Effect<Timeline, StepError>
   onJump(failures: Failures, missing: string | undefined, hasNewCall: boolean): Effect.Effect<void, StepError>
 }
@@ -34,7 +33,7 @@ export class CallScope {
       Effect.tap(run.timelineOf(step), () => run.rules.onSteps(run.worker.steps)),
       run.rules.courseOf(run, this)
     )
-    this.failures = new Failures(run.journal, this.sequencer, run.worker.steps, step)
+    this.failures = run.rules.failuresOf(run, this.sequencer, step)
   }
 
   /** Returns the id of the next call with this kind and name. */
@@ -60,6 +59,7 @@ export interface StepWork {
   readonly run: Run
   /** Empty for a clean-up. */
   readonly path: string
+  readonly policy?: RetryPolicy | undefined
   scope?: CallScope
   isOver: boolean
   hasFailed?: boolean

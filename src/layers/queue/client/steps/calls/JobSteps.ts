@@ -8,16 +8,17 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import { Buffer } from "node:buffer"
-import type { Outcome } from "../../../model/JobCommands.ts"
+import type { StoredOptions } from "../../../model/Job.ts"
 import { overlapMs, roomMs, timeMax } from "../../../model/Limits.ts"
 import { seriesOf } from "../../../model/QueueKeys.ts"
 import { type CallKind, overrun, parsePath, pathOf } from "../../../model/StepRecords.ts"
 import { stuck, stuckInWords } from "../../../model/StuckJobs.ts"
 import type { Input } from "../../adding/AddJob.ts"
-import { type HeldJob, released } from "../../HeldJobs.ts"
+import type { Ending, HeldJob } from "../../HeldJobs.ts"
 import { named, Unrecoverable } from "../../JobErrors.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
 import type { QueueClient } from "../../QueueClient.ts"
+import { afterFailure } from "../../RetryBackoff.ts"
 import { CallNames } from "../CallNames.ts"
 import type { Failures } from "../order/Failures.ts"
 import type { Wait } from "../order/OpenWaits.ts"
@@ -27,6 +28,7 @@ import { type StepError, StepJournal } from "../records/StepJournal.ts"
 import type { StepWorker } from "../records/WorkerSteps.ts"
 import type { RunRules } from "../RunRules.ts"
 import { CallScope, type RunOfScopes, type StepWork, Within } from "./CallScope.ts"
+import { MessageWaits } from "./MessageWaits.ts"
 
 interface Calling {
   readonly kind: CallKind
@@ -44,6 +46,8 @@ interface Reports {
 
 /** The parts of a run in which promises differ from effects. */
 export interface Host {
+  /** The signal of work with promises. Such work runs no `finally` when its job leaves. */
+  readonly signal?: AbortSignal
   readonly settle: Effect.Effect<void>
   /** Called when the job would leave to wait. Returns true if it must stay in its worker. */
   readonly mustStay: () => boolean
@@ -60,6 +64,8 @@ export class JobSteps implements RunOfScopes {
   readonly clock: LeaderClock
   readonly job: HeldJob
   readonly input: Input
+  /** The options of the job, with the defaults of its worker. */
+  readonly options: StoredOptions
   readonly journal: StepJournal
   readonly limitAtMs: number
   readonly root: CallScope
@@ -80,11 +86,11 @@ export class JobSteps implements RunOfScopes {
   nextChild: number | undefined
   /** The places of messages whose waits were interrupted, by their name. */
   readonly sparePlaces = new Map<string, ReadonlyArray<number>>()
-  /** The open waits for messages by their name, with the number of outcomes before each. */
-  readonly openWaits = new Map<string, Map<string, number>>()
-  outcomeCount = 0
+  readonly messageWaits = new MessageWaits()
   /** Set once the job leaves its worker, to wait or to begin again. */
-  suspension: Outcome | undefined
+  suspension: Ending | undefined
+  /** True if `fail` has ended the run. */
+  hasFailed = false
   /** True if the job has left because the store has no room for a step. */
   isPostponed = false
   /** True once two steps were under way together. */
@@ -96,14 +102,15 @@ export class JobSteps implements RunOfScopes {
     ignored: () => new Set()
   }
 
-  constructor(worker: StepWorker, job: HeldJob, input: Input, reports: Reports, limitMs: number = Infinity) {
+  constructor(worker: StepWorker, job: HeldJob, input: Input, reports: Reports, options: StoredOptions) {
     this.worker = worker
     this.rules = worker.steps.rules
     this.queue = worker.queue
     this.clock = worker.queue.clock
     this.job = job
     this.input = input
-    this.limitAtMs = job.sinceMs + limitMs
+    this.limitAtMs = job.sinceMs + (options.timeLimitMs ?? Infinity)
+    this.options = { ...options, attempts: job.header.maxAttempts }
     this.#reports = reports
     this.#names = new CallNames(this.queue.keys.stepsOf(job.id))
     const postpone = Effect.flatMap(Effect.suspend(() => this.clock.after(roomMs)), (dueMs) => {
@@ -150,7 +157,7 @@ export class JobSteps implements RunOfScopes {
       const reason = mayPause ? ", not even between attempts" : ""
       return `a job can't wait inside a step${reason}; move ${JSON.stringify(name)} out of it`
     }
-    return this.#names.take(kind, name, mayPause)
+    return this.#names.take(kind, name, mayPause || this.rules.retriesOf({}, undefined) !== undefined)
   }
 
   /** Makes a call. `run` gets its first turn, unless the history has a failure for it. */
@@ -174,9 +181,10 @@ export class JobSteps implements RunOfScopes {
           isWait: kind !== "step" && kind !== "transaction",
           endedBefore
         }
+        const moment = isInStep ? undefined : this.messageWaits.moment
         const onEnd = onBegin?.(call.id)
         if (isInStep) scope.names.push(name)
-        scope.failures.noteCall(call.id)
+        scope.failures.noteCall?.(call.id)
         this.hasOverlap ||= this.#open.size > 0
         this.#open.set(call, fiber)
         this.isDrained.closeUnsafe()
@@ -193,7 +201,7 @@ export class JobSteps implements RunOfScopes {
             this.failed.set(Cause.squash(exit.cause), name)
           }
           if (!isInterrupted) {
-            this.outcomeCount++
+            this.messageWaits.noteOutcome(call.id, moment)
           }
           onEnd?.(isInterrupted)
           this.#open.delete(call)
@@ -207,26 +215,21 @@ export class JobSteps implements RunOfScopes {
     )
   }
 
-  /** Runs the work of a step. The steps inside of it follow the rules of a job's attempt. */
-  inStep<A, E, R>(outer: CallScope, path: string, work: (within: StepWork) => Effect.Effect<A, E, R>) {
+  /** Runs the work of a step. If it fails, waits for the steps inside of it. */
+  inStep<A, E, R>(outer: CallScope, within: StepWork, work: (within: StepWork) => Effect.Effect<A, E, R>) {
     return Effect.suspend((): Effect.Effect<A, E | StepError, R> => {
-      const within: StepWork = { run: this, path, isOver: false }
-      const checkMisread = (cause: Cause.Cause<unknown>): Effect.Effect<void, StepError> =>
-        within.scope?.failures.mayBeMisread !== true ? Effect.void : Effect.flatMap(
-          this.restartIfMisread(within.scope.failures, cause),
-          (isMisread) => isMisread ? this.#interrupt() : Effect.void
-        )
-      const afterFailure = (cause: Cause.Cause<E>): Effect.Effect<void, StepError> => {
+      const checkMisread = (cause: Cause.Cause<unknown>) => this.#stopIfMisread(within.scope?.failures, cause)
+      const endInner = (cause: Cause.Cause<E>): Effect.Effect<void, StepError> => {
         const { scope } = within
         if (scope === undefined || Cause.hasInterruptsOnly(cause)) return Effect.void
         within.hasFailed = true
-        scope.failures.noteThrown(cause)
+        scope.failures.noteThrown?.(cause)
         scope.sequencer.close()
-        const reopen = () => scope.failures.reopen(cause, false, this.host.ignored())
+        const reopen = () => scope.failures.reopen?.(cause) ?? Effect.void
         return scope.sequencer.isDrained.await.pipe(Effect.flatMap(() => checkMisread(cause)), Effect.flatMap(reopen))
       }
       const working = Effect.provideService(Effect.suspend(() => work(within)), Within, within)
-      const checked = Effect.tap(Effect.tapCause(working, afterFailure), () => checkMisread(Cause.empty))
+      const checked = Effect.tap(Effect.tapCause(working, endInner), () => checkMisread(Cause.empty))
       return Effect.onExit(checked, (exit) => {
         within.isOver = true
         for (const name of within.scope?.names ?? []) {
@@ -238,24 +241,29 @@ export class JobSteps implements RunOfScopes {
     })
   }
 
-  /** Begins the work again if a stored error has led it off its history. Returns true if so. */
-  readonly restartIfMisread = Effect.fnUntraced(
-    function*(this: JobSteps, failures: Failures, cause?: Cause.Cause<unknown>) {
-      const names = yield* failures.reopenMisread(cause)
-      if (names.length === 0) return false
-      yield* Effect.logWarning(
-        `${this.title} treats the stored error of step ${
-          names.map((name) => JSON.stringify(name)).join(", ")
-        } differently from the original, so that step runs again in every run; to keep the error, list its class in the worker's option errors`
-      )
-      this.suspension = released
-      return true
-    }
-  )
+  #stopIfMisread(failures: Failures | undefined, cause?: Cause.Cause<unknown>): Effect.Effect<void, StepError> {
+    const check = failures?.restartIfMisread?.(cause)
+    return check === undefined
+      ? Effect.void
+      : Effect.flatMap(check, (isMisread) => isMisread ? this.#interrupt() : Effect.void)
+  }
+
+  /**
+   * Ends the attempt as if the work had failed with `cause`. The work stops as at a wait, because
+   * its `catch` would take the error for the outcome of a call.
+   */
+  fail(cause: Cause.Cause<unknown>, step: string): Effect.Effect<never> {
+    return Effect.flatMap(afterFailure(this.queue, this.job.header, this.options, cause, step), (ending) => {
+      if (this.#isOver) return Effect.interrupt
+      this.suspension = ending
+      this.hasFailed = true
+      return this.#interrupt()
+    })
+  }
 
   readonly onJump = Effect.fnUntraced(
     function*(this: JobSteps, failures: Failures, missing: string | undefined, hasNewCall: boolean) {
-      if (hasNewCall && (yield* this.restartIfMisread(failures))) return yield* this.#interrupt()
+      if (hasNewCall) yield* this.#stopIfMisread(failures)
       if (this.#hasJumped || missing === undefined) return
       this.#hasJumped = true
       // After a reopened failure, the work can take another branch.
@@ -301,6 +309,9 @@ export class JobSteps implements RunOfScopes {
   }
 
   leave(waits: ReadonlyArray<Wait>): Effect.Effect<boolean, StepError> {
+    if (waits.some((wait) => wait.isInWorker)) {
+      return this.host.signal?.aborted === true ? Effect.interrupt : Effect.succeed(false)
+    }
     const mayLeave = this.#open.size === waits.length && this.clock.elapsedMs - this.job.sinceMs >= this.#stayMs
     if (!mayLeave || this.host.mustStay()) return Effect.succeed(false)
     const lines = this.journal.takeLines()

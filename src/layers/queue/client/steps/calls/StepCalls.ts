@@ -5,56 +5,23 @@ import * as Exit from "effect/Exit"
 import { isNotUndefined } from "effect/Predicate"
 import { briefly } from "../../../../kv/client/ShutdownDeadline.ts"
 import type { Format } from "../../../../kv/client/TypedValues.ts"
-import { timeMax } from "../../../model/Limits.ts"
 import { pathOf, type StepRecord } from "../../../model/StepRecords.ts"
-import { RetryLater, Unrecoverable } from "../../JobErrors.ts"
-import { find, hasRetries, stepPauseMs, type StepRetries } from "../../RetryBackoff.ts"
-import type { Call } from "../order/Sequencer.ts"
-import { attemptsPath, type Failure, failureIn, type Gate } from "../records/History.ts"
+import type { Unrecoverable } from "../../JobErrors.ts"
+import { hasRetries, type StepRetries } from "../../RetryBackoff.ts"
+import type { Gate } from "../records/History.ts"
 import type { Seal, StepError } from "../records/StepJournal.ts"
-import * as StoredErrors from "../records/StoredErrors.ts"
 import { decode, encode } from "../StepFormats.ts"
-import type { CallScope, StepWork } from "./CallScope.ts"
+import type { StepWork } from "./CallScope.ts"
 import type { JobSteps } from "./JobSteps.ts"
+import { withAttempts } from "./StepAttempts.ts"
 
-/** Repeats `attempt` until it returns the text of a result, or stores the failure that ends it. */
-const withAttempts = Effect.fnUntraced(function*<E, R>(
-  { failures, run, sequencer }: CallScope,
-  call: Call,
-  retries: StepRetries,
-  attempt: () => Effect.Effect<Exit.Exit<string, E>, StepError, R>
-): Effect.fn.Return<string, E | StepError, R> {
-  const { clock, journal } = run
-  if (!hasRetries(retries)) {
-    const exit = yield* attempt()
-    // Work that has ended can't react to a failure, which would be reopened at once.
-    const isKept = Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause) && !sequencer.isClosed
-    return yield* isKept ? failures.store(call, exit.cause) : exit
-  }
-  const pathAfter = (count: number): string => attemptsPath(call.id) + count
-  let count = 0
-  while (journal.known(pathAfter(count + 1)) !== undefined) count++
-  const pauses = [0, count].flatMap((one) => journal.known(pathAfter(one)) ?? [])
-  let dueMs = Math.max(...pauses.map((pause) => failureIn(pause).dueMs ?? 0))
-  for (;;) {
-    if (dueMs >= 0) yield* sequencer.wait(call, { dueMs, isForChildren: false, isBackoff: true })
-    const exit = yield* attempt()
-    if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
-    const later = find(exit.cause, RetryLater)?.when
-    const pauseMs = later === undefined ? stepPauseMs(retries, ++count) : "delayMs" in later ? later.delayMs : 0
-    if (pauseMs === undefined || find(exit.cause, Unrecoverable)) {
-      return yield* failures.store(call, exit.cause, { isLast: true })
-    }
-    const atMs = later !== undefined && "atMs" in later ? later.atMs : yield* clock.after(pauseMs)
-    dueMs = Math.min(Math.ceil(atMs), timeMax)
-    const { message, name } = StoredErrors.summaryOf(StoredErrors.store(exit.cause, []))
-    const text = JSON.stringify({ call: call.id, error: StoredErrors.brief(name, message), dueMs } satisfies Failure)
-    const path = pathAfter(later === undefined ? count : 0)
-    yield* journal.known(path) === undefined
-      ? journal.write({ path, text })
-      : journal.replace([], new Map([[path, text]]))
-  }
-})
+/** Stores or reads a result. The step has succeeded, so the work must not get an error from it. */
+const orFailRun = <A>(run: JobSteps, name: string, effect: Effect.Effect<A, StepError>): Effect.Effect<A, StepError> =>
+  Effect.catchCauseIf(
+    effect,
+    (cause) => run.job.isLost !== true && !Cause.hasInterruptsOnly(cause),
+    (cause) => run.fail(cause, name)
+  )
 
 export const step = <A, E, R>(
   run: JobSteps,
@@ -68,33 +35,27 @@ export const step = <A, E, R>(
     const { sequencer } = scope
     const path = pathOf("step", name)
     const known = journal.known(path)
-    if (known !== undefined) return decode(name, format, known.text)
+    if (known !== undefined) return orFailRun(run, name, decode(name, format, known.text))
     let done: string | undefined
-    const working = run.inStep(
-      scope,
-      path,
-      (within) =>
-        Effect.uninterruptibleMask((restore) =>
-          restore(work(journal.idempotencyKey(name), within)).pipe(
-            Effect.flatMap((result) => encode(name, format, result)),
-            Effect.map((text) => done = text)
-          )
-        )
-    )
-    const store = (exit: Exit.Exit<string, E | StepError>): Effect.Effect<typeof exit, StepError> =>
-      Exit.isFailure(exit) ? Effect.succeed(exit) : Effect.catchTag(
-        Effect.as(sequencer.commit(call, { path, text: exit.value }), exit),
-        "Unrecoverable",
-        (tooLarge) => Effect.succeed(Exit.fail(tooLarge))
+    const toText = (result: A) => Effect.exit(Effect.map(encode(name, format, result), (text) => done = text))
+    const working = (within: StepWork) =>
+      Effect.uninterruptibleMask((restore) =>
+        Effect.flatMap(restore(work(journal.idempotencyKey(name), within)), toText)
       )
-    const attempt = () => Effect.flatMap(sequencer.work(call, working), store)
+    const store = (text: string) =>
+      Effect.flatMap(
+        sequencer.commit(call, { path, text }),
+        () => decode(name, format, journal.known(path)?.text ?? text)
+      )
     // The work is done, so a worker that stops still tries to store it.
     const hurry = () =>
-      done === undefined || run.job.isLost === true || run.suspension !== undefined
+      done === undefined || journal.known(path) !== undefined || run.job.isLost === true || run.suspension !== undefined
         ? Effect.void
         : briefly(run.queue.store, Effect.interruptible(Effect.ignore(sequencer.commit(call, { path, text: done }))))
-    const stored = Effect.onInterrupt(withAttempts<E | StepError, R>(scope, call, retries, attempt), hurry)
-    return Effect.flatMap(stored, (text) => decode(name, format, journal.known(path)?.text ?? text))
+    return withAttempts(run, scope, call, path, retries, working).pipe(
+      Effect.flatMap((encoded) => orFailRun(run, name, Effect.flatMap(encoded, store))),
+      Effect.onInterrupt(hurry)
+    )
   })
 
 /** `commit` runs a transaction, and adds the `Seal` of its result to it. */
@@ -110,28 +71,36 @@ export const transaction = <A, E, R>(
   const endedBefore = ({ revision }: Gate) => Effect.succeed((journal.known(path)?.revision ?? Infinity) <= revision)
   const commitOnce = (within: StepWork) => {
     let text = ""
-    const seal = (result: A) => Effect.flatMap(encode(name, format, result), (json) => journal.seal(path, text = json))
+    let encoded: Exit.Exit<string, Unrecoverable> = Exit.succeed(text)
+    const seal = Effect.fnUntraced(function*(result: A) {
+      encoded = yield* Effect.exit(encode(name, format, result))
+      text = yield* encoded
+      return yield* journal.seal(path, text)
+    })
     const committed = Effect.suspend(() => commit(seal, within)).pipe(
       Effect.map((): StepRecord => ({ atMs: 0, text })),
       // A commit without an answer may have succeeded.
       Effect.catch((error) => Effect.filterOrFail(journal.reread(path), isNotUndefined, () => error))
     )
-    return Effect.map(journal.patiently(committed), (record) => {
-      journal.sealed(path, record)
-      return record.text
-    })
+    return journal.patiently(committed).pipe(
+      Effect.map((record) => {
+        journal.sealed(path, record)
+        return Exit.succeed(record.text)
+      }),
+      Effect.catchCause((cause) => Exit.isFailure(encoded) ? Effect.succeed(encoded) : Effect.failCause(cause))
+    )
   }
   return run.call(
     { kind: "transaction", name, mayPause: hasRetries(retries), endedBefore },
     Effect.fnUntraced(function*(scope, call, isReplayed) {
       const { sequencer } = scope
       const known = journal.known(path)
-      if (known !== undefined && isReplayed) return yield* decode(name, format, known.text)
-      const working = known === undefined ? run.inStep(scope, path, commitOnce) : Effect.succeed(known.text)
-      const attempt = () => sequencer.work(call, working)
-      const text = yield* withAttempts<E | StepError, R>(scope, call, known === undefined ? retries : {}, attempt)
-      yield* scope.commitEnd(call, path)
-      return yield* decode(name, format, text)
+      if (known !== undefined && isReplayed) return yield* orFailRun(run, name, decode(name, format, known.text))
+      const encoded: Exit.Exit<string, Unrecoverable> = known === undefined
+        ? yield* withAttempts(run, scope, call, path, retries, commitOnce)
+        : yield* sequencer.work(call, Effect.succeed(known.text))
+      const ended = Effect.tap(encoded, () => scope.commitEnd(call, path))
+      return yield* orFailRun(run, name, Effect.flatMap(ended, (text) => decode(name, format, text)))
     })
   )
 }

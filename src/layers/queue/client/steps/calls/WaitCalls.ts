@@ -1,4 +1,5 @@
 /** The calls that wait for a time or a message. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { types } from "node:util"
@@ -16,6 +17,7 @@ import type { KnownRecord, StepError } from "../records/StepJournal.ts"
 import { decode } from "../StepFormats.ts"
 import type { CallScope } from "./CallScope.ts"
 import type { JobSteps } from "./JobSteps.ts"
+import type { OpenWait } from "./MessageWaits.ts"
 
 /** A duration, or a date by the leader's clock. A negative or past one is due at once. */
 export type Until = Durations.Input | Date
@@ -60,9 +62,11 @@ export const sleep = (run: JobSteps, name: string, until: Until): Effect.Effect<
 class MessageWait {
   readonly #run: JobSteps
   readonly #name: string
-  readonly #id: string
+  readonly #wait: OpenWait
   readonly #own: number
-  /** True if an earlier wait of this name may have lost a race. */
+  /** True if it has begun while an earlier wait of this name was open. */
+  readonly #isBehindOther: boolean
+  /** True if that wait may have lost a race. */
   readonly #isBehindLoser: boolean
   readonly #inherited: ReadonlyArray<number>
 
@@ -73,11 +77,17 @@ class MessageWait {
     this.#own = occurrence
     this.#inherited = run.sparePlaces.get(name) ?? []
     run.sparePlaces.delete(name)
-    this.#id = id
-    const open = run.openWaits.get(name) ?? new Map<string, number>()
-    const [oldest = Infinity] = open.values()
-    this.#isBehindLoser = oldest < run.outcomeCount
-    run.openWaits.set(name, open.set(id, run.outcomeCount))
+    const { earlier, wait } = run.messageWaits.begin(name)
+    this.#wait = wait
+    this.#isBehindOther = earlier.length > 0
+    this.#isBehindLoser = earlier.some(({ mayHaveLost }) => mayHaveLost)
+  }
+
+  #refuse(): Effect.Effect<never> {
+    const name = JSON.stringify(this.#name)
+    const problem =
+      `the job waits for ${name} again, but an earlier wait may have lost a race and would take the message; call waitFor once before the loop and race that promise, or use its option timeout`
+    return Effect.suspend(() => this.#run.fail(Cause.fail(new Unrecoverable(problem)), this.#name))
   }
 
   #at(place: number): KnownRecord | undefined {
@@ -100,7 +110,7 @@ class MessageWait {
 
   /** Leaves the places that this call has not used to the next one. */
   end(isInterrupted: boolean): void {
-    this.#run.openWaits.get(this.#name)?.delete(this.#id)
+    this.#run.messageWaits.end(this.#wait)
     const used = isInterrupted ? undefined : this.#place
     const spare = [...this.#inherited, this.#own].filter((one) => one !== used && this.#at(one)?.text !== timedOut)
     const { sparePlaces } = this.#run
@@ -112,7 +122,8 @@ class MessageWait {
     if (this.#own > 1) {
       yield* journal.patiently(queue.requireLevel(firstLevel.messageQueues, "several waits for messages of one name"))
     }
-    if (this.#isBehindLoser) {
+    if (this.#isBehindLoser) yield* this.#run.rules.onLostWait(this.#refuse())
+    if (this.#isBehindOther) {
       yield* this.#run.worker.steps.warnOnce(
         `waits for ${
           JSON.stringify(this.#name)
@@ -131,7 +142,8 @@ class MessageWait {
   receive<A>(scope: CallScope, call: Call, format: Format<A, A>, timeout: Until | undefined, isReplayed: boolean) {
     return isReplayed ? this.#result(format) : Effect.gen({ self: this }, function*() {
       yield* scope.sequencer.wait(call, yield* this.#open(call.id, timeout))
-      yield* this.#close(this.#place)
+      const { text } = yield* this.#close(this.#place)
+      if (this.#wait.isReplaced && text !== timedOut) return yield* this.#refuse()
       const refused = pathOf("refused", this.#name, this.#place)
       const result = yield* Effect.catchCause(
         this.#result(format),

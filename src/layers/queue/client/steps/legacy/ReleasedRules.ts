@@ -1,10 +1,18 @@
 /** The rules of steps inside of `work`, on which programs for 0.2 and 0.3 rely. */
+import * as Effect from "effect/Effect"
+import { hasRetries, policyOf } from "../../RetryBackoff.ts"
 import type { RunRules } from "../RunRules.ts"
 import { GuessedCourse } from "./GuessedCourse.ts"
+import { ReopenedFailures } from "./ReopenedFailures.ts"
 
 export const releasedRules: RunRules = {
   courseOf: (run, scope) =>
     new GuessedCourse(run.limitAtMs, (missing, hasNewCall) => run.onJump(scope.failures, missing, hasNewCall)),
+  retriesOf: (own) => hasRetries(own) ? policyOf(own) : undefined,
+  pauseInWorkerMs: 0,
+  failuresOf: (run, sequencer, scope) => new ReopenedFailures(run, sequencer, scope),
+  // The job is right until the loser gets a message, and fails only then.
+  onLostWait: () => Effect.void,
   onSteps: (worker) =>
     worker.logOnce(
       "Info",

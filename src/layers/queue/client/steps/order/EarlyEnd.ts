@@ -6,7 +6,7 @@ import { Declined, RetryLater } from "../../JobErrors.ts"
 import { find } from "../../RetryBackoff.ts"
 import type { JobSteps } from "../calls/JobSteps.ts"
 import * as History from "../records/History.ts"
-import type { Restore } from "../RunEnd.ts"
+import type { Restore } from "./Failures.ts"
 
 export const stopIfEarly = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) {

@@ -14,6 +14,8 @@ export interface Wait {
   isForChildren: boolean
   /** True for the pause between two attempts of a step. */
   readonly isBackoff?: boolean
+  /** True if the job stays in its worker for this pause. */
+  readonly isInWorker?: boolean
   /** Looks for a message or the end of children, and sets `event`. */
   readonly check?: Effect.Effect<void, StepError>
   event?: Moment | undefined

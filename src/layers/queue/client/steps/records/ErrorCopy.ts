@@ -1,7 +1,4 @@
-/**
- * The copy of a stored error, which later runs get. It notices when the work looks at a part that
- * it lacks, because only then can the work treat it differently from the original.
- */
+/** Makes the error that the work gets from its stored form. */
 import * as Cause from "effect/Cause"
 import type { ErrorClass } from "../../../model/JobOptions.ts"
 import { classOf, type StoredError, type StoredObject, type StoredValue } from "./StoredErrors.ts"
@@ -11,30 +8,39 @@ const copies = new WeakSet<object>()
 /** Titan must pass such an error on without looking at it. */
 export const isCopy = (error: unknown): boolean => copies.has(Object(error))
 
+/** Fills the places of the parts that a copy lacks. */
+export interface Gaps {
+  /** Describes a field of which only `shown` was stored. `path` is like "response.data". */
+  readonly field: (shown: unknown, path: string, set: (value: unknown) => void) => PropertyDescriptor
+  /** Returns the prototype for a class that the worker doesn't know. */
+  readonly prototype: (className: string, nearest: object) => object
+}
+
+const plainGaps: Gaps = {
+  field: (value) => ({ value, writable: true }),
+  // Logs and the errors of the job still show the name of the class.
+  prototype: (className, nearest) => {
+    const value = Object.defineProperty(function() {}, "name", { value: className })
+    value.prototype = Object.create(nearest, { constructor: { value, writable: true, configurable: true } })
+    return value.prototype
+  }
+}
+
 export class ErrorCopy {
   readonly #listed: ReadonlyArray<ErrorClass>
-  readonly #className: string | undefined
+  readonly #gaps: Gaps
   readonly cause: Cause.Cause<unknown>
-  /** The missing parts that code has looked at, such as "the field response.data". */
-  readonly missed = new Set<string>()
-  /** True if its class is in the worker's option `errors`. */
-  readonly isListed: boolean
+  /** The name of the error's class, if the worker doesn't know it. */
+  readonly missingClass: string | undefined
 
-  constructor({ isDefect, value }: StoredError, listed: ReadonlyArray<ErrorClass>) {
+  constructor({ isDefect, value }: StoredError, listed: ReadonlyArray<ErrorClass>, gaps: Gaps = plainGaps) {
     this.#listed = listed
-    this.#className = typeof value === "object" && value?.type === "object" ? value.classes[0] : undefined
+    this.#gaps = gaps
+    const name = typeof value === "object" && value?.type === "object" ? value.classes[0] : undefined
+    this.missingClass = name !== undefined && classOf(name, listed) === undefined ? name : undefined
     const error = this.#toValue(value, "")
     copies.add(Object(error))
     this.cause = isDefect === true ? Cause.die(error) : Cause.fail(error)
-    this.isListed = listed.some((one) => error instanceof one)
-    this.missed.clear()
-  }
-
-  /** Counts a missing class as missed, because checks of symbols or private fields go unnoticed. */
-  suspectClass(): void {
-    if (this.#className !== undefined && classOf(this.#className, this.#listed) === undefined) {
-      this.missed.add(`the class ${this.#className}`)
-    }
   }
 
   #toValue(stored: StoredValue, path: string): unknown {
@@ -67,13 +73,12 @@ export class ErrorCopy {
       const value = this.#toValue(stored, `${path}${name}.`)
       const set = (given: unknown): void =>
         void Object.defineProperty(target, name, { value: given, enumerable, writable: true, configurable: true })
-      const get = (): unknown => {
-        this.missed.add(`the field ${path}${name}`)
-        return value
-      }
-      // A gap is not enumerable, so that logging the error does not count as a look at it.
       if (typeof stored !== "object" || stored?.type !== "gap") set(value)
-      else Object.defineProperty(target, name, { get, set, enumerable: false, configurable: true })
+      else {Object.defineProperty(target, name, {
+          ...this.#gaps.field(value, path + name, set),
+          enumerable: false,
+          configurable: true
+        })}
     }
     return target
   }
@@ -85,23 +90,8 @@ export class ErrorCopy {
     if (nearest === DOMException) return new DOMException(String(hidden.message), String(hidden.name))
     const instance = classes.includes("Error") ? new Error() : {}
     const prototype: object = nearest?.prototype ?? Object.prototype
-    if (classes.length === 0 || known[0] !== undefined) return Object.setPrototypeOf(instance, prototype)
-    const miss = <A>(result: A): A => {
-      this.missed.add(`the class ${classes[0]}`)
-      return result
-    }
-    // This stands in for the class. `instanceof` and the lookup of a method pass through it.
-    const standIn = new Proxy(Object.create(prototype), {
-      getPrototypeOf: () => miss(prototype),
-      get: (target, name, receiver) => {
-        const found: unknown = Reflect.get(target, name, receiver)
-        const mayBeMember = found === undefined && typeof name === "string" && !probed.test(name)
-        return mayBeMember || name === "constructor" ? miss(found) : found
-      }
-    })
-    return Object.setPrototypeOf(instance, standIn)
+    const [name] = classes
+    const isKnown = name === undefined || known[0] !== undefined
+    return Object.setPrototypeOf(instance, isKnown ? prototype : this.#gaps.prototype(name, prototype))
   }
 }
-
-/** Effect and promises look for these members on any value. */
-const probed = /^(?:~|then$|cause$|_tag$)/

@@ -40,6 +40,8 @@ export interface Failure {
   readonly attempt?: number
   /** True if it is the last failure of a step with its own attempts. */
   readonly isLast?: boolean | undefined
+  /** True if a workflow has stored it. Only an operator lets its step run again. */
+  readonly isFinal?: boolean | undefined
   /** The end of the pause before the step's next attempt. */
   readonly dueMs?: number | undefined
   /** The record that lets `send` replace a refused message, once the failure is reopened. */

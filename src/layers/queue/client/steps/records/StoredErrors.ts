@@ -83,7 +83,7 @@ const prototypesOf = (value: object): ReadonlyArray<object> => {
 const gettersOf = (prototype: object): ReadonlyArray<string> =>
   Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([name, { get }]) => get ? [name] : [])
 
-/** The native check comes first, because an `ErrorCopy` would notice `instanceof`. */
+/** The native check comes first, because a `WatchedCopy` would notice `instanceof`. */
 const isError = (value: unknown): value is Error => types.isNativeError(value) || value instanceof Error
 
 const standardNames: ReadonlySet<string> = new Set(["_tag", "name", "message", "code", "cause", "errors"])

@@ -6,11 +6,11 @@ import * as Redactable from "effect/Redactable"
 import { Buffer } from "node:buffer"
 import { assert, describe, it } from "vitest"
 import { JobTimedOut, RetryLater } from "../../../../../../src/layers/queue/client/JobErrors.ts"
-import { ErrorCopy } from "../../../../../../src/layers/queue/client/steps/records/ErrorCopy.ts"
+import { WatchedCopy } from "../../../../../../src/layers/queue/client/steps/legacy/WatchedCopy.ts"
 import { store } from "../../../../../../src/layers/queue/client/steps/records/StoredErrors.ts"
 
 const copy = (cause: Cause.Cause<unknown>, ...listed: Parameters<typeof store>[1]) =>
-  new ErrorCopy(JSON.parse(JSON.stringify(store(cause, listed))), listed)
+  new WatchedCopy(JSON.parse(JSON.stringify(store(cause, listed))), listed)
 
 class HttpError extends Error {
   readonly #retries = 3

@@ -1,0 +1,87 @@
+/** The attempts of one step or transaction, and the pauses between them. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { timeMax } from "../../../model/Limits.ts"
+import { RetryLater, Unrecoverable } from "../../JobErrors.ts"
+import { find, jittered, pauseMs, type RetryPolicy, type StepRetries } from "../../RetryBackoff.ts"
+import type { Call } from "../order/Sequencer.ts"
+import { attemptsPath, type Failure, failureIn } from "../records/History.ts"
+import type { StepError } from "../records/StepJournal.ts"
+import * as StoredErrors from "../records/StoredErrors.ts"
+import { type CallScope, type StepWork, Within } from "./CallScope.ts"
+import type { JobSteps } from "./JobSteps.ts"
+
+/** Returns the number of failed attempts in the history, and the end of the latest pause. */
+const storedAttempts = ({ journal }: JobSteps, prefix: string): { count: number; dueMs: number } => {
+  let count = 0
+  while (journal.known(prefix + (count + 1)) !== undefined) count++
+  const pauses = [0, count].flatMap((one) => journal.known(prefix + one) ?? [])
+  return { count, dueMs: Math.max(...pauses.map((pause) => failureIn(pause).dueMs ?? 0)) }
+}
+
+const storeAttempt = (
+  { journal }: JobSteps,
+  call: Call,
+  number: number,
+  cause: Cause.Cause<unknown>,
+  dueMs: number
+) => {
+  const { message, name } = StoredErrors.summaryOf(StoredErrors.store(cause, []))
+  const text = JSON.stringify({ call: call.id, error: StoredErrors.brief(name, message), dueMs } satisfies Failure)
+  const path = attemptsPath(call.id) + number
+  return journal.known(path) === undefined
+    ? Effect.asVoid(journal.write({ path, text }))
+    : journal.replace([], new Map([[path, text]]))
+}
+
+/**
+ * Returns true if the job stays in its worker for a pause. If it leaves, the promise of the step
+ * never settles, and a limiter around it loses a slot. Half of the time limit is left for the work.
+ */
+const staysFor = (
+  { clock, host, job, limitAtMs, rules }: JobSteps,
+  { jitterMs = 0 }: RetryPolicy,
+  ms: number
+): boolean =>
+  host.signal !== undefined && Math.floor(ms) <= rules.pauseInWorkerMs + jitterMs
+  && clock.elapsedMs + ms <= (job.sinceMs + limitAtMs) / 2
+
+/** Repeats `work` until it succeeds, or stores the failure that ends it. */
+export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
+  run: JobSteps,
+  scope: CallScope,
+  call: Call,
+  path: string,
+  retries: StepRetries,
+  work: (within: StepWork) => Effect.Effect<A, E, R>
+): Effect.fn.Return<A, E | StepError, R> {
+  const { clock, queue, rules } = run
+  const { failures, sequencer } = scope
+  // A job can't leave inside of a step, so the attempts of an inner step need no records.
+  const isInner = scope !== run.root
+  const policy = rules.retriesOf(retries, isInner ? (yield* Within)?.policy : run.options)
+  let { count, dueMs } = storedAttempts(run, attemptsPath(call.id))
+  for (;;) {
+    if (policy !== undefined && dueMs >= 0) {
+      const isInWorker = isInner || staysFor(run, policy, dueMs - (yield* clock.nowMs))
+      yield* sequencer.wait(call, { dueMs, isForChildren: false, isBackoff: true, isInWorker })
+    }
+    const within: StepWork = { run, path, policy, isOver: false }
+    const exit = yield* sequencer.work(call, run.inStep(scope, within, work))
+    if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
+    if (policy === undefined) {
+      // Work that has ended can't react to a failure, which would be reopened at once.
+      const isKept = !sequencer.isClosed
+      return yield* isKept ? failures.store(call, exit.cause) : exit
+    }
+    const later = find(exit.cause, RetryLater)?.when
+    const isLast = later === undefined && ++count >= policy.attempts
+    if (isLast || find(exit.cause, Unrecoverable) || within.scope?.failures.isExhausted(exit.cause) === true) {
+      return yield* failures.store(call, exit.cause, { isLast: true })
+    }
+    const when = later ?? { delayMs: yield* jittered(queue, pauseMs(policy.backoff, count), policy) }
+    dueMs = Math.min(Math.ceil("atMs" in when ? when.atMs : yield* clock.after(when.delayMs)), timeMax)
+    if (!isInner) yield* storeAttempt(run, call, later === undefined ? count : 0, exit.cause, dueMs)
+  }
+})

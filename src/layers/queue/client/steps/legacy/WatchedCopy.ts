@@ -1,0 +1,51 @@
+/**
+ * The copy of a stored error, which later runs of `work` get. It notices when the work looks at a
+ * part that it lacks, because only then can the work treat it differently from the original.
+ */
+import * as Cause from "effect/Cause"
+import type { ErrorClass } from "../../../model/JobOptions.ts"
+import { ErrorCopy, type Gaps } from "../records/ErrorCopy.ts"
+import type { StoredError } from "../records/StoredErrors.ts"
+
+/** Effect and promises look for these members on any value. */
+const probed = /^(?:~|then$|cause$|_tag$)/
+
+const watchedGaps = (missed: Set<string>): Gaps => {
+  const miss = <A>(part: string, result: A): A => {
+    missed.add(part)
+    return result
+  }
+  return {
+    field: (shown, path, set) => ({ get: () => miss(`the field ${path}`, shown), set }),
+    // This stands in for the class. `instanceof` and the lookup of a method pass through it.
+    prototype: (className, nearest) =>
+      new Proxy(Object.create(nearest), {
+        getPrototypeOf: () => miss(`the class ${className}`, nearest),
+        get: (target, name, receiver) => {
+          const found: unknown = Reflect.get(target, name, receiver)
+          const mayBeMember = found === undefined && typeof name === "string" && !probed.test(name)
+          return mayBeMember || name === "constructor" ? miss(`the class ${className}`, found) : found
+        }
+      })
+  }
+}
+
+export class WatchedCopy extends ErrorCopy {
+  /** The missing parts that code has looked at, such as "the field response.data". */
+  readonly missed: Set<string>
+  /** True if its class is in the worker's option `errors`. */
+  readonly isListed: boolean
+
+  constructor(stored: StoredError, listed: ReadonlyArray<ErrorClass>) {
+    const missed = new Set<string>()
+    super(stored, listed, watchedGaps(missed))
+    this.isListed = listed.some((one) => Cause.squash(this.cause) instanceof one)
+    missed.clear()
+    this.missed = missed
+  }
+
+  /** Counts a missing class as missed, because checks of symbols or private fields go unnoticed. */
+  suspectClass(): void {
+    if (this.missingClass !== undefined) this.missed.add(`the class ${this.missingClass}`)
+  }
+}

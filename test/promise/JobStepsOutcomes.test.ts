@@ -1,0 +1,149 @@
+/** The outcomes that a handler gets from its calls, and those that it must never get. */
+import { assert, describe, it } from "vitest"
+import { RetryLater } from "../../src/promise.ts"
+import { failure, start, startWithWarnings } from "./jobCluster.ts"
+
+class CardError extends Error {
+  readonly token = "secret"
+}
+
+const decline = (seen: Array<unknown>) => () => Promise.reject(new CardError(`try ${seen.push("card")}`))
+
+/** Returns a limiter with one slot. */
+const inTurns = () => {
+  let last: Promise<unknown> = Promise.resolve()
+  return (task: () => Promise<unknown>) => last = last.then(task, task)
+}
+
+describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
+  it.each(["bigint", "large", "inner"])("fails past its `catch` if a result can't be stored: %s", async (kind) => {
+    const { advance, jobs, seen, titan } = await start()
+    const book = () => seen.push("book") && kind === "large" ? "x".repeat(9 << 20) : 1n
+    const refund = () => seen.push("catch")
+    void jobs[entry]((_, job) => {
+      job.defer(() => seen.push("clean-up"))
+      return Promise.all([
+        job.step("slow", () => titan.clock.sleep(5000).then(() => seen.push("slow"))),
+        kind === "inner" ? job.step("outer", () => job.step("book", book).catch(refund)) : job.step("book", book)
+      ]).catch(refund)
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("1 minute")
+    assert.deepStrictEqual(seen, ["book", "slow", "clean-up"])
+    assert.match(await failure(jobs.result("a")), /in step "book" after 1 attempt: .*can't be stored/)
+  })
+
+  it("fails rather than give a message to the loser of a race, and goes on with repaired code", async () => {
+    const { advance, jobs, seen } = await start()
+    let isRepaired = false
+    void jobs[entry](async (_, job) => {
+      const kept = isRepaired ? job.waitFor("cancel") : undefined
+      for (let round = 0; round < 5; round++) {
+        if (await Promise.race([kept ?? job.waitFor("cancel"), job.sleep("pause", "1 minute")])) return "cancelled"
+        await job.step(`charge ${round}`, () => seen.push(round))
+      }
+      return "ended"
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("90 seconds")
+    await jobs.send("a", "cancel", true)
+    assert.include(await failure(jobs.result("a")), "may have lost a race")
+    isRepaired = true
+    await jobs.retry("a")
+    assert.strictEqual(await jobs.result("a"), "cancelled")
+    assert.deepStrictEqual(seen, [0])
+  })
+
+  it("shares the messages of one name among parallel branches", async () => {
+    const { advance, jobs } = await start()
+    void jobs[entry]((_, job) =>
+      Promise.all(["ann", "bob"].map(async (name) => {
+        await job.step(`ask ${name}`, () => 1)
+        return [await job.waitFor("vote"), await job.waitFor("vote")]
+      }))
+    )
+    await jobs.add(1, { id: "a" })
+    for (const vote of [1, 2, 3, 4]) {
+      await advance("5 seconds")
+      await jobs.send("a", "vote", vote)
+    }
+    assert.deepStrictEqual(await jobs.result("a"), [[1, 3], [2, 4]])
+  })
+
+  it.each(["retries", "throws", "returns"])("frees the slots of a shared limiter if it %s", async (way) => {
+    const { advance, jobs, seen } = await start()
+    const limit = inTurns()
+    const callApi = () => seen.push("call") < 4 && way === "retries" ? Promise.reject(new Error("503")) : 1
+    void jobs[entry](async (_, job) => {
+      const all = ["a", "b", "c", "d"].map((name) => limit(() => job.step(name, callApi)))
+      await (way === "retries" ? Promise.all(all) : Promise.race(all))
+      if (way === "throws" && job.attempt === 1) throw new Error("no connection")
+    })
+    for (const payload of [1, 2, 3]) await jobs.add(payload, { keep: "1 day" })
+    await advance("1 minute")
+    assert.deepInclude(await jobs.counts(), { completed: 3, running: 0 })
+  })
+})
+
+describe("a step of a workflow", () => {
+  it.each([10_000, 600_000])(
+    "retries before `finally`, with the job's attempts and pause of %d ms",
+    async (backoff) => {
+      const { advance, jobs, seen } = await start()
+      void jobs.workflow((_, job) =>
+        job.step("card", decline(seen)).finally(() => job.step("thaw", () => seen.push("thaw")))
+      )
+      await jobs.add(1, { id: "a", attempts: 3, backoff })
+      await advance(1.5 * backoff)
+      assert.deepStrictEqual([seen.length, (await jobs.get("a"))?.state], [
+        2,
+        backoff === 10_000 ? "running" : "delayed"
+      ])
+      await advance(backoff)
+      assert.include(await failure(jobs.result("a")), "in step \"card\" after 1 attempt")
+      assert.deepStrictEqual(seen, ["card", "card", "card", "thaw"])
+    }
+  )
+
+  it("does not use up the time limit with its pauses", async () => {
+    const { jobs, seen } = await start()
+    void jobs.workflow((_, job) => job.step("card", decline(seen), { attempts: 5 }).catch(({ message }) => message))
+    assert.strictEqual(await jobs.run(1, { attempts: 1, backoff: 3000, timeLimit: 10_000 }), "try 5")
+  })
+
+  it.each([true, false])("has the same stored error in every run; its class is listed: %s", async (isListed) => {
+    const { jobs, seen, warnings } = await startWithWarnings()
+    const caught: Array<unknown> = []
+    void jobs.workflow(async (_, job) => {
+      const error = await job.step("card", decline(seen), { attempts: 1 }).catch((thrown) => thrown)
+      caught.push([error instanceof CardError, error.constructor.name, error.message, error.token])
+      if (caught.length === 1) throw new Error("no connection")
+      if (caught.length === 2) throw new RetryLater({ delay: 1000 })
+    }, { errors: isListed ? [CardError] : [] })
+    await jobs.run(1)
+    assert.deepStrictEqual(caught, Array.from({ length: 3 }, () => [isListed, "CardError", "try 1", "<redacted>"]))
+    assert.lengthOf(warnings.filter((line) => line.includes("without its class CardError")), isListed ? 0 : 1)
+  })
+
+  it("retries inside of another step, with the options of that step", async () => {
+    const { jobs, seen } = await start()
+    void jobs.workflow((_, job) =>
+      job.step("pay", () => job.step("card", decline(seen)).finally(() => seen.push("finally")), { attempts: 3 })
+    )
+    assert.include(await failure(jobs.run(1)), "in step \"pay\" after 1 attempt")
+    assert.deepStrictEqual(seen, ["card", "card", "card", "finally"])
+  })
+
+  it("keeps its attempts if its worker stops during a pause", async () => {
+    const { advance, jobs, seen } = await start()
+    const stop = new AbortController()
+    const begin = (options = {}) =>
+      jobs.workflow((_, job) => job.step("card", decline(seen)).catch(({ message }) => message), options)
+    void begin({ signal: stop.signal })
+    await jobs.add(1, { id: "a", attempts: 2, backoff: "20 seconds" })
+    await advance("5 seconds")
+    stop.abort()
+    void begin()
+    assert.strictEqual(await jobs.result("a"), "try 2")
+  })
+})
