@@ -49,6 +49,7 @@ export {
   JobTimedOut,
   type JobToAdd,
   type JobWorker,
+  type Mismatch,
   PartlyAdded,
   QueueBusy,
   RetryLater,

@@ -442,6 +442,20 @@ groups:
           summary: "{{ $value }} jobs of {{ with $labels.queue }}the queue {{ . }}{{ else }}other queues{{ end }} have failed permanently"
           action: "titan queue list QUEUE --state failed shows their errors. Remove the cause, then run titan queue retry QUEUE --failed. The alert lasts until they are retried, or removed with titan queue remove QUEUE --failed."
 
+      - alert: TitanJobsStuck
+        expr: >-
+          max_over_time(max by (cluster, exported_cluster, queue) (
+            (titan_queue_stuck_jobs > 0)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )[3m:])
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} jobs of {{ with $labels.queue }}the queue {{ . }}{{ else }}other queues{{ end }} wait for code that fits their history"
+          action: "titan queue list QUEUE --stuck shows the jobs, and titan queue get QUEUE ID shows the expected and the actual call. Roll the workers back, or put the change behind job.patched. The jobs then go on by themselves."
+
       - alert: TitanQueueWithoutWorkers
         expr: >-
           max_over_time(max by (cluster, exported_cluster, queue) (

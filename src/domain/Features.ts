@@ -67,6 +67,7 @@ export const firstLevel = {
   messages: 4,
   debouncedJobs: 4,
   cancellation: 5,
+  restarts: 6,
 
   /** A job keeps the details of its attempts' errors. */
   attemptErrors: 4,

@@ -197,7 +197,12 @@ export interface Queue<A = Json, B = Json> {
   readonly remove: (id: string, options?: Abortable) => Promise<void>
   /** Lets a job run again that has ended, and a delayed one now. */
   readonly retry: (id: string, options?: Abortable) => Promise<void>
-  /** Does the same, and runs a step again although the handler has caught its error. */
+  /**
+   * Starts a job anew, without its history, messages and log. All steps run again, with new
+   * idempotency keys. The job must not run, or have children that have yet to complete.
+   */
+  readonly restart: (id: string, options?: Abortable) => Promise<void>
+  /** Retries a job, and runs a failed step again. In a workflow, no step may have followed it. */
   readonly retryStep: (id: string, step: string, options?: Abortable) => Promise<void>
   /** Lets all failed jobs run again. Returns their number. */
   readonly retryFailed: (options?: Abortable) => Promise<number>
@@ -346,6 +351,7 @@ export const make =
         iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),
       remove: byId((queue) => queue.remove),
       retry: byId((queue) => queue.retry),
+      restart: byId((queue) => queue.restart),
       retryStep: (id, step, options) => byId((queue) => (id) => queue.retryStep(id, step))(id, options),
       retryFailed: plain((queue) => queue.retryFailed),
       removeFailed: plain((queue) => queue.removeFailed),

@@ -175,6 +175,18 @@ tests:
           - { labels: '{alertname="TitanQueueWithoutWorkers", queue="alone"}', value: 1 }
           - { labels: '{alertname="TitanQueueStalled", queue="slow"}', value: 1 }
 
+  - name: a job stays stuck although workers try it, and others only during a deployment
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x12" }
+      - { series: 'titan_queue_stuck_jobs{job="titan", instance="a", queue="changed"}', values: "1x4 0 1x6" }
+      - { series: 'titan_queue_stuck_jobs{job="titan", instance="a", queue="deployed"}', values: "9x4 0x7" }
+    promql_expr_test:
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="TitanJobsStuck", queue="changed"}', value: 1 }
+
   - name: scheduled jobs fail or are overdue, and programs wait for a lock and in an election
     interval: 1m
     input_series:

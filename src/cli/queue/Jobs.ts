@@ -62,10 +62,10 @@ const listQueues = Effect.fnUntraced(function*(flags: Client.Flags) {
         Effect.map(Effect.flatMap(Options.open(name), (queue) => queue.counts), (counts) => ({ name, ...counts })),
       { concurrency }
     )).pipe(Effect.provideService(KeyValueClient, store)))
-  const rows = queues.map(({ delayed, failed, isPaused, name, running, waiting, workers }) => [
+  const rows = queues.map(({ delayed, failed, isPaused, name, running, stuck, waiting, workers }) => [
     Shown.text(name),
     ...[waiting, running, delayed, failed, workers].map(String),
-    isPaused ? "paused" : ""
+    [isPaused && "paused", stuck && `${stuck} stuck`].filter(Boolean).join(", ")
   ])
   yield* Client.print(
     flags,
@@ -85,16 +85,19 @@ const usageOf = Effect.fnUntraced(function*(name: string, queue: JobQueue.JobQue
 
 interface ListFlags extends Client.Flags {
   readonly state: Option.Option<JobQueue.JobState>
+  readonly stuck: boolean
   readonly limit: number
 }
 
 const listJobs = Effect.fnUntraced(function*(flags: ListFlags, name: string) {
-  const { limit, state } = flags
-  const chosen = Option.isSome(state) ? [state.value] : states
+  const { limit, state, stuck } = flags
+  const possible: typeof states = stuck ? ["delayed", "waiting"] : states
+  const chosen = Option.isSome(state) ? [state.value] : possible
+  const isShown = (job: Job): boolean => !stuck || job.stuck !== undefined
   const [{ isPaused, unused }, found] = yield* Options.read(flags, name, (queue) =>
     Effect.all([
       usageOf(name, queue),
-      Stream.runCollect(Stream.take(queue.jobs(chosen), limit + 1))
+      Stream.runCollect(Stream.take(Stream.filter(queue.jobs(chosen), isShown), limit + 1))
     ]))
   if (unused !== undefined && found.length === 0 && !isPaused && Option.isNone(state)) {
     return yield* new CommandFailed({ exitCode: notMet, message: unused, tag: "QueueNotFound" })
@@ -119,6 +122,7 @@ const listJobs = Effect.fnUntraced(function*(flags: ListFlags, name: string) {
 export const list = Command.make("list", {
   name: Options.name.pipe(Argument.optional),
   state: Flag.Literals("state", states).pipe(Flag.optional, Flag.withDescription("Only jobs in this state")),
+  stuck: PlainFlag.boolean("stuck", "Only jobs that wait for a worker whose code fits their history"),
   limit: WholeNumber.flag("limit").pipe(
     Flag.withDefault(limitDefault),
     Flag.withDescription(`Maximum number of jobs to print; default ${limitDefault}`)
@@ -148,6 +152,7 @@ const describe = (job: Job, logs: ReadonlyArray<string>): string =>
   [
     ["id", Shown.text(job.id)],
     ["state", job.state],
+    ...(job.stuck ? [["expected", Shown.text(job.stuck.expected)], ["actual", Shown.text(job.stuck.actual)]] : []),
     ["attempts", String(job.attempts)],
     ...shownOptions.filter((name) => job[name]).map((name) => [name, Shown.text(String(job[name]))]),
     ...(job.at === undefined
@@ -223,7 +228,20 @@ export const retryStep = Command.make(
   })
 ).pipe(
   Command.withDescription(
-    "Retry a job, and run a step again although the handler has caught its error. Exit code 3: there is no such job, or it is running"
+    "Retry a job, and run a failed step again; in a workflow, only if no step has followed it. Exit code 3: there is no such job, or it is running"
+  )
+)
+
+export const restart = Command.make(
+  "restart",
+  { name: Options.name, id, ...Client.flags },
+  Effect.fnUntraced(function*(flags) {
+    yield* Options.write(flags, flags.name, (queue) => queue.restart(flags.id))
+    yield* Client.print(flags, { restarted: flags.id }, `${Shown.text(flags.id)} starts anew`)
+  })
+).pipe(
+  Command.withDescription(
+    "Start a job anew, without its history and messages. All steps run again, with new idempotency keys. Exit code 3: there is no such job, or it is running"
   )
 )
 

@@ -19,6 +19,7 @@ export const command = Command.make("queue").pipe(
     Jobs.send,
     Jobs.retry,
     Jobs.retryStep,
+    Jobs.restart,
     Jobs.remove,
     Jobs.cancel,
     Removal.drain,

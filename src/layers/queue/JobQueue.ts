@@ -36,7 +36,7 @@ export type { StepError } from "./client/steps/records/StepJournal.ts"
 export type { AsJson, SendOptions, StepOptions, Steps } from "./client/steps/StepApi.ts"
 export type { DurableJob, JobWithSteps, RunningJob, WorkflowJob } from "./client/working/WorkLoop.ts"
 export type { AttemptError, JobError } from "./model/AttemptErrors.ts"
-export type { Job, JobState, JobStep, OnChildFailure } from "./model/Job.ts"
+export type { Job, JobState, JobStep, Mismatch, OnChildFailure } from "./model/Job.ts"
 export type { AddOptions, ChildJob, GrowingPauses, JobOptions, Limit, WorkOptions } from "./model/JobOptions.ts"
 export type { JobWorker } from "./model/WorkerName.ts"
 

@@ -29,11 +29,12 @@ import * as Events from "./lookup/JobEvents.ts"
 import * as Lookup from "./lookup/JobLookup.ts"
 import { SharedEndWatch } from "./lookup/SharedEndWatch.ts"
 import * as Removal from "./managing/DrainAndDelete.ts"
+import { restart } from "./managing/Restart.ts"
 import { cancel, changeOne } from "./managing/RetryAndRemove.ts"
 import { nameProblem, namesOf, overriding, problem, shortTextProblem } from "./OptionChecks.ts"
 import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { releasedRules } from "./steps/legacy/ReleasedRules.ts"
-import { retryStep } from "./steps/Reopening.ts"
+import { retry, retryFailed, retryStep } from "./steps/Reopening.ts"
 import { type RunRules, strictRules } from "./steps/RunRules.ts"
 import type { SendOptions, StepOptions } from "./steps/StepApi.ts"
 import { stepsOf } from "./steps/StepList.ts"
@@ -180,7 +181,12 @@ export interface JobQueue<A, B> {
   readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Lets a job run again that has ended, and a delayed one now. */
   readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
-  /** Does the same, and runs a step again although the handler has caught its error. */
+  /**
+   * Starts a job anew, without its history, messages and log. All steps run again, with new
+   * idempotency keys. The job must not run, or have children that have yet to complete.
+   */
+  readonly restart: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
+  /** Retries a job, and runs a failed step again. In a workflow, no step may have followed it. */
   readonly retryStep: (id: string, step: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Lets all failed jobs run again. Returns their number. After an error, some may run again. */
   readonly retryFailed: Effect.Effect<number, RequestError>
@@ -358,9 +364,10 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
       const header = yield* changeOne(store, keys, id, "remove")
       if (header?.options?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
     }),
-    retry: (id) => Effect.asVoid(changeOne(store, keys, id, "retry")),
+    retry: (id) => retry(queue, id),
+    restart: (id) => restart(queue, id),
     retryStep: (id, step) => retryStep(queue, id, step),
-    retryFailed: Removal.changeFailed(queue, "retry"),
+    retryFailed: retryFailed(queue),
     removeFailed: Removal.changeFailed(queue, "remove"),
     drain: Removal.drain(queue),
     delete: (options) => Removal.deleteQueue(queue, options),

@@ -20,10 +20,10 @@ import {
   type Action,
   type Bulk,
   type BulkResult,
-  type Cancellation,
   type Delivery,
   isExplanation,
   isStuck,
+  type JobPlace,
   levelOf,
   type NewJob
 } from "../model/JobCommands.ts"
@@ -238,8 +238,15 @@ export class QueueClient {
   }
 
   /** Returns `undefined` below feature level 5. */
-  sendCancel(cancellation: Cancellation): Effect.Effect<BulkResult | undefined, RequestError> {
+  sendCancel(cancellation: JobPlace): Effect.Effect<BulkResult | undefined, RequestError> {
     return Effect.flatMap(this.clock.nowMs, (nowMs) => this.#sendIfKnown({ _tag: "Cancel", ...cancellation }, nowMs))
+  }
+
+  sendRestart(place: JobPlace): Effect.Effect<BulkResult, RequestError> {
+    return this.clock.nowMs.pipe(
+      Effect.flatMap((nowMs) => this.#sendIfKnown({ _tag: "Restart", ...place }, nowMs)),
+      Effect.flatMap((result) => result ? Effect.succeed(result) : this.#tooNew("restarts", firstLevel.restarts))
+    )
   }
 
   #sendIfKnown(action: Action, nowMs: number): Effect.Effect<BulkResult | undefined, RequestError> {

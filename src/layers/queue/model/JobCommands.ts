@@ -133,8 +133,8 @@ const bulk = struct({
 export type Bulk = TypeOf<typeof bulk>
 
 /** `place` is the key of a job's state, and `revision` has created that key. */
-const cancellation = struct({ place: text, revision: count })
-export type Cancellation = TypeOf<typeof cancellation>
+const jobPlace = struct({ place: text, revision: count })
+export type JobPlace = TypeOf<typeof jobPlace>
 
 /** `last` is absent if no job is left. */
 export interface BulkResult {
@@ -175,9 +175,11 @@ const action = union({
   /** Stores each step that is new, if its attempt still counts. The flag chooses the reserve. */
   Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
   /** Removes a job that has not ended, and lets the leader remove all its descendants. */
-  Cancel: cancellation,
+  Cancel: jobPlace,
   /** Queues a message up, unless the job has had one with this name and key. */
-  SendWithKey: struct({ id: text, name: text, message: bytes, key: text })
+  SendWithKey: struct({ id: text, name: text, message: bytes, key: text }),
+  /** Starts a job anew that neither runs nor has completed. */
+  Restart: jobPlace
 })
 export type Action = TypeOf<typeof action>
 
@@ -214,6 +216,8 @@ export const levelOf = (action: Action): number => {
       return firstLevel.steps
     case "Cancel":
       return firstLevel.cancellation
+    case "Restart":
+      return firstLevel.restarts
     case "SendWithKey":
       return firstLevel.messageQueues
   }
@@ -238,7 +242,7 @@ export type Delivery = TypeOf<typeof delivery>
 
 /** Returns true if a command needs room in the store. */
 export const grows = ({ action }: JobCommand): boolean => {
-  if (action._tag === "Cancel") return false
+  if (action._tag === "Cancel" || action._tag === "Restart") return false
   if (action._tag === "Work") {
     return action.ends.some((one) => isExplanation(one) || textSize(one.outcome) > shortTextMax)
   }

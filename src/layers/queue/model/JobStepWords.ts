@@ -19,3 +19,8 @@ export const waitsInWords = (steps: ReadonlyArray<JobStep>): string | undefined 
   )
   return named.join(", ") + (open.length > namedMax ? ` and ${open.length - namedMax} more` : "")
 }
+
+/** Explains why the retry of all failed jobs has left some out. */
+export const refusalsInWords = (count: number): string =>
+  `${count === 1 ? "1 job stays" : `${count} jobs stay`} failed, because other steps have followed the failure; `
+  + "restart or remove such jobs"

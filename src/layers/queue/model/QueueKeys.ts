@@ -92,6 +92,7 @@ const makeKeys = (name: string) => {
     hosts: `${root}hosts/`,
     receiver: `${root}receiver`,
     logs: `${root}logs/`,
+    steps: `${root}steps/`,
     stuck: `${root}stuck/`,
     limits: `${root}limits/`,
     limited: `${root}limited/`,

@@ -24,6 +24,7 @@ import { FlowRules } from "../model/rules/FlowRules.ts"
 import type { Keys, Moves, Stored } from "../model/rules/JobMoves.ts"
 import { Rules } from "../model/rules/JobRules.ts"
 import * as Messages from "../model/rules/MessageRules.ts"
+import { restart } from "../model/rules/RestartRules.ts"
 import * as Steps from "../model/rules/StepRules.ts"
 
 type Queues = FlowRules["queues"]
@@ -132,6 +133,7 @@ const follow = (flows: FlowRules, job: JobRef): void => {
 const change = (store: Keys, keys: QueueKeys, moves: Moves, { action, timeMs }: JobCommand): BulkResult | undefined => {
   if (action._tag === "Debounce") return Debounce.add(store, keys, moves, action.job, timeMs)
   if (action._tag === "Cancel") return cancel(store, keys, moves, action)
+  if (action._tag === "Restart") return restart(store, keys, moves, action)
   if (action._tag === "SendWithKey" || (action._tag === "Send" && hasFeature(store, "messageQueues"))) {
     return Messages.send(store, keys, moves, action, timeMs)
   }

@@ -132,6 +132,7 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
     }
     case "Keep":
     case "Cancel":
+    case "Restart":
     case "Bulk":
       return []
   }

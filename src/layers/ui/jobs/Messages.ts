@@ -145,6 +145,8 @@ export interface NewJob {
 /** The answer to a change of many jobs. */
 export interface JobsChanged {
   readonly count: number
+  /** The workflows that can't be retried, including those of earlier answers. Absent if 0. */
+  readonly refused?: number
   /** The field `upTo` of the next request, or null if all jobs are done. */
   readonly upTo: string | null
 }

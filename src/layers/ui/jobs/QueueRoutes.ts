@@ -1,4 +1,5 @@
 /** The routes of queues and their jobs. */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -7,10 +8,12 @@ import { KeyValueClient } from "../../kv/KeyValueClient.ts"
 import { prefixOf } from "../../kv/ReservedPrefixes.ts"
 import * as Schedules from "../../queue/client/adding/Schedules.ts"
 import { JobNotFound } from "../../queue/client/JobErrors.ts"
+import { LeaderClock } from "../../queue/client/LeaderClock.ts"
 import * as Lookup from "../../queue/client/lookup/JobLookup.ts"
 import * as Pages from "../../queue/client/lookup/JobPages.ts"
 import * as RetryAndRemove from "../../queue/client/managing/RetryAndRemove.ts"
-import { makeKeys } from "../../queue/client/QueueClient.ts"
+import { makeKeys, QueueClient } from "../../queue/client/QueueClient.ts"
+import { retryMany } from "../../queue/client/steps/Reopening.ts"
 import * as JobQueue from "../../queue/JobQueue.ts"
 import { states } from "../../queue/model/Job.ts"
 import { timeMax } from "../../queue/model/Limits.ts"
@@ -110,8 +113,8 @@ export const job = Effect.gen(function*() {
   return found !== undefined ? toJob(found, Infinity) : yield* new JobNotFound({ queue, id })
 }).pipe(answer)
 
-/** `POST /ui/queues/retry` and `/ui/queues/remove`, with the queue and the id in the body. */
-export const changeJob = (action: "retry" | "remove") =>
+/** `POST /ui/queues/retry`, `restart` and `remove`, with the queue and the id in the body. */
+export const changeJob = (action: "retry" | "restart" | "remove") =>
   Effect.gen(function*() {
     const { id, queue } = yield* body(OneJob)
     yield* (yield* JobQueue.make({ name: queue }))[action](id)
@@ -141,7 +144,16 @@ const changedMax = 1000
 
 const AllJobs = Schema.Struct({ queue: Schema.String, upTo: Schema.optionalKey(Schema.String) })
 
-/** `POST /ui/queues/retry-failed`, `remove-failed` and `retry-delayed`. */
+/** `POST /ui/queues/retry-failed` */
+export const retryFailed = Effect.gen(function*() {
+  const { queue, upTo } = yield* body(AllJobs)
+  const store = yield* KeyValueClient
+  const client = new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), yield* makeKeys(queue))
+  const done = yield* retryMany(client, { upTo, limit: changedMax })
+  return { count: done.count, upTo: done.upTo ?? null, ...done.refused > 0 && { refused: done.refused } }
+}).pipe(answer)
+
+/** `POST /ui/queues/remove-failed` and `retry-delayed`. */
 export const changeAll = (action: "retry" | "remove", state: "failed" | "delayed") =>
   Effect.gen(function*() {
     const { queue, upTo } = yield* body(AllJobs)

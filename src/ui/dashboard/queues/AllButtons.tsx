@@ -1,6 +1,7 @@
 /** Buttons that change all jobs of a queue in one state, step by step. */
 import type { VNode } from "preact"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
+import { refusalsInWords } from "../../../layers/queue/model/JobStepWords.ts"
 import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { counted } from "../../../services/text/Wording.ts"
@@ -21,16 +22,18 @@ const afterSteps = (error: unknown, changed: string): RequestFailed => {
 /** Sends requests until all jobs are changed, and returns the sentence for the result. */
 const inSteps = (queue: string, route: string, done: string) => async (show: (text: string) => void) => {
   let sum = 0
+  let refused = 0
   for (let upTo: string | null | undefined; upTo !== null;) {
     const body = { queue, ...(upTo === undefined ? {} : { upTo }) }
     const step = await json<JobsChanged>(`queues/${route}`, "POST", body).catch((error: unknown) => {
       throw sum === 0 ? error : afterSteps(error, `${counted(sum, "job")} ${done}`)
     })
     sum += step.count
+    refused = step.refused ?? 0
     upTo = step.upTo
     if (upTo !== null) show(`${counted(sum, "job")} ${done} so far…`)
   }
-  return `${counted(sum, "job")} ${done}.`
+  return `${counted(sum, "job")} ${done}.${refused === 0 ? "" : ` ${refusalsInWords(refused)}.`}`
 }
 
 export const AllButtons = ({ actions, queue, state }: {

@@ -31,7 +31,7 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
   const { id, state } = job
   // The hint above the list says how to get them.
   if (!useChanges().isEnabled) return null
-  const change = (action: "retry" | "remove", text: string) => async () => {
+  const change = (action: "retry" | "restart" | "remove", text: string) => async () => {
     await json(`queues/${action}`, "POST", { queue, id })
     return text
   }
@@ -52,6 +52,18 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
         >
           {retry}
         </ActionButton>
+      )}
+      {(state === "failed" || job.stuck) && (
+        <ConfirmedButton
+          actions={actions}
+          text="Restart"
+          label={`Restart ${id}`}
+          title={`Start the job ${id} anew?`}
+          action="Restart the job"
+          change={change("restart", `The job ${id} starts anew.`)}
+        >
+          Its history, messages and log are lost. All steps run again, also those that have had an effect.
+        </ConfirmedButton>
       )}
       {/* A copy of a parent would run without its children. */}
       {!hasOnlyId(job) && !job.terms?.children && (

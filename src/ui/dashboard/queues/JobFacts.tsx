@@ -65,6 +65,8 @@ export const JobFacts = ({ job, nowMs }: { readonly job: QueuedJobView; readonly
         <Progress value={job.progress} />
       </Fact>
     )}
+    {job.stuck && <Fact name="Expected call">{job.stuck.expected}</Fact>}
+    {job.stuck && <Fact name="Actual call">{job.stuck.actual}</Fact>}
     {job.error !== null && <Text name="Error" text={job.error} />}
     {job.payload !== null && <Text name="Payload" text={formatJson(job.payload)} />}
     {job.result !== null && <Text name="Result" text={formatJson(job.result)} />}

@@ -98,6 +98,12 @@ export const QueueDetails = ({ route: { id, name, state } }: { readonly route: Q
         )}
       </div>
       {known !== undefined && <Standstill queue={known} />}
+      {known?.stuck !== undefined && (
+        <p class="notice">
+          The code of the workers does not fit the history of{" "}
+          <a href={linkToQueue(name, "delayed")}>{counted(known.stuck, "stuck job")}</a>.
+        </p>
+      )}
       <StateLinks name={name} queue={known} state={state} />
       <ReadOnlyHint what="add, retry, pause or delete" />
       <ResultNotice result={actions.result} />

@@ -15,6 +15,7 @@ const Row = ({ queue }: { readonly queue: QueueView }): VNode => (
     <th scope="row">
       <a class="jobs-name" href={linkToQueue(queue.name)}>{queue.name}</a>{" "}
       {queue.isPaused && <span class="badge warn">paused</span>}
+      {queue.stuck !== undefined && <span class="badge warn">{count(queue.stuck)} stuck</span>}
     </th>
     {states.map(({ color, state, title }) => (
       <td key={state} class="number" data-name={title}>

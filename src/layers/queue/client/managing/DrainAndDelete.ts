@@ -45,7 +45,8 @@ const removeEach = (
   removal: (entry: KeyValueClient.Entry, at: number) => ReadonlyArray<Changing>
 ) =>
   Effect.flatMap(
-    changeEach(store, prefix, pace, (entry, at, begun) => entry.createRevision > begun ? [] : removal(entry, at)),
+    changeEach(store, prefix, pace, (entry, at, begun) =>
+      Effect.succeed(entry.createRevision > begun ? [] : removal(entry, at))),
     total
   )
 

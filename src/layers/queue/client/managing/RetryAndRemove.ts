@@ -102,6 +102,8 @@ export interface Options {
   readonly upTo?: string | undefined
   /** Returns after so many jobs. Default: no limit. */
   readonly limit?: number
+  /** Prepares a job for its change. Returns false to leave it out. */
+  readonly admit?: (place: Lookup.Place) => Effect.Effect<boolean, RequestError>
 }
 
 /** An operation that changes one job, unless the job has changed since it was read. */
@@ -118,15 +120,20 @@ const changeSome = (store: KeyValueClient.Service, changes: ReadonlyArray<Changi
 export const changeEach = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   prefix: string,
-  { batch, concurrency, limit = Infinity, upTo }: typeof pace & Omit<Options, "state">,
-  changesOf: (entry: KeyValueClient.Entry, at: number, begun: number) => ReadonlyArray<Changing>
+  { batch, concurrency, limit = Infinity, upTo }: typeof pace & Pick<Options, "limit" | "upTo">,
+  changesOf: (
+    entry: KeyValueClient.Entry,
+    at: number,
+    begun: number
+  ) => Effect.Effect<ReadonlyArray<Changing>, RequestError>
 ): Effect.fn.Return<Progress, RequestError> {
   let count = 0
   let begun = Number(upTo ?? Infinity)
   for (let position = {}; count < limit;) {
     const { items, more, revision } = yield* store.range({ prefix }, { ...position, limit: concurrency * batch })
     begun = Math.min(begun, revision)
-    const batches = Array.chunksOf(items.flatMap((entry) => changesOf(entry, revision, begun)), batch)
+    const changes = yield* Effect.forEach(items, (entry) => changesOf(entry, revision, begun), { concurrency })
+    const batches = Array.chunksOf(changes.flat(), batch)
     const results = yield* Effect.forEach(batches, (some) => Effect.result(changeSome(store, some)), { concurrency })
     const [counts, [problem]] = Array.separate(results)
     count += counts.reduce((sum, one) => sum + one, 0)
@@ -149,11 +156,12 @@ export const total = ({ count, problem }: Progress) =>
  */
 export const changeMany = Effect.fnUntraced(
   function*(store: KeyValueClient.Service, keys: QueueKeys, how: Change, options: Options = {}) {
-    const { state = "failed", upTo = "0" } = options
+    const { admit = () => Effect.succeed(true), state = "failed", upTo = "0" } = options
     if (!/^\d{1,16}$/.test(upTo)) return yield* malformed("upTo must be the field upTo of the previous answer")
     return yield* changeEach(store, keys[state], { ...pace, ...options }, (entry, at, begun) => {
-      const { id } = splitKey(keys[state], entry.key)
-      return entry.revision > begun ? [] : [changing(store, keys, { at, state, id, entry }, how)]
+      if (entry.revision > begun) return Effect.succeed([])
+      const place: Lookup.Place = { at, state, id: splitKey(keys[state], entry.key).id, entry }
+      return Effect.map(admit(place), (isAdmitted) => isAdmitted ? [changing(store, keys, place, how)] : [])
     })
   }
 )

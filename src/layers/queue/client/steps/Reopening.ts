@@ -1,25 +1,133 @@
-/** Lets an operator run a step again whose error the work has caught. */
+/**
+ * Lets an operator retry jobs that have failed steps. A failure in a workflow is reopened only if
+ * no call has followed it, so that the steps that have run stay one path through the handler.
+ */
 import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"
 import { malformed } from "../../../kv/client/StoreAccess.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
 import { operationsMax } from "../../../kv/model/Limits.ts"
+import { refusalsInWords } from "../../model/JobStepWords.ts"
+import { fits } from "../../model/QueueKeys.ts"
 import { encodeOrdered, parsePath, pathOf } from "../../model/StepRecords.ts"
-import { JobNotFound, JobRunning, named } from "../JobErrors.ts"
+import { failedStep, JobNotFound, JobRunning, named } from "../JobErrors.ts"
 import * as Lookup from "../lookup/JobLookup.ts"
-import { changeOne } from "../managing/RetryAndRemove.ts"
+import { changeFailed } from "../managing/DrainAndDelete.ts"
+import { changeMany, changeOne, type Options, total } from "../managing/RetryAndRemove.ts"
 import { isRefused, type QueueClient } from "../QueueClient.ts"
-import { failureIn, type Records, reopenedRecords } from "./records/History.ts"
+import * as History from "./records/History.ts"
 import { read } from "./records/StepLookup.ts"
+
+interface Found {
+  readonly path: string
+  readonly kind: string
+  readonly failure: History.Failure
+}
 
 const failureKinds: ReadonlySet<string> = new Set(["failed", "attempt", "retried"])
 
-const failuresOf = (records: Records, step: string) =>
+const failuresIn = (records: History.Records): ReadonlyArray<Found> =>
   [...records].flatMap(([path, record]) => {
     const { kind, name } = parsePath(path)
-    const failure = failureKinds.has(kind) && name !== "" ? failureIn(record) : undefined
-    return failure !== undefined && parsePath(failure.call).name === step ? [{ path, kind, failure }] : []
+    return failureKinds.has(kind) && name !== "" ? [{ path, kind, failure: History.failureIn(record) }] : []
   })
+
+const isOf = (step: string | undefined) => ({ failure }: Found): boolean => parsePath(failure.call).name === step
+
+const isOfWorkflow = ({ failure }: Found): boolean => failure.isFinal === true
+
+/** Returns the handler's failures after which it has begun no call. */
+const unfollowed = (records: History.Records): ReadonlyArray<Found> => {
+  const { entries, lastBegunAt } = History.read(records).get("") ?? new History.Timeline()
+  return entries.slice(lastBegunAt).flatMap(({ failure, path }) => failure ? [{ path, kind: "failed", failure }] : [])
+}
+
+const recordsOf = (queue: QueueClient, id: string) =>
+  Effect.map(read(queue, id), (stored): History.Records => stored?.records ?? new Map())
+
+/** Returns the transactions' operations that reopen failures, and give their steps new attempts. */
+const reopening = (prefix: string, all: ReadonlyArray<Found>, nowMs: number) =>
+  Array.chunksOf(all, operationsMax / 8).map((some) => {
+    const failures = some.flatMap(({ failure, kind }) => kind === "failed" ? [failure] : []).toReversed()
+    const attempts = failures.map(({ call }) => Txn.delete({ prefix: prefix + History.attemptsPath(call) }))
+    const reopened = [...History.reopenedRecords(failures)]
+    return {
+      deletes: [...some.map(({ path }) => Txn.delete(prefix + path)), ...attempts],
+      puts: reopened.map(([path, text]) => Txn.put(prefix + path, encodeOrdered(nowMs, text)))
+    }
+  })
+
+/** Reopens failures. Returns false if the job has left its place. */
+const reopen = Effect.fnUntraced(function*(queue: QueueClient, { entry, id }: Lookup.Place, all: ReadonlyArray<Found>) {
+  const write = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
+    queue.store.txn(Txn.if(Txn.revision(entry.key).is(entry.revision)).then(...operations))
+  // In a workflow, the new records prove that these steps have followed earlier failures.
+  const needsRoom = all.some(isOfWorkflow)
+  for (const { deletes, puts } of reopening(queue.keys.stepsOf(id), all, yield* queue.clock.nowMs)) {
+    const whole = write([...deletes, ...puts])
+    const { succeeded } = yield* needsRoom ? whole : Effect.catchIf(whole, isRefused, () => write(deletes))
+    if (!succeeded) return false
+  }
+  return true
+})
+
+const refuse = ({ keys }: QueueClient, id: string, step: string) =>
+  malformed(
+    `${named({ queue: keys.name, id })} has gone on after step ${JSON.stringify(step)} failed, so its outcome stays; `
+      + "restart the job to run all its steps again, or remove it"
+  )
+
+/** Reopens the failures of a failed workflow, or returns the step that would fail it again. */
+const prepare = Effect.fnUntraced(function*(queue: QueueClient, place: Lookup.Place) {
+  const { keys, store } = queue
+  const prefix = `${keys.stepsOf(place.id)}failed/`
+  if (!fits(prefix) || (yield* store.range({ prefix }, { countOnly: true })).count === 0) return undefined
+  const records = yield* recordsOf(queue, place.id)
+  const failures = failuresIn(records).filter(isOfWorkflow)
+  if (failures.length === 0) return undefined
+  const open = unfollowed(records)
+  if (open.length > 0) return void (yield* reopen(queue, place, open))
+  // An earlier retry has reopened a failure, and was interrupted before it moved the job.
+  const isReopened = ({ path }: Found): boolean => (records.get(path)?.revision ?? 0) > place.entry.revision
+  if (failures.some(isReopened)) return undefined
+  const { errors } = yield* Lookup.errorsOf(store, keys, place.id)
+  const step = failedStep(Lookup.read(keys, place).header?.attempts ?? 0, errors)
+  return failures.findLast(isOf(step))?.kind === "failed" ? step : undefined
+})
+
+export const retry = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
+  const { keys, store } = queue
+  const place = yield* Lookup.find(store, keys, id)
+  const step = place?.state === "failed" ? yield* prepare(queue, place) : undefined
+  if (step !== undefined) return yield* refuse(queue, id, step)
+  yield* changeOne(store, keys, id, "retry")
+})
+
+const hasSteps = ({ keys, store }: QueueClient) =>
+  Effect.map(store.range({ prefix: keys.steps }, { countOnly: true }), ({ count }) => count > 0)
+
+/** Retries failed jobs, and counts as `refused` those that `retry` would refuse. */
+export const retryMany = Effect.fnUntraced(function*(queue: QueueClient, options: Pick<Options, "upTo" | "limit">) {
+  let refused = 0
+  const admit = Effect.fnUntraced(function*(place: Lookup.Place) {
+    const step = yield* prepare(queue, place)
+    if (step !== undefined) refused++
+    return step === undefined
+  })
+  const chosen = (yield* hasSteps(queue)) ? { ...options, admit } : options
+  const progress = yield* changeMany(queue.store, queue.keys, "retry", chosen)
+  return { ...progress, refused }
+})
+
+export const retryFailed = Effect.fnUntraced(function*(queue: QueueClient) {
+  // The servers are faster, but don't read histories.
+  if (!(yield* hasSteps(queue))) return yield* changeFailed(queue, "retry")
+  const progress = yield* retryMany(queue, {})
+  if (progress.refused > 0) {
+    yield* Effect.logWarning(`in queue ${JSON.stringify(queue.keys.name)}, ${refusalsInWords(progress.refused)}`)
+  }
+  return yield* total(progress)
+})
 
 /** Reopens the errors of a step while its job does not run, and then retries the job. */
 export const retryStep = Effect.fnUntraced(function*(queue: QueueClient, id: string, step: string) {
@@ -31,8 +139,9 @@ export const retryStep = Effect.fnUntraced(function*(queue: QueueClient, id: str
   if (place.state === "completed") {
     return yield* malformed(`${named(job)} has completed; a retry would run all its steps`)
   }
-  const records: Records = (yield* read(queue, id))?.records ?? new Map()
-  const found = failuresOf(records, step)
+  const records = yield* recordsOf(queue, id)
+  const failures = failuresIn(records)
+  const found = failures.filter(isOf(step))
   if (found.length === 0) return yield* malformed(`${named(job)} has no failed step ${JSON.stringify(step)}`)
   const results = [pathOf("step", step), pathOf("transaction", step), found.at(-1)?.failure.scope ?? ""]
   const finished = results.find((path) => records.has(path))
@@ -40,18 +149,9 @@ export const retryStep = Effect.fnUntraced(function*(queue: QueueClient, id: str
     const name = JSON.stringify(parsePath(finished).name)
     return yield* malformed(`${named(job)} has finished step ${name}, whose result stays; add a new job instead`)
   }
-  const isUnchanged = Txn.revision(place.entry.key).is(place.entry.revision)
-  const write = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
-    store.txn(Txn.if(isUnchanged).then(...operations))
-  const nowMs = yield* queue.clock.nowMs
-  for (const some of Array.chunksOf(found.filter(({ kind }) => kind !== "retried"), operationsMax / 4)) {
-    const deletes = some.map(({ path }) => Txn.delete(keys.stepsOf(id) + path))
-    const reopened = reopenedRecords(
-      some.flatMap(({ failure, kind }) => kind === "failed" ? [failure] : []).toReversed()
-    )
-    const puts = [...reopened].map(([path, text]) => Txn.put(keys.stepsOf(id) + path, encodeOrdered(nowMs, text)))
-    const { succeeded } = yield* Effect.catchIf(write([...deletes, ...puts]), isRefused, () => write(deletes))
-    if (!succeeded) return yield* new JobRunning(job)
-  }
+  const isStrict = failures.some(isOfWorkflow) && found.some(({ kind }) => kind === "failed")
+  const open = isStrict ? unfollowed(records) : found.filter(({ kind }) => kind !== "retried")
+  if (isStrict && !open.some(isOf(step))) return yield* refuse(queue, id, step)
+  if (!(yield* reopen(queue, place, open))) return yield* new JobRunning(job)
   yield* Effect.catchTag(changeOne(store, keys, id, "retry"), "JobRunning", () => Effect.void)
 })

@@ -4,7 +4,7 @@
  */
 import { isLocal } from "../../../../services/machine/encoding/Reply.ts"
 import { encodeMember, flowKeysOf } from "../FlowRecords.ts"
-import type { BulkResult, Cancellation, JobRef } from "../JobCommands.ts"
+import type { BulkResult, JobPlace, JobRef } from "../JobCommands.ts"
 import { idIn, type QueueKeys } from "../QueueKeys.ts"
 import { decodeHeader } from "../QueueRecords.ts"
 import { FlowRules } from "./FlowRules.ts"
@@ -24,7 +24,7 @@ const markFlow = (store: Keys, job: JobRef): boolean => {
 }
 
 /** The result counts the job unless it has moved, and has its id if it has children. */
-export const cancel = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: Cancellation): BulkResult => {
+export const cancel = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: JobPlace): BulkResult => {
   const states = [keys.running, keys.waiting, keys.waitingInGroups, keys.blocked, keys.delayed]
   const state = states.find((prefix) => place.startsWith(prefix))
   const stored = store.get(place)

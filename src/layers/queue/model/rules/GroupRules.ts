@@ -11,6 +11,7 @@ import { decodeHeader, decodeTurn, encodeTurn } from "../QueueRecords.ts"
 import * as GroupRates from "./GroupRateRules.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
 import { hasCoordinator, type RuleContext } from "./RuleContext.ts"
+import { lastPlace } from "./StuckRules.ts"
 import { continuesAttempt } from "./WakeRules.ts"
 
 /** A job that has the turn of its group, and waits for a worker. */
@@ -114,7 +115,8 @@ const giveTurn = (context: RuleContext, group: string, { key, value }: Stored, i
   context.take(key, value)
   // The end of a job with a damaged header would not end its turn.
   if (header.options?.group?.name === group) store.put(`${keys.turnsOf(group)}${id}`, turn)
-  if (continuesAttempt(store, header)) moves.offerAt(id, header, place)
+  const isStuckLast = lastPlace(context, header) !== undefined
+  if (continuesAttempt(store, header) || isStuckLast) moves.offerAt(id, header, place)
   else moves.offer(id, header)
 }
 

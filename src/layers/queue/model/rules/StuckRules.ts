@@ -42,6 +42,6 @@ export const delay = (context: RuleContext, id: string, header: JobHeader, { act
   mark(context, id, next)
 }
 
-/** After its first pauses, a stuck job has the lowest priority, so that many can't block a queue. */
+/** After its first pauses, a stuck job has the lowest priority, so that it blocks no others. */
 export const lastPlace = (context: RuleContext, header: JobHeader): string | undefined =>
   runsOf(context, header) > stuckPauses.firstMs.length ? placeAfter(context.store.revision, 0, -priorityMax) : undefined

@@ -1,0 +1,37 @@
+/**
+ * Starts a job anew, from feature level 6 on. Its key is created again, so its steps, messages and
+ * idempotency keys belong to an earlier job. A transaction can't do that in one revision.
+ */
+import { flowKeysOf } from "../FlowRecords.ts"
+import { forRetry } from "../Job.ts"
+import type { BulkResult, JobPlace } from "../JobCommands.ts"
+import { idIn, type QueueKeys } from "../QueueKeys.ts"
+import { decodeHeader, decodeIfSound } from "../QueueRecords.ts"
+import type { Keys, Moves } from "./JobMoves.ts"
+import * as Logs from "./LogRules.ts"
+
+/** The result counts the job unless it has moved. It has the id if its flow prevents the start. */
+export const restart = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: JobPlace): BulkResult => {
+  const states = [keys.waiting, keys.waitingInGroups, keys.blocked, keys.delayed, keys.failed]
+  const state = states.find((prefix) => place.startsWith(prefix))
+  const stored = store.get(place)
+  if (state === undefined || stored?.createRevision !== revision) return { count: 0 }
+  const id = idIn(keys, state, place)
+  // The children of the old run would go on beside those of the new one.
+  const hasChildren = store.count(flowKeysOf({ queue: keys.name, id }).pending) > 0
+  if (hasChildren || state === keys.blocked) return { count: 0, last: id }
+  const header = state === keys.failed ? decodeIfSound("failed", stored.value) : decodeHeader(stored.value)
+  const job = store.get(keys.job(id))
+  if (header === undefined || job === undefined) throw new Error("the job is damaged; remove it, and add it again")
+
+  // The deletion may free the bytes of the payload.
+  const payload = new Uint8Array(job.value)
+  for (const key of [job.key, place, keys.endOf(id)]) store.delete(key)
+  Logs.sweep(store, keys, id, true)
+  moves.endTurn(id, header)
+
+  store.put(job.key, payload)
+  const options = header.options && { ...header.options, suspended: undefined, hasWaited: undefined, stuck: undefined }
+  moves.wait(id, forRetry({ ...header, attempts: 0, options }))
+  return { count: 1 }
+}
