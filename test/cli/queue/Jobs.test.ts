@@ -209,6 +209,33 @@ describe("titan queue retry-step", () => {
     }).pipe(Effect.scoped), 60_000)
 })
 
+describe("titan queue restart", () => {
+  it.live("starts a job anew that list and get show as stuck", () =>
+    Effect.gen(function*() {
+      const { titan, url } = yield* serve([])
+      const client = connect({ endpoints: [url] })
+      yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
+      const orders = client.queue("orders")
+      let runs = 0
+      void orders.workflow(async (_, job) => {
+        if (++runs === 2) await orders.pause()
+        await job.step(runs === 1 ? "ship" : "pack", () => {})
+        assert.isAbove(runs, 1)
+      })
+      yield* Effect.promise(() => orders.add(1, { id: "a", backoff: 0 }))
+      yield* Effect.promise(() => orders.add(1, { id: "later", delay: "1 hour" }))
+      const counts = Effect.delay(Effect.promise(() => orders.counts()), 100)
+      yield* Effect.repeat(counts, { until: ({ stuck }) => stuck === 1, times: 300 })
+
+      assert.include((yield* titan("queue", "list")).stdout, "paused, 1 stuck")
+      assert.match((yield* titan("queue", "list", "orders", "--stuck")).stdout, /^ID.*\na .*stuck: expected.*$/)
+      const { stdout } = yield* titan("queue", "get", "orders", "a")
+      assert.include(stdout, "expected  step \"ship\"\nactual    step \"pack\"")
+      assert.deepInclude(yield* titan("queue", "restart", "orders", "a"), { code: 0, stdout: "a starts anew" })
+      yield* Effect.promise(() => orders.resume().then(() => orders.result("a")))
+    }).pipe(Effect.scoped), { tags: ["long/cli"], timeout: 60_000 })
+})
+
 describe("titan queue cancel", () => {
   it.live("stops the command of a running job, and its worker goes on", () =>
     Effect.gen(function*() {

@@ -25,6 +25,7 @@ import { directory } from "../../cli/titan.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
 import { send } from "../httpRequests.ts"
 import { startCluster } from "../queue/QueueProcesses.ts"
+import { renamedStep } from "../queue/stuckJobs.ts"
 import { quietly } from "../storageDirectory.ts"
 
 const start = Effect.gen(function*() {
@@ -68,6 +69,19 @@ describe("metrics of queues", () => {
         [`queue_workers{${label}}`]: 1,
         [`queue_paused{${label}}`]: 1
       })
+    }).pipe(quietly))
+
+  it.effect("count stuck jobs", () =>
+    Effect.gen(function*() {
+      const { fork, run, scrape } = yield* start
+      const queue = yield* run(JobQueue.make<string, string>({ name: "a" }))
+      yield* run(queue.add(""))
+      assert.deepInclude(yield* scrape, { "queue_stuck_jobs{queue=\"a\"}": 0 })
+      yield* fork(queue.workflow(renamedStep().perform))
+      yield* TestClock.adjust("3 seconds")
+      yield* run(queue.pause)
+      yield* TestClock.adjust("10 seconds")
+      assert.deepInclude(yield* scrape, { "queue_stuck_jobs{queue=\"a\"}": 1 })
     }).pipe(quietly))
 
   it.effect("have the age of the oldest job of any priority, group or delay, also under a new leader", () =>

@@ -21,6 +21,7 @@ const checkCommand = (check: KeyCheck, { action, queue }: JobCommand): void => {
     case "Keep":
     case "Log":
     case "Cancel":
+    case "Restart":
     case "Bulk":
     case "Send":
     case "SendWithKey":

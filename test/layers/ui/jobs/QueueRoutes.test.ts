@@ -18,6 +18,7 @@ import type {
   Unchanged
 } from "../../../../src/layers/ui/jobs/Messages.ts"
 import { inBackground } from "../../queue/QueueProcesses.ts"
+import { mismatch, renamedStep } from "../../queue/stuckJobs.ts"
 import { start } from "./routes.ts"
 
 /** Any text can be the name of a queue. */
@@ -277,6 +278,20 @@ describe("POST /ui/queues", () => {
       assert.deepStrictEqual((yield* post("/ui/queues/drain", { queue: name })).json, { count: 2 })
       assert.strictEqual((yield* post("/ui/queues/delete", { queue: name })).status, 409)
       assert.deepStrictEqual((yield* post("/ui/queues/delete", { queue: name, force: true })).json, { count: 1 })
+    }))
+
+  it.effect("restarts a job that it shows as stuck", () =>
+    Effect.gen(function*() {
+      const { jobs, post, queue, run } = yield* startQueue
+      yield* run(queue.add("a", { id: "a" }))
+      yield* inBackground(queue.workflow(renamedStep().perform))
+      yield* TestClock.adjust("3 seconds")
+      yield* run(queue.pause)
+      yield* TestClock.adjust("10 seconds")
+      const { json } = yield* jobs("waiting")
+      assert.deepStrictEqual([json.queue.stuck, json.jobs[0]?.stuck], [1, mismatch])
+      assert.strictEqual((yield* post("/ui/queues/restart", { queue: name, id: "a" })).status, 200)
+      assert.strictEqual(yield* run(Effect.andThen(queue.resume, queue.result("a"))), "pack")
     }))
 
   it.effect("retries, removes and pauses", () =>
