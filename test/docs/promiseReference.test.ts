@@ -70,7 +70,7 @@ const prepare = async (code: string, variables: Variables): Promise<void> => {
   if (code.startsWith("titan.cron.list(")) {
     while ((await titan.cron.list()).length === 0) await tick()
   }
-  if (emails !== undefined && /^emails\.(?:retry|remove|send)\(/.test(code)) {
+  if (emails !== undefined && /^emails\.(?:retry|restart|remove|send)\(/.test(code)) {
     variables.id = (await emails.add({ to: "ben@example.org" }, { delay: "1h" })).id
   }
 }

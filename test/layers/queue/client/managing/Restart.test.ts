@@ -24,7 +24,7 @@ describe("a job that starts anew", () => {
     assert.isTrue(await jobs.send("a", "answer", "yes", { key: "k" }))
     assert.deepStrictEqual(await jobs.result("a"), ["tea", 1])
     assert.strictEqual(new Set(seen).size, 80)
-    assert.lengthOf(await shop.query("select n from t"), 2)
+    assert.lengthOf(await shop.all("select n from t"), 2)
     await jobs.remove("a")
     assert.deepStrictEqual(await leftKeys(), [])
   })
