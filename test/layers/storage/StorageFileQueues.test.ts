@@ -14,6 +14,7 @@ import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../../src/layers/queue/JobQueue.ts"
 import { withHistory } from "../../fixtures/histories.ts"
 import { withSteps } from "../../fixtures/queues.ts"
+import { mismatch, renamedStep } from "../queue/stuckJobs.ts"
 import { clientOf, start } from "../soleServer.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
 
@@ -111,5 +112,25 @@ it.live.each(partsAt(5))(
       assert.strictEqual(Option.getOrThrow(yield* queue.get(idOf("held"))).state, "waiting")
       yield* queue.cancel(idOf("running"))
       assert.strictEqual(yield* queue.result(idOf("held")), "held")
+    }).pipe(Effect.scoped)
+)
+
+it.live.each(partsAt(6))(
+  "the stuck job in the $name of a server at feature level $level goes on",
+  ({ level, name }) =>
+    Effect.gen(function*() {
+      const queue = yield* open(level, `${name} stuck`)
+      assert.strictEqual((yield* queue.counts).stuck, 1)
+      assert.deepStrictEqual(Option.getOrThrow(yield* queue.get("stuck")).stuck, mismatch)
+      assert.doesNotHaveAnyKeys(Option.getOrThrow(yield* queue.get("restarted")), ["steps", "stuck"])
+      const { code, perform } = renamedStep()
+      code.isRolledBack = true
+      yield* queue.retry("stuck")
+      yield* Effect.forkScoped(queue.workflow(perform))
+      // The clock of this machine may be earlier than the end of the stored sleep.
+      const { stuck } = yield* Effect.repeat(Effect.delay(queue.counts, 20), {
+        until: ({ running, waiting }) => running + waiting === 0
+      })
+      assert.isUndefined(stuck)
     }).pipe(Effect.scoped)
 )

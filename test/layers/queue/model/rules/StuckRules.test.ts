@@ -21,19 +21,22 @@ const startStuck = Effect.fnUntraced(function*(level: number, group?: string) {
 })
 
 describe("a stuck job", () => {
-  it.effect.each([5, 6])("uses no attempt, pauses, and goes on with code that fits (level %i)", (level) =>
-    Effect.gen(function*() {
-      const { code, job, jobs, runs } = yield* startStuck(level)
-      assert.strictEqual(job.attempts, 0)
-      assert.include(job.error, "expected step \"ship\", but got step \"pack\"")
-      assert.isBelow(runs.length, 10)
-      const { stuck } = yield* run(jobs.counts)
-      assert.deepStrictEqual<unknown>([job.stuck, stuck], level === 6 ? [mismatch, 1] : [undefined, undefined])
-      code.isRolledBack = true
-      yield* TestClock.adjust("1 minute")
-      assert.strictEqual(yield* run(jobs.result("a")), "ship")
-      assert.notProperty(yield* run(jobs.counts), "stuck")
-    }).pipe(quietly))
+  it.effect.each([5, 6])(
+    "uses no attempt, pauses, and goes on with code that fits (level %i)",
+    (level) =>
+      Effect.gen(function*() {
+        const { code, job, jobs, runs } = yield* startStuck(level)
+        assert.strictEqual(job.attempts, 0)
+        assert.include(job.error, "expected step \"ship\", but got step \"pack\"")
+        assert.isBelow(runs.length, 10)
+        const { stuck } = yield* run(jobs.counts)
+        assert.deepStrictEqual<unknown>([job.stuck, stuck], level === 6 ? [mismatch, 1] : [undefined, undefined])
+        code.isRolledBack = true
+        yield* TestClock.adjust("1 minute")
+        assert.strictEqual(yield* run(jobs.result("a")), "ship")
+        assert.notProperty(yield* run(jobs.counts), "stuck")
+      }).pipe(quietly)
+  )
 
   it.effect.each([undefined, "g"])("lets later jobs go first (group %s)", (group) =>
     Effect.gen(function*() {
@@ -48,14 +51,17 @@ describe("a stuck job", () => {
       assert.deepStrictEqual(runs.slice(before, before + 2), ["b", "a"])
     }).pipe(quietly))
 
-  it.effect.each(["remove", "cancel", "restart"] as const)("is not counted after %s", (change) =>
-    Effect.gen(function*() {
-      const { jobs } = yield* startStuck(6)
-      yield* run(change === "cancel" ? Effect.asVoid(jobs.cancel("a")) : jobs[change]("a"))
-      yield* TestClock.adjust("3 seconds")
-      assert.notProperty(yield* run(jobs.counts), "stuck")
-      if (change === "restart") assert.strictEqual(yield* run(jobs.result("a")), "pack")
-    }).pipe(quietly))
+  it.effect.each(["remove", "cancel", "restart"] as const)(
+    "is not counted after %s",
+    (change) =>
+      Effect.gen(function*() {
+        const { jobs } = yield* startStuck(6)
+        yield* run(change === "cancel" ? Effect.asVoid(jobs.cancel("a")) : jobs[change]("a"))
+        yield* TestClock.adjust("3 seconds")
+        assert.notProperty(yield* run(jobs.counts), "stuck")
+        if (change === "restart") assert.strictEqual(yield* run(jobs.result("a")), "pack")
+      }).pipe(quietly)
+  )
 
   it.effect("can't be restarted below level 6", () =>
     Effect.gen(function*() {
