@@ -119,7 +119,9 @@ export const start = Effect.fnUntraced(
           runOf(id).isKilled = true
           return Effect.andThen(cluster.resume(id), stop(id))
         }),
-      restart: (id: string) => Effect.andThen(dated(cluster.restart(id)), begin(id))
+      restart: (id: string) => Effect.andThen(dated(cluster.restart(id)), begin(id)),
+      restartWith: (id: string, program: Parameters<typeof cluster.restartWith>[1]) =>
+        Effect.andThen(dated(cluster.restartWith(id, program)), begin(id))
     }
   }
 )

@@ -13,26 +13,32 @@ import type { NodeRequests, Parts } from "./NodeRequests.ts"
 
 type Requesting = Pick<Parts, "isStopped" | "now" | "requests" | "turns">
 
+/** A handover is the server's own request, so those of clients must not crowd it out. */
 const submitted = (
   { isStopped, requests }: Requesting,
-  submit: (resume: Resume<void, ChangeError>) => number
+  submit: (resume: Resume<void, ChangeError>) => number,
+  isHandover = false
 ): Effect.Effect<void, ChangeError> =>
   Effect.callback((resume) => {
     if (isStopped()) return resume(Effect.fail(new Stopped()))
-    if (requests.isFull) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
+    if (requests.isFull && !isHandover) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
     const requestId = submit(resume)
     return Effect.sync(() => requests.cancel(requestId))
   })
 
-const transferAtOnce = (parts: Requesting, to?: NodeId): Effect.Effect<void, ChangeError> =>
+const transferAtOnce = (
+  parts: Requesting,
+  to: NodeId | undefined,
+  isHandover: boolean
+): Effect.Effect<void, ChangeError> =>
   submitted(parts, (resume) => {
     const requestId = parts.requests.transfer(parts.now(), to, resume)
     parts.turns.offer({ _tag: "TransferLeadership", requestId, to })
     return requestId
-  })
+  }, isHandover)
 
 /** Transfers the leadership if this server has it. By default, it doesn't prepare the followers. */
-export const handOver = (parts: Requesting, transfer = transferAtOnce(parts)): Effect.Effect<void> =>
+export const handOver = (parts: Requesting, transfer = transferAtOnce(parts, undefined, true)): Effect.Effect<void> =>
   Effect.suspend(() => NodeState.isLeader(parts.turns.state()) ? Effect.ignore(transfer) : Effect.void)
 
 /** Runs a transfer without a caller, even if waiting requests have used up all room. */
@@ -49,7 +55,7 @@ export const make = (
   const prepared = (to: NodeId | undefined, isStopping: boolean): Effect.Effect<void, ChangeError> =>
     Effect.suspend(() => {
       const { early } = machine
-      const transfer = transferAtOnce(parts, to)
+      const transfer = transferAtOnce(parts, to, isStopping)
       const isPossible = Transfer.isPossible(state(), to, now())
       if (early === undefined || !(isPossible || isStopping)) return transfer
       const preparation = together([early.drain(), isPossible ? early.beforeTransfer() : undefined])

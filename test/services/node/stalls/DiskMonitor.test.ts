@@ -1,5 +1,5 @@
 /** Tests whole nodes with slow and hung disks (rules L12, L13). */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, onTestFinished, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
@@ -9,6 +9,7 @@ import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import * as Metrics from "../../../../src/layers/metrics/Metrics.ts"
 import { judge } from "../../../../src/services/health/Judge.ts"
 import { DiskMonitor } from "../../../../src/services/node/stalls/DiskMonitor.ts"
+import { PendingRequests } from "../../../../src/services/node/waiting/PendingRequests.ts"
 import { RaftNode } from "../../../../src/services/RaftNode.ts"
 import { type ClusterAnswers, failuresTolerated } from "../../../../src/services/status/ClusterHealth.ts"
 import { report } from "../../../../src/services/status/ServerStatus.ts"
@@ -60,6 +61,32 @@ describe("a leader with a slow disk", () => {
         yield* TestClock.adjust(3000)
         assert.isAtLeast(results.length - before, 27)
         assert.deepStrictEqual(results, results.map((_, i) => i + 1))
+        assert.strictEqual((yield* cluster.node(next).status).term, term + 1)
+      })
+  )
+
+  it.effect.each(["by itself", "before a stop"])(
+    "hands over with a full table of requests: %s",
+    (when) =>
+      Effect.gen(function*() {
+        const isFull = vi.spyOn(PendingRequests.prototype, "isFull", "get")
+        isFull.mockImplementation(function(this: PendingRequests) {
+          return this.size >= 4
+        })
+        onTestFinished(() => isFull.mockRestore())
+        const cluster = yield* settled()
+        const slow = yield* leaderOf(cluster)
+        const { term } = yield* cluster.node(slow).status
+        slowOnly(cluster, [slow], 300)
+        // Each write of the disk frees a place, which its caller takes again at once.
+        const write = on(cluster, slow).propose("a")
+        for (let i = 0; i < 4; i++) yield* Effect.forkChild(Effect.ignore(Effect.delay(Effect.forever(write), 70 * i)))
+        yield* TestClock.adjust(1000)
+        assert.strictEqual((yield* Effect.flip(write))._tag, "Overloaded")
+        if (when === "by itself") yield* TestClock.adjust(3000)
+        else yield* during(cluster.node(slow).handOver, 900)
+        const next = yield* leaderOf(cluster)
+        assert.notStrictEqual(next, slow)
         assert.strictEqual((yield* cluster.node(next).status).term, term + 1)
       })
   )

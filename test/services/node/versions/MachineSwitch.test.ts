@@ -7,7 +7,9 @@ import * as PlainMachine from "../../../../src/services/named-machines/PlainMach
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import * as Archived from "../../../simulation/archivedCluster.ts"
 import { leaderOf, others } from "../../cluster.ts"
+import * as Versions from "../../machine/typed/versions.ts"
 
 const { whileTimePasses } = TestCluster
 
@@ -114,3 +116,86 @@ describe("the switch of a plain object", { tags: "slow" }, () => {
     }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
   })
 })
+
+describe.each([{ name: undefined }, { name: "sum" }])(
+  "the switch of $name with timers",
+  { tags: "slow" },
+  ({ name }) => {
+    const { chainOf, commandOf, conversionsTo, convertAdd, convertTotal, rule, versionOf } = Versions
+    const Old = versionOf(1)
+    const New = chainOf(1, 2)
+    const running = (machine: Versions.Numbers) =>
+      name === undefined ? { stateMachine: machine.layer } : { machines: { [name]: machine } }
+
+    it.effect.each(["succeeds", "fails"])(
+      "fires a timer once that falls due in a trial that %s",
+      (outcome) =>
+        Effect.gen(function*() {
+          const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...running(Old) })
+          yield* whileTimePasses(Old.on(cluster.client, name).propose(commandOf(1, 1)))
+          for (const id of ["n1", "n2"]) yield* whileTimePasses(cluster.restartWith(id, running(New)))
+          yield* cluster.crash("n3")
+          yield* TestClock.adjust("3 seconds")
+          const id = yield* leaderOf(cluster)
+          const leader = cluster.node(id)
+          const total = yield* whileTimePasses(Old.on(cluster.client, name).propose(commandOf(1, 7, 3000)))
+          let trials = 0
+          const Slow = StateMachine.upgrade(Old, versionOf(2), {
+            ...conversionsTo(2),
+            state: (old) => {
+              if (trials++ === 0) Effect.runSync(Effect.forEach(others(cluster, id), cluster.pause))
+              if (outcome === "fails") throw new Error("no such account")
+              return conversionsTo(2).state(old)
+            }
+          })
+          yield* cluster.restartWith("n3", running(Slow))
+          yield* TestClock.adjust("2 seconds")
+          const { commitIndex } = yield* leader.status
+          yield* TestClock.adjust("2 seconds")
+          const waiting = yield* leader.status
+          assert.deepStrictEqual([trials, waiting.commitIndex], [1, commitIndex])
+          assert.strictEqual(waiting.machineVersions?.[0]?.running, 1)
+          assert.isUndefined(waiting.machineVersions?.[0]?.failure)
+          yield* Effect.forEach(cluster.ids, cluster.resume)
+          yield* TestClock.adjust("2 seconds")
+          const expected = outcome === "fails" ? rule(1, total, 7) : rule(2, convertTotal(total), convertAdd(7))
+          assert.strictEqual(yield* whileTimePasses(New.on(cluster.client, name).read()), expected)
+        })
+    )
+
+    it.effect("is replayed by a restore from the archive, with each entry under the rule of its time", () =>
+      Effect.gen(function*() {
+        const options = { size: 1, seed: 1 }
+        const { archive, cluster, kill, restartWith } = yield* Archived.start({ ...options, ...running(Old) })
+        const write = Effect.fnUntraced(function*(version: number, add: number, againMs = 0) {
+          yield* whileTimePasses(chainOf(1, version).on(cluster.client, name).propose(commandOf(version, add, againMs)))
+          yield* TestClock.adjust("2 seconds")
+          return (yield* cluster.node("n1").status).commitIndex
+        })
+        yield* TestClock.adjust("2 seconds")
+        const before = yield* write(1, 3)
+        yield* write(1, 5, 5000)
+        const early = new Set(archive.objects.keys())
+        yield* kill("n1")
+        yield* whileTimePasses(restartWith("n1", running(New)))
+        yield* TestClock.adjust("6 seconds")
+        const after = yield* write(2, 7)
+        const expected = rule(2, rule(2, convertTotal(rule(1, rule(1, 1, 3), 5)), convertAdd(5)), 7)
+        const restored = Effect.fnUntraced(function*(index: number, machine: Versions.Numbers) {
+          const client = yield* Archived.restore(archive, index, { ...options, ...running(machine) })
+          return yield* whileTimePasses(machine.on(client, name).read())
+        }, Effect.scoped)
+        assert.strictEqual(yield* restored(after, New), expected)
+        // Without the base of the new program, the replay must cross the switch.
+        for (const key of archive.objects.keys()) {
+          if (key.endsWith(".snapshot") && !early.has(key)) {
+            archive.objects.delete(key)
+          }
+        }
+        assert.strictEqual(yield* restored(after, New), expected)
+        assert.strictEqual(yield* restored(before, Old), rule(1, 1, 3))
+        assert.strictEqual(yield* restored(before, New), convertTotal(rule(1, 1, 3)))
+        assert.include(String(yield* Effect.catchDefect(restored(after, Old), Effect.succeed)), "needs version 2")
+      }))
+  }
+)
