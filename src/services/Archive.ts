@@ -68,6 +68,8 @@ export interface Listed {
 export class Archive extends Context.Service<Archive, {
   /** The directory or URL for messages, without credentials and without a final `/`. */
   readonly location: string
+  /** Returns the place of an object for messages. The default is `LOCATION/NAME`. */
+  readonly locate?: (name: string) => string
   /**
    * Stores the `sizeBytes` of `bytes`, and returns once they are durable. Readers see all of the
    * object or none of it. If `bytes` fails, even after its last byte, nothing is stored. After any

@@ -59,6 +59,10 @@ export const baseEveryMsMin = 600_000
 /** Servers list the logs after the latest base, and these pile up if they can't be merged. */
 export const logsPerBaseMax = 10_000
 
+/** A server lists so many of the latest bases. Of the others it remembers samples. */
+export const latestBases = 100
+export const samplesPerKeep = 100
+
 /** A search for gaps lists so many logs at a time. A busy cluster adds 4,500 in an hour. */
 export const searchedLogsMax = 20_000
 

@@ -2,12 +2,16 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { ArchiveError } from "../../services/Archive.ts"
+import { type Archive, ArchiveError } from "../../services/Archive.ts"
 
 export const failed = (message: string): ArchiveError => new ArchiveError({ reason: "Failed", message })
 
 export const missing = (location: string, name: string): ArchiveError =>
   new ArchiveError({ reason: "Missing", message: `${location}/${name} does not exist` })
+
+/** Returns the path or URL of an object, for messages. */
+export const locate = (archive: Archive["Service"], name: string): string =>
+  archive.locate?.(name) ?? `${archive.location}/${name}`
 
 /** Returns true for the name of an object or a folder. It can't lead out of the archive. */
 export const isName = (name: string): boolean => name.split("/").every((part) => /^(?!\.\.?$)[\w.-]+$/.test(part))

@@ -16,6 +16,7 @@ import { crc32 } from "node:zlib"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as EntryCodec from "../../wire/EntryCodec.ts"
+import * as Objects from "../Objects.ts"
 import * as ObjectNames from "./ObjectNames.ts"
 import * as Proof from "./Proof.ts"
 
@@ -149,7 +150,7 @@ export const get = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Content, ArchiveError> {
   const bytes = Buffer.concat(yield* Stream.runCollect(archive.get(part.name)))
   const damaged = (problem: string): ArchiveError =>
-    new ArchiveError({ reason: "Damaged", message: `${archive.location}/${part.name} is damaged: ${problem}` })
+    new ArchiveError({ reason: "Damaged", message: `${Objects.locate(archive, part.name)} is damaged: ${problem}` })
   const content = yield* Effect.try({
     try: () => {
       const decoded = decode(bytes, part.proof)

@@ -132,12 +132,20 @@ const parseLog = (listed: Listed): LogPart | undefined => {
   }
 }
 
+/** Returns true for a folder of bases or logs, whose names begin with an index. */
+export const isIndexed = (name: string): boolean => /(?:^|\/)(?:base|log)$/.test(name)
+
+export const hasProof = (name: string): boolean => {
+  const listed = { name, sizeBytes: 0 }
+  return (parseLog(listed) ?? parseBase(listed))?.proof !== undefined
+}
+
 const parsed = <A>(all: Stream.Stream<Listed, ArchiveError>, parse: (listed: Listed) => A | undefined) =>
   Stream.filter(Stream.map(all, parse), (one): one is A => one !== undefined)
 
-/** Lists the snapshots by their indices. Ignores other objects. */
-export const bases = (archive: Archive["Service"], history: string): Stream.Stream<Base, ArchiveError> =>
-  parsed(archive.list(folder(history, "base")), parseBase)
+/** Lists the snapshots at `from` or later, by their indices. Ignores other objects. */
+export const bases = (archive: Archive["Service"], history: string, from = 0): Stream.Stream<Base, ArchiveError> =>
+  parsed(archive.list(folder(history, "base"), `${folder(history, "base")}/${digits(from)}`), parseBase)
 
 /** Lists the logs that end at `from` or later, by their last indices. Ignores other objects. */
 export const logs = (archive: Archive["Service"], history: string, from = 0): Stream.Stream<LogPart, ArchiveError> =>

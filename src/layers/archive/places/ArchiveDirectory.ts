@@ -1,5 +1,6 @@
 /**
- * An archive in a directory, which several servers may share. An object is a file.
+ * An archive in a directory, which several servers may share. An object is a file, which may be in
+ * a subfolder (`Subfolders.ts`).
  *
  * It is written as `NAME~RANDOM.partial`, synced and renamed, and then its folder is synced. No
  * object has a `~` in its name, so lists leave out the files that a crash has left. A later write
@@ -13,7 +14,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { randomUUID } from "node:crypto"
-import { mkdir, open, opendir, readdir, rename, stat, unlink } from "node:fs/promises"
+import { mkdir, open, opendir, readdir, rename, rmdir, stat, unlink } from "node:fs/promises"
 import * as Path from "node:path"
 import { Archive, type ArchiveError, type Listed } from "../../../services/Archive.ts"
 import { attempt } from "../../storage/backups/BackupFile.ts"
@@ -21,6 +22,7 @@ import * as BackupTarget from "../../storage/backups/BackupTarget.ts"
 import * as DiskRoom from "../../storage/backups/DiskRoom.ts"
 import * as Objects from "../Objects.ts"
 import * as DirectoryCalls from "./DirectoryCalls.ts"
+import * as Subfolders from "./Subfolders.ts"
 
 export interface Options {
   /** If the archive is on the disk of this directory, it leaves room for the server's data. */
@@ -49,6 +51,8 @@ const namesPerPassDefault = 200_000
 /** A list repeats a pass while files vanish, up to this number of rounds. */
 const listRoundsMax = 3
 
+const moveAttemptsMax = 3
+
 const partialPattern = /~[0-9a-f-]{36}\.partial$/
 
 const unlessMissing = <A>(call: Promise<A>): Promise<A | undefined> =>
@@ -65,6 +69,28 @@ const makeFolder = async (path: string): Promise<void> => {
     if (error.code !== "EEXIST") throw error
   })
   await BackupTarget.syncName(path)
+}
+
+/** Gives a file its name, durably. Another server may remove the folder while it is empty. */
+const move = async (partial: string, path: string, round = 1): Promise<void> => {
+  try {
+    await makeFolder(Path.dirname(path))
+    await rename(partial, path)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ENOENT" || round === moveAttemptsMax) throw error
+    return move(partial, path, round + 1)
+  }
+  await BackupTarget.syncName(path)
+}
+
+/** Deletes a file in a subfolder, and the subfolders that become empty. */
+const removeNested = async (path: string): Promise<void> => {
+  await unlessMissing(unlink(path))
+  let folder = path
+  for (let level = 0; level < Subfolders.depth; level++) {
+    folder = Path.dirname(folder)
+    if (await rmdir(folder).then(() => false, () => true)) return
+  }
 }
 
 /** Returns the bytes of all files below `folder`, except those in `skipped`. */
@@ -164,6 +190,7 @@ const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["
     yield* call("create", folder, () => makeFolder(folder))
     yield* sweep(folder)
     yield* checkRoom(folder, sizeBytes)
+    // Partial files stay out of the subfolders, so that a sweep need not enter them.
     const partial = `${path}~${randomUUID()}.partial`
     let isNamed = false
     const discard = async (): Promise<unknown> => isNamed || unlink(partial)
@@ -186,9 +213,8 @@ const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["
     yield* call("write", path, async () => {
       await file.sync()
       await file.close()
-      await rename(partial, path)
+      await move(partial, Path.join(location, Subfolders.pathOf(name)))
       isNamed = true
-      await BackupTarget.syncName(path)
     })
   }, Effect.scoped)
 }
@@ -261,6 +287,22 @@ const list = Effect.fnUntraced(function*(place: Place, folder: string, start: st
   return Stream.paginate(start, nextPage)
 })
 
+/** Lists the files that are `depth` levels below `folder`, and enters no folder before `after`. */
+const walk = (place: Place, folder: string, after: string, depth: number): Stream.Stream<Listed, ArchiveError> => {
+  if (depth === 0) return Stream.unwrap(list(place, folder, after, namesPerPassDefault))
+  // The folder is read again at its end, because a merge may have moved entries to a new subfolder.
+  const subfolders = Stream.paginate(
+    "",
+    (visited) =>
+      Effect.map(namesIn(place, Path.join(place.location, folder)), (names) => {
+        const paths = names.filter((name) => /^\d+$/.test(name)).map((name) => `${folder}/${name}`)
+          .filter((path) => path > visited && path >= after.slice(0, path.length)).toSorted()
+        return [paths, Option.fromUndefinedOr(paths.at(-1))] as const
+      })
+  )
+  return Stream.flatMap(subfolders, (path) => walk(place, path, after, depth - 1))
+}
+
 /** Does no I/O until it is used. Only `put` creates the directory. */
 export const make = (directory: string, options: Options = {}): Archive["Service"] => {
   const location = Path.resolve(directory)
@@ -270,8 +312,9 @@ export const make = (directory: string, options: Options = {}): Archive["Service
   const isFolder = (name: string): Effect.Effect<boolean, ArchiveError> =>
     call("list", location, async () => (await unlessMissing(stat(Path.join(location, name))))?.isDirectory() === true)
 
-  return {
+  const flat: Archive["Service"] = {
     location,
+    locate: (name) => `${location}/${Subfolders.pathOf(name)}`,
     put: makePut(place, options),
     get: (name) => get(place, name),
     list: (folder, after = "") =>
@@ -280,6 +323,14 @@ export const make = (directory: string, options: Options = {}): Archive["Service
     remove: (name) =>
       Effect.flatMap(pathOf(place, name), (path) => call("delete", path, () => unlessMissing(unlink(path))))
   }
+  return Subfolders.including(flat, {
+    exists: Effect.fnUntraced(function*(root) {
+      yield* Objects.checkName(root)
+      return (yield* isFolder(Path.dirname(root))) && (yield* isFolder(root))
+    }),
+    list: (root, after) => walk(place, root, after, Subfolders.depth),
+    remove: (name) => Effect.flatMap(pathOf(place, name), (path) => call("delete", path, () => removeNested(path)))
+  })
 }
 
 export const layer = (directory: string, options?: Options): Layer.Layer<Archive> =>

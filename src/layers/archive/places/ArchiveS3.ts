@@ -14,6 +14,7 @@ import * as Renewal from "../s3/Renewal.ts"
 import * as Requests from "../s3/Requests.ts"
 import * as Upload from "../s3/Upload.ts"
 import * as Xml from "../s3/Xml.ts"
+import * as Subfolders from "./Subfolders.ts"
 
 interface Page {
   readonly xml: string
@@ -30,17 +31,22 @@ const readPage = (token: string | undefined): Requests.Read<Page> => (answer) =>
   return next === "" || next === token ? undefined : { xml, next }
 }
 
-/** Does no I/O until it is used. */
-const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] => {
-  const { location, prefix } = bucket
-  const failed = (doing: string, name: string) => ({ problem }: Failure): ArchiveError =>
-    Objects.failed(`could not ${doing} ${location}/${name}: ${problem}`)
+const failureIn = (location: string) => (doing: string, name: string) => ({ problem }: Failure): ArchiveError =>
+  Objects.failed(`could not ${doing} ${location}/${name}: ${problem}`)
+
+interface Lists extends Pick<Archive["Service"], "folders"> {
+  /** A deep list includes the objects in subfolders. */
+  readonly list: (folder: string, after: string, isDeep: boolean) => Stream.Stream<Listed, ArchiveError>
+}
+
+const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): Lists => {
+  const failed = failureIn(location)
 
   /** Returns the pages of ListObjectsV2 for a folder, which is empty or ends with `/`. */
-  const pages = (folder: string, first: Query = {}): Stream.Stream<string, ArchiveError> =>
+  const pages = (folder: string, first: Query = {}, isDeep = false): Stream.Stream<string, ArchiveError> =>
     Stream.paginate(undefined, (token: string | undefined) => {
       const from = token === undefined ? first : { "continuation-token": token }
-      const query = { "list-type": "2", "delimiter": "/", "prefix": prefix + folder, ...from }
+      const query = { "list-type": "2", ...(!isDeep && { delimiter: "/" }), "prefix": prefix + folder, ...from }
       return Effect.mapBoth(requests.call({ method: "GET", query }, readPage(token)), {
         onFailure: failed("list", folder),
         onSuccess: ({ next, xml }) => [[xml], Option.fromUndefinedOr(next)] as const
@@ -61,6 +67,29 @@ const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] =
     Xml.all(page, "CommonPrefixes").map((xml) => Xml.text(xml, "Prefix")?.slice(prefix.length, -1) ?? "")
 
   return {
+    list: (folder, after, isDeep) =>
+      Stream.unwrap(Effect.as(
+        Objects.checkName(folder),
+        pages(`${folder}/`, startAfter(folder, after), isDeep).pipe(
+          Stream.map(objectsIn),
+          Stream.flattenIterable,
+          Stream.filter(({ name }) => name > after && Objects.isName(name))
+        )
+      )),
+    // S3 sorts folders with their `/`, which puts `a.b` before `a`.
+    folders: Effect.map(
+      Stream.runCollect(pages("")),
+      (all) => [...new Set(all.flatMap(foldersIn))].filter(Objects.isName).toSorted()
+    )
+  }
+}
+
+/** Does no I/O until it is used. */
+const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] => {
+  const { location } = bucket
+  const failed = failureIn(location)
+  const { folders, list } = makeLists(bucket, requests)
+  const flat: Archive["Service"] = {
     location,
     put: (name, sizeBytes, bytes) => {
       const target = { call: requests.call, name, sizeBytes, failed: failed("write", name) }
@@ -75,20 +104,8 @@ const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] =
         Stream.mapError(Download.stream(requests, name), (failure) =>
           failure.code === "NoSuchKey" ? Objects.missing(location, name) : failed("read", name)(failure))
       )),
-    list: (folder, after = "") =>
-      Stream.unwrap(Effect.as(
-        Objects.checkName(folder),
-        pages(`${folder}/`, startAfter(folder, after)).pipe(
-          Stream.map(objectsIn),
-          Stream.flattenIterable,
-          Stream.filter(({ name }) => name > after && Objects.isName(name))
-        )
-      )),
-    // S3 sorts folders with their `/`, which puts `a.b` before `a`.
-    folders: Effect.map(
-      Stream.runCollect(pages("")),
-      (all) => [...new Set(all.flatMap(foldersIn))].filter(Objects.isName).toSorted()
-    ),
+    list: (folder, after = "") => list(folder, after, false),
+    folders,
     remove: (name) =>
       Effect.andThen(
         Objects.checkName(name),
@@ -98,6 +115,16 @@ const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] =
         )
       )
   }
+  // Only the copy of a directory has subfolders, so one request for each folder is enough.
+  const hasObjects = new Map<string, boolean>()
+  return Subfolders.including(flat, {
+    exists: Effect.fnUntraced(function*(root) {
+      if (!hasObjects.has(root)) hasObjects.set(root, Option.isSome(yield* Stream.runHead(list(root, "", true))))
+      return hasObjects.get(root) === true
+    }),
+    list: (root, after) => list(root, after, true),
+    remove: flat.remove
+  })
 }
 
 const keysOf = ({ credentials, region }: Bucket): Effect.Effect<Renewal.Keys, Failure> =>

@@ -215,7 +215,7 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
     return yield* new ArchiveError({ reason: "NotRestorable", message: fork.message })
   }
   const base = period.bases.reduce((newest, one) => one.index <= index ? one : newest)
-  const path = `${state.archive.location}/${base.name}`
+  const path = Objects.locate(state.archive, base.name)
   const toStorageError = ({ message, reason }: ArchiveError): StorageError =>
     new StorageError({ reason: reason === "Damaged" ? "Corrupt" : "Failed", path, message })
   const opened = yield* Effect.tapError(ArchivedSnapshot.open(state.archive, base), note(state, base.name))

@@ -5,6 +5,7 @@ import { Buffer } from "node:buffer"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import type { Base } from "../formats/ObjectNames.ts"
+import * as Objects from "../Objects.ts"
 
 export interface Opened {
   readonly head: SnapshotFormat.Head
@@ -33,7 +34,7 @@ export const open = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   { index, name, sizeBytes }: Base
 ): Effect.fn.Return<Opened, ArchiveError> {
-  const path = `${archive.location}/${name}`
+  const path = Objects.locate(archive, name)
   const damaged = (at: number, problem: string): ArchiveError => invalid(path, { _tag: "Damaged", at, problem })
   let early: Buffer = Buffer.alloc(0)
   yield* Stream.runForEachWhile(archive.get(name), (piece) =>

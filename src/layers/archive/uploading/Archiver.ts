@@ -24,6 +24,7 @@ import type { Origin } from "../../storage/backups/Origin.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import * as OriginObject from "../formats/OriginObject.ts"
 import * as Limits from "../Limits.ts"
+import * as Objects from "../Objects.ts"
 import { type Clocks, CommittedLog } from "./CommittedLog.ts"
 import * as Holdings from "./Holdings.ts"
 import { findMergeable } from "./Housekeeping.ts"
@@ -282,7 +283,7 @@ class Archiver {
     const { archive, scope } = this.#parts
     const uploads = yield* this.#oneRound.withPermit(this.#openAndList())
     const { index, name, sizeBytes } = yield* Fiber.join(yield* Effect.forkIn(this.#putBase(uploads), scope))
-    return { location: `${archive.location}/${name}`, index, sizeBytes }
+    return { location: Objects.locate(archive, name), index, sizeBytes }
   })
 
   /** A program may stop before its first round, or during the upload of its base. */

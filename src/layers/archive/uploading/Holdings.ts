@@ -5,7 +5,7 @@ import { baseEveryMsMin, logBytesPerBase, logsPerBaseMax } from "../Limits.ts"
 import * as Runs from "../reading/Runs.ts"
 
 export interface Holdings {
-  /** All bases, ordered by index. */
+  /** The first base, samples and the latest ones (`KnownBases.ts`), ordered by index. */
   readonly bases: ReadonlyArray<Base>
   /** At least the logs after the latest base, and those whose entries the server has. */
   readonly logs: ReadonlyArray<LogPart>

@@ -120,7 +120,7 @@ export interface Expiring extends Pick<Deleting, "removeAll"> {
   readonly beginning: Effect.Effect<LogIndex, ArchiveError>
 }
 
-/** Deletes what no restore within `keepMs` needs. Returns the names of the deleted bases. */
+/** Deletes what no restore within `keepMs` needs. Returns the names of `bases` that are gone. */
 export const expire = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   { beginning, history, removeAll }: Expiring,
@@ -129,9 +129,19 @@ export const expire = Effect.fnUntraced(function*(
 ): Effect.fn.Return<ReadonlySet<string>, ArchiveError> {
   const oldest = findOldestNeeded(bases, expiry)
   if (oldest === undefined) return new Set()
+  // Earlier bases are needed if an operator has deleted this one since it was listed.
+  const [found] = yield* Stream.runCollect(Stream.take(ObjectNames.bases(archive, history, oldest.index), 1))
+  if (found?.index !== oldest.index) return new Set([oldest.name])
   const from = yield* beginning
   const expired = bases.filter(({ index }) => index >= from && index < oldest.index)
-  if (!(yield* removeAll(expired))) return new Set()
+  const isRefused = yield* ObjectNames.bases(archive, history, from).pipe(
+    Stream.takeWhile(({ index }) => index < oldest.index),
+    Stream.chunks,
+    Stream.mapEffect(removeAll),
+    Stream.takeUntil((isRemoved) => !isRemoved),
+    Stream.runFold(() => false, (_, isRemoved) => !isRemoved)
+  )
+  if (isRefused) return new Set()
   const logs = Stream.takeWhile(ObjectNames.logs(archive, history, from), ({ last }) => last <= oldest.index)
   yield* Stream.runForEachWhile(Stream.chunks(logs), removeAll)
   return new Set(expired.map(({ name }) => name))

@@ -17,6 +17,7 @@ import { Deleting } from "./Deleting.ts"
 import { GapSearch } from "./GapSearch.ts"
 import * as Holdings from "./Holdings.ts"
 import * as Housekeeping from "./Housekeeping.ts"
+import * as KnownBases from "./KnownBases.ts"
 import { OwnChain } from "./OwnChain.ts"
 
 export interface Parts {
@@ -89,10 +90,10 @@ export class Uploads implements Holdings.Holdings {
    */
   list(lastIndex: () => LogIndex): Effect.Effect<"Own" | "Ahead" | "Forked", ArchiveError> {
     return Effect.gen({ self: this }, function*() {
-      const { archive, committed, history } = this.#parts
+      const { committed } = this.#parts
       const beganMs = this.#parts.clocks.now()
       const before = new Set<object>([...this.bases, ...this.logs])
-      const bases = yield* Stream.runCollect(ObjectNames.bases(archive, history))
+      const bases = yield* KnownBases.list(this.#parts, this.bases)
       const from = Math.min(bases.at(-1)?.index ?? Infinity, (committed.ranges[0]?.first ?? Infinity) - 1)
       const logs = from === Infinity ? [] : yield* Runs.collect(this.#intactLogs(from), bases)
       const end = Math.max(bases.at(-1)?.index ?? 0, logs.at(-1)?.last ?? 0)

@@ -1,0 +1,105 @@
+/**
+ * Spreads bases and logs over subfolders, because a directory can't be read from a given name on.
+ * The object `log/004131446161416-…` is the file `log/by-index/00413/144/616/004131446161416-…`.
+ *
+ * Only names with hashes go there, because 0.3.0 must find the others. Buckets need no subfolders.
+ * Both places read both layouts, because operators copy archives between them.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Pull from "effect/Pull"
+import * as Stream from "effect/Stream"
+import type { Archive, ArchiveError, Listed } from "../../../services/Archive.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+
+type List = Stream.Stream<Listed, ArchiveError>
+
+/** The levels of folders below `by-index`. The lowest has the objects of 10,000 indices. */
+export const depth = 3
+
+const rootOf = (folder: string): string => `${folder}/by-index`
+
+const folderOf = (name: string): string => name.slice(0, Math.max(0, name.lastIndexOf("/")))
+
+const nest = (folder: string, name: string): string | undefined => {
+  const found = name.startsWith(`${folder}/`) ? /^(\d{5})(\d{3})(\d{3}).*/.exec(name.slice(folder.length + 1)) : null
+  return found === null ? undefined : [rootOf(folder), ...found.slice(1), found[0]].join("/")
+}
+
+/** Returns the path at which a directory stores a new object. */
+export const pathOf = (name: string): string => {
+  const folder = folderOf(name)
+  return ObjectNames.isIndexed(folder) && ObjectNames.hasProof(name) ? nest(folder, name) ?? name : name
+}
+
+interface Cursor {
+  readonly pull: Pull.Pull<ReadonlyArray<Listed>, ArchiveError>
+  waiting: ReadonlyArray<Listed>
+  hasEnded: boolean
+}
+
+/** Takes the names that no later page of any list can precede. */
+const nextPage = Effect.fnUntraced(function*(cursors: ReadonlyArray<Cursor>) {
+  for (const cursor of cursors) {
+    if (cursor.hasEnded || cursor.waiting.length > 0) continue
+    cursor.waiting = yield* Pull.catchDone(cursor.pull, () => Effect.succeed([]))
+    cursor.hasEnded = cursor.waiting.length === 0
+  }
+  const [end = ""] = cursors.flatMap(({ waiting }) => waiting.at(-1)?.name ?? []).toSorted()
+  const page = cursors.flatMap(({ waiting }) => waiting.filter(({ name }) => name <= end))
+    .toSorted((a, b) => a.name < b.name ? -1 : 1)
+    .filter(({ name }, i, all) => name !== all[i - 1]?.name)
+  for (const cursor of cursors) cursor.waiting = cursor.waiting.filter(({ name }) => name > end)
+  return [page, page.length === 0 ? Option.none() : Option.some(cursors)] as const
+})
+
+const inOrder = (lists: ReadonlyArray<List>): List =>
+  Stream.unwrap(Effect.map(Effect.forEach(lists, (list) => Stream.toPull(list)), (pulls) => {
+    const cursors: ReadonlyArray<Cursor> = pulls.map((pull) => ({ pull, waiting: [], hasEnded: false }))
+    return Stream.paginate(cursors, nextPage)
+  }))
+
+/** The access of a place to a folder `by-index`. */
+export interface Tree {
+  readonly exists: (root: string) => Effect.Effect<boolean, ArchiveError>
+  /** Lists the paths in all its subfolders that sort after `after`, in order. */
+  readonly list: (root: string, after: string) => List
+  readonly remove: Archive["Service"]["remove"]
+}
+
+/** Returns an archive that shows the objects in subfolders under their plain names. */
+export const including = (flat: Archive["Service"], tree: Tree): Archive["Service"] => {
+  const mayBeNested = (name: string): Effect.Effect<boolean, ArchiveError> =>
+    pathOf(name) === name ? Effect.succeed(false) : tree.exists(rootOf(folderOf(name)))
+
+  const getEither = (name: string): Stream.Stream<Uint8Array, ArchiveError> => {
+    let hasBegun = false
+    return flat.get(pathOf(name)).pipe(
+      Stream.tap(() => Effect.sync(() => hasBegun = true)),
+      Stream.catch((error) => error.reason === "Missing" && !hasBegun ? flat.get(name) : Stream.fail(error))
+    )
+  }
+
+  const listNested = (folder: string, after = ""): List =>
+    tree.list(rootOf(folder), nest(folder, after) ?? "").pipe(
+      Stream.map(({ name: path, sizeBytes }) => {
+        const name = folder + path.slice(path.lastIndexOf("/"))
+        return name > after && pathOf(name) === path ? { name, sizeBytes } : undefined
+      }),
+      Stream.filter((one): one is Listed => one !== undefined)
+    )
+
+  return {
+    ...flat,
+    get: (name) => Stream.unwrap(Effect.map(mayBeNested(name), (may) => may ? getEither(name) : flat.get(name))),
+    list: (folder, after) =>
+      Stream.unwrap(Effect.gen(function*() {
+        const hasTree = ObjectNames.isIndexed(folder) && (yield* tree.exists(rootOf(folder)))
+        return hasTree ? inOrder([flat.list(folder, after), listNested(folder, after)]) : flat.list(folder, after)
+      })),
+    remove: Effect.fnUntraced(function*(name) {
+      if (yield* mayBeNested(name)) yield* tree.remove(pathOf(name))
+      yield* flat.remove(name)
+    })
+  }
+}

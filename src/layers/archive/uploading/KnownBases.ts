@@ -1,0 +1,46 @@
+/**
+ * Bounds the bases that a server lists and remembers. Uploads need only the first and the latest
+ * ones. Expiry and the search for gaps work with samples of the others.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import type { Base } from "../formats/ObjectNames.ts"
+import { latestBases, samplesPerKeep } from "../Limits.ts"
+
+interface Folder {
+  readonly archive: Archive["Service"]
+  readonly history: string
+  readonly keepMs: number
+}
+
+/** A sample is the first base of its slot of time, so it stays one when later bases arrive. */
+const thin = (bases: ReadonlyArray<Base>, keepMs: number): ReadonlyArray<Base> => {
+  const slots = bases.map(({ timeMs }) => Math.floor(timeMs * samplesPerKeep / keepMs))
+  const [first, ...samples] = bases.slice(0, -latestBases).filter((_, i) => slots[i] !== slots[i - 1])
+  if (first === undefined) return bases
+  // A name may be a slice that holds the whole page of its list.
+  return structuredClone([first, ...samples.slice(-2 * samplesPerKeep), ...bases.slice(-latestBases)])
+}
+
+/** Brings `known` up to date. It passes over a long history only if it knows none of its end. */
+export const list = Effect.fnUntraced(function*(
+  { archive, history, keepMs }: Folder,
+  known: ReadonlyArray<Base>
+): Effect.fn.Return<ReadonlyArray<Base>, ArchiveError> {
+  const listFrom = (from: number): Effect.Effect<ReadonlyArray<Base>, ArchiveError> =>
+    Stream.runFold(
+      Stream.grouped(ObjectNames.bases(archive, history, from), 10 * latestBases),
+      (): ReadonlyArray<Base> => [],
+      (kept, page) => thin([...kept, ...page], keepMs)
+    )
+  const from = known.at(-latestBases)?.index
+  if (from === undefined) return yield* listFrom(0)
+  const latest = yield* listFrom(from)
+  if (latest.length === 0) return yield* listFrom(0)
+  // Another server may have expired the beginning.
+  const [first] = yield* Stream.runCollect(Stream.take(ObjectNames.bases(archive, history), 1))
+  if (first === undefined || first.index >= from) return latest
+  return thin([first, ...known.filter(({ index }) => first.index < index && index < from), ...latest], keepMs)
+})
