@@ -9,6 +9,7 @@ const testedIn = (file: string) => ({ rule: "programs", caughtBy: "tests", tests
 
 const inErrors = testedIn("test/promise/JobStepsErrors.test.ts")
 const inWaits = testedIn("test/promise/JobStepsWaits.test.ts")
+const inChanges = testedIn("test/promise/WorkflowChanges.test.ts")
 const inEffect = testedIn("test/layers/queue/client/steps/StepApiHistory.test.ts")
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -148,5 +149,59 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     ...testedIn("test/layers/queue/client/steps/records/StepLookup.test.ts"),
     property: /is dropped once one has gone/
+  },
+  {
+    id: "JS16",
+    bug: "a new call lets the loser of a race win in a workflow",
+    file: "src/layers/queue/client/steps/order/Course.ts",
+    find: "isBehind || !isStep(next.entry.call)",
+    replace: "false",
+    ...inChanges,
+    property: /stops a workflow before the loser wins/
+  },
+  {
+    id: "JS17",
+    bug: "a workflow completes before it has made its recorded calls",
+    file: "src/layers/queue/client/steps/order/EarlyEnd.ts",
+    find: "!sequencer.hasBegun(call)",
+    replace: "call === \"\"",
+    ...inChanges,
+    property: /returns early/
+  },
+  {
+    id: "JS18",
+    bug: "a step of a workflow runs before its beginning is stored",
+    file: "src/layers/queue/client/steps/order/HistoryWriter.ts",
+    find: "isRequired(call) || ",
+    replace: "",
+    ...inChanges,
+    property: /knows a step that has begun/
+  },
+  {
+    id: "JS19",
+    bug: "a job that has passed a patch takes its new steps",
+    file: "src/layers/queue/client/steps/order/HistoryWriter.ts",
+    find: "= replay.isAtEnd",
+    replace: "= true",
+    ...inChanges,
+    property: /keeps one answer for each job/
+  },
+  {
+    id: "JS20",
+    bug: "an added step lets the loser of a race win in work",
+    file: "src/layers/queue/client/steps/legacy/GuessedCourse.ts",
+    find: "= hasRival ?",
+    replace: "= false ?",
+    ...inChanges,
+    property: /runs first in work/
+  },
+  {
+    id: "JS21",
+    bug: "a time limit runs the step in a workflow's finalizer",
+    file: "src/layers/queue/client/steps/calls/JobSteps.ts",
+    find: " || this.isInterrupted",
+    replace: "",
+    ...inEffect,
+    property: /gets no step from the finalizer/
   }
 ]

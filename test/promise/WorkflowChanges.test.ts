@@ -136,7 +136,8 @@ describe("a job of work", () => {
   it("moves to workflow with its lone sleeps and transactions, and its caught errors", async () => {
     const lines: Array<string> = []
     const log = (line: unknown) => lines.push(JSON.stringify(line))
-    const { deploy, finish, seen, stuck, titan } = await startJob({ logLevel: "info", log })
+    const databases = { shop: { migrations: { "1_t": "create table t (n)" } } }
+    const { deploy, finish, seen, stuck, titan } = await startJob({ databases, logLevel: "info", log })
     const handler = (last: string): Handler => async (job, step) => {
       const book = (name: string) => job.transaction(name, titan.database("shop"), () => void seen.push(name))
       await job.sleep("pause", 1000)

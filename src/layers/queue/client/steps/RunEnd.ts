@@ -37,7 +37,8 @@ export const endSteps = Effect.fnUntraced(
     run.root.sequencer.close()
     const isOwnEnd = exit !== undefined && run.suspension === undefined
     yield* run.root.failures.afterRun?.(exit, restore) ?? Effect.void
-    const runsAgain = cause !== undefined || run.hasFailed || run.suspension === released
+    const isStuck = run.suspension?._tag === "Stuck"
+    const runsAgain = cause !== undefined || isStuck || run.hasFailed || run.suspension === released
     // `JobSteps.fail` has interrupted this fiber, which must still wait.
     const draining = run.hasFailed ? drain(run, true) : restore(drain(run, runsAgain))
     if (!run.isDrained.isOpen()) yield* Effect.exit(draining)

@@ -10,7 +10,7 @@ import { policyOf, type RetryPolicy, type StepRetries } from "../RetryBackoff.ts
 import type { CallScope, RunOfScopes } from "./calls/CallScope.ts"
 import type { JobSteps } from "./calls/JobSteps.ts"
 import { type Course, strictCourse } from "./order/Course.ts"
-import { stopIfEarly } from "./order/EarlyEnd.ts"
+import { guardFinalizers, stopIfEarly } from "./order/EarlyEnd.ts"
 import { type Failures, FinalFailures, type Restore, type RunOfFailures } from "./order/Failures.ts"
 import type { Sequencer } from "./order/Sequencer.ts"
 import type { WorkerSteps } from "./records/WorkerSteps.ts"
@@ -18,6 +18,8 @@ import type { WorkerSteps } from "./records/WorkerSteps.ts"
 export interface RunRules {
   /** Returns the rules by which the calls of a scope follow their history. */
   readonly courseOf: (run: RunOfScopes, scope: CallScope) => Course
+  /** Wraps the handler, inside of its time limit. */
+  readonly around?: <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
   /** Runs when the handler has ended, even if it has made no call. */
   readonly checkEnd?: (run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) => Effect.Effect<void>
   /** Returns the retries of a step, or nothing if the work gets its first error. */
@@ -33,6 +35,7 @@ export interface RunRules {
 
 export const strictRules: RunRules = {
   courseOf: (run) => strictCourse((expected, actual) => run.stopAt(expected, actual)),
+  around: guardFinalizers,
   checkEnd: stopIfEarly,
   retriesOf: policyOf,
   pauseInWorkerMs: backoffDefault.longestMs,

@@ -192,7 +192,7 @@ const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
 const attempt = <A, B, E, R>(
   worker: QueueWorker,
   job: HeldJob,
-  { formats, input, perform }: Performer<A, B, E, R>,
+  { formats, input, perform, rules }: Performer<A, B, E, R>,
   ofWorker: StoredOptions | undefined,
   restore: Restore
 ): Effect.Effect<Ending, never, R> => {
@@ -221,7 +221,8 @@ const attempt = <A, B, E, R>(
       // A parent that has failed with one child was retried before all have ended.
       return all === "pending" ? steps().suspend([{ dueMs: timeMax, isForChildren: true }]) : begin(all)
     })
-  const inTime = timeLimitMs === undefined ? working : Effect.timeoutOrElse(working, {
+  const guarded = rules.around<B, unknown, R>?.(steps(), working) ?? working
+  const inTime = timeLimitMs === undefined ? guarded : Effect.timeoutOrElse(guarded, {
     duration: timeLimitMs,
     orElse: () => Effect.fail(withoutStack(new JobTimedOut({ timeLimitMs })))
   })

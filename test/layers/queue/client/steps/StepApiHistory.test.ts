@@ -34,6 +34,19 @@ describe("the history of a job", () => {
       assert.deepStrictEqual(seen, ["last", "first", "last", "first", Option.none(), "last", "first"])
     }))
 
+  it.effect("gets no step from the finalizer of a workflow that its time limit interrupts", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* start
+      yield* inBackground(jobs.workflow(Effect.fnUntraced(function*(_, job) {
+        yield* note(yield* job.patched("release"))
+        const use = job.step("use", job.attempt === 1 ? Effect.never : note("use"))
+        yield* Effect.ensuring(use, Effect.ignore(job.step("release", note("release"))))
+      })))
+      yield* run(jobs.add("", { attempts: 2, backoff: 100, timeLimit: "2 seconds" }))
+      yield* TestClock.adjust("10 seconds")
+      assert.deepStrictEqual(seen, [true, true, "use", "release"])
+    }))
+
   it.effect("leaves the message of an interrupted wait to the next one", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start

@@ -11,7 +11,7 @@ import { Buffer } from "node:buffer"
 import type { StoredOptions } from "../../../model/Job.ts"
 import { overlapMs, roomMs, timeMax } from "../../../model/Limits.ts"
 import { seriesOf } from "../../../model/QueueKeys.ts"
-import { type CallKind, overrun, parsePath, pathOf } from "../../../model/StepRecords.ts"
+import { type CallKind, overrun, pathOf } from "../../../model/StepRecords.ts"
 import { stuck, stuckInWords } from "../../../model/StuckJobs.ts"
 import type { Input } from "../../adding/AddJob.ts"
 import type { Ending, HeldJob } from "../../HeldJobs.ts"
@@ -78,7 +78,6 @@ export class JobSteps implements RunOfScopes {
   readonly failed = new Map<unknown, string>()
   #timelines: ReadonlyMap<string, History.Timeline> | undefined
   readonly #usedScopes = new Set<string>()
-  #hasJumped = false
   /** When the job has left, until its work has gone on. */
   #leftMs: number | undefined
 
@@ -89,6 +88,8 @@ export class JobSteps implements RunOfScopes {
   readonly messageWaits = new MessageWaits()
   /** Set once the job leaves its worker, to wait or to begin again. */
   suspension: Ending | undefined
+  /** True once the time limit or the worker interrupts a workflow. */
+  isInterrupted = false
   /** True if `fail` has ended the run. */
   hasFailed = false
   /** True if the job has left because the store has no room for a step. */
@@ -171,7 +172,7 @@ export class JobSteps implements RunOfScopes {
         const around = fiber.getRef(Within)
         const within = around?.run === this ? around : undefined
         const isInStep = within?.isOver === false
-        const hasLeft = this.job.isLost === true || this.suspension !== undefined
+        const hasLeft = this.job.isLost === true || this.isInterrupted || this.suspension !== undefined
         if (within?.path !== "" && (hasLeft || (this.#isOver && !isInStep))) return Effect.interrupt
         const problem = this.#problemOf(calling, within)
         if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
@@ -218,7 +219,7 @@ export class JobSteps implements RunOfScopes {
   /** Runs the work of a step. If it fails, waits for the steps inside of it. */
   inStep<A, E, R>(outer: CallScope, within: StepWork, work: (within: StepWork) => Effect.Effect<A, E, R>) {
     return Effect.suspend((): Effect.Effect<A, E | StepError, R> => {
-      const checkMisread = (cause: Cause.Cause<unknown>) => this.#stopIfMisread(within.scope?.failures, cause)
+      const checkMisread = (cause: Cause.Cause<unknown>) => this.stopIfMisread(within.scope?.failures, cause)
       const endInner = (cause: Cause.Cause<E>): Effect.Effect<void, StepError> => {
         const { scope } = within
         if (scope === undefined || Cause.hasInterruptsOnly(cause)) return Effect.void
@@ -241,7 +242,7 @@ export class JobSteps implements RunOfScopes {
     })
   }
 
-  #stopIfMisread(failures: Failures | undefined, cause?: Cause.Cause<unknown>): Effect.Effect<void, StepError> {
+  stopIfMisread(failures: Failures | undefined, cause?: Cause.Cause<unknown>): Effect.Effect<void, StepError> {
     const check = failures?.restartIfMisread?.(cause)
     return check === undefined
       ? Effect.void
@@ -260,21 +261,6 @@ export class JobSteps implements RunOfScopes {
       return this.#interrupt()
     })
   }
-
-  readonly onJump = Effect.fnUntraced(
-    function*(this: JobSteps, failures: Failures, missing: string | undefined, hasNewCall: boolean) {
-      if (hasNewCall) yield* this.#stopIfMisread(failures)
-      if (this.#hasJumped || missing === undefined) return
-      this.#hasJumped = true
-      // After a reopened failure, the work can take another branch.
-      if ([...this.journal.records.keys()].some((path) => path.startsWith("retried/"))) return
-      yield* Effect.logWarning(
-        `${this.title} goes on without step ${
-          JSON.stringify(parsePath(missing).name)
-        }, which an earlier run had begun at this point; that is normal after a deployment, and otherwise put slow or random code into steps`
-      )
-    }
-  )
 
   #interrupt(): Effect.Effect<never> {
     this.job.onLost?.()

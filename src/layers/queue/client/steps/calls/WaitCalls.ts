@@ -45,7 +45,7 @@ export const sleep = (run: JobSteps, name: string, until: Until): Effect.Effect<
     return Effect.succeed((known?.revision ?? Infinity) < revision && Number(known?.text) <= atMs)
   }
   const wait = Effect.fnUntraced(function*(scope: CallScope, call: Call) {
-    const dueMs = yield* deadlineOf(run, call.id, "the time to sleep", until)
+    const dueMs = yield* scope.opening(call, deadlineOf(run, call.id, "the time to sleep", until))
     yield* scope.sequencer.wait(call, { dueMs, isForChildren: false })
     yield* scope.commitEnd(call, call.id)
   })
@@ -141,7 +141,7 @@ class MessageWait {
 
   receive<A>(scope: CallScope, call: Call, format: Format<A, A>, timeout: Until | undefined, isReplayed: boolean) {
     return isReplayed ? this.#result(format) : Effect.gen({ self: this }, function*() {
-      yield* scope.sequencer.wait(call, yield* this.#open(call.id, timeout))
+      yield* scope.sequencer.wait(call, yield* scope.opening(call, this.#open(call.id, timeout)))
       const { text } = yield* this.#close(this.#place)
       if (this.#wait.isReplaced && text !== timedOut) return yield* this.#refuse()
       const refused = pathOf("refused", this.#name, this.#place)

@@ -1,24 +1,26 @@
 /** Lets a run of `work` go on after it has left its history, by finding its steps by name. */
 import * as Effect from "effect/Effect"
+import { parsePath } from "../../../model/StepRecords.ts"
+import type { CallScope, RunOfScopes } from "../calls/CallScope.ts"
 import type { Course } from "../order/Course.ts"
 import type { Blocked, Next, Replay } from "../order/Replay.ts"
 import type { Entry } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
 import { Patience } from "./Patience.ts"
 
-/** The work has left the stored order. With `hasNewCall`, it makes a call that no run has made. */
-type OnJump = (missing: string | undefined, hasNewCall: boolean) => Effect.Effect<void, StepError>
-
 export class GuessedCourse implements Course {
   readonly recordsAll = false
   readonly #patience: Patience
-  readonly #onJump: OnJump
+  readonly #run: RunOfScopes
+  readonly #scope: CallScope
+  #hasJumped = false
   /** The added steps for which all other calls wait, so that a race keeps its winner. */
   #added: ReadonlyArray<string> = []
 
-  constructor(limitAtMs: number, onJump: OnJump) {
-    this.#patience = new Patience(limitAtMs)
-    this.#onJump = onJump
+  constructor(run: RunOfScopes, scope: CallScope) {
+    this.#patience = new Patience(run.limitAtMs)
+    this.#run = run
+    this.#scope = scope
   }
 
   next(replay: Replay): Next {
@@ -34,13 +36,26 @@ export class GuessedCourse implements Course {
 
   giveUp(replay: Replay, { gate }: Blocked): Effect.Effect<Entry | undefined, StepError> {
     const missing = gate.isGuessed === true ? undefined : replay.missingAt(gate)
-    return Effect.map(this.#onJump(missing, replay.firstNew !== undefined), () => {
+    const check = replay.firstNew === undefined ? Effect.void : this.#run.stopIfMisread(this.#scope.failures)
+    return Effect.map(Effect.flatMap(check, () => this.#warn(missing)), () => {
       this.#patience.jump()
       const { asking, timeline } = replay
       const hasRival = missing !== undefined && asking.some(({ id }) => timeline.noted.has(id))
       this.#added = hasRival ? asking.flatMap(({ id, isWait }) => isWait || timeline.knows(id) ? [] : id) : []
       return this.#added.length > 0 ? undefined : this.#jump(replay)
     })
+  }
+
+  #warn(missing: string | undefined): Effect.Effect<void> {
+    const { journal, title } = this.#run
+    if (this.#hasJumped || missing === undefined) return Effect.void
+    this.#hasJumped = true
+    // After a reopened failure, the work can take another branch.
+    if ([...journal.records.keys()].some((path) => path.startsWith("retried/"))) return Effect.void
+    const name = JSON.stringify(parsePath(missing).name)
+    return Effect.logWarning(
+      `${title} goes on without step ${name}, which an earlier run had begun at this point; that is normal after a deployment, and otherwise put slow or random code into steps`
+    )
   }
 
   /** Goes on with the first entry that a call asks for, or else behind the last one. */

@@ -6,8 +6,7 @@ import { GuessedCourse } from "./GuessedCourse.ts"
 import { ReopenedFailures } from "./ReopenedFailures.ts"
 
 export const releasedRules: RunRules = {
-  courseOf: (run, scope) =>
-    new GuessedCourse(run.limitAtMs, (missing, hasNewCall) => run.onJump(scope.failures, missing, hasNewCall)),
+  courseOf: (run, scope) => new GuessedCourse(run, scope),
   retriesOf: (own) => hasRetries(own) ? policyOf(own) : undefined,
   pauseInWorkerMs: 0,
   failuresOf: (run, sequencer, scope) => new ReopenedFailures(run, sequencer, scope),

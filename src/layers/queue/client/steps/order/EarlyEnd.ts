@@ -1,6 +1,7 @@
-/** Stops a workflow whose handler has returned or thrown before it has made all recorded calls. */
+/** Keeps a workflow on its path when its handler ends early. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import { released } from "../../HeldJobs.ts"
 import { Declined, RetryLater } from "../../JobErrors.ts"
 import { find } from "../../RetryBackoff.ts"
@@ -8,6 +9,17 @@ import type { JobSteps } from "../calls/JobSteps.ts"
 import * as History from "../records/History.ts"
 import type { Restore } from "./Failures.ts"
 
+/**
+ * Runs a handler whose finalizers begin no step if its time limit or its worker interrupts it. The
+ * next run goes on before those finalizers.
+ */
+export const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.acquireUseRelease(Effect.forkChild(handler), Fiber.join, (fiber) => {
+    run.isInterrupted = fiber.pollUnsafe() === undefined
+    return Fiber.interrupt(fiber)
+  })
+
+/** Hands the job back if its handler has returned or thrown before all recorded calls. */
 export const stopIfEarly = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) {
     const { journal, root: { sequencer } } = run
