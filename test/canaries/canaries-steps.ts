@@ -9,7 +9,7 @@ const testedIn = (file: string) => ({ rule: "programs", caughtBy: "tests", tests
 
 const inErrors = testedIn("test/promise/JobStepsErrors.test.ts")
 const inWaits = testedIn("test/promise/JobStepsWaits.test.ts")
-const inChanges = testedIn("test/promise/WorkflowChanges.test.ts")
+const inChanges = testedIn("test/promise/JobStepsChanges.test.ts")
 const inEffect = testedIn("test/layers/queue/client/steps/StepApiHistory.test.ts")
 
 export const canaries: ReadonlyArray<Canary> = [
