@@ -162,7 +162,7 @@ describe("metrics of queues", () => {
         "queue_jobs{queue=\"z\",state=\"failed\"}": 300,
         "queue_jobs{queue=\"\",state=\"completed\"}": 50
       })
-      assert.lengthOf(Object.keys(seen), 102 * 8)
+      assert.lengthOf(Object.keys(seen), 102 * 9)
     }))
 })
 

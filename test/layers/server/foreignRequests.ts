@@ -83,6 +83,7 @@ export const messages = (lease: number) => {
       Work: ["write", { worker: "w", ends: [], capacity: 1, ahead: 0, attempts: 1, canReceive: false }],
       Keep: ["write", { keys: [] }],
       Cancel: ["write", { place: "j", revision: 1 }],
+      Restart: ["write", { place: "j", revision: 1 }],
       Bulk: ["write", { state: "waiting", isRetry: false, addedUpTo: 2 ** 50, placedUpTo: 2 ** 50 }],
       Log: ["write", { worker: "w", id: "j", revision: 1, lines: bytes("x") }],
       Flow: ["write", { step: { _tag: "Abort", id: "j", token: "t" } }],

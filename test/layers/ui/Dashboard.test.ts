@@ -87,7 +87,17 @@ it.live("lists and changes only the queues and scheduled jobs of a limited token
       await titan.queue("audit").add({}, { id: "flow", children: [{ payload: {}, queue: "secret" }] })
       const [shown, activity] = await send("queues/activity?queue=audit&id=flow")
       assert.deepStrictEqual([shown, activity.includes("secret")], [200, false])
-      const changes = ["add", "pause", "resume", "retry-failed", "retry-delayed", "remove", "drain", "delete"]
+      const changes = [
+        "add",
+        "pause",
+        "resume",
+        "retry-failed",
+        "retry-delayed",
+        "restart",
+        "remove",
+        "drain",
+        "delete"
+      ]
       for (const change of changes) {
         const statusAt = async (queue: string) => (await send(`queues/${change}`, { queue, id: "a", payload: "1" }))[0]
         assert.deepStrictEqual([await statusAt("emails"), await statusAt("secret")], [200, 403], change)

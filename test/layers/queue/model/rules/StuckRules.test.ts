@@ -15,7 +15,7 @@ const startStuck = Effect.fnUntraced(function*(level: number, group?: string) {
   yield* run(jobs.add("", { id: "a", group }))
   yield* Effect.forkScoped(jobs.workflow(workflow.perform))
   yield* TestClock.adjust("100 seconds")
-  const isDelayed = Option.exists(({ state }: { readonly state: string }) => state === "delayed")
+  const isDelayed = Option.exists<{ readonly state: string }>(({ state }) => state === "delayed")
   const job = Option.getOrThrow(yield* run(Effect.repeat(Effect.delay(jobs.get("a"), 500), { until: isDelayed })))
   return { ...workflow, jobs, job }
 })
