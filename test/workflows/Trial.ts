@@ -1,5 +1,18 @@
 /** Sends the messages of a scenario, stops its workers, and records what the work observes. */
-import { type Call, errorText, nodesOf, numbering, type Outage, type Scenario, type Step } from "./Workflow.ts"
+import type { Job } from "../../src/layers/queue/JobQueue.ts"
+import { Limiter } from "./Limiter.ts"
+import {
+  type Call,
+  type Code,
+  errorClasses,
+  errorText,
+  failureText,
+  nodesOf,
+  numbering,
+  type Outage,
+  type Scenario,
+  type Step
+} from "./Workflow.ts"
 
 export interface Outcome {
   readonly text: string
@@ -15,7 +28,15 @@ export interface Event extends Outcome {
   readonly occurrence: number
   readonly isNested: boolean
   readonly run: number
+  readonly code: Code
   readonly atMs: number
+}
+
+/** A run of `code` has reached the change, and taken the version `chosen`. */
+export interface Choice {
+  readonly round: string
+  readonly code: Code
+  readonly chosen: Code
 }
 
 export interface Sent {
@@ -44,10 +65,16 @@ export interface Probe {
 
 export interface Run {
   readonly calls: (call: Call, isNested: boolean) => Probe
-  readonly returns: () => void
+  readonly code: Code
+  readonly limiter: Limiter
+  readonly chooses: (round: string, chosen: Code) => Code
+  /** Ends the handler: returns its result, or throws its error. */
+  readonly ends: (outcome: Outcome) => string
 }
 
 export const timeIsUp = "time is up"
+
+export const failure = (error: unknown): Outcome => ({ text: failureText(error), error })
 
 export const pointOf = ({ id, type }: Event): string => `${type} ${id}`
 
@@ -58,15 +85,25 @@ export class Trial {
   readonly stops: Array<number> = []
   /** The time of each first call, also in a worker that is closing. */
   readonly firstCalls = new Map<string, number>()
-  /** The result of the job, or else its state. */
+  readonly choices: Array<Choice> = []
+  /** The result or error of the job, or else its state. */
   result = ""
+  /** The reason for which the job was stuck. The old code then takes over again. */
+  stuck: Job<unknown, unknown>["stuck"]
+  /** The limiter of the latest worker. */
+  limiter = new Limiter()
+  readonly #scenario: Scenario
   readonly #host: Host
   readonly #outages: Map<string, Outage>
   readonly #tries = new Map<string, number>()
   #stopWorker: ((how: Outage["how"]) => void) | undefined
   #runs = 0
+  #endings = 0
+  #code: Code = "old"
 
-  constructor({ outages, workflow }: Scenario, host: Host) {
+  constructor(scenario: Scenario, host: Host) {
+    const { outages, workflow } = scenario
+    this.#scenario = scenario
     this.#host = host
     this.#outages = new Map(outages.map((outage) => [outage.point, outage]))
     for (const { hasKeys, name, sends } of nodesOf(workflow).filter((node) => node.kind === "wait")) {
@@ -79,6 +116,18 @@ export class Trial {
     this.#start()
   }
 
+  /** Looks at the job as an operator does, and returns true if it has ended. */
+  inspect(job: Job<unknown, unknown> | undefined): boolean {
+    if (job?.state === "completed" || job?.state === "failed") {
+      this.result = job.state === "completed" ? String(job.result) : failureText(job.errors?.at(-1))
+      return true
+    }
+    this.result = `no result: it is ${job?.state} (${job?.error ?? "no error"})`
+    this.stuck ??= job?.stuck
+    if (job?.stuck !== undefined && this.#code === "new") this.#stop({ how: "close", downMs: 0, deploys: "old" })
+    return false
+  }
+
   #send(name: string, text: string, hasKey: boolean): void {
     const message: Sent = { name, text, key: hasKey ? text : undefined, atMs: this.#host.now() }
     this.sent.push(message)
@@ -89,13 +138,17 @@ export class Trial {
 
   #start(): void {
     const worker = this.stops.length
-    this.#stopWorker = this.#host.startWorker(() => this.#beginRun(worker))
+    const code = this.#code
+    const limiter = new Limiter()
+    this.limiter = limiter
+    this.#stopWorker = this.#host.startWorker(() => this.#beginRun(worker, code, limiter))
   }
 
-  #stop({ downMs, how }: Outage): void {
+  #stop({ deploys, downMs, how }: Omit<Outage, "point" | "afterMs">): void {
     const stopWorker = this.#stopWorker
     if (stopWorker === undefined) return
     this.#stopWorker = undefined
+    this.#code = deploys ?? this.#code
     this.stops.push(this.#host.now())
     stopWorker(how)
     this.#host.after(downMs + 100, () => this.#start())
@@ -110,8 +163,12 @@ export class Trial {
     else this.#host.after(outage.afterMs, () => this.#stop(outage))
   }
 
-  #beginRun(worker: number): Run {
+  #beginRun(worker: number, code: Code, limiter: Limiter): Run {
     const run = ++this.#runs
+    // Other code holds a slot at the start of some runs, so a replay gets its slots at other times.
+    if ((run + this.#scenario.seed) % 2 === 0) {
+      void limiter.promise(() => new Promise<void>((resolve) => this.#host.after(300, resolve)))
+    }
     const idOf = numbering()
     const names: Array<string> = []
     let hasReturned = false
@@ -124,7 +181,7 @@ export class Trial {
         // The code of a stopped worker goes on in this process, and a closing one may store a step.
         const isOver = worker !== this.stops.length || (hasReturned && type !== "starts")
         if (!isOver || type === "ends") {
-          this.#record({ type, id, call, occurrence, isNested, run, atMs: this.#host.now(), ...outcome })
+          this.#record({ type, id, call, occurrence, isNested, run, code, atMs: this.#host.now(), ...outcome })
         }
       }
       if (!this.firstCalls.has(id)) this.firstCalls.set(id, this.#host.now())
@@ -141,18 +198,28 @@ export class Trial {
         catches: (error) => note("sees", { text: errorText(error), error })
       }
     }
-    const returns = (): void => {
-      hasReturned = true
+    const chooses = (round: string, chosen: Code): Code => {
+      if (worker === this.stops.length && !hasReturned) this.choices.push({ round, code, chosen })
+      return chosen
     }
-    return { calls, returns }
+    const ends = ({ error, text }: Outcome): string => {
+      hasReturned = true
+      if (this.#scenario.failsOnce === true && ++this.#endings === 1) throw new Error("the handler has failed")
+      // With `work`, a thrown error would run its step again.
+      if (error !== undefined && this.#scenario.entry === "workflow") throw error
+      return text
+    }
+    return { calls, code, limiter, chooses, ends }
   }
 
-  #try({ failures, name }: Step): Outcome {
+  #try({ failures, name, throws }: Step): Outcome {
     const count = (this.#tries.get(name) ?? 0) + 1
     this.#tries.set(name, count)
     const text = `try ${count} of ${name}`
     if (count > failures) return { text }
-    const error = Object.assign(new Error(text), { name: "CardError", code: 51 })
-    return { text: errorText(error), error }
+    const Thrown = throws === undefined ? Error : errorClasses[throws]
+    const error = Object.assign(new Thrown(text), { name: "CardError", code: 51 })
+    // No run may see a class that later runs could not restore.
+    return { text: errorText(error).replace("Unlisted", "Error"), error }
   }
 }

@@ -10,6 +10,10 @@ export interface Step {
   /** The number of steps that its work runs first. */
   readonly nested: number
   readonly options?: { readonly attempts: number; readonly backoff: number } | undefined
+  /** The class of its errors, if not `Error`. */
+  readonly throws?: keyof typeof errorClasses | undefined
+  /** It needs a slot of the worker's limiter. */
+  readonly isLimited?: boolean | undefined
 }
 
 export interface Wait {
@@ -31,13 +35,13 @@ export type Call =
   | { readonly kind: "children"; readonly name: string; readonly sleeps: ReadonlyArray<number> }
 
 /**
- * - `catch` has a body and a handler.
+ * - `catch` and `finally` have a body and a handler. `catchListed` catches only the class `Listed`.
  * - `race` has its contestants, and then runs a step that is named after the winner.
  * - `loop` runs its part `rounds` times. Only messages keep their names in it.
  * - `retry` calls its step again under the same name if it fails.
  */
 export interface Group {
-  readonly kind: "sequence" | "all" | "race" | "catch" | "loop" | "retry"
+  readonly kind: "sequence" | "all" | "race" | "catch" | "catchListed" | "finally" | "loop" | "retry"
   readonly name: string
   readonly parts: ReadonlyArray<Workflow>
 }
@@ -53,7 +57,22 @@ export interface Padding {
   readonly parts: ReadonlyArray<Workflow>
 }
 
-export type Workflow = Call | Group | Padding
+export type Shape = ReadonlyArray<"part" | "step" | "sleep">
+
+/** Code that a deployment changes. Each version arranges its one part, a step and a sleep. */
+export interface Change {
+  readonly kind: "change"
+  readonly name: string
+  readonly old: Shape
+  readonly new: Shape
+  /** The new code has both versions, and asks `job.patched`. */
+  readonly isPatched: boolean
+  readonly parts: ReadonlyArray<Workflow>
+}
+
+export type Code = "old" | "new"
+
+export type Workflow = Call | Group | Padding | Change
 
 /** Stops the worker `afterMs` after an event first happens. The next starts `downMs` later. */
 export interface Outage {
@@ -61,19 +80,34 @@ export interface Outage {
   readonly point: string
   readonly afterMs: number
   readonly downMs: number
+  /** The code of the next workers, if it changes. */
+  readonly deploys?: Code
 }
 
-export interface Scenario {
+export interface Subject {
+  readonly entry: "work" | "workflow"
   readonly api: "promise" | "effect"
+}
+
+export interface Scenario extends Subject {
   readonly seed: number
   readonly workflow: Workflow
   readonly outages: ReadonlyArray<Outage>
+  /** The handler throws an error of its own when it first reaches its end. */
+  readonly failsOnce?: boolean
 }
 
 export const minute = 60_000
 export const hour = 60 * minute
 export const pauseMs = 20
 export const rounds = 2
+export const slots = 2
+
+/** The options of the job, which the steps of a workflow inherit. Each crash uses an attempt. */
+export const retriesOf = ({ entry, outages }: Scenario): NonNullable<Step["options"]> =>
+  entry === "work"
+    ? { attempts: 1000, backoff: 2400 * hour }
+    : { attempts: 2 + outages.filter(({ how }) => how === "kill").length, backoff: 200 }
 
 export const quickStep = (name: string): Step => ({ kind: "step", name, ms: 0, failures: 0, nested: 0 })
 
@@ -83,11 +117,28 @@ export const stepsIn = ({ ms, name, nested }: Step): ReadonlyArray<Step> =>
 export const inRound = (call: Call, round: string): Call =>
   call.kind === "wait" ? { ...call, round } : { ...call, name: call.name + round }
 
-export const partOf = ({ parts }: Group | Padding, index: number): Workflow =>
+export const partOf = ({ parts }: Group | Padding | Change, index: number): Workflow =>
   parts.at(index) ?? assert.fail("no such part")
 
 export const nodesOf = (node: Workflow): ReadonlyArray<Workflow> =>
   "parts" in node ? [node, ...node.parts.flatMap(nodesOf)] : [node]
+
+export const versionOf = (change: Change, code: Code): Workflow => {
+  const { name } = change
+  const pieces: Record<Shape[number], Workflow> = {
+    part: partOf(change, 0),
+    step: quickStep(`${name}-step`),
+    sleep: { kind: "sleep", name: `${name}-sleep`, ms: 3 * minute }
+  }
+  return { kind: "sequence", name, parts: change[code].map((piece) => pieces[piece]) }
+}
+
+const mayLeaveWorker = (node: Workflow): boolean =>
+  node.kind === "step" ? (node.options?.backoff ?? 0) > minute : node.kind === "change" || !("parts" in node)
+
+/** No promise settles after its job has left, so a handler that waits limits inside its steps. */
+export const limiterPlace = ({ api, workflow }: Scenario): "inside" | "around" =>
+  api === "promise" && nodesOf(workflow).some(mayLeaveWorker) ? "inside" : "around"
 
 /** Returns a function that identifies the calls of one run by name, round and count. */
 export const numbering = (): (call: Call) => string => {
@@ -105,8 +156,19 @@ export interface CardError extends Error {
   readonly code: number
 }
 
-/** Describes an error by the parts that a replay must keep. */
+/** The only class in the worker's option `errors`. */
+export class Listed extends Error {}
+
+class Unlisted extends Error {}
+
+export const errorClasses = { Listed, Unlisted, RangeError }
+
+/** Describes an error by its stored parts, and by its class. */
 export const errorText = (error: unknown): string => {
   const { code, message, name } = error as CardError
-  return `${name} ${code}: ${message}`
+  const known = Object.values(errorClasses).find((one) => error instanceof one) ?? Error
+  return `${known.name} ${name} ${code}: ${message}`
 }
+
+/** Describes the error that ends a handler by the part that its job shows. */
+export const failureText = (error: unknown): string => `failed: ${(error as Error).message}`

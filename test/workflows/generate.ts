@@ -1,8 +1,21 @@
 /** Draws workflows, and the suspensions and outages that disturb them. */
 import type { Draws } from "../../src/testing/Draws.ts"
-import { type Group, hour, minute, type Outage, rounds, type Step, type Wait, type Workflow } from "./Workflow.ts"
+import {
+  type Change,
+  type Group,
+  hour,
+  minute,
+  nodesOf,
+  type Outage,
+  rounds,
+  type Shape,
+  type Step,
+  type Subject,
+  type Wait,
+  type Workflow
+} from "./Workflow.ts"
 
-export const allFeatures = [
+const sharedFeatures = [
   "failures",
   "all",
   "race",
@@ -14,26 +27,35 @@ export const allFeatures = [
   "children"
 ] as const
 
+export const allFeatures = [...sharedFeatures, "finally", "classes", "limiters", "changes"] as const
+
 export type Feature = typeof allFeatures[number]
+
+export const featuresOf = (entry: Subject["entry"]): ReadonlyArray<Feature> =>
+  entry === "work" ? sharedFeatures : allFeatures
 
 interface Source {
   readonly draws: Draws
   readonly has: (feature: Feature) => boolean
   readonly name: (kind: string) => string
+  /** The workflow has only steps, so that its limiter can be around them with promises. */
+  readonly isBatch: boolean
 }
 
 /** Short times compete with steps, and long ones with outages. Equal times provoke ties. */
 const times = [0, 50, 2000, 10 * minute, 30 * minute, hour, 2 * hour]
 
-const step = ({ draws, has, name }: Source, failureRate: number): Step => ({
+const step = ({ draws, has, isBatch, name }: Source, failureRate: number): Step => ({
   kind: "step",
   name: name("step"),
   ms: draws.pick([0, 0, 5, 300, 2000]),
   failures: has("failures") && draws.happens(failureRate) ? draws.pick([1, 1, 2, 99]) : 0,
   nested: draws.pick([0, 0, 0, 0, 1, 2]),
   options: has("attempts") && draws.happens(0.3)
-    ? { attempts: draws.between(1, 3), backoff: draws.pick([50, 20 * minute]) }
-    : undefined
+    ? { attempts: draws.between(1, 3), backoff: isBatch ? 50 : draws.pick([50, 20 * minute]) }
+    : undefined,
+  throws: has("classes") ? draws.pick(["Listed", "Listed", "Unlisted", "RangeError"] as const) : undefined,
+  isLimited: isBatch || (has("limiters") && draws.happens(0.2))
 })
 
 const wait = ({ draws, has, name }: Source, isInLoop: boolean): Wait => {
@@ -47,6 +69,7 @@ const wait = ({ draws, has, name }: Source, isInLoop: boolean): Wait => {
 
 const call = (source: Source, isInLoop: boolean, failureRate: number): Workflow => {
   const { draws, has, name } = source
+  if (source.isBatch) return step(source, failureRate)
   const kind = draws.pick(["step", "step", "step", "retry", "sleep", "sleep", "wait", "wait", "children"])
   if (kind === "sleep") return { kind, name: name(kind), ms: draws.pick(times) }
   if (kind === "wait" && (!isInLoop || has("repeats"))) return wait(source, isInLoop)
@@ -65,14 +88,17 @@ const group = (source: Source, size: number, isInLoop: boolean, failureRate: num
     has("race") ? "race" : "sequence",
     has("race") ? "race" : "sequence",
     has("failures") ? "catch" : "sequence",
-    isInLoop ? "sequence" : "loop"
+    isInLoop ? "sequence" : "loop",
+    ...has("finally") ? ["finally"] as const : [],
+    ...has("classes") ? ["catchListed"] as const : []
   ])
   const name = source.name(kind)
   if (kind === "loop") return { kind, name, parts: [part(source, Math.ceil(size / rounds), true, failureRate)] }
   const first = draws.between(1, size - 1)
   const rest = size - first
-  const sizes = kind !== "catch" && rest > 1 && draws.happens(0.3) ? [first, rest - 1, 1] : [first, rest]
-  const rateOf = (index: number): number => kind === "catch" && index === 0 ? 0.7 : failureRate
+  const isTry = ["catch", "catchListed", "finally"].includes(kind)
+  const sizes = !isTry && rest > 1 && draws.happens(0.3) ? [first, rest - 1, 1] : [first, rest]
+  const rateOf = (index: number): number => isTry && index === 0 ? 0.7 : failureRate
   return { kind, name, parts: sizes.map((own, index) => part(source, own, isInLoop, rateOf(index))) }
 }
 
@@ -87,7 +113,9 @@ const part = (source: Source, size: number, isInLoop: boolean, failureRate: numb
 
 export const generate = (draws: Draws, features: ReadonlyArray<Feature>): Workflow => {
   let count = 0
-  const source: Source = { draws, has: (feature) => features.includes(feature), name: (kind) => `${kind}${++count}` }
+  const has = (feature: Feature): boolean => features.includes(feature)
+  const isBatch = has("limiters") && draws.happens(0.2)
+  const source: Source = { draws, has, name: (kind) => `${kind}${++count}`, isBatch }
   return part(source, draws.between(2, 8), false, 0.15)
 }
 
@@ -101,6 +129,32 @@ export const suspended = (workflow: Workflow, points: ReadonlyArray<Workflow>): 
   }
   return visit(workflow)
 }
+
+/** Any two of these differ by calls that are added, removed, replaced or reordered. */
+const shapes: ReadonlyArray<Shape> = [["part"], ["step", "part"], ["part", "step"], ["sleep", "part"], ["step"]]
+
+/** Gives one part of a workflow an old and a new version. */
+export const changed = (draws: Draws, workflow: Workflow, isPatched: boolean): Workflow => {
+  const nodes = nodesOf(workflow)
+  // Only a step that has failed may repeat its name.
+  const repeated = new Set(nodes.flatMap((node) => node.kind === "retry" ? node.parts : []))
+  const target = draws.pick(nodes.filter((node) => !repeated.has(node)))
+  const old = draws.pick(shapes)
+  const next = draws.pick(shapes.filter((shape) => shape !== old))
+  const change: Change = { kind: "change", name: "change", old, new: next, isPatched, parts: [target] }
+  const visit = (node: Workflow): Workflow =>
+    node === target ? change : "parts" in node ? { ...node, parts: node.parts.map(visit) } : node
+  return visit(workflow)
+}
+
+/** Deploys between two runs: timers end near whole minutes, so the job has left its worker. */
+export const deploymentAt = (draws: Draws, point: string): Outage => ({
+  how: "close",
+  point,
+  afterMs: 1.75 * minute,
+  downMs: draws.pick([0, 3 * hour]),
+  deploys: "new"
+})
 
 /** A few milliseconds after an event, its write is under way. After a minute, the job has left. */
 export const outageAt = (draws: Draws, point: string): Outage => ({

@@ -1,9 +1,23 @@
 /** Runs a workflow as ordinary code. Its result names every value and branch that led to it. */
 import * as Effect from "effect/Effect"
-import { type Call, errorText, inRound, type Padding, partOf, quickStep, rounds, type Workflow } from "./Workflow.ts"
+import {
+  type Call,
+  type Change,
+  type Code,
+  errorText,
+  inRound,
+  Listed,
+  type Padding,
+  partOf,
+  quickStep,
+  rounds,
+  versionOf,
+  type Workflow
+} from "./Workflow.ts"
 
 /** Makes the calls of a workflow, with or without Titan. */
-export interface Calls<Result, Done> {
+export interface Calls<Result, Done, Chosen> {
+  readonly choose: (change: Change, round: string) => Chosen
   readonly call: (call: Call) => Result
   readonly log: () => Done
   readonly pause: () => Done
@@ -17,10 +31,14 @@ const microtasks = async (count: number): Promise<void> => {
 
 const listed = (values: ReadonlyArray<string>): string => `[${values.join(", ")}]`
 
+const catches = ({ kind }: Workflow, error: unknown): boolean => kind !== "catchListed" || error instanceof Listed
+
 const roundNames = Array.from({ length: rounds }, (_, index) => `.${index}`)
 
-/** The work never throws, because that would reopen failures. */
-export const asPromise = (workflow: Workflow, calls: Calls<Promise<string>, Promise<unknown>>): Promise<string> => {
+export const asPromise = (
+  workflow: Workflow,
+  calls: Calls<Promise<string>, Promise<unknown>, Promise<Code>>
+): Promise<string> => {
   const pad = ({ code }: Padding) => typeof code === "string" ? calls[code]() : microtasks(code)
   const run = async (node: Workflow, round: string): Promise<string> => {
     if (!("parts" in node)) return calls.call(inRound(node, round))
@@ -47,22 +65,33 @@ export const asPromise = (workflow: Workflow, calls: Calls<Promise<string>, Prom
         const won = await Promise.race(node.parts.map(async (part, at) => ({ at, value: await run(part, round) })))
         return listed([won.value, await run(quickStep(`${node.name}-won-by-${won.at}`), round)])
       }
+      case "change":
+        return run(versionOf(node, await calls.choose(node, round)), round)
+      case "finally":
+        try {
+          values.push(await run(first, round))
+        } finally {
+          values.push(await run(partOf(node, -1), round))
+        }
+        return listed(values)
       case "catch":
+      case "catchListed":
       case "retry":
         try {
           return await run(first, round)
         } catch (error) {
+          if (!catches(node, error)) throw error
           return listed([errorText(error), await run(partOf(node, -1), round)])
         }
     }
   }
-  return run(workflow, "").catch(errorText)
+  return run(workflow, "")
 }
 
 export const asEffect = (
   workflow: Workflow,
-  calls: Calls<Task, Effect.Effect<unknown, unknown>>
-): Effect.Effect<string> => {
+  calls: Calls<Task, Effect.Effect<unknown, unknown>, Effect.Effect<Code, unknown>>
+): Task => {
   const pad = ({ code }: Padding) => typeof code === "string" ? calls[code]() : Effect.promise(() => microtasks(code))
   const run = (node: Workflow, round: string): Task => {
     if (!("parts" in node)) return Effect.suspend(() => calls.call(inRound(node, round)))
@@ -87,10 +116,26 @@ export const asEffect = (
           (won) => following(won.value, run(quickStep(`${node.name}-won-by-${won.at}`), round))
         )
       }
+      case "change":
+        return Effect.flatMap(
+          Effect.suspend(() => calls.choose(node, round)),
+          (code) => run(versionOf(node, code), round)
+        )
+      case "finally":
+        // A finalizer would also run at each wait, which interrupts the handler.
+        return Effect.matchEffect(first, {
+          onSuccess: (value) => following(value, run(partOf(node, -1), round)),
+          onFailure: (error) => Effect.andThen(run(partOf(node, -1), round), Effect.fail(error))
+        })
       case "catch":
+      case "catchListed":
       case "retry":
-        return Effect.catch(first, (error) => following(errorText(error), run(partOf(node, -1), round)))
+        return Effect.catch(
+          first,
+          (error) =>
+            catches(node, error) ? following(errorText(error), run(partOf(node, -1), round)) : Effect.fail(error)
+        )
     }
   }
-  return Effect.catch(run(workflow, ""), (error) => Effect.succeed(errorText(error)))
+  return run(workflow, "")
 }

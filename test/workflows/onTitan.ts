@@ -13,26 +13,45 @@ import { type InMemoryClock, type JobWithSteps, serveInMemory } from "../../src/
 import { aroundCalls } from "../../src/testing/cluster/Calls.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { asEffect, asPromise, type Task } from "./interpret.ts"
-import { type Probe, type Run, timeIsUp, Trial } from "./Trial.ts"
-import { type Call, type CardError, hour, nodesOf, pauseMs, type Scenario, stepsIn } from "./Workflow.ts"
+import { failure, type Outcome, type Probe, type Run, timeIsUp, Trial } from "./Trial.ts"
+import {
+  type Call,
+  type CardError,
+  type Change,
+  hour,
+  limiterPlace,
+  Listed,
+  nodesOf,
+  pauseMs,
+  retriesOf,
+  type Scenario,
+  stepsIn
+} from "./Workflow.ts"
 
 const id = "one"
-/** Each crash uses an attempt. */
-const queueOptions = { attempts: 1000, keep: "100 days", backoff: "100 days" } as const
-const workOptions = { ttl: "3 seconds" } as const
-const strideMs = 4 * hour
+const workOptions = { ttl: "3 seconds", errors: [Listed] } as const
 
-/** No call or outage takes longer than a stride, even in a loop. */
-const stridesOf = ({ outages, workflow }: Scenario): number => 1 + outages.length + nodesOf(workflow).length
+const jobOptions = (scenario: Scenario) => ({ id, keep: "100 days", ...retriesOf(scenario) } as const)
+
+/** Returns the times between looks at the job. A stuck job runs each minute until the next one. */
+const stridesOf = ({ outages, workflow }: Scenario): ReadonlyArray<number> => {
+  // No call or outage takes longer than four hours, even in a loop.
+  const totalMs = 4 * hour * (1 + outages.length + nodesOf(workflow).length)
+  const strideMs = outages.some(({ deploys }) => deploys !== undefined) ? hour / 4 : 4 * hour
+  return Array.from({ length: totalMs / strideMs }, () => strideMs)
+}
+
+/** Lets the steps that have lost a race return their slots after the job has ended. */
+const lastMs = 60_000
+
+const isLimited = (scenario: Scenario, call: Call, place: "inside" | "around"): boolean =>
+  call.kind === "step" && call.isLimited === true && limiterPlace(scenario) === place
 
 const hasChildren = ({ workflow }: Scenario): boolean => nodesOf(workflow).some(({ kind }) => kind === "children")
 
 const childrenOf = (sleeps: ReadonlyArray<number>) => sleeps.map((payload) => ({ queue: "children", payload }))
 
-const resultOf = (job: JobQueue.Job<unknown, unknown> | undefined): string =>
-  job?.state === "completed" ? String(job.result) : `no result: it is ${job?.state} (${job?.error ?? "no error"})`
-
-const promiseCalls = (job: JobWithSteps, run: Run, clock: InMemoryClock) => {
+const promiseCalls = (scenario: Scenario, job: JobWithSteps, run: Run, clock: InMemoryClock) => {
   const perform = (call: Call, probe: Probe): Promise<string> => {
     switch (call.kind) {
       case "sleep":
@@ -46,7 +65,9 @@ const promiseCalls = (job: JobWithSteps, run: Run, clock: InMemoryClock) => {
         const work = async ({ key }: { readonly key: string }): Promise<string> => {
           probe.starts(key)
           for (const inner of stepsIn(call)) await observe(inner, true)
-          if (call.ms > 0) await clock.sleep(call.ms, { signal: job.signal })
+          const request = () => clock.sleep(call.ms, { signal: job.signal })
+          if (isLimited(scenario, call, "inside")) await run.limiter.promise(request)
+          else if (call.ms > 0) await request()
           return probe.ends(call)
         }
         const step: (name: string, body: typeof work, options: object) => Promise<string> = job.step
@@ -60,19 +81,28 @@ const promiseCalls = (job: JobWithSteps, run: Run, clock: InMemoryClock) => {
     void outcome.then(probe.sees, probe.catches)
     return outcome
   }
-  return { call: (call: Call) => observe(call, false), log: () => job.log("a line"), pause: () => clock.sleep(pauseMs) }
+  return {
+    call: (call: Call) =>
+      isLimited(scenario, call, "around") ? run.limiter.promise(() => observe(call, false)) : observe(call, false),
+    choose: async ({ isPatched, name }: Change, round: string) => {
+      const isNew = run.code === "new" && (!isPatched || await job.patched(name + round))
+      return run.chooses(round, isNew ? "new" : "old")
+    },
+    log: () => job.log("a line"),
+    pause: () => clock.sleep(pauseMs)
+  }
 }
 
 const withPromises = async (scenario: Scenario): Promise<Trial> => {
   const titan = await serveInMemory({ seed: scenario.seed, size: 1 })
   const { clock } = titan
-  const jobs = titan.queue("jobs", queueOptions)
+  const jobs = titan.queue("jobs")
   let isOver = false
   try {
     if (hasChildren(scenario)) {
-      void titan.queue<number>("children").work((ms, job) => job.sleep("nap", ms).then(() => ms))
+      void titan.queue<number>("children")[scenario.entry]((ms, job) => job.sleep("nap", ms).then(() => ms))
     }
-    await jobs.add(0, { id })
+    await jobs.add(0, jobOptions(scenario))
     const trial = new Trial(scenario, {
       now: clock.now,
       after: (ms, action) => void clock.sleep(ms).then(() => isOver || action(), () => {}),
@@ -82,21 +112,19 @@ const withPromises = async (scenario: Scenario): Promise<Trial> => {
       },
       startWorker: (beginRun) => {
         const client = titan.connect()
-        void client.queue("jobs").work(async (_, job) => {
+        void client.queue("jobs")[scenario.entry]((_, job) => {
           const run = beginRun()
-          const result = await asPromise(scenario.workflow, promiseCalls(job, run, clock))
-          run.returns()
-          return result
+          return asPromise(scenario.workflow, promiseCalls(scenario, job, run, clock))
+            .then((text) => run.ends({ text }), (error) => run.ends(failure(error)))
         }, workOptions)
         return (how) => void client[how]()
       }
     })
-    for (let stride = 0; stride < stridesOf(scenario); stride++) {
+    for (const strideMs of stridesOf(scenario)) {
       await clock.advance(strideMs)
-      const job = await jobs.get(id)
-      trial.result = resultOf(job)
-      if (job?.state === "completed") break
+      if (trial.inspect(await jobs.get(id))) break
     }
+    await clock.advance(lastMs)
     return trial
   } finally {
     isOver = true
@@ -104,7 +132,7 @@ const withPromises = async (scenario: Scenario): Promise<Trial> => {
   }
 }
 
-const effectCalls = (job: JobQueue.JobWithSteps, run: Run) => {
+const effectCalls = (scenario: Scenario, job: JobQueue.JobWithSteps, run: Run) => {
   const perform = (call: Call, probe: Probe): Task => {
     switch (call.kind) {
       case "sleep":
@@ -133,14 +161,18 @@ const effectCalls = (job: JobQueue.JobWithSteps, run: Run) => {
     )
   }
   return {
-    call: (call: Call) => observe(call, false),
+    call: (call: Call) =>
+      isLimited(scenario, call, "around") ? run.limiter.effect(() => observe(call, false)) : observe(call, false),
+    choose: Effect.fnUntraced(function*({ isPatched, name }: Change, round: string) {
+      const isNew = run.code === "new" && (!isPatched || (yield* job.patched(name + round)))
+      return run.chooses(round, isNew ? "new" : "old")
+    }),
     log: () => job.log("a line"),
     pause: () => Effect.sleep(pauseMs)
   }
 }
 
-const queueOf = (name: string) =>
-  JobQueue.make({ name, payload: Schema.Finite, result: Schema.String, ...queueOptions })
+const queueOf = (name: string) => JobQueue.make({ name, payload: Schema.Finite, result: Schema.String })
 
 const withEffect = Effect.fnUntraced(function*(scenario: Scenario) {
   const { client } = yield* TestCluster.TestCluster
@@ -148,8 +180,8 @@ const withEffect = Effect.fnUntraced(function*(scenario: Scenario) {
   const jobs = yield* queueOf("jobs")
   const children = yield* queueOf("children")
   const fork = yield* FiberSet.makeRuntime()
-  if (hasChildren(scenario)) fork(children.work((ms, job) => Effect.as(job.sleep("nap", ms), `${ms}`)))
-  yield* jobs.add(0, { id })
+  if (hasChildren(scenario)) fork(children[scenario.entry]((ms, job) => Effect.as(job.sleep("nap", ms), `${ms}`)))
+  yield* jobs.add(0, jobOptions(scenario))
   const trial = new Trial(scenario, {
     now: () => clock.currentTimeMillisUnsafe(),
     after: (ms, action) => void fork(Effect.delay(Effect.sync(action), ms)),
@@ -164,22 +196,26 @@ const withEffect = Effect.fnUntraced(function*(scenario: Scenario) {
       const store = KeyValueClient.make({ ...link, read: client.read })
       const work = (_: number, job: JobQueue.JobWithSteps) => {
         const run = beginRun()
-        return Effect.tap(asEffect(scenario.workflow, effectCalls(job, run)), Effect.sync(run.returns))
+        const end = (outcome: Outcome) =>
+          Effect.try({ try: () => run.ends(outcome), catch: (error) => error as CardError })
+        return Effect.matchEffect(asEffect(scenario.workflow, effectCalls(scenario, job, run)), {
+          onSuccess: (text) => end({ text }),
+          onFailure: (error) => end(failure(error))
+        })
       }
       const queue = Effect.provideService(queueOf("jobs"), KeyValueClient.KeyValueClient, store)
-      const worker = fork(Effect.flatMap(queue, (own) => own.work(work, workOptions)))
+      const worker = fork(Effect.flatMap(queue, (own) => own[scenario.entry](work, workOptions)))
       return (how) => {
         isKilled = how === "kill"
         fork(Effect.andThen(Effect.yieldNow, Fiber.interrupt(worker)))
       }
     }
   })
-  for (let stride = 0; stride < stridesOf(scenario); stride++) {
+  for (const strideMs of stridesOf(scenario)) {
     yield* TestClock.adjust(strideMs)
-    const job = Option.getOrUndefined(yield* jobs.get(id))
-    trial.result = resultOf(job)
-    if (job?.state === "completed") break
+    if (trial.inspect(Option.getOrUndefined(yield* jobs.get(id)))) break
   }
+  yield* TestClock.adjust(lastMs)
   return trial
 })
 

@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
 import { setImmediate } from "node:timers/promises"
 import { asEffect, asPromise } from "./interpret.ts"
-import type { Event, Outcome } from "./Trial.ts"
-import { type Call, type CardError, numbering, type Scenario } from "./Workflow.ts"
+import type { Choice, Event, Outcome } from "./Trial.ts"
+import { type Call, type CardError, type Code, failureText, numbering, type Scenario } from "./Workflow.ts"
 
 /** A call is open from and until these numbers of outcomes. An interruption also closes it. */
 export interface PlainCall {
@@ -18,7 +18,11 @@ export interface PlainRun {
   readonly result: string | undefined
 }
 
-export const plainRun = async ({ api, workflow }: Scenario, history: ReadonlyArray<Event>): Promise<PlainRun> => {
+export const plainRun = async (
+  { api, workflow }: Scenario,
+  history: ReadonlyArray<Event>,
+  choices: ReadonlyArray<Choice>
+): Promise<PlainRun> => {
   const calls = new Map<string, PlainCall>()
   const idOf = numbering()
   let handed = 0
@@ -41,12 +45,24 @@ export const plainRun = async ({ api, workflow }: Scenario, history: ReadonlyArr
     Effect.tryPromise({ try: (signal) => begin(call, signal), catch: (error) => error as CardError })
   // This scheduler uses microtasks, so all continuations run before the next outcome.
   const scheduler = new Scheduler.MixedScheduler("sync")
+  const codeIn = (round: string): Code => choices.findLast((choice) => choice.round === round)?.chosen ?? "new"
   const running = api === "promise"
-    ? asPromise(workflow, { call: begin, log: () => Promise.resolve(), pause: () => Promise.resolve() })
-    : Effect.runPromise(asEffect(workflow, { call: beginEffect, log: () => Effect.void, pause: () => Effect.void }), {
-      scheduler
+    ? asPromise(workflow, {
+      call: begin,
+      choose: (_, round) => Promise.resolve(codeIn(round)),
+      log: () => Promise.resolve(),
+      pause: () => Promise.resolve()
     })
-  void running.then((value) => result = value)
+    : Effect.runPromise(
+      asEffect(workflow, {
+        call: beginEffect,
+        choose: (_, round) => Effect.succeed(codeIn(round)),
+        log: () => Effect.void,
+        pause: () => Effect.void
+      }),
+      { scheduler }
+    )
+  void running.catch(failureText).then((value) => result = value)
   await setImmediate()
   for (const outcome of history) {
     handed++

@@ -1,6 +1,17 @@
 /** Prints a scenario as code, and its trial as a timeline. */
 import { pointOf, type Trial } from "./Trial.ts"
-import { type Call, minute, nodesOf, partOf, pauseMs, rounds, type Scenario, type Workflow } from "./Workflow.ts"
+import {
+  type Call,
+  limiterPlace,
+  minute,
+  nodesOf,
+  partOf,
+  pauseMs,
+  rounds,
+  type Scenario,
+  versionOf,
+  type Workflow
+} from "./Workflow.ts"
 
 const time = (ms: number): string => ms >= minute && ms % minute === 0 ? `"${ms / minute} minutes"` : `${ms}`
 
@@ -16,7 +27,7 @@ const callCode = (call: Call, round: string): string => {
     case "children":
       return `job.waitForChildren(${name}, childrenThatSleep(${call.sleeps.map(time).join(", ")}))`
     case "step": {
-      const traits = (["ms", "failures", "nested"] as const).filter((key) => call[key] > 0)
+      const traits = (["ms", "failures", "nested", "throws", "isLimited"] as const).filter((key) => call[key])
       const work = traits.length === 0 ? "" : `{ ${traits.map((key) => `${key}: ${call[key]}`).join(", ")} }`
       const options = call.options && `, { attempts: ${call.options.attempts}, backoff: ${time(call.options.backoff)} }`
       return `job.step(${name}, work(${work})${options ?? ""})`
@@ -67,22 +78,34 @@ const codeOf = (api: Scenario["api"], node: Workflow, round: string): ReadonlyAr
         "]))",
         `${wait} job.step("${node.name}-won-by-" + ${node.name}${round}, work())`
       ]
+    case "change":
+      return [
+        `if (${node.isPatched ? `isNewCode && ${wait} job.patched("${node.name}"${round})` : "isNewCode"}) {`,
+        ...indented(block(versionOf(node, "new"))),
+        "} else {",
+        ...indented(block(versionOf(node, "old"))),
+        "}"
+      ]
     case "catch":
-    case "retry":
-      return api === "promise"
-        ? ["try {", ...indented(block(first)), "} catch {", ...indented(block(last)), "}"]
-        : ["yield* Effect.catch(", ...operand(first), "  () =>", ...indented(operand(last)), ")"]
+    case "catchListed":
+    case "finally":
+    case "retry": {
+      const keyword = node.kind === "retry" ? "catch" : node.kind
+      return ["try {", ...indented(block(first)), `} ${keyword} {`, ...indented(block(last)), "}"]
+    }
   }
 }
 
-export const printScenario = ({ api, outages, workflow }: Scenario): string =>
+export const printScenario = (scenario: Scenario): string =>
   [
-    ...codeOf(api, workflow, ""),
-    ...nodesOf(workflow).filter((node) => node.kind === "wait").map(({ hasKeys, name, sends }) =>
+    ...codeOf(scenario.api, scenario.workflow, ""),
+    ...scenario.failsOnce === true ? ["// the first attempt throws here"] : [],
+    `// a limiter is ${limiterPlace(scenario)} its step`,
+    ...nodesOf(scenario.workflow).filter((node) => node.kind === "wait").map(({ hasKeys, name, sends }) =>
       `// send ${name}${hasKeys ? " with keys" : ""} at [${sends.map(time).join(", ")}]`
     ),
-    ...outages.map(({ afterMs, downMs, how, point }) =>
-      `// ${how} the worker ${afterMs} ms after it ${point}; no worker for ${time(downMs)}`
+    ...scenario.outages.map(({ afterMs, deploys = "same", downMs, how, point }) =>
+      `// ${how} the worker ${afterMs} ms after it ${point}; no worker for ${time(downMs)}; ${deploys} code`
     )
   ].join("\n")
 

@@ -4,10 +4,15 @@
  */
 import { type PlainRun, plainRun } from "./plainRun.ts"
 import { type Event, timeIsUp, type Trial } from "./Trial.ts"
-import type { Call, Scenario } from "./Workflow.ts"
+import { type Call, nodesOf, retriesOf, type Scenario } from "./Workflow.ts"
+
+/** The part of a trial that must be one path. Runs of code that does not fit only replay. */
+type Path = Pick<Trial, "events" | "choices" | "sent" | "stops" | "firstCalls">
 
 interface Evidence {
-  readonly trial: Trial
+  readonly scenario: Scenario
+  readonly whole: Trial
+  readonly trial: Path
   readonly history: ReadonlyArray<Event>
   readonly plain: PlainRun
 }
@@ -18,19 +23,19 @@ const slackMs = 5000
 /** Clients only estimate the clock of the servers. */
 const clockErrorMs = 100
 
-const eventsOf = ({ events }: Trial, type: Event["type"], id?: string): ReadonlyArray<Event> =>
+const eventsOf = ({ events }: Path, type: Event["type"], id?: string): ReadonlyArray<Event> =>
   events.filter((event) => event.type === type && (id === undefined || event.id === id))
 
-const isStored = ({ stops }: Trial, { atMs }: Event): boolean => stops.every((ms) => Math.abs(ms - atMs) > slackMs)
+const isStored = ({ stops }: Path, { atMs }: Event): boolean => stops.every((ms) => Math.abs(ms - atMs) > slackMs)
 
 const timerOf = (call: Call): number =>
   call.kind === "sleep" ? call.ms : call.kind === "wait" ? call.timeout ?? Infinity : Infinity
 
-const acceptedBy = ({ sent }: Trial, call: Call) =>
+const acceptedBy = ({ sent }: Path, call: Call) =>
   sent.filter(({ isAccepted, name }) => isAccepted && name === call.name)
 
 /** Returns the earliest time of an outcome, or `Infinity` if nothing has caused it. */
-const earliestMs = (trial: Trial, { call, id, text }: Event): number => {
+const earliestMs = (trial: Path, { call, id, text }: Event): number => {
   const beganMs = trial.firstCalls.get(id) ?? Infinity
   if (call.kind === "step") return eventsOf(trial, "ends", id).find((end) => end.text === text)?.atMs ?? Infinity
   if (call.kind === "children") return text === String(call.sleeps) ? beganMs + Math.max(...call.sleeps) : Infinity
@@ -51,8 +56,43 @@ const latestMs = ({ history, trial }: Evidence, id: string): number => {
   return Math.min(atMs + timerOf(call), Math.max(atMs, sentMs)) + slackMs
 }
 
+/** Returns true if the job has failed, with reason, for a wait behind an open one of its name. */
+const isRefused = ({ plain, scenario, whole }: Evidence): boolean => {
+  const overlaps = (id: string): boolean =>
+    (plain.calls.get(id)?.until ?? 0) > (plain.calls.get(id.replace(".0#", ".1#"))?.from ?? Infinity)
+  return scenario.api === "promise" && /^failed: .*lost a race/.test(whole.result)
+    && whole.events.some(({ call, id }) => call.kind === "wait" && call.round === ".0" && overlaps(id))
+}
+
 /** Each rule yields its violations. */
 const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
+  *"only a change without patched stops a job, and only one that has reached it"({ scenario, whole }) {
+    if (whole.stuck === undefined) return
+    const isUnpatched = nodesOf(scenario.workflow).some((node) => node.kind === "change" && !node.isPatched)
+    const [first] = whole.choices
+    const mayStop = isUnpatched && first?.code === "old" && whole.choices.some(({ code }) => code === "new")
+    const { actual, expected } = whole.stuck
+    if (!mayStop || actual === expected) yield `it expected ${expected}, and got ${actual}`
+  },
+
+  *"code that does not fit runs no step"({ whole }) {
+    for (const { code, id, run } of eventsOf(whole, "starts")) {
+      if (whole.stuck !== undefined && code === "new") yield `run ${run} starts ${id}`
+    }
+  },
+
+  *"patched keeps its answer, which is true unless the old code has passed it"({ trial }) {
+    for (const { chosen, round } of trial.choices.filter(({ code }) => code === "new")) {
+      const same = trial.choices.filter((choice) => choice.round === round)
+      const first = same.find(({ code }) => code === "new")
+      if (chosen !== first?.chosen || (chosen === "old" && first === same[0])) yield `change${round} was ${chosen}`
+    }
+  },
+
+  *"the limiter gets its slots back"({ whole }) {
+    if (whole.limiter.users > 0) yield `${whole.limiter.users} calls hold or await one`
+  },
+
   *"every outcome has a cause"({ trial }) {
     for (const seen of eventsOf(trial, "sees")) {
       if (earliestMs(trial, seen) > seen.atMs + clockErrorMs) yield `${seen.id} gave "${seen.text}"`
@@ -92,8 +132,10 @@ const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
     }
   },
 
-  *"the job returns the result of the plain run"({ plain, trial }) {
-    if (trial.result !== plain.result) yield `the job has ${trial.result}, and the plain run ${plain.result ?? "waits"}`
+  *"the job returns the result of the plain run"(evidence) {
+    const { plain, whole } = evidence
+    if (whole.result === plain.result || isRefused(evidence)) return
+    yield `the job has ${whole.result}, and the plain run ${plain.result ?? "waits"}`
   },
 
   *"all runs see one order"({ history, trial }) {
@@ -118,10 +160,10 @@ const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
     }
   },
 
-  *"a step obeys its attempts and backoff"({ history, trial }) {
+  *"a step obeys its attempts and backoff"({ history, scenario, trial }) {
     for (const { call, error, id } of history) {
-      if (call.kind !== "step" || call.options === undefined) continue
-      const { attempts, backoff } = call.options
+      if (call.kind !== "step" || (call.options === undefined && scenario.entry === "work")) continue
+      const { attempts, backoff } = call.options ?? retriesOf(scenario)
       const ends = eventsOf(trial, "ends", id)
       const stored = ends.filter((end) => isStored(trial, end))
       const hasGivenUpEarly = error !== undefined && ends.length < attempts
@@ -166,12 +208,15 @@ export interface Violation {
 }
 
 /** Returns the first violation. */
-export const judge = async (scenario: Scenario, trial: Trial): Promise<Violation | undefined> => {
+export const judge = async (scenario: Scenario, whole: Trial): Promise<Violation | undefined> => {
+  const { choices, events, firstCalls, sent, stops, stuck } = whole
+  const fits = ({ code }: Pick<Event, "code">): boolean => stuck === undefined || code === "old"
+  const trial: Path = { events: events.filter(fits), choices: choices.filter(fits), firstCalls, sent, stops }
   const seen = eventsOf(trial, "sees").filter(({ isNested }) => !isNested)
   const history = seen.filter((event) => seen.find(({ id }) => id === event.id) === event)
-  const plain = await plainRun(scenario, history)
+  const plain = await plainRun(scenario, history, trial.choices)
   for (const [rule, check] of Object.entries(rules)) {
-    const [detail] = check({ trial, history, plain })
+    const [detail] = check({ scenario, whole, trial, history, plain })
     if (detail !== undefined) return { rule, detail }
   }
   return undefined

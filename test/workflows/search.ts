@@ -1,11 +1,11 @@
 /** Tries the scenarios of a seed, and shrinks one that breaks a rule. */
 import { Draws } from "../../src/testing/Draws.ts"
-import { type Feature, generate, outageAt, suspended } from "./generate.ts"
+import { changed, deploymentAt, type Feature, generate, outageAt, suspended } from "./generate.ts"
 import { onTitan } from "./onTitan.ts"
 import { printScenario, printTrial } from "./print.ts"
 import { judge, type Violation } from "./rules.ts"
 import { pointOf, type Trial } from "./Trial.ts"
-import { hour, minute, nodesOf, type Scenario, type Workflow } from "./Workflow.ts"
+import { hour, minute, nodesOf, type Scenario, type Subject, type Workflow } from "./Workflow.ts"
 
 export interface Finding extends Violation {
   readonly scenario: Scenario
@@ -17,30 +17,45 @@ const findingOf = async (scenario: Scenario, trial: Trial): Promise<Finding | un
   return violation && { ...violation, scenario, trial }
 }
 
+/** Changes the code after each call of a trial, once with `patched` and once without. */
+const deployments = (draws: Draws, calm: Scenario, { events }: Trial): ReadonlyArray<Scenario> => {
+  const points = new Set(events.filter(({ isNested, type }) => type === "calls" && !isNested).map(pointOf))
+  return draws.shuffled([...points]).flatMap((point) =>
+    [false, true].map((isPatched): Scenario => {
+      const workflow = changed(draws, calm.workflow, isPatched)
+      const named = nodesOf(workflow).filter((node) => "name" in node)
+      const sleepers = named.filter((_, index) => index === 0 || draws.happens(0.3))
+      return { ...calm, workflow: suspended(workflow, sleepers), outages: [deploymentAt(draws, point)] }
+    })
+  )
+}
+
 /** Disturbs a workflow at all points in one trial, and at up to `singlesMax` points one by one. */
 export const search = async (
-  api: Scenario["api"],
+  subject: Subject,
   seed: number,
   features: ReadonlyArray<Feature>,
   singlesMax: number
 ): Promise<Finding | undefined> => {
   const draws = new Draws(seed)
   const workflow = generate(draws, features)
-  const calm: Scenario = { api, seed, workflow, outages: [] }
+  const calm: Scenario = { ...subject, seed, workflow, outages: [] }
   const nodes = nodesOf(workflow).filter((node) => "name" in node)
   // The last sleep makes the job replay its whole history.
   const replayed: Scenario = { ...calm, workflow: suspended(workflow, nodes.slice(0, 1)) }
   const trial = await onTitan(replayed)
   const points = [...new Set(trial.events.map(pointOf))]
   const singles: ReadonlyArray<Scenario> = [
-    ...nodes.slice(1).map((node) => ({ api, seed, workflow: suspended(workflow, [node]), outages: [] })),
+    ...nodes.slice(1).map((node) => ({ ...calm, workflow: suspended(workflow, [node]) })),
     ...points.map((point) => ({ ...replayed, outages: [outageAt(draws, point)] }))
   ]
   const scenarios: ReadonlyArray<Scenario> = [
     { ...calm, workflow: suspended(workflow, nodes) },
     { ...calm, outages: points.map((point) => ({ how: "close", point, afterMs: minute, downMs: 3 * hour })) },
     { ...calm, outages: points.map((point) => ({ how: "kill", point, afterMs: 0, downMs: 0 })) },
-    ...draws.shuffled(singles).slice(0, singlesMax)
+    ...draws.shuffled(singles).slice(0, singlesMax),
+    ...subject.entry === "workflow" ? [{ ...calm, failsOnce: true }] : [],
+    ...features.includes("changes") ? deployments(draws, calm, trial).slice(0, 2 * singlesMax) : []
   ]
   let finding = await findingOf(replayed, trial)
   for (const scenario of scenarios) finding ??= await findingOf(scenario, await onTitan(scenario))
@@ -56,7 +71,7 @@ function* simplerWorkflows(node: Workflow): Iterable<Workflow> {
       for (const simpler of simplerWorkflows(part)) yield { ...node, parts: parts.with(index, simpler) }
     }
   } else if (node.kind === "step") {
-    if (node.options !== undefined) yield { ...node, options: undefined }
+    for (const key of ["options", "throws", "isLimited"] as const) if (node[key]) yield { ...node, [key]: undefined }
     for (const key of ["nested", "failures", "ms"] as const) if (node[key] > 0) yield { ...node, [key]: 0 }
   } else if (node.kind === "wait" && node.timeout !== undefined) {
     for (const index of node.sends.keys()) yield { ...node, sends: node.sends.toSpliced(index, 1) }
@@ -84,7 +99,7 @@ export const shrink = async (finding: Finding): Promise<Finding> => {
 
 export const report = ({ detail, rule, scenario, trial }: Finding): string =>
   [
-    `Seed ${scenario.seed} (${scenario.api}) breaks the rule "${rule}": ${detail}`,
+    `Seed ${scenario.seed} (${scenario.entry}, ${scenario.api}) breaks the rule "${rule}": ${detail}`,
     printScenario(scenario),
     printTrial(trial)
   ].join("\n\n")
