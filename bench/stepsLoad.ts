@@ -24,7 +24,7 @@ const steps = 5
 const onTitan = (endpoints: ReadonlyArray<string>): Start => {
   const jobs = connect({ endpoints, deadlineMs: 20_000 }).queue<number, number>("bench", { keep: "1 hour" })
   const waiting = new Map<number, (sum: number) => void>()
-  void jobs.work(async (first, job) => {
+  void jobs.workflow(async (first, job) => {
     let sum = first
     for (let i = 0; i < steps; i++) sum = await job.step(`step ${i}`, async () => sum + 1)
     waiting.get(first)?.(sum)

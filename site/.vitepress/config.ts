@@ -98,7 +98,7 @@ export default defineConfig({
       group("Tutorials", [
         ["Titan in any Node program", "/tutorials/node"],
         ["An order and its email", "/tutorials/order-and-email"],
-        ["A job with steps", "/tutorials/steps"],
+        ["A workflow", "/tutorials/steps"],
         ["Your own state machine", "/tutorials/state-machine"],
         ["Reservations that expire", "/tutorials/reservations"],
         ["A service on three servers", "/tutorials/service"],
@@ -145,7 +145,7 @@ export default defineConfig({
         ["HTTP API", "/reference/http"],
         ["titan-raft/promise", "/reference/promise"],
         ["Job queues", "/reference/job-queue"],
-        ["Steps", "/reference/steps"],
+        ["Workflows", "/reference/steps"],
         ["State machines", "/reference/state-machines"],
         ["Changes within a version", "/reference/schema-changes"],
         ["Clients of state machines", "/reference/machine-clients"],
