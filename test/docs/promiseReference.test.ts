@@ -61,7 +61,7 @@ const evaluate = (code: string, variables: Variables): Promise<unknown> => {
 }
 
 /** These calls last until the client closes. */
-const isLasting = (code: string): boolean => /^(?:emails\.work|titan\.cron\.run)\(/.test(code)
+const isLasting = (code: string): boolean => /^(?:emails\.work(?:flow)?|titan\.cron\.run)\(/.test(code)
 
 /** Does what the page leaves to other programs, and to earlier lines of a program. */
 const prepare = async (code: string, variables: Variables): Promise<void> => {
@@ -75,10 +75,10 @@ const prepare = async (code: string, variables: Variables): Promise<void> => {
   }
 }
 
-/** The worker of the page has no steps, so `retryStep` gets the failed job of another queue. */
+/** No step of the page fails, so `retryStep` gets the failed job of another queue. */
 const withFailedStep = async (variables: Variables): Promise<Variables> => {
   const emails = variables.titan.queue("bounces")
-  void emails.work((_, job) => job.step("send", () => Promise.reject(new Error("no such address"))))
+  void emails.workflow((_, job) => job.step("send", () => Promise.reject(new Error("no such address"))))
   await emails.run({}, { id: "bounced", attempts: 1 }).catch(() => {})
   return { ...variables, emails, id: "bounced" }
 }

@@ -1,5 +1,6 @@
 /** A limiter such as p-limit, which all runs of a worker share with other code of their program. */
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import { slots } from "./Workflow.ts"
 
 export class Limiter {
@@ -10,27 +11,27 @@ export class Limiter {
     return this.#line.length
   }
 
-  #enter(): { readonly admitted: Promise<void>; readonly leave: () => void } {
-    const { promise: admitted, resolve: admit } = Promise.withResolvers<void>()
+  /** Returns the function that leaves the line. `admit` can be called several times. */
+  #enter(admit: () => void): () => void {
     if (this.#line.push(admit) <= slots) admit()
-    const leave = (): void => {
+    return () => {
       this.#line.splice(this.#line.indexOf(admit), 1)
       this.#line[slots - 1]?.()
     }
-    return { admitted, leave }
   }
 
-  async promise<A>(task: () => Promise<A>): Promise<A> {
-    const { admitted, leave } = this.#enter()
-    await admitted
-    return task().finally(leave)
+  promise<A>(task: () => Promise<A>): Promise<A> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const leave = this.#enter(resolve)
+    return promise.then(task).finally(leave)
   }
 
   effect<A, E>(task: () => Effect.Effect<A, E>): Effect.Effect<A, E> {
-    return Effect.acquireUseRelease(
-      Effect.sync(() => this.#enter()),
-      ({ admitted }) => Effect.flatMap(Effect.promise(() => admitted), task),
-      ({ leave }) => Effect.sync(leave)
-    )
+    return Effect.flatMap(Latch.make(), (admitted) =>
+      Effect.acquireUseRelease(
+        Effect.sync(() => this.#enter(() => admitted.openUnsafe())),
+        () => Effect.flatMap(admitted.await, task),
+        (leave) => Effect.sync(leave)
+      ))
   }
 }
