@@ -165,8 +165,8 @@ export class Trial {
 
   #beginRun(worker: number, code: Code, limiter: Limiter): Run {
     const run = ++this.#runs
-    // Other code holds a slot at the start of some runs, so a replay gets its slots at other times.
-    if ((run + this.#scenario.seed) % 2 === 0) {
+    // Other code holds a slot at the start of the first run or of all others, so replays differ.
+    if (this.#scenario.seed % 2 === 0 ? run === 1 : run > 1) {
       void limiter.promise(() => new Promise<void>((resolve) => this.#host.after(300, resolve)))
     }
     const idOf = numbering()
