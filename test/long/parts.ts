@@ -44,8 +44,8 @@ export const parts: ReadonlyArray<Part> = [
       simulate("--first", "51", "--seeds", "450"),
       simulate("--programs", "--seeds", "300"),
       simulate("--queues", "--seeds", "300"),
-      ["test/workflows/main.ts", "--api", "promise"],
-      ["test/workflows/main.ts", "--api", "effect"],
+      ["test/workflows/main.ts", "--entry", "work", "--singles", "16"],
+      ["test/workflows/main.ts", "--entry", "workflow", "--singles", "3"],
       simulate("--databases", "--seeds", "20")
     ]
   },

@@ -7,6 +7,7 @@ import {
   errorClasses,
   errorText,
   failureText,
+  isContended,
   nodesOf,
   numbering,
   type Outage,
@@ -116,15 +117,17 @@ export class Trial {
     this.#start()
   }
 
-  /** Looks at the job as an operator does, and returns true if it has ended. */
+  /** Looks at the job as an operator does, and returns true if it has ended or stays stuck. */
   inspect(job: Job<unknown, unknown> | undefined): boolean {
     if (job?.state === "completed" || job?.state === "failed") {
       this.result = job.state === "completed" ? String(job.result) : failureText(job.errors?.at(-1))
       return true
     }
     this.result = `no result: it is ${job?.state} (${job?.error ?? "no error"})`
-    this.stuck ??= job?.stuck
-    if (job?.stuck !== undefined && this.#code === "new") this.#stop({ how: "close", downMs: 0, deploys: "old" })
+    if (job?.stuck === undefined) return false
+    this.stuck = job.stuck
+    if (this.#code === "old") return true
+    this.#stop({ how: "close", downMs: 0, deploys: "old" })
     return false
   }
 
@@ -165,8 +168,7 @@ export class Trial {
 
   #beginRun(worker: number, code: Code, limiter: Limiter): Run {
     const run = ++this.#runs
-    // Other code holds a slot at the start of the first run or of all others, so replays differ.
-    if (this.#scenario.seed % 2 === 0 ? run === 1 : run > 1) {
+    if (isContended(this.#scenario, run)) {
       void limiter.promise(() => new Promise<void>((resolve) => this.#host.after(300, resolve)))
     }
     const idOf = numbering()

@@ -140,6 +140,9 @@ const mayLeaveWorker = (node: Workflow): boolean =>
 export const limiterPlace = ({ api, workflow }: Scenario): "inside" | "around" =>
   api === "promise" && nodesOf(workflow).some(mayLeaveWorker) ? "inside" : "around"
 
+/** Other code holds a slot at the start of the first run or of all others, so replays differ. */
+export const isContended = ({ seed }: Scenario, run: number): boolean => seed % 2 === 0 ? run === 1 : run > 1
+
 /** Returns a function that identifies the calls of one run by name, round and count. */
 export const numbering = (): (call: Call) => string => {
   const counts = new Map<string, number>()

@@ -4,7 +4,7 @@
  */
 import { type PlainRun, plainRun } from "./plainRun.ts"
 import { type Event, timeIsUp, type Trial } from "./Trial.ts"
-import { type Call, nodesOf, retriesOf, type Scenario } from "./Workflow.ts"
+import { type Call, isContended, limiterPlace, nodesOf, retriesOf, type Scenario } from "./Workflow.ts"
 
 /** The part of a trial that must be one path. Runs of code that does not fit only replay. */
 type Path = Pick<Trial, "events" | "choices" | "sent" | "stops" | "firstCalls">
@@ -64,10 +64,21 @@ const isRefused = ({ plain, scenario, whole }: Evidence): boolean => {
     && whole.events.some(({ call, id }) => call.kind === "wait" && call.round === ".0" && overlaps(id))
 }
 
+/**
+ * Returns true if the job is stuck after a limiter has let a replay call a step that the first run
+ * had to hold back. That looks like an added step, so the manual puts shared limiters inside steps.
+ */
+const isStuckByLimiter = ({ scenario, trial, whole }: Evidence): boolean =>
+  whole.stuck !== undefined && limiterPlace(scenario) === "around" && isContended(scenario, 1)
+  && eventsOf(trial, "calls").some(({ call, id, run }) =>
+    run > 1 && call.kind === "step" && call.isLimited === true && eventsOf(trial, "starts", id).length === 0
+  )
+
 /** Each rule yields its violations. */
 const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
-  *"only a change without patched stops a job, and only one that has reached it"({ scenario, whole }) {
-    if (whole.stuck === undefined) return
+  *"only a change without patched stops a job, and only one that has reached it"(evidence) {
+    const { scenario, whole } = evidence
+    if (whole.stuck === undefined || isStuckByLimiter(evidence)) return
     const isUnpatched = nodesOf(scenario.workflow).some((node) => node.kind === "change" && !node.isPatched)
     const [first] = whole.choices
     const mayStop = isUnpatched && first?.code === "old" && whole.choices.some(({ code }) => code === "new")
@@ -89,8 +100,9 @@ const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
     }
   },
 
-  *"the limiter gets its slots back"({ whole }) {
-    if (whole.limiter.users > 0) yield `${whole.limiter.users} calls hold or await one`
+  *"the limiter gets its slots back"(evidence) {
+    const { users } = evidence.whole.limiter
+    if (users > 0 && !isStuckByLimiter(evidence)) yield `${users} calls hold or await one`
   },
 
   *"every outcome has a cause"({ trial }) {
@@ -134,7 +146,7 @@ const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
 
   *"the job returns the result of the plain run"(evidence) {
     const { plain, whole } = evidence
-    if (whole.result === plain.result || isRefused(evidence)) return
+    if (whole.result === plain.result || isRefused(evidence) || isStuckByLimiter(evidence)) return
     yield `the job has ${whole.result}, and the plain run ${plain.result ?? "waits"}`
   },
 
