@@ -21,9 +21,11 @@ export class Limiter {
   }
 
   promise<A>(task: () => Promise<A>): Promise<A> {
-    const { promise, resolve } = Promise.withResolvers<void>()
-    const leave = this.#enter(resolve)
-    return promise.then(task).finally(leave)
+    let leave: (() => void) | undefined
+    const admitted = new Promise<void>((resolve) => {
+      leave = this.#enter(resolve)
+    })
+    return admitted.then(task).finally(leave)
   }
 
   effect<A, E>(task: () => Effect.Effect<A, E>): Effect.Effect<A, E> {

@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../src/layers/queue/JobQueue.ts"
-import { type InMemoryClock, type JobWithSteps, serveInMemory } from "../../src/promise.ts"
+import { type InMemoryClock, serveInMemory, type WorkflowJob } from "../../src/promise.ts"
 import { aroundCalls } from "../../src/testing/cluster/Calls.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { asEffect, asPromise, type Task } from "./interpret.ts"
@@ -51,7 +51,7 @@ const hasChildren = ({ workflow }: Scenario): boolean => nodesOf(workflow).some(
 
 const childrenOf = (sleeps: ReadonlyArray<number>) => sleeps.map((payload) => ({ queue: "children", payload }))
 
-const promiseCalls = (scenario: Scenario, job: JobWithSteps, run: Run, clock: InMemoryClock) => {
+const promiseCalls = (scenario: Scenario, job: WorkflowJob, run: Run, clock: InMemoryClock) => {
   const perform = (call: Call, probe: Probe): Promise<string> => {
     switch (call.kind) {
       case "sleep":
@@ -132,7 +132,7 @@ const withPromises = async (scenario: Scenario): Promise<Trial> => {
   }
 }
 
-const effectCalls = (scenario: Scenario, job: JobQueue.JobWithSteps, run: Run) => {
+const effectCalls = (scenario: Scenario, job: JobQueue.WorkflowJob, run: Run) => {
   const perform = (call: Call, probe: Probe): Task => {
     switch (call.kind) {
       case "sleep":
@@ -194,7 +194,7 @@ const withEffect = Effect.fnUntraced(function*(scenario: Scenario) {
       const link = aroundCalls(client, { effect: (call) => Effect.suspend(() => isKilled ? Effect.interrupt : call) })
       // The cluster knows its clients by `read`, and skips idle time only for them.
       const store = KeyValueClient.make({ ...link, read: client.read })
-      const work = (_: number, job: JobQueue.JobWithSteps) => {
+      const work = (_: number, job: JobQueue.WorkflowJob) => {
         const run = beginRun()
         const end = (outcome: Outcome) =>
           Effect.try({ try: () => run.ends(outcome), catch: (error) => error as CardError })

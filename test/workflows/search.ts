@@ -20,14 +20,13 @@ const findingOf = async (scenario: Scenario, trial: Trial): Promise<Finding | un
 /** Changes the code after each call of a trial, once with `patched` and once without. */
 const deployments = (draws: Draws, calm: Scenario, { events }: Trial): ReadonlyArray<Scenario> => {
   const points = new Set(events.filter(({ isNested, type }) => type === "calls" && !isNested).map(pointOf))
-  return draws.shuffled([...points]).flatMap((point) =>
-    [false, true].map((isPatched): Scenario => {
-      const workflow = changed(draws, calm.workflow, isPatched)
-      const named = nodesOf(workflow).filter((node) => "name" in node)
-      const sleepers = named.filter((_, index) => index === 0 || draws.happens(0.3))
-      return { ...calm, workflow: suspended(workflow, sleepers), outages: [deploymentAt(draws, point)] }
-    })
-  )
+  const deployed = (point: string, isPatched: boolean): Scenario => {
+    const workflow = changed(draws, calm.workflow, isPatched)
+    const named = nodesOf(workflow).filter((node) => "name" in node)
+    const sleepers = named.filter((_, index) => index === 0 || draws.happens(0.3))
+    return { ...calm, workflow: suspended(workflow, sleepers), outages: [deploymentAt(draws, point)] }
+  }
+  return draws.shuffled([...points]).flatMap((point) => [deployed(point, false), deployed(point, true)])
 }
 
 /** Disturbs a workflow at all points in one trial, and at up to `singlesMax` points one by one. */
@@ -41,16 +40,17 @@ export const search = async (
   const workflow = generate(draws, features)
   const calm: Scenario = { ...subject, seed, workflow, outages: [] }
   const nodes = nodesOf(workflow).filter((node) => "name" in node)
+  const suspendedAfter = (own: ReadonlyArray<Workflow>): Scenario => ({ ...calm, workflow: suspended(workflow, own) })
   // The last sleep makes the job replay its whole history.
-  const replayed: Scenario = { ...calm, workflow: suspended(workflow, nodes.slice(0, 1)) }
+  const replayed = suspendedAfter(nodes.slice(0, 1))
   const trial = await onTitan(replayed)
   const points = [...new Set(trial.events.map(pointOf))]
   const singles: ReadonlyArray<Scenario> = [
-    ...nodes.slice(1).map((node) => ({ ...calm, workflow: suspended(workflow, [node]) })),
+    ...nodes.slice(1).map((node) => suspendedAfter([node])),
     ...points.map((point) => ({ ...replayed, outages: [outageAt(draws, point)] }))
   ]
   const scenarios: ReadonlyArray<Scenario> = [
-    { ...calm, workflow: suspended(workflow, nodes) },
+    suspendedAfter(nodes),
     { ...calm, outages: points.map((point) => ({ how: "close", point, afterMs: minute, downMs: 3 * hour })) },
     { ...calm, outages: points.map((point) => ({ how: "kill", point, afterMs: 0, downMs: 0 })) },
     ...draws.shuffled(singles).slice(0, singlesMax),
