@@ -125,13 +125,15 @@ describe("a step of a workflow", () => {
     assert.lengthOf(warnings.filter((line) => line.includes("without its class CardError")), isListed ? 0 : 1)
   })
 
-  it("retries inside of another step, with the options of that step", async () => {
+  it("retries inside of another step, with the options of that step, and again after `retry`", async () => {
     const { jobs, seen } = await start()
     void jobs.workflow((_, job) =>
       job.step("pay", () => job.step("card", decline(seen)).finally(() => seen.push("finally")), { attempts: 3 })
     )
-    assert.include(await failure(jobs.run(1)), "in step \"pay\" after 1 attempt")
+    assert.include(await failure(jobs.run(1, { id: "a" })), "in step \"pay\" after 1 attempt")
     assert.deepStrictEqual(seen, ["card", "card", "card", "finally"])
+    await jobs.retry("a")
+    assert.include(await failure(jobs.result("a")), "try 7")
   })
 
   it("keeps its attempts if its worker stops during a pause", async () => {

@@ -36,10 +36,18 @@ const isOf = (step: string | undefined) => ({ failure }: Found): boolean => pars
 
 const isOfWorkflow = ({ failure }: Found): boolean => failure.isFinal === true
 
-/** Returns the handler's failures after which it has begun no call. */
+/** Returns the failures after which no call has begun, each behind those inside of its step. */
 const unfollowed = (records: History.Records): ReadonlyArray<Found> => {
-  const { entries, lastBegunAt } = History.read(records).get("") ?? new History.Timeline()
-  return entries.slice(lastBegunAt).flatMap(({ failure, path }) => failure ? [{ path, kind: "failed", failure }] : [])
+  const timelines = new Map(History.read(records))
+  const within = (scope: string): ReadonlyArray<Found> => {
+    const { entries, lastBegunAt } = timelines.get(scope) ?? new History.Timeline()
+    timelines.delete(scope)
+    return entries.slice(lastBegunAt).flatMap(({ call, failure, path }) => {
+      const { kind, name } = parsePath(call)
+      return failure === undefined ? [] : within(`${kind}/${name}`).concat({ path, kind: "failed", failure })
+    })
+  }
+  return within("")
 }
 
 const recordsOf = (queue: QueueClient, id: string) =>
