@@ -28,13 +28,22 @@ export interface Answered {
 /** The values of `changes()` and `last_insert_rowid()`. */
 export type Counters = NonNullable<Work["stream"]>
 
+/** Returns the time and the seed of the next read. */
+export type Seeding = (revision: number) => Pick<Work, "timeMs" | "seed">
+
+/** The readers of a database share one, so that no two reads get the same random numbers. */
+export const seedingOf = (nowMs: () => number): Seeding => {
+  let reads = 0
+  return (revision) => ({ timeMs: nowMs(), seed: Buffer.from(`${revision} ${reads++}`) })
+}
+
 export interface Options {
   readonly path: string
   readonly additions?: Additions | undefined
   /** Set for the server's own thread. A range that isn't brief fails with the reason `Limit`. */
   readonly isInServer?: boolean
-  /** The clock of a test cluster. With it, `'now'` and `random()` repeat in every run. */
-  readonly nowMs?: (() => number) | undefined
+  /** Set in a test cluster. With it, `'now'` and `random()` repeat in every run. */
+  readonly seeding?: Seeding | undefined
 }
 
 /** The largest result with which a range is brief. */
@@ -49,19 +58,18 @@ export class Reader {
   #schema: number | undefined
   #heldRevision = 0
   readonly #seeded: SeededFunctions | undefined
-  readonly #nowMs: Options["nowMs"]
-  #reads = 0
+  readonly #seeding: Seeding | undefined
   #counters: Counters | undefined
   #replacesCounters = false
   /** True if a statement has looked at the file since `beginSnapshot`. */
   hasReadFile = false
 
-  constructor({ additions, isInServer = false, nowMs, path }: Options) {
+  constructor({ additions, isInServer = false, path, seeding }: Options) {
     this.#connection = new Connection(path, new Authorizer(false), undefined, additions)
     this.#isInServer = isInServer
     if (isInServer) this.#connection.refuseLongRows()
-    this.#nowMs = nowMs
-    this.#seeded = nowMs && new SeededFunctions(this.#connection.database, true)
+    this.#seeding = seeding
+    this.#seeded = seeding && new SeededFunctions(this.#connection.database, true)
     // SQLite's temporary folder is a setting of the whole process, which may be the user's program.
     if (isInServer) this.#connection.database.exec("pragma temp_store = memory")
   }
@@ -98,7 +106,7 @@ export class Reader {
    */
   run(statement: Statement, { revision, schema }: Head, isCurrent = false): readonly [Outcome, isBrief: boolean] {
     const connection = this.#connection
-    this.#seeded?.begin({ timeMs: this.#nowMs?.() ?? 0, seed: Buffer.from(`${revision} ${this.#reads++}`) })
+    if (this.#seeding !== undefined) this.#seeded?.begin(this.#seeding(revision))
     try {
       const prepared = this.#prepare(statement.sql, schema)
       if (statement.isDescribed === true) {

@@ -13,7 +13,7 @@ import { firstLevel } from "../../../domain/Features.ts"
 import type { NodeAccess } from "../../../services/machine/interface/EarlyWork.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { loadSchema } from "../engine/MissingFunctions.ts"
-import type { Head } from "../engine/Reader.ts"
+import { type Head, seedingOf } from "../engine/Reader.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { orUndefined, type Outcome, type Statement } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
@@ -97,7 +97,7 @@ export class Replica {
     // The WAL must grow while a snapshot copies the main file.
     const walBytes = (): number => this.current.canCheckpoint ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
     const checkpoint = Effect.suspend(() => this.current.checkpoint)
-    const options = { path, additions, nowMs }
+    const options = { path, additions, seeding: nowMs && seedingOf(nowMs) }
     const makeHost = isInThread ? inThread : inProcess
     const hasFile = (): boolean => present.isOpen()
     this.readers = new Readers(options, makeHost, present, new Checkpoints(walBytes, checkpoint))

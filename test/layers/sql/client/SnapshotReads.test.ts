@@ -105,6 +105,18 @@ describe("a function", { tags: "slow" }, () => {
   )
 
   shopTest(
+    "gets the clock of a test, and its own random numbers",
+    Effect.fn(function*({ shop }) {
+      const text = "select date('now') as day, hex(randomblob(8)) as id, count(*) from orders"
+      const draw = shop.transaction((tx) => Effect.tap(tx.get(text), Effect.sleep(100)))
+      const rows = [yield* draw, yield* draw, ...yield* Effect.all([draw, draw], { concurrency: 2 })]
+      assert.deepEqual(rows.map((row) => row?.["day"]), Array(4).fill("1970-01-01"))
+      assert.strictEqual(new Set(rows.map((row) => row?.["id"])).size, 4)
+    }),
+    single
+  )
+
+  shopTest(
     "sees one state before and after it reads the time",
     Effect.fn(function*({ shop }) {
       const counts = yield* shop.transaction(Effect.fn(function*(tx) {

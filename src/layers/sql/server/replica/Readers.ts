@@ -4,19 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"
-import { type Head, Reader } from "../../engine/Reader.ts"
-import type { Additions } from "../../engine/UserFunctions.ts"
+import { type Head, type Options, Reader } from "../../engine/Reader.ts"
 import type { Outcome, Statement } from "../../model/Messages.ts"
 import { TextCache } from "../../model/TextCache.ts"
 import { closed, type Host, HostError, inThread, type MakeHost } from "../SqliteProcess.ts"
 import type { Checkpoints } from "./Checkpoints.ts"
 import { ReadQueue } from "./ReadQueue.ts"
-
-interface Options {
-  readonly path: string
-  readonly additions?: Additions | undefined
-  readonly nowMs?: (() => number) | undefined
-}
 
 export class Readers {
   readonly #options: Options
