@@ -21,10 +21,12 @@ const items = async () => (await server.shop.execute("select * from orders")).ro
 
 let queues = 0
 
-const runJob = async (handler: (job: Steps & { readonly attempt: number }) => Promise<unknown>): Promise<unknown> => {
+type Handler = (job: Steps & { readonly attempt: number }) => Promise<unknown>
+
+const runnerOf = (method: "work" | "workflow") => async (handler: Handler): Promise<unknown> => {
   const jobs = server.titan.queue(`jobs-${++queues}`)
   const controller = new AbortController()
-  const working = jobs.work((_, job) => handler(job), { signal: controller.signal })
+  const working = jobs[method]((_, job) => handler(job), { signal: controller.signal })
   try {
     return await jobs.run(1, { attempts: 2, backoff: 1 })
   } finally {
@@ -49,7 +51,8 @@ const withDrizzle: Book = (job, names) =>
     return tx.query.orders.findMany()
   })
 
-describe("job.transaction", { concurrent: false }, () => {
+describe.each(["workflow", "work"] as const)("job.transaction in %s", { concurrent: false }, (method) => {
+  const runJob = runnerOf(method)
   const libraries = [["Kysely", withKysely], ["Drizzle", withDrizzle]] as const
 
   it.each(libraries)("with %s commits once, and replays its result", async (_, book) => {
@@ -64,6 +67,19 @@ describe("job.transaction", { concurrent: false }, () => {
   it.each(libraries)("with %s rolls back, and fails with Titan's error", async (_, book) => {
     const reason = await runJob((job) => book(job, ["tea", "tea"]).catch((error) => error.reason))
     assert.deepEqual([reason, await items()], ["Constraint", []])
+  })
+
+  it.each(libraries)("with %s commits each of several conflicting jobs once", async (_, book) => {
+    const results = await Promise.all([..."abcd"].map((name) => runJob((job) => book(job, [name]))))
+    assert.sameMembers(results.map((rows) => (rows as Array<unknown>).length), [1, 2, 3, 4])
+    assert.sameMembers(await items(), [..."abcd"])
+  })
+
+  it("commits nothing if its result can't be stored", async () => {
+    const insert = (trx: Transaction<Tables>) => trx.insertInto("orders").values({ itemName: "tea" }).execute()
+    const error = await failure(runJob((job) => job.transaction("book", kysely(), insert).catch(() => "caught")))
+    assert.match(error.message, /bigint/i)
+    assert.deepEqual(await items(), [])
   })
 
   it("refuses other drivers, open transactions and lookalikes", async () => {

@@ -116,8 +116,8 @@ export const outdated = (): DatabaseError =>
   new DatabaseError({
     reason: "Conflict",
     message: "not applied: other writes changed what this transaction had read, before its first write, "
-      + "after a change of the leader, "
-      + "or after it was idle for transactionIdleMs (--transaction-idle-ms); roll back, and run it again"
+      + "after a change of the leader, or after it was idle for transactionIdleMs (--transaction-idle-ms); "
+      + "roll back, and run it again"
   })
 
 export const conflict = (attempts: number): DatabaseError =>

@@ -7,7 +7,7 @@ const idleMs = 2000
 
 const warning = (name: string): string =>
   `a write to the database ${name} waits for a transaction of this program, which has the write lock and is idle. ` +
-  "Within begin(), write only with its tx, and end it with commit() or rollback(). " +
+  "Within a transaction, write only with its tx. End each begin() with commit() or rollback(). " +
   "Otherwise the write waits for transactionIdleMs (--transaction-idle-ms)"
 
 /** Warns once. Only `begin` subscribes to its lock, so the subscription shows when it has one. */

@@ -16,7 +16,7 @@ export interface Step {
 export const repeatedSteps = 1000
 export const repeatedBytes = 256 << 10
 
-/** A second run would have other results, and tests give the writer their clock and seed. */
+/** Matches the functions for time and random numbers, whose results may differ in a second run. */
 export const unrepeatable =
   /\b(?:random|randomblob|date|time|datetime|julianday|unixepoch|strftime|timediff)\s*\(|\bcurrent_[dt]/i
 
