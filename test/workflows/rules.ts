@@ -4,7 +4,7 @@
  */
 import { type PlainRun, plainRun } from "./plainRun.ts"
 import { type Event, timeIsUp, type Trial } from "./Trial.ts"
-import { type Call, isContended, limiterPlace, nodesOf, retriesOf, type Scenario } from "./Workflow.ts"
+import { type Call, isContended, limiterPlace, nodesOf, retriesOf, type Scenario, slots } from "./Workflow.ts"
 
 /** The part of a trial that must be one path. Runs of code that does not fit only replay. */
 type Path = Pick<Trial, "events" | "choices" | "sent" | "stops" | "firstCalls">
@@ -65,20 +65,22 @@ const isRefused = ({ plain, scenario, whole }: Evidence): boolean => {
 }
 
 /**
- * Returns true if the job is stuck after a limiter has let a replay call a step that the first run
- * had to hold back. That looks like an added step, so the manual puts shared limiters inside steps.
+ * Returns true if a limiter around steps may admit others in a replay: it has more free slots, or
+ * `patched` delays a branch. The engine can't tell that from changed code.
  */
-const isStuckByLimiter = ({ scenario, trial, whole }: Evidence): boolean =>
-  whole.stuck !== undefined && limiterPlace(scenario) === "around" && isContended(scenario, 1)
-  && eventsOf(trial, "calls").some(({ call, id, run }) =>
-    run > 1 && call.kind === "step" && call.isLimited === true && eventsOf(trial, "starts", id).length === 0
-  )
+const mayReorder = ({ scenario, whole }: Evidence): boolean =>
+  limiterPlace(scenario) === "around"
+  && nodesOf(scenario.workflow).filter((node) => node.kind === "step" && node.isLimited === true).length >= slots
+  && (isContended(scenario, 1) || whole.choices.some(({ code }) => code === "new"))
+
+const isStuckByLimiter = (evidence: Evidence): boolean =>
+  evidence.whole.stuck !== undefined && evidence.whole.result.startsWith("no result") && mayReorder(evidence)
 
 /** Each rule yields its violations. */
 const rules: Record<string, (evidence: Evidence) => Iterable<string>> = {
   *"only a change without patched stops a job, and only one that has reached it"(evidence) {
     const { scenario, whole } = evidence
-    if (whole.stuck === undefined || isStuckByLimiter(evidence)) return
+    if (whole.stuck === undefined || mayReorder(evidence)) return
     const isUnpatched = nodesOf(scenario.workflow).some((node) => node.kind === "change" && !node.isPatched)
     const [first] = whole.choices
     const mayStop = isUnpatched && first?.code === "old" && whole.choices.some(({ code }) => code === "new")
