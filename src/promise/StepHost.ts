@@ -3,6 +3,7 @@ import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Result from "effect/Result"
 import { Unrecoverable } from "../layers/queue/client/JobErrors.ts"
 import { Within } from "../layers/queue/client/steps/calls/CallScope.ts"
 import type { Host, JobSteps } from "../layers/queue/client/steps/calls/JobSteps.ts"
@@ -32,10 +33,29 @@ export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
 const nextTick = "clock" in process.nextTick ? undefined : process.nextTick
 
 /** A tick that a microtask schedules runs after all microtasks, however long their chain is. */
-const afterMicrotasks = Effect.callback<void>((resume) => {
-  const go = (): void => resume(Effect.yieldNow)
+const afterMicrotasks = (go: () => void): void =>
   void Promise.resolve().then(() => nextTick === undefined ? go() : nextTick(go))
-})
+
+const settle = Effect.callback<void>((resume) => afterMicrotasks(() => resume(Effect.yieldNow)))
+
+/**
+ * Marks the promises that a run settles in this tick as handled. A handler that has ended no longer
+ * awaits its async functions, so the refusal of their steps would end the process.
+ */
+const handleRejections = (run: JobLocks): void => {
+  const settled: Array<Promise<unknown>> = []
+  const collect = (promise: Promise<unknown>): void => {
+    if (currentPart()?.run === run) settled.push(promise)
+  }
+  // Deno and Bun may lack the hook.
+  const stop = Result.getOrUndefined(
+    Result.try(() => process.getBuiltinModule("node:v8").promiseHooks.onSettled(collect))
+  )
+  afterMicrotasks(() => {
+    stop?.()
+    for (const promise of settled) void Promise.prototype.then.call(promise, undefined, () => {})
+  })
+}
 
 const forWork = (error: unknown): unknown => isCopy(error) ? error : forCaller(error)
 
@@ -44,11 +64,13 @@ export class StepHost implements Host {
   readonly #ignored = new Map<object, unknown>()
   /** Reject the calls without which the work has ended. A running step may await one. */
   readonly #abandoned: Array<(error: unknown) => void> = []
+  /** Reject the steps whose refusal is due. They share one hook, as there can be thousands. */
+  readonly #refused: Array<(error: unknown) => void> = []
   /** Bounds a loop that catches each refusal and calls its step again. */
   #refusalsLeft = stepsMax
   #refusal: DOMException | undefined
   readonly signal: AbortSignal
-  readonly settle: Effect.Effect<void> = afterMicrotasks
+  readonly settle: Effect.Effect<void> = settle
   readonly mustStay: () => boolean
 
   constructor(attempt: Attempt) {
@@ -72,9 +94,13 @@ export class StepHost implements Host {
     return errors
   }
 
+  get #isStuck(): boolean {
+    return this.#attempt.steps().suspension?._tag === "Stuck"
+  }
+
   /**
-   * Rejects a step without which the work has ended, so that a limiter gets its slot back. Running
-   * steps end first, because one that awaits it would store the error as its own outcome.
+   * Rejects a step of a run that has ended or is stuck, so that a limiter gets its slot back.
+   * Running steps end first, because one that awaits it would store the error as its own outcome.
    */
   #refuse(reject: (error: unknown) => void): Effect.Effect<void> {
     if (this.#refusalsLeft-- <= 0) return Effect.void
@@ -82,8 +108,14 @@ export class StepHost implements Host {
       "this run of the job has ended, so its step does not run; stop the work",
       "AbortError"
     )
-    const drained = Effect.andThen(Effect.yieldNow, this.#attempt.steps().isDrained.await)
-    return Effect.map(drained, () => reject(this.#refusal))
+    if (this.#refused.push(reject) > 1) return Effect.void
+    const { controller, locks, steps } = this.#attempt
+    return Effect.map(Effect.andThen(Effect.yieldNow, steps().isDrained.await), () => {
+      handleRejections(locks)
+      // The handler still runs, and sees the same as when its worker stops.
+      if (this.#isStuck) controller.abort(this.#refusal)
+      for (const refuse of this.#refused.splice(0)) refuse(this.#refusal)
+    })
   }
 
   /** Makes a call. None begins after an abort, and none returns after the job has left to wait. */
@@ -98,7 +130,7 @@ export class StepHost implements Host {
         call.isSettled = true
         fail(error)
       }
-      if (signal.aborted && !steps.hasFailed) return reject(readReason())
+      if (signal.aborted && !steps.hasFailed && !this.#isStuck) return reject(readReason())
       if (caller?.run === locks && caller.held.size > 0) {
         return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`))
       }
@@ -110,7 +142,7 @@ export class StepHost implements Host {
         const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
         if (hasLeft || (isInterrupted && !signal.aborted)) {
           this.#abandoned.push(reject)
-          if (!hasLeft && kind === "step") fork(this.#refuse(reject))
+          if (kind === "step" && (!hasLeft || this.#isStuck)) fork(this.#refuse(reject))
           return locks.abandonStep()
         }
         if (Exit.isFailure(exit)) return reject(isInterrupted ? readReason() : forWork(Cause.squash(exit.cause)))

@@ -123,6 +123,14 @@ describe("job.patched", () => {
     assert.deepStrictEqual(seen, ["old", "new"])
   })
 
+  it("stores its answer in the form that later versions must read", async () => {
+    const { deploy, titan } = await startJob()
+    await deploy((job) => job.patched("first").then(() => job.waitFor("go")))
+    const { items } = await titan.range("_titan/")
+    const note = items.find(({ key }) => key.includes("/note/"))
+    assert.include(new TextDecoder().decode(note?.value), `"patches":[["first",true]]`)
+  })
+
   it("needs a name, and is refused inside a step", async () => {
     const { deploy, seen } = await startJob()
     await deploy(async (job) =>

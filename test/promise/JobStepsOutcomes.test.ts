@@ -1,5 +1,6 @@
 /** The outcomes that a handler gets from its calls, and those that it must never get. */
-import { assert, describe, it } from "vitest"
+import { setImmediate } from "node:timers/promises"
+import { assert, describe, it, onTestFinished } from "vitest"
 import { RetryLater } from "../../src/promise.ts"
 import { failure, start, startWithWarnings } from "./jobCluster.ts"
 
@@ -54,20 +55,24 @@ describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
     assert.deepStrictEqual(seen, [0])
   })
 
-  it("shares the messages of one name among parallel branches", async () => {
-    const { advance, jobs } = await start()
-    void jobs[entry]((_, job) =>
-      Promise.all(["ann", "bob"].map(async (name) => {
-        await job.step(`ask ${name}`, () => 1)
-        return [await job.waitFor("vote"), await job.waitFor("vote")]
-      }))
-    )
-    await jobs.add(1, { id: "a" })
-    for (const vote of [1, 2, 3, 4]) {
-      await advance("5 seconds")
-      await jobs.send("a", "vote", vote)
-    }
-    assert.deepStrictEqual(await jobs.result("a"), [[1, 3], [2, 4]])
+  it.each(["throws", "returns"])("causes no unhandled rejection in another branch if it %s", async (way) => {
+    const { advance, jobs, seen, titan } = await start()
+    const unhandled = () => seen.push("unhandled")
+    process.on("unhandledRejection", unhandled)
+    onTestFinished(() => void process.off("unhandledRejection", unhandled))
+    void jobs[entry](async (_, job) => {
+      const audit = async () => {
+        await job.step("read", () => titan.clock.sleep(50))
+        await job.step("write", () => seen.push("write")).finally(() => seen.push("refused"))
+      }
+      void audit()
+      await job.step("quick", () => 1)
+      if (way === "throws") throw new Error("no connection")
+    })
+    await jobs.add(1, { attempts: 1 })
+    await advance("5 seconds")
+    await setImmediate()
+    assert.deepStrictEqual(seen, ["refused"])
   })
 
   it.each(["retries", "throws", "returns"])("frees the slots of a shared limiter if it %s", async (way) => {
@@ -85,7 +90,54 @@ describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
   })
 })
 
+describe("a wait behind an open wait with its name", () => {
+  it("shares the messages among parallel branches in work", async () => {
+    const { advance, jobs } = await start()
+    void jobs.work((_, job) =>
+      Promise.all(["ann", "bob"].map(async (name) => {
+        await job.step(`ask ${name}`, () => 1)
+        return [await job.waitFor("vote"), await job.waitFor("vote")]
+      }))
+    )
+    await jobs.add(1, { id: "a" })
+    for (const vote of [1, 2, 3, 4]) {
+      await advance("5 seconds")
+      await jobs.send("a", "vote", vote)
+    }
+    assert.deepStrictEqual(await jobs.result("a"), [[1, 3], [2, 4]])
+  })
+
+  it("fails a workflow, even if the loser has begun after its rival", async () => {
+    const { jobs, seen } = await start()
+    void jobs.workflow(async (_, job) => {
+      for (const round of [1, 2, 3]) {
+        const cancelled = job.step(`remind ${round}`, () => 1).then(() => job.waitFor("cancel"))
+        if (await Promise.race([cancelled, job.sleep("pause", "10 seconds")])) return
+        await job.step(`charge ${round}`, () => seen.push(round))
+      }
+    })
+    assert.include(await failure(jobs.run(1)), "may have lost a race")
+    assert.deepStrictEqual(seen, [1])
+  })
+})
+
 describe("a step of a workflow", () => {
+  it("frees its slot of a shared limiter if its job is stuck, and causes no compensation", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    const slots = [inTurns(), inTurns()] as const
+    void jobs.workflow(async (_, job) => {
+      await Promise.all(slots.map((limit, slot) => limit(() => job.step(`item ${slot}`, () => 1))))
+        .catch(() => job.signal.aborted ? job.step("refund", () => seen.push("refund")) : seen.push("no signal"))
+      await job.waitFor("go")
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("5 seconds")
+    void slots[1](() => titan.clock.sleep("10 seconds"))
+    await jobs.send("a", "go", 1)
+    await advance("1 minute")
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", []])
+  })
+
   it.each([10_000, 600_000])(
     "retries before `finally`, with the job's attempts and pause of %d ms",
     async (backoff) => {

@@ -27,7 +27,7 @@ export interface RunRules {
   /** With promises, a job stays in its worker for a step's pause of up to this length. */
   readonly pauseInWorkerMs: number
   readonly failuresOf: (run: RunOfFailures, sequencer: Sequencer, scope: string) => Failures
-  /** Runs when a wait begins behind the loser of a race. `refuse` fails the job. */
+  /** Runs when a wait begins behind an open one, which may have lost. `refuse` fails the job. */
   readonly onLostWait: (refuse: Effect.Effect<never>) => Effect.Effect<void>
   /** Runs at the first call of a scope. */
   readonly onSteps: (worker: WorkerSteps) => Effect.Effect<void>

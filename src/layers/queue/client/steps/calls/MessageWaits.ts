@@ -7,7 +7,7 @@ import { parsePath } from "../../../model/StepRecords.ts"
 export interface OpenWait {
   readonly name: string
   readonly moment: number
-  /** True if a call that began together with it has ended first. */
+  /** True if a call that began together with it has ended first. Only `work` needs this. */
   mayHaveLost: boolean
   /** True if another wait with its name has begun since then. */
   isReplaced: boolean

@@ -66,8 +66,6 @@ class MessageWait {
   readonly #own: number
   /** True if it has begun while an earlier wait of this name was open. */
   readonly #isBehindOther: boolean
-  /** True if that wait may have lost a race. */
-  readonly #isBehindLoser: boolean
   readonly #inherited: ReadonlyArray<number>
 
   constructor(run: JobSteps, id: string) {
@@ -80,13 +78,12 @@ class MessageWait {
     const { earlier, wait } = run.messageWaits.begin(name)
     this.#wait = wait
     this.#isBehindOther = earlier.length > 0
-    this.#isBehindLoser = earlier.some(({ mayHaveLost }) => mayHaveLost)
   }
 
   #refuse(): Effect.Effect<never> {
     const name = JSON.stringify(this.#name)
     const problem =
-      `the job waits for ${name} again, but an earlier wait may have lost a race and would take the message; call waitFor once before the loop and race that promise, or use its option timeout`
+      `the job waits for ${name} again, but an earlier wait may have lost a race and would take the message; call waitFor once before the loop and race that promise, use its option timeout, or give parallel waits different names`
     return Effect.suspend(() => this.#run.fail(Cause.fail(new Unrecoverable(problem)), this.#name))
   }
 
@@ -122,8 +119,8 @@ class MessageWait {
     if (this.#own > 1) {
       yield* journal.patiently(queue.requireLevel(firstLevel.messageQueues, "several waits for messages of one name"))
     }
-    if (this.#isBehindLoser) yield* this.#run.rules.onLostWait(this.#refuse())
     if (this.#isBehindOther) {
+      yield* this.#run.rules.onLostWait(this.#refuse())
       yield* this.#run.worker.steps.warnOnce(
         `waits for ${
           JSON.stringify(this.#name)
