@@ -195,7 +195,7 @@ export interface Queue<A = Json, B = Json> {
   readonly logs: (id: string, options?: Abortable) => Promise<ReadonlyArray<string>>
   /** Removes a job that does not run, or its record. */
   readonly remove: (id: string, options?: Abortable) => Promise<void>
-  /** Lets a job run again that has ended, and a delayed one now. */
+  /** Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow. */
   readonly retry: (id: string, options?: Abortable) => Promise<void>
   /**
    * Starts a job anew, without its history, messages and log. All steps run again, with new

@@ -123,7 +123,7 @@ export const failedJobs = (
   }))
 
 const change = Effect.fnUntraced(function*(queue: string, id: string, how: Change) {
-  const changed = changeOne(yield* KeyValueClient.KeyValueClient, yield* makeKeys(queue), id, how, "failed")
+  const changed = changeOne(yield* KeyValueClient.KeyValueClient, yield* makeKeys(queue), id, how, { only: "failed" })
   yield* Effect.catchTag(changed, ["JobNotFound", "JobRunning"], () => new FailedJobNotFound({ queue, id }))
 })
 

@@ -179,7 +179,7 @@ export interface JobQueue<A, B> {
   readonly logs: (id: string) => Effect.Effect<ReadonlyArray<string>, RequestError>
   /** Removes a job that does not run, or its record. */
   readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
-  /** Lets a job run again that has ended, and a delayed one now. */
+  /** Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow. */
   readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /**
    * Starts a job anew, without its history, messages and log. All steps run again, with new

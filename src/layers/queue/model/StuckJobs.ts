@@ -19,7 +19,7 @@ export const stuck = (expected: string, actual: string | undefined): Extract<Out
 })
 
 export const stuckInWords = ({ actual, expected }: Mismatch): string =>
-  `stuck: expected ${expected}, but got ${actual}; deploy code that fits the job's history, or restart the job`
+  `stuck: expected ${expected}, but got ${actual}; roll the code back, or put the change behind job.patched`
 
 /** Returns an end that servers below feature level 6 know, and that a full store accepts. */
 export const withoutStuck = (end: AttemptEnd, nowMs: number): AttemptEnd => {

@@ -47,13 +47,20 @@ export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: 
   return Txn.if(isSame, ...stillAbandoned).then(...ordered, ...moved)
 }
 
-/** Changes a job that does not run. With `only`, a job in another state counts as missing. */
+interface Conditions {
+  /** A job in another state counts as missing. */
+  readonly only?: JobState
+  /** Runs before the change, and again if the job has moved meanwhile. */
+  readonly before?: (place: Lookup.Place) => Effect.Effect<void, RequestError>
+}
+
+/** Changes a job that does not run. */
 export const changeOne = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   keys: QueueKeys,
   id: string,
   how: Change,
-  only?: JobState
+  { before, only }: Conditions = {}
 ) {
   const job = { queue: keys.name, id }
   for (;;) {
@@ -62,6 +69,7 @@ export const changeOne = Effect.fnUntraced(function*(
     if (place.state === "running") return yield* new JobRunning(job)
     if (how === "retry" && place.state === "waiting" && !place.entry.key.startsWith(keys.running)) return
     if (how === "retry" && Lookup.read(keys, place).header === undefined) return yield* new JobNotFound(job)
+    if (before !== undefined) yield* before(place)
     if ((yield* store.txn(changing(store, keys, place, how))).succeeded) return Lookup.read(keys, place).header
   }
 })

@@ -9,7 +9,7 @@ import * as Txn from "../../../kv/client/Txn.ts"
 import { operationsMax } from "../../../kv/model/Limits.ts"
 import { refusalsInWords } from "../../model/JobStepWords.ts"
 import { fits } from "../../model/QueueKeys.ts"
-import { encodeOrdered, parsePath, pathOf } from "../../model/StepRecords.ts"
+import { encodeOrdered, parsePath, pathOf, unreadKey } from "../../model/StepRecords.ts"
 import { failedStep, JobNotFound, JobRunning, named } from "../JobErrors.ts"
 import * as Lookup from "../lookup/JobLookup.ts"
 import { changeFailed } from "../managing/DrainAndDelete.ts"
@@ -35,6 +35,10 @@ const failuresIn = (records: History.Records): ReadonlyArray<Found> =>
 const isOf = (step: string | undefined) => ({ failure }: Found): boolean => parsePath(failure.call).name === step
 
 const isOfWorkflow = ({ failure }: Found): boolean => failure.isFinal === true
+
+const isWorkflow = (records: History.Records): boolean =>
+  [...records].some(([path, { text }]) => path.startsWith("note/") && (JSON.parse(text) as History.Note).isWorkflow) ||
+  failuresIn(records).some(isOfWorkflow)
 
 /** Returns the failures after which no call has begun, each behind those inside of its step. */
 const unfollowed = (records: History.Records): ReadonlyArray<Found> => {
@@ -91,24 +95,29 @@ const prepare = Effect.fnUntraced(function*(queue: QueueClient, place: Lookup.Pl
   const prefix = `${keys.stepsOf(place.id)}failed/`
   if (!fits(prefix) || (yield* store.range({ prefix }, { countOnly: true })).count === 0) return undefined
   const records = yield* recordsOf(queue, place.id)
-  const failures = failuresIn(records).filter(isOfWorkflow)
-  if (failures.length === 0) return undefined
-  const open = unfollowed(records)
-  if (open.length > 0) return void (yield* reopen(queue, place, open))
-  // An earlier retry has reopened a failure, and was interrupted before it moved the job.
-  const isReopened = ({ path }: Found): boolean => (records.get(path)?.revision ?? 0) > place.entry.revision
-  if (failures.some(isReopened)) return undefined
+  if (!isWorkflow(records)) return undefined
   const { errors } = yield* Lookup.errorsOf(store, keys, place.id)
   const step = failedStep(Lookup.read(keys, place).header?.attempts ?? 0, errors)
-  return failures.findLast(isOf(step))?.kind === "failed" ? step : undefined
+  const open = unfollowed(records)
+  if (failuresIn(records).findLast(isOf(step))?.kind === "failed" && !open.some(isOf(step))) return step
+  yield* reopen(queue, place, open)
+  return undefined
+})
+
+/** A job can complete just before its retry, which must not repeat the steps of a workflow. */
+const keepCompleted = Effect.fnUntraced(function*(queue: QueueClient, { id, state }: Lookup.Place) {
+  const { keys } = queue
+  if (state !== "completed" || !fits(unreadKey(keys, id)) || !isWorkflow(yield* recordsOf(queue, id))) return
+  return yield* malformed(`${named({ queue: keys.name, id })} has completed; to run all its steps again, restart it`)
 })
 
 export const retry = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
-  const { keys, store } = queue
-  const place = yield* Lookup.find(store, keys, id)
-  const step = place?.state === "failed" ? yield* prepare(queue, place) : undefined
-  if (step !== undefined) return yield* refuse(queue, id, step)
-  yield* changeOne(store, keys, id, "retry")
+  const before = Effect.fnUntraced(function*(place: Lookup.Place) {
+    yield* keepCompleted(queue, place)
+    const step = place.state === "failed" ? yield* prepare(queue, place) : undefined
+    if (step !== undefined) return yield* refuse(queue, id, step)
+  })
+  yield* changeOne(queue.store, queue.keys, id, "retry", { before })
 })
 
 const hasSteps = ({ keys, store }: QueueClient) =>
@@ -157,9 +166,10 @@ export const retryStep = Effect.fnUntraced(function*(queue: QueueClient, id: str
     const name = JSON.stringify(parsePath(finished).name)
     return yield* malformed(`${named(job)} has finished step ${name}, whose result stays; add a new job instead`)
   }
-  const isStrict = failures.some(isOfWorkflow) && found.some(({ kind }) => kind === "failed")
+  const isStrict = isWorkflow(records) && found.some(({ kind }) => kind === "failed")
   const open = isStrict ? unfollowed(records) : found.filter(({ kind }) => kind !== "retried")
   if (isStrict && !open.some(isOf(step))) return yield* refuse(queue, id, step)
   if (!(yield* reopen(queue, place, open))) return yield* new JobRunning(job)
-  yield* Effect.catchTag(changeOne(store, keys, id, "retry"), "JobRunning", () => Effect.void)
+  const before = (now: Lookup.Place) => keepCompleted(queue, now)
+  yield* Effect.catchTag(changeOne(store, keys, id, "retry", { before }), "JobRunning", () => Effect.void)
 })

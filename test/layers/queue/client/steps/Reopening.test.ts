@@ -1,5 +1,6 @@
 /** An operator retries workflows that have failed. */
 import { assert, describe, it } from "vitest"
+import type { DurableJob } from "../../../../../src/promise.ts"
 import { failure, startWithWarnings } from "../../../../promise/jobCluster.ts"
 
 /** Runs orders whose steps fail while they are in `broken`. A failed shipment is refunded. */
@@ -82,6 +83,59 @@ describe("the retry of a workflow", () => {
     await jobs.retry("a")
     await jobs.result("a")
     assert.strictEqual(seen.join(""), "abcacac")
+  })
+
+  it("charges no order again that has completed since the first retry", async () => {
+    const { broken, fail, jobs, seen } = await startOrders("handler")
+    await fail("a")
+    broken.clear()
+    await jobs.retry("a")
+    await jobs.result("a")
+    assert.include(await failure(jobs.retry("a")), "has completed")
+    assert.deepStrictEqual(seen, ["charge", "ship"])
+    await jobs.restart("a")
+    await jobs.result("a")
+    assert.lengthOf(seen, 4)
+  })
+
+  it("never ships a refunded order whose parallel step has failed during the refund", async () => {
+    const { advance, jobs, seen } = await startWithWarnings()
+    let beginRefund: () => void
+    const refunding = new Promise<void>((resolve) => beginRefund = resolve)
+    void jobs.workflow(async (_, job) => {
+      const shipping = job.step("ship", async () => {
+        await refunding
+        assert.isAbove(seen.push("ship"), 1)
+      })
+      await job.step("invoice", () => assert.fail()).catch(async (error) => {
+        await Promise.allSettled([shipping, job.step("refund", () => beginRefund())])
+        throw error
+      })
+    })
+    await failure(jobs.run(1, { id: "a", attempts: 1 }))
+    const refusal = await failure(jobs.retry("a"))
+    await advance("2 seconds")
+    assert.deepStrictEqual(seen, ["ship"])
+    assert.include(refusal, "has gone on after step \"invoice\" failed")
+  })
+
+  it("keeps a failure from work once a workflow has compensated for it", async () => {
+    const { advance, jobs } = await startWithWarnings()
+    const handler = async (_: unknown, job: DurableJob) => {
+      await job.step("ship", () => assert.fail()).catch(() => job.waitFor("approval"))
+      await job.step("refund", () => {})
+      await job.waitFor("receipt")
+    }
+    const old = new AbortController()
+    void jobs.work(handler, { signal: old.signal })
+    await jobs.add(1, { id: "a" })
+    await advance("2 seconds")
+    old.abort()
+    await advance("2 seconds")
+    void jobs.workflow(handler)
+    await jobs.send("a", "approval", null)
+    await advance("2 seconds")
+    assert.include(await failure(jobs.retryStep("a", "ship")), stays)
   })
 
   it("leaves out refunded orders in bulk, and says so", async () => {

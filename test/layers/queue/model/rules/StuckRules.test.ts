@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import { whileTimePasses as run } from "../../../../../src/testing/TestCluster.ts"
+import { start } from "../../../../promise/jobCluster.ts"
 import { quietly } from "../../../storageDirectory.ts"
 import { startWith } from "../../client/steps/stepCluster.ts"
 import { storeUpTo } from "../../QueueProcesses.ts"
@@ -62,6 +63,28 @@ describe("a stuck job", () => {
         if (change === "restart") assert.strictEqual(yield* run(jobs.result("a")), "pack")
       }).pipe(quietly)
   )
+
+  it("goes on with a late patch, beside the jobs that began without that patch", async () => {
+    const { advance, jobs, seen } = await start()
+    const versions = ["original", "unpatched", "patched"]
+    let version = ""
+    void jobs.workflow(async (_, job) => {
+      await job.step("charge", () => {})
+      const hasRun = async (name: string) => (await jobs.get(job.id))?.steps?.some((step) => step.name === name)
+      const checks = version === "patched"
+        ? await job.patched("check for fraud") || await hasRun("check")
+        : version === "unpatched"
+      if (checks) await job.step("check", () => seen.push(job.id))
+      await job.sleep("night", "8 seconds")
+    })
+    for (version of versions) {
+      await jobs.add(1, { id: version })
+      await advance("6 seconds")
+    }
+    await advance("20 seconds")
+    assert.deepInclude(await jobs.counts(), { completed: 3 })
+    assert.deepStrictEqual(seen, ["unpatched", "patched"])
+  })
 
   it.effect("can't be restarted below level 6", () =>
     Effect.gen(function*() {

@@ -13,6 +13,7 @@ const unlessEmpty = <A>(all: ReadonlyArray<A>): ReadonlyArray<A> | undefined => 
 export class HistoryWriter {
   readonly #journal: StepJournal
   readonly #scope: string | undefined
+  readonly #isWorkflow: true | undefined
   /** The calls of this run that no note lists yet, each with its `slowMs`. */
   readonly #unlisted = new Map<string, number>()
   /** The call whose outcome is stored, although the work has not got it. */
@@ -24,9 +25,10 @@ export class HistoryWriter {
   hasAppended = false
   hasSlowCalls = false
 
-  constructor(journal: StepJournal, scope: string) {
+  constructor(journal: StepJournal, scope: string, isWorkflow: boolean) {
     this.#journal = journal
     this.#scope = scope === "" ? undefined : scope
+    this.#isWorkflow = isWorkflow || undefined
   }
 
   begin(call: string, slowMs: number): void {
@@ -78,7 +80,8 @@ export class HistoryWriter {
         const slowMs = Math.max(0, ...begun.map((call) => this.#unlisted.get(call) ?? 0)) || undefined
         const note: Note = { ...own, scope: this.#scope, begun: unlessEmpty(begun), jumps: unlessEmpty(jumps), slowMs }
         const patches = unlessEmpty(this.#newPatches.slice())
-        const record = { path: this.#journal.newPath("note"), text: JSON.stringify({ ...note, patches }) }
+        const text = JSON.stringify({ ...note, patches, isWorkflow: this.#isWorkflow } satisfies Note)
+        const record = { path: this.#journal.newPath("note"), text }
         yield* isLast && outcome !== undefined ? this.#journal.write(outcome, record) : this.#journal.write(record)
         this.#newPatches.splice(0, patches?.length ?? 0)
         this.hasSlowCalls ||= slowMs !== undefined

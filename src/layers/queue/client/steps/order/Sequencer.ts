@@ -77,7 +77,7 @@ export class Sequencer {
     this.#timeline = timeline
     this.#course = course
     this.#times = new CallTimes(run.clock)
-    this.writer = new HistoryWriter(run.journal, scope)
+    this.writer = new HistoryWriter(run.journal, scope, course.recordsAll)
     this.#waits = new OpenWaits(run.journal, this.#calls.in("Waiting"))
   }
 

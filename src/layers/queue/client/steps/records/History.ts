@@ -30,6 +30,8 @@ export interface Note {
   readonly jumps?: ReadonlyArray<Jump> | undefined
   /** The answers that `job.patched` has given since the last note. */
   readonly patches?: ReadonlyArray<readonly [name: string, isPatched: boolean]> | undefined
+  /** True if a workflow has stored it, so that retries by an operator follow its rules. */
+  readonly isWorkflow?: true | undefined
 }
 
 export interface Failure {
