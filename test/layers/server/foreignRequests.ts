@@ -185,7 +185,7 @@ export const routes = (): Readonly<Record<string, Route>> => {
     "POST /ui/queues/add": ["write", "", { ...queue, payload: "1" }],
     // The team has nothing that these would change, so they only read.
     "POST /ui/jobs/run": ["read", "", name],
-    "POST /ui/queues/restart": ["read", "", job],
+    "POST /ui/queues/restart": ["write", "", job],
     "POST /ui/queues/retry": ["read", "", job],
     "POST /ui/queues/retry-failed": ["read", "", queue],
     "POST /ui/queues/retry-delayed": ["read", "", queue],
