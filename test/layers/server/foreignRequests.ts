@@ -185,11 +185,11 @@ export const routes = (): Readonly<Record<string, Route>> => {
     "POST /ui/queues/add": ["write", "", { ...queue, payload: "1" }],
     // The team has nothing that these would change, so they only read.
     "POST /ui/jobs/run": ["read", "", name],
-    "POST /ui/queues/restart": ["write", "", job],
     "POST /ui/queues/retry": ["read", "", job],
     "POST /ui/queues/retry-failed": ["read", "", queue],
     "POST /ui/queues/retry-delayed": ["read", "", queue],
     "POST /ui/queues/remove-failed": ["read", "", queue],
+    "POST /ui/queues/restart": ["write", "", job],
     "POST /ui/queues/remove": ["write", "", job],
     ...Object.fromEntries<Route>([
       ...["pause", "resume", "delete"].map((one) => [`POST /ui/jobs/${one}`, ["write", "", name]] as const),
