@@ -161,6 +161,7 @@ export default defineConfig({
         ["Architecture", "/ARCHITECTURE"],
         ["The store", "/explanation/store"],
         ["Databases", "/explanation/sql"],
+        ["How workflows run", "/explanation/workflows"],
         ["Locks and elections", "/explanation/locks"],
         ["Consistency", "/explanation/consistency"],
         ["Durability", "/explanation/durability"],

@@ -94,12 +94,14 @@ export class StepHost implements Host {
     return errors
   }
 
-  get #isStuck(): boolean {
-    return this.#attempt.steps().suspension?._tag === "Stuck"
+  /** True if the job has left in a way that rejects its steps. */
+  get #isCutOff(): boolean {
+    const { isEvicted, suspension } = this.#attempt.steps()
+    return isEvicted || suspension?._tag === "Stuck"
   }
 
   /**
-   * Rejects a step of a run that has ended or is stuck, so that a limiter gets its slot back.
+   * Rejects a step of a run that has ended or is cut off, so that a limiter gets its slot back.
    * Running steps end first, because one that awaits it would store the error as its own outcome.
    */
   #refuse(reject: (error: unknown) => void): Effect.Effect<void> {
@@ -113,7 +115,7 @@ export class StepHost implements Host {
     return Effect.map(Effect.andThen(Effect.yieldNow, steps().isDrained.await), () => {
       handleRejections(locks)
       // The handler still runs, and sees the same as when its worker stops.
-      if (this.#isStuck) controller.abort(this.#refusal)
+      if (this.#isCutOff) controller.abort(this.#refusal)
       for (const refuse of this.#refused.splice(0)) refuse(this.#refusal)
     })
   }
@@ -130,7 +132,7 @@ export class StepHost implements Host {
         call.isSettled = true
         fail(error)
       }
-      if (signal.aborted && !steps.hasFailed && !this.#isStuck) return reject(readReason())
+      if (signal.aborted && !steps.hasFailed && !this.#isCutOff) return reject(readReason())
       if (caller?.run === locks && caller.held.size > 0) {
         return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`))
       }
@@ -142,7 +144,7 @@ export class StepHost implements Host {
         const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
         if (hasLeft || (isInterrupted && !signal.aborted)) {
           this.#abandoned.push(reject)
-          if (kind === "step" && (!hasLeft || this.#isStuck)) fork(this.#refuse(reject))
+          if (kind === "step" && (!hasLeft || this.#isCutOff)) fork(this.#refuse(reject))
           return locks.abandonStep()
         }
         if (Exit.isFailure(exit)) return reject(isInterrupted ? readReason() : forWork(Cause.squash(exit.cause)))

@@ -2,19 +2,13 @@
 import { setImmediate } from "node:timers/promises"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { RetryLater } from "../../src/promise.ts"
-import { failure, start, startWithWarnings } from "./jobCluster.ts"
+import { failure, inTurns, start, startWithWarnings } from "./jobCluster.ts"
 
 class CardError extends Error {
   readonly token = "secret"
 }
 
 const decline = (seen: Array<unknown>) => () => Promise.reject(new CardError(`try ${seen.push("card")}`))
-
-/** Returns a limiter with one slot. */
-const inTurns = () => {
-  let last: Promise<unknown> = Promise.resolve()
-  return (task: () => Promise<unknown>) => last = last.then(task, task)
-}
 
 describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
   it.each(["bigint", "large", "inner"])("fails past its `catch` if a result can't be stored: %s", async (kind) => {

@@ -23,3 +23,9 @@ export const startWithWarnings = async () => {
 
 export const failure = (promise: Promise<unknown>): Promise<string> =>
   promise.then(() => "no error", (error: Error) => `${error.name}: ${error.message}`)
+
+/** Returns a limiter with one slot. */
+export const inTurns = () => {
+  let last: Promise<unknown> = Promise.resolve()
+  return (task: () => Promise<unknown>) => last = last.then(task, task)
+}

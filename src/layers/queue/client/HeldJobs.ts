@@ -156,6 +156,15 @@ export class HeldJobs {
     this.#owner.report()
   }
 
+  /** Interrupts one waiting fiber. Returns false if there is none. */
+  dismissOne(): boolean {
+    const [taker] = this.#takers
+    if (taker === undefined) return false
+    this.#takers.delete(taker)
+    taker.resume(Effect.interrupt)
+    return true
+  }
+
   receive(worker: string, jobs: ReadonlyArray<DispatchedJob>): void {
     const sinceMs = this.#clock.elapsedMs
     for (const { payload, id, revision, header } of jobs) {

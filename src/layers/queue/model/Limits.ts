@@ -66,6 +66,10 @@ export const nameMax = 200
 export const briefWaitMs = 100
 /** A wait beside other steps checks so often whether it has ended, or whether the job is idle. */
 export const overlapMs = 1000
+/** A worker keeps so many jobs whose steps pause, beside those of its `concurrency`. */
+export const pausingJobsMax = 256
+/** A step waits so long for a slot of its worker. Its job then leaves. */
+export const slotWaitMs = 60_000
 /** A step without room keeps its worker for this time. Its job then leaves for as long. */
 export const roomMs = 30_000
 

@@ -8,12 +8,13 @@ import type * as Scope from "effect/Scope"
 import { detached } from "../../../../services/observation/Spans.ts"
 import { briefly } from "../../../kv/client/ShutdownDeadline.ts"
 import type { WorkOptions } from "../../model/JobOptions.ts"
-import { closingMs } from "../../model/Limits.ts"
+import { closingMs, concurrencyDefault } from "../../model/Limits.ts"
 import { HeldJobs } from "../HeldJobs.ts"
 import { roomWarnings, type WarnOfRoom } from "../ParkedEnds.ts"
 import type { QueueClient } from "../QueueClient.ts"
 import { WorkerSteps } from "../steps/records/WorkerSteps.ts"
 import { type RunRules, strictRules } from "../steps/RunRules.ts"
+import { StepSlots } from "../steps/StepSlots.ts"
 import { type Holder, WorkerLease } from "../WorkerLease.ts"
 import { WorkReporter } from "./WorkReporter.ts"
 
@@ -24,6 +25,7 @@ export class QueueWorker {
   readonly queue: QueueClient
   readonly jobs: HeldJobs
   readonly steps: WorkerSteps
+  readonly slots: StepSlots
   readonly later: (effect: Effect.Effect<void>) => void
   readonly warnOfRoom: WarnOfRoom
   readonly #lease: WorkerLease
@@ -38,6 +40,7 @@ export class QueueWorker {
   ) {
     this.queue = queue
     this.steps = new WorkerSteps(queue, rules, options.errors)
+    this.slots = new StepSlots(options.concurrency ?? concurrencyDefault)
     this.later = later
     this.warnOfRoom = roomWarnings(queue)
     this.jobs = new HeldJobs(queue.clock, {

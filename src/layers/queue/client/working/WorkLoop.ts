@@ -2,7 +2,6 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Buffer } from "node:buffer"
 import * as KnownOptions from "../../../../services/options/KnownOptions.ts"
@@ -34,6 +33,7 @@ import type { StepError } from "../steps/records/StepJournal.ts"
 import type { RunRules } from "../steps/RunRules.ts"
 import { effectOf, type Steps, stepsOf } from "../steps/StepApi.ts"
 import { untilEnded } from "./JobEnd.ts"
+import { runLoops } from "./JobLoops.ts"
 import { JobRun } from "./JobRun.ts"
 import { QueueWorker } from "./QueueWorker.ts"
 
@@ -251,30 +251,13 @@ const attempt = <A, B, E, R>(
   })
 }
 
-/**
- * Runs a loop of jobs in a fiber, which the loss of a job interrupts, and then in a new one. A
- * fiber for each job would slow down quick jobs.
- */
-const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) => Effect.Effect<never, never, R>) {
-  for (let isLost = true; isLost;) {
-    isLost = false
-    const fiber: Fiber.Fiber<never> = yield* Effect.forkChild(loop(() => {
-      isLost = true
-      fiber.interruptUnsafe()
-    }))
-    const exit = yield* Effect.onInterrupt(Fiber.await(fiber), () => Fiber.interrupt(fiber))
-    // Effect ends a fiber past all its handlers if a function within the work returns no effect.
-    if (Exit.hasDies(exit)) return yield* exit
-  }
-})
-
 /** Runs jobs until it is interrupted, or until the program asks to stop. */
 export const work = <A, B, E, R>(
   queue: QueueClient,
   performer: Performer<A, B, E, R>,
   options: WorkOptions
 ): Effect.Effect<void, Malformed, R> => {
-  const { attempts = attemptsDefault, concurrency = concurrencyDefault } = options
+  const { attempts = attemptsDefault } = options
   const { holding } = TestHooks.of(queue.store)
   const announced = ({ id, worker }: HeldJob, attempting: Effect.Effect<Ending, never, R>) =>
     holding === undefined ? attempting : Effect.scopedWith((scope) => {
@@ -297,10 +280,7 @@ export const work = <A, B, E, R>(
             })
           })
         )
-      // A fiber asks for its next job at once, so that the end of the last one shares the command.
-      const loop = untilStopped((onLost) => Effect.forever(next(onLost), { disableYield: true }))
-      const workers = Array.from({ length: concurrency }, () => loop)
-      yield* Effect.all(workers, { concurrency: "unbounded", discard: true })
+      yield* runLoops(worker, next)
     })))
   return Effect.andThen(refuseIf(workProblem(options)), running)
 }

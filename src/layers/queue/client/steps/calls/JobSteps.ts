@@ -94,6 +94,8 @@ export class JobSteps implements RunOfScopes {
   hasFailed = false
   /** True if the job has left because the store has no room for a step. */
   isPostponed = false
+  /** True if `evict` has ended the run. */
+  isEvicted = false
   /** True once two steps were under way together. */
   hasOverlap = false
   host: Host = {
@@ -133,6 +135,11 @@ export class JobSteps implements RunOfScopes {
 
   get reports(): Effect.Effect<void> | undefined {
     return this.#reports.pending
+  }
+
+  /** True if the job stays in its worker for short pauses of its steps. */
+  get pausesInWorker(): boolean {
+    return this.host.signal !== undefined && this.rules.pauseInWorkerMs > 0
   }
 
   get #isOver(): boolean {
@@ -277,8 +284,14 @@ export class JobSteps implements RunOfScopes {
     this.suspension = awaitsRetry
       ? { _tag: "Delayed", dueMs, isCounted: false }
       : { _tag: "Suspended", dueMs, isForChildren: waits.every((wait) => wait.isForChildren) }
-    this.#leftMs = this.clock.elapsedMs
+    if (!this.isEvicted) this.#leftMs = this.clock.elapsedMs
     return this.#interrupt()
+  }
+
+  /** Suspends a job that can't stay in its worker. Its steps reject, which frees their limiters. */
+  evict(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
+    this.isEvicted ||= !this.#isOver
+    return this.suspend(waits)
   }
 
   /** Hands the job back without using an attempt, because this run has left its history. */
@@ -295,13 +308,22 @@ export class JobSteps implements RunOfScopes {
   }
 
   leave(waits: ReadonlyArray<Wait>): Effect.Effect<boolean, StepError> {
-    if (waits.some((wait) => wait.isInWorker)) {
-      return this.host.signal?.aborted === true ? Effect.interrupt : Effect.succeed(false)
-    }
-    const mayLeave = this.#open.size === waits.length && this.clock.elapsedMs - this.job.sinceMs >= this.#stayMs
-    if (!mayLeave || this.host.mustStay()) return Effect.succeed(false)
+    const isIdle = this.#open.size === waits.length
+    const isPausing = waits.some((wait) => wait.isInWorker)
+    if (isPausing && this.host.signal?.aborted === true) return Effect.interrupt
+    const stays = !isIdle || (isPausing ? this.#staysForPause() : this.#staysForWait())
+    if (stays) return Effect.succeed(false)
     const lines = this.journal.takeLines()
-    return lines === undefined ? this.suspend(waits) : Effect.as(this.journal.write(lines), true)
+    if (lines !== undefined) return Effect.as(this.journal.write(lines), true)
+    return isPausing ? this.evict(waits) : this.suspend(waits)
+  }
+
+  #staysForPause(): boolean {
+    return !this.pausesInWorker || (!this.worker.isStopping && this.worker.slots.pause(this.job))
+  }
+
+  #staysForWait(): boolean {
+    return this.clock.elapsedMs - this.job.sinceMs < this.#stayMs || this.host.mustStay()
   }
 
   /** The time from the start of a run before which no wait suspends the job. */

@@ -2,7 +2,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { timeMax } from "../../../model/Limits.ts"
+import { slotWaitMs, timeMax } from "../../../model/Limits.ts"
 import { RetryLater, Unrecoverable } from "../../JobErrors.ts"
 import { find, jittered, pauseMs, type RetryPolicy, type StepRetries } from "../../RetryBackoff.ts"
 import type { Call } from "../order/Sequencer.ts"
@@ -35,17 +35,22 @@ const storeAttempt = (
     : journal.replace([], new Map([[path, text]]))
 }
 
+/** Returns the time that a run may still spend idle. Half of its time limit is left for work. */
+const spareMs = ({ clock, job, limitAtMs }: JobSteps): number => (job.sinceMs + limitAtMs) / 2 - clock.elapsedMs
+
 /**
  * Returns true if the job stays in its worker for a pause. If it leaves, the promise of the step
- * never settles, and a limiter around it loses a slot. Half of the time limit is left for the work.
+ * never settles, and a limiter around it loses a slot.
  */
-const staysFor = (
-  { clock, host, job, limitAtMs, rules }: JobSteps,
-  { jitterMs = 0 }: RetryPolicy,
-  ms: number
-): boolean =>
-  host.signal !== undefined && Math.floor(ms) <= rules.pauseInWorkerMs + jitterMs
-  && clock.elapsedMs + ms <= (job.sinceMs + limitAtMs) / 2
+const staysFor = (run: JobSteps, { jitterMs = 0 }: RetryPolicy, ms: number): boolean =>
+  run.pausesInWorker && Math.floor(ms) <= run.rules.pauseInWorkerMs + jitterMs && ms <= spareMs(run)
+
+/** Ends a long wait for a slot, because the step in it may need something that this run holds. */
+const evictLater = Effect.fnUntraced(function*(run: JobSteps): Effect.fn.Return<never> {
+  yield* Effect.sleep(Math.max(0, Math.min(slotWaitMs, spareMs(run))))
+  const dueMs = Math.ceil(yield* run.clock.nowMs)
+  return yield* run.evict([{ dueMs, isForChildren: false, isBackoff: true }])
+})
 
 /** Repeats `work` until it succeeds, or stores the failure that ends it. */
 export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
@@ -68,7 +73,9 @@ export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
       yield* sequencer.wait(call, { dueMs, isForChildren: false, isBackoff: true, isInWorker })
     }
     const within: StepWork = { run, path, policy, isOver: false }
-    const exit = yield* sequencer.work(call, run.inStep(scope, within, work))
+    const working = run.inStep(scope, within, work)
+    const inSlot = run.pausesInWorker && !isInner ? run.worker.slots.use(run.job, working, evictLater(run)) : working
+    const exit = yield* sequencer.work(call, inSlot)
     if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
     if (policy === undefined) {
       // Work that has ended can't react to a failure, which would be reopened at once.

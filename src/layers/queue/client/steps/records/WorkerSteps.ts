@@ -7,12 +7,14 @@ import type { WarnOfRoom } from "../../ParkedEnds.ts"
 import type { QueueClient } from "../../QueueClient.ts"
 import { shared } from "../../SharedCommands.ts"
 import type { RunRules } from "../RunRules.ts"
+import type { StepSlots } from "../StepSlots.ts"
 import type { StoredSteps } from "./StepLookup.ts"
 
 /** A worker, as the steps of its jobs see it. */
 export interface StepWorker {
   readonly queue: QueueClient
   readonly steps: WorkerSteps
+  readonly slots: StepSlots
   readonly isStopping: boolean
   readonly warnOfRoom: WarnOfRoom
   /** Runs an effect in the background, until the worker closes. */

@@ -1,0 +1,92 @@
+/**
+ * Keeps a worker to its `concurrency` although it takes other jobs while some pause in it.
+ *
+ * A job has a slot only while functions of its steps run. Between steps it may wait for a limiter
+ * that a pausing job holds, and that job needs a slot to go on.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { pausingJobsMax } from "../../model/Limits.ts"
+import type { HeldJob } from "../HeldJobs.ts"
+
+/** The claim of a job to a slot, which its parallel steps share. */
+interface Claim {
+  readonly granted: Deferred.Deferred<void>
+  steps: number
+}
+
+export class StepSlots {
+  readonly #size: number
+  readonly #working = new Map<HeldJob, Claim>()
+  /** In the order of their arrival. */
+  readonly #waiting = new Map<HeldJob, Claim>()
+  readonly #pausing = new Set<HeldJob>()
+  readonly #ended = new WeakSet<HeldJob>()
+  /** Called when `capacity` has changed. */
+  onChange: () => void = () => {}
+
+  constructor(size: number) {
+    this.#size = size
+  }
+
+  /** The worker takes new jobs while it has fewer than this. */
+  get capacity(): number {
+    return this.#size + this.#pausing.size
+  }
+
+  /** Notes that a job only pauses, until its next step. Returns false if too many others do. */
+  pause(job: HeldJob): boolean {
+    if (this.#pausing.has(job) || this.#ended.has(job)) return true
+    if (this.#pausing.size >= pausingJobsMax) return false
+    this.#pausing.add(job)
+    this.onChange()
+    return true
+  }
+
+  /** Runs the function of a step in its job's slot. `giveUp` races with the wait for the slot. */
+  use<A, E, R>(job: HeldJob, work: Effect.Effect<A, E, R>, giveUp: Effect.Effect<never>): Effect.Effect<A, E, R> {
+    if (this.#ended.has(job)) return work
+    return Effect.acquireUseRelease(
+      Effect.sync(() => this.#claim(job)),
+      ({ granted }) =>
+        this.#working.has(job) ? work : Effect.andThen(Effect.raceFirst(Deferred.await(granted), giveUp), work),
+      (claim) =>
+        Effect.sync(() => {
+          if (--claim.steps === 0) this.#release(job)
+        })
+    )
+  }
+
+  /** Forgets a run. A step that outlasts it has no slot, because it may never return. */
+  end(job: HeldJob): void {
+    const waiting = this.#waiting.get(job)
+    this.#ended.add(job)
+    this.#release(job)
+    if (waiting !== undefined) Deferred.doneUnsafe(waiting.granted, Effect.interrupt)
+    // The loop of this job is about to end, so no other one has to.
+    this.#pausing.delete(job)
+  }
+
+  #claim(job: HeldJob): Claim {
+    const claim = this.#working.get(job) ?? this.#waiting.get(job) ?? { granted: Deferred.makeUnsafe(), steps: 0 }
+    if (claim.steps++ === 0) this.#waiting.set(job, claim)
+    if (this.#pausing.delete(job)) this.onChange()
+    this.#grant()
+    return claim
+  }
+
+  #release(job: HeldJob): void {
+    this.#waiting.delete(job)
+    this.#working.delete(job)
+    this.#grant()
+  }
+
+  #grant(): void {
+    for (const [job, claim] of this.#waiting) {
+      if (this.#working.size >= this.#size) return
+      this.#waiting.delete(job)
+      this.#working.set(job, claim)
+      Deferred.doneUnsafe(claim.granted, Effect.void)
+    }
+  }
+}
