@@ -40,7 +40,6 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
     return ""
   }
   const retry = state === "delayed" ? "Run now" : state === "completed" ? "Run again" : "Retry"
-  const route = state === "completed" ? "restart" : "retry"
   return (
     <div class="actions jobs-buttons">
       {/* A job that waits in a step would only wait again. */}
@@ -49,12 +48,12 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
         <ActionButton
           actions={actions}
           label={`${retry}: ${id}`}
-          onClick={() => actions.run(change(route, `The job ${id} waits for a worker.`))}
+          onClick={() => actions.run(change("retry", `The job ${id} waits for a worker.`))}
         >
           {retry}
         </ActionButton>
       )}
-      {(state === "failed" || job.stuck) && (
+      {(state === "failed" || job.stuck || (state === "completed" && !hasOnlyId(job))) && (
         <ConfirmedButton
           actions={actions}
           text="Restart"
