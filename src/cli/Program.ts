@@ -170,12 +170,16 @@ const writeFailure = (args: ReadonlyArray<string>, message: string): void => {
  * A command whose output was lost has failed. Streams tell of an error in the next turn of the
  * event loop.
  */
-const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode: number) => void): void =>
-  void setImmediate(() => {
+const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode: number) => void): void => {
+  // `runMain` has removed its listeners, so a signal would replace the code. With code 0 the
+  // process may still wait for the reader of its output, and a signal must end that.
+  if (exitCode !== 0) process.on("SIGINT", () => {}).on("SIGTERM", () => {})
+  setImmediate(() => {
     const problem = exitCode === 0 ? OutputErrors.lost() : undefined
     if (problem !== undefined) writeFailure(args, problem)
     onExit(problem === undefined ? exitCode : failed)
   })
+}
 
 const describeDefect = (cause: Cause.Cause<unknown>): string => {
   const { code, message, name } = Object(Cause.squash(cause))

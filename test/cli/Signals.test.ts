@@ -1,6 +1,7 @@
 /** Tests which listeners get a signal while others replace them. */
 import { assert, describe, it } from "@effect/vitest"
-import { spawn } from "node:child_process"
+import { spawn, spawnSync } from "node:child_process"
+import { join } from "node:path"
 import { text } from "node:stream/consumers"
 import { setTimeout } from "node:timers/promises"
 import * as SignalRelay from "../../src/cli/coordination/child/SignalRelay.ts"
@@ -54,5 +55,14 @@ describe("a signal that arrives", () => {
     } finally {
       process.off("SIGUSR2", ofProgram)
     }
+  })
+})
+
+describe("a command that has failed", () => {
+  it("keeps its exit code if a signal arrives while it exits", { tags: "slow" }, () => {
+    const late = `data:text/javascript,process.on("exit", () => process.kill(process.pid, "SIGTERM"))`
+    const main = join(import.meta.dirname, "../../dist/main.js")
+    const { signal, status } = spawnSync(process.execPath, ["--import", late, main, "lock", "--no-such-flag"])
+    assert.deepStrictEqual({ signal, status }, { signal: null, status: 2 })
   })
 })
