@@ -17,7 +17,7 @@ export interface Link {
 /** Pools close a connection up to so many milliseconds before the server's announced timeout. */
 const marginMs = 3000
 
-/** Returns `undefined` if the connection ends with its request, like that of a forwarded one. */
+/** Returns `undefined` if the connection ends with its request, as after forwarding. */
 export const linkOf = (request: Request): Link | undefined => {
   const response = NodeHttpServerRequest.toServerResponse(request)
   if (!(response instanceof ServerResponse) || !response.shouldKeepAlive) return undefined

@@ -34,7 +34,7 @@ export type TransactionOf<D> = D extends Database ? Transaction
 
 /**
  * Works like `Database.transaction`. `body` gets the transaction of the database's own library, and
- * that of Titan behind it.
+ * Titan's transaction behind it.
  */
 export type Transact<D> = (
   database: D,

@@ -22,7 +22,7 @@ export type Stop = (expected: string, actual: string | undefined) => Effect.Effe
 
 const isStep = (call: string): boolean => ["step", "transaction"].includes(parsePath(call).kind)
 
-/** Nothing new starts until the handler has made every recorded call. */
+/** Delays new calls until the handler has made every recorded call. */
 export const strictCourse = (stop: Stop): Course => ({
   recordsAll: true,
   next: (replay) => {
