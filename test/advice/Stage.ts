@@ -102,6 +102,7 @@ const makeFiles = Effect.fnUntraced(function*(directory: string, url: string) {
 const samples: Readonly<Record<string, string>> = {
   ID: "n2",
   OLD: "n2",
+  "{old}": "n2",
   NEW: "n4",
   ROLE: "read",
   SCHEDULE: "0 3 * * *",
