@@ -129,8 +129,10 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ13",
     bug: "a full store gives a new worker no lease",
     file: "src/layers/kv/machine/Usage.ts",
-    find: "(isLease || isOfQueues)",
-    replace: "isOfQueues",
+    find: "|| this.#fitsReserves(command)) return false",
+    replace: `) return false
+      if (estimate(this.#store.state, command, this.#extension).isLease) return true
+      if (this.#fitsReserves(command)) return false`,
     ...inBacklogs,
     property: /^Liveness/
   },
