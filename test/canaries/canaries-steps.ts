@@ -162,7 +162,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS17",
     bug: "a workflow completes before it has made its recorded calls",
-    file: "src/layers/queue/client/steps/order/EarlyEnd.ts",
+    file: "src/layers/queue/client/steps/EarlyEnd.ts",
     find: "!sequencer.hasBegun(call)",
     replace: "call === \"\"",
     ...inChanges,

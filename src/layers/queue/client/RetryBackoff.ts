@@ -112,3 +112,6 @@ export const policyOf = (own: StepRetries, around: StoredOptions = {}): RetryPol
   const { attempts = attemptsDefault, backoff = backoffDefault } = { ...around, ...toStoredOptions(own as JobOptions) }
   return { attempts: Math.min(attempts, stepAttemptsMax), backoff, jitterMs: around.jitterMs ?? 0 }
 }
+
+/** Returns the pause of a step after so many failed attempts, without jitter. */
+export const stepPauseMs = ({ backoff }: RetryPolicy, count: number): number => pauseMs(backoff, count)

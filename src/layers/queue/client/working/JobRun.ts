@@ -54,7 +54,7 @@ export class JobRun {
 
   /** Ends the steps, and then runs the clean-ups. A run without either returns `undefined`. */
   end(exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore): Effect.Effect<void> | undefined {
-    const check = exit && this.#worker.steps.rules.checkEnd?.(this.steps(), exit, restore)
+    const check = exit && this.#worker.rules.checkEnd?.(this.steps(), exit, restore)
     return check ? Effect.flatMap(check, () => this.#end(exit, restore) ?? Effect.void) : this.#end(exit, restore)
   }
 

@@ -24,6 +24,7 @@ type Phase = "Running" | "Stopping" | "Closing"
 export class QueueWorker {
   readonly queue: QueueClient
   readonly jobs: HeldJobs
+  readonly rules: RunRules
   readonly steps: WorkerSteps
   readonly slots: StepSlots
   readonly later: (effect: Effect.Effect<void>) => void
@@ -39,7 +40,8 @@ export class QueueWorker {
     later: (effect: Effect.Effect<void>) => void
   ) {
     this.queue = queue
-    this.steps = new WorkerSteps(queue, rules, options.errors)
+    this.rules = rules
+    this.steps = new WorkerSteps(queue, options.errors)
     this.slots = new StepSlots(options.concurrency ?? concurrencyDefault)
     this.later = later
     this.warnOfRoom = roomWarnings(queue)

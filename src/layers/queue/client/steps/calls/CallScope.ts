@@ -9,9 +9,20 @@ import type { Failures, RunOfFailures } from "../order/Failures.ts"
 import { type Call, type Run, Sequencer } from "../order/Sequencer.ts"
 import type { Timeline } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
+import type { WorkerSteps } from "../records/WorkerSteps.ts"
+
+/** The rules of `workflow` or `work` that a scope needs. */
+export interface ScopeRules {
+  /** Returns the rules by which the calls of a scope follow their history. */
+  readonly courseOf: (run: RunOfScopes, scope: CallScope) => Course
+  readonly failuresOf: (run: RunOfFailures, sequencer: Sequencer, scope: string) => Failures
+  /** Runs at the first call of a scope. */
+  readonly onSteps: (worker: WorkerSteps) => Effect.Effect<void>
+}
 
 /** The run of a job, as its scopes see it. */
 export interface RunOfScopes extends Run, RunOfFailures {
+  readonly rules: ScopeRules
   stopAt(expected: string, actual: string | undefined): Effect.Effect<never>
   readonly timelineOf: (scope: string) => Effect.Effect<Timeline, StepError>
   stopIfMisread(failures: Failures): Effect.Effect<void, StepError>

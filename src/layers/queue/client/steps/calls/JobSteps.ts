@@ -18,17 +18,34 @@ import type { Ending, HeldJob } from "../../HeldJobs.ts"
 import { named, Unrecoverable } from "../../JobErrors.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
 import type { QueueClient } from "../../QueueClient.ts"
-import { afterFailure } from "../../RetryBackoff.ts"
+import { afterFailure, type RetryPolicy, type StepRetries } from "../../RetryBackoff.ts"
 import { CallNames } from "../CallNames.ts"
-import type { Failures } from "../order/Failures.ts"
+import type { Failures, Restore } from "../order/Failures.ts"
 import type { Wait } from "../order/OpenWaits.ts"
 import type { Call } from "../order/Sequencer.ts"
 import * as History from "../records/History.ts"
 import { type StepError, StepJournal } from "../records/StepJournal.ts"
 import type { StepWorker } from "../records/WorkerSteps.ts"
-import type { RunRules } from "../RunRules.ts"
-import { CallScope, type RunOfScopes, type StepWork, Within } from "./CallScope.ts"
+import { CallScope, type RunOfScopes, type ScopeRules, type StepWork, Within } from "./CallScope.ts"
 import { MessageWaits } from "./MessageWaits.ts"
+
+/** The rules in which `workflow` differs from `work`. */
+export interface RunRules extends ScopeRules {
+  /** Wraps the handler, inside of its time limit. */
+  readonly around?: <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+  /** Runs when the handler has ended, even if it has made no call. */
+  readonly checkEnd?: (run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) => Effect.Effect<void>
+  /** Returns the retries of a step, or nothing if the work gets its first error. */
+  readonly retriesOf: (own: StepRetries, around: StoredOptions | undefined) => RetryPolicy | undefined
+  /** With promises, a job stays in its worker for a step's pause of up to this length. */
+  readonly pauseInWorkerMs: number
+  /** Runs when a wait begins behind an open one, which may have lost. `refuse` fails the job. */
+  readonly onLostWait: (refuse: Effect.Effect<never>) => Effect.Effect<void>
+}
+
+export interface RuledWorker extends StepWorker {
+  readonly rules: RunRules
+}
 
 interface Calling {
   readonly kind: CallKind
@@ -105,9 +122,9 @@ export class JobSteps implements RunOfScopes {
     ignored: () => new Set()
   }
 
-  constructor(worker: StepWorker, job: HeldJob, input: Input, reports: Reports, options: StoredOptions) {
+  constructor(worker: RuledWorker, job: HeldJob, input: Input, reports: Reports, options: StoredOptions) {
     this.worker = worker
-    this.rules = worker.steps.rules
+    this.rules = worker.rules
     this.queue = worker.queue
     this.clock = worker.queue.clock
     this.job = job

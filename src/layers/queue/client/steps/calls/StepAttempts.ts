@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { slotWaitMs, timeMax } from "../../../model/Limits.ts"
 import { RetryLater, Unrecoverable } from "../../JobErrors.ts"
-import { find, jittered, pauseMs, type RetryPolicy, type StepRetries } from "../../RetryBackoff.ts"
+import { find, jittered, type RetryPolicy, stepPauseMs, type StepRetries } from "../../RetryBackoff.ts"
 import type { Call } from "../order/Sequencer.ts"
 import { attemptsPath, type Failure, failureIn } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
@@ -87,7 +87,7 @@ export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
     if (isLast || find(exit.cause, Unrecoverable) || within.scope?.failures.isExhausted(exit.cause) === true) {
       return yield* failures.store(call, exit.cause, { isLast: true })
     }
-    const when = later ?? { delayMs: yield* jittered(queue, pauseMs(policy.backoff, count), policy) }
+    const when = later ?? { delayMs: yield* jittered(queue, stepPauseMs(policy, count), policy) }
     dueMs = Math.min(Math.ceil("atMs" in when ? when.atMs : yield* clock.after(when.delayMs)), timeMax)
     if (!isInner) yield* storeAttempt(run, call, later === undefined ? count : 0, exit.cause, dueMs)
   }

@@ -11,7 +11,6 @@ import { briefWaitMs, overlapMs } from "../../../model/Limits.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
 import type { Entry, Gate, Timeline } from "../records/History.ts"
 import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.ts"
-import type { RunRules } from "../RunRules.ts"
 import { type Call, type CallState, CallStates, type NextTurn, type Turn } from "./CallStates.ts"
 import { CallTimes } from "./CallTimes.ts"
 import type { Course } from "./Course.ts"
@@ -23,7 +22,6 @@ export type { Call } from "./CallStates.ts"
 
 /** The run of a job, as its sequencers see it. */
 export interface Run {
-  readonly rules: RunRules
   readonly journal: StepJournal
   readonly clock: LeaderClock
   /** The time of this machine at which the run reaches its time limit. */

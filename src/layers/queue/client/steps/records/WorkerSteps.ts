@@ -6,7 +6,6 @@ import { cachedStepBytesMax } from "../../../model/Limits.ts"
 import type { WarnOfRoom } from "../../ParkedEnds.ts"
 import type { QueueClient } from "../../QueueClient.ts"
 import { shared } from "../../SharedCommands.ts"
-import type { RunRules } from "../RunRules.ts"
 import type { StepSlots } from "../StepSlots.ts"
 import type { StoredSteps } from "./StepLookup.ts"
 
@@ -42,7 +41,6 @@ export class WorkerSteps {
   readonly #cache = new Map<string, { readonly steps: StoredSteps; readonly bytes: number }>()
   #cachedBytes = 0
   readonly #warnings = new Set<string>()
-  readonly rules: RunRules
   readonly errors: ReadonlyArray<ErrorClass>
   /** True from the refusal of a step until there is room for the steps of new jobs again. */
   isShortOfRoom = false
@@ -61,9 +59,8 @@ export class WorkerSteps {
     (steps) => sum(steps, ({ id, name }) => weightOf(this.#queue.keys.root + id + name))
   )
 
-  constructor(queue: QueueClient, rules: RunRules, errors: ReadonlyArray<ErrorClass> = []) {
+  constructor(queue: QueueClient, errors: ReadonlyArray<ErrorClass> = []) {
     this.#queue = queue
-    this.rules = rules
     this.errors = errors
   }
 

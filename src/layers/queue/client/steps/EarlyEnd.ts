@@ -2,12 +2,12 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import { released } from "../../HeldJobs.ts"
-import { Declined, RetryLater } from "../../JobErrors.ts"
-import { find } from "../../RetryBackoff.ts"
-import type { JobSteps } from "../calls/JobSteps.ts"
-import * as History from "../records/History.ts"
-import type { Restore } from "./Failures.ts"
+import { released } from "../HeldJobs.ts"
+import { Declined, RetryLater } from "../JobErrors.ts"
+import { find } from "../RetryBackoff.ts"
+import type { JobSteps } from "./calls/JobSteps.ts"
+import type { Restore } from "./order/Failures.ts"
+import * as History from "./records/History.ts"
 
 /**
  * Runs a handler whose finalizers begin no step if its time limit or its worker interrupts it. The
