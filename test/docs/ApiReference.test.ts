@@ -43,7 +43,10 @@ describe("the API reference", () => {
   })
 
   it("names the functions that a module exports itself, without those of its namespaces", () => {
-    assert.include(pages.get("promise.md"), `import { connect, serve, serveInMemory } from "titan-raft/promise"`)
+    assert.include(
+      pages.get("promise.md"),
+      `import { upgrade, connect, serve, serveInMemory } from "titan-raft/promise"`
+    )
   })
 
   it("links exports to each other", () => {
