@@ -156,7 +156,7 @@ export class HeldJobs {
     this.#owner.report()
   }
 
-  /** Interrupts one waiting fiber. Returns false if there is none. */
+  /** Interrupts one waiting fiber. Returns false if no fiber waits. */
   dismissOne(): boolean {
     const [taker] = this.#takers
     if (taker === undefined) return false

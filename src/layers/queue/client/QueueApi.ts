@@ -96,7 +96,7 @@ export interface Counts {
   /** The number of programs that work on the queue. */
   readonly workers: number
   readonly isPaused: boolean
-  /** Waiting and delayed jobs whose last run has left its history. Absent if there are none. */
+  /** Waiting and delayed jobs whose last run has left its history. Absent if the count is 0. */
   readonly stuck?: number
 }
 

@@ -11,7 +11,7 @@ import { node } from "../../../domain/Given.ts"
 
 const nameOf = (index: number): string => ObjectNames.ofBase("h", { index, timeMs: index })
 
-/** A history with a base for each millisecond, of which 500 must stay. */
+/** A history with a base for each millisecond. Expiry must keep 500 bases. */
 const make = (count: number) => {
   const memory = ArchiveMemory.make()
   const state = { timeMs: 0, listed: 0, isLocked: false }

@@ -10,7 +10,7 @@ export const isCopy = (error: unknown): boolean => copies.has(Object(error))
 
 /** Fills the places of the parts that a copy lacks. */
 export interface Gaps {
-  /** Describes a field of which only `shown` was stored. `path` is like "response.data". */
+  /** Describes a field that was stored only as `shown`. `path` is like "response.data". */
   readonly field: (shown: unknown, path: string, set: (value: unknown) => void) => PropertyDescriptor
   /** Returns the prototype for a class that the worker doesn't know. */
   readonly prototype: (className: string, nearest: object) => object
