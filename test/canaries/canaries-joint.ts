@@ -23,6 +23,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: reachedFind,
     replace: "return reached",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:Durability \(rule L6\)|a read is confirmed by a majority)/
   },
   {
@@ -33,6 +34,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: reachedFind,
     replace: "return outgoing.length === 0 ? reached : reachedBy(outgoing, valueOf)",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:Durability \(rule L6\)|a read is confirmed by a majority)/
   },
   {
@@ -43,6 +45,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: reachedFind,
     replace: "return outgoing.length === 0 ? reached : Math.max(reached, reachedBy(outgoing, valueOf))",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:Durability \(rule L6\)|a read is confirmed by a majority)/
   },
   {
@@ -53,6 +56,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: reachedFind,
     replace: "return outgoing.length === 0 ? reached : reachedBy([...new Set([...voters, ...outgoing])], valueOf)",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:Durability \(rule L6\)|a read is confirmed by a majority)/
   },
   {
@@ -63,6 +67,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: tallyFind,
     replace: "  if (outgoing.length >= 0) return outcome",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:an election|a pre-vote) is won with the (?:votes|grants) of a majority/
   },
   {
@@ -85,6 +90,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: tallyFind,
     replace: `  if (outgoing.length === 0 || outcome === "won") return outcome`,
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:an election|a pre-vote) is won with the (?:votes|grants) of a majority/
   },
   {
@@ -96,6 +102,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace:
       "if ((commitIndex < latestIndex && !Configuration.isJoint(latest)) || commitIndex < role.termStartIndex) return current",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:one change at a time|the configuration changes when what came before)/
   },
   {
@@ -117,6 +124,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "if (Configuration.isJoint(latest)) {",
     replace: "if (Configuration.isJoint(latest) && latestIndex < 0) {",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^Liveness/
   },
   {
@@ -127,6 +135,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "if (Configuration.isJoint(latest)) {",
     replace: "if (Configuration.isJoint(latest) && latestIndex >= role.termStartIndex) {",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^Liveness/
   },
   {
@@ -137,6 +146,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "pruned({ ...joint, outgoing: [] })",
     replace: "pruned({ ...joint, voters: joint.outgoing, learners: [], joining: [], outgoing: [] })",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:one voter moves at a time, or all jointly|a joint configuration is left for the requested one)/
   },
   {
@@ -159,6 +169,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "const confirmed = Quorum.reachedByQuorum(\n    state.configuration.latest,",
     replace: "const confirmed = Quorum.reachedByQuorum(\n    { ...state.configuration.latest, outgoing: [] },",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^a read is confirmed by a majority that was asked after it came/
   },
   {
@@ -182,6 +193,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace:
       "    case \"RequestPreVoteResponse\":\n      return !Configuration.isMember(Configuration.left(state.configuration.latest), from)",
     caughtBy: "simulation",
+    clients: "joint",
     property: /^(?:the votes of a majority win an election|Liveness|a higher term is adopted)/
   },
   {

@@ -68,12 +68,13 @@ export type Check =
   /**
    * Seeded runs of the real driver. Its clients use single keys, the coordination store, machines
    * or a database beside it, or a feature of `test/simulation/programs`: `programs/locks`, or
-   * `programs/locks/WallClock` for runs with one kind of faults.
+   * `programs/locks/WallClock` for runs with one kind of faults. With `joint`, the operator mostly
+   * moves several voters at once.
    */
   | {
     readonly caughtBy: "simulation"
     readonly property: RegExp
-    readonly clients?: "coordination" | "machines" | "holds" | "databases" | `programs/${string}`
+    readonly clients?: "coordination" | "machines" | "holds" | "databases" | "joint" | `programs/${string}`
   }
   /** Breadth-first search of a small cluster within a named bound. */
   | { readonly caughtBy: "model"; readonly property: RegExp; readonly bound: string }

@@ -58,8 +58,8 @@ const tests = async (files: ReadonlyArray<string>): Promise<Found> => {
 /** The most seeds with programs. Each takes longer than one of the core. */
 const programSeedsMax = 150
 
-/** A run with SQLite takes about half a second. */
-const databaseSeedsMax = 60
+/** The most seeds of runs that are slow, or that reach their subject often. */
+const fewerSeedsMax: Readonly<Record<string, number>> = { databases: 60, joint: 100 }
 
 const programs = async (feature: string, fault: string | undefined): Promise<Found> => {
   const { hunt } = await import("../simulation/programs/campaign.ts")
@@ -78,7 +78,7 @@ const simulation = async (count: string | undefined, clients: string | undefined
   const [kind, feature, fault] = clients?.split("/") ?? []
   if (kind === "programs" && feature !== undefined) return await programs(feature, fault)
   const { hunt } = await import("../simulation/hunt.ts")
-  const seeds = Math.min(Number(count), kind === "databases" ? databaseSeedsMax : Infinity)
+  const seeds = Math.min(Number(count), fewerSeedsMax[kind ?? ""] ?? Infinity)
   return search(seeds, chosen?.property, (firstSeed) => hunt({ firstSeed, seeds: seeds - firstSeed + 1, clients }))
 }
 

@@ -11,6 +11,7 @@ import * as Simulation from "../../src/testing/Simulation.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { noCoverage } from "./coordination.ts"
+import * as JointChanges from "./jointChanges.ts"
 import { keptSeeds } from "./keptSeeds.ts"
 import { workload, workloadWith } from "./workload.ts"
 
@@ -49,6 +50,12 @@ describe("simulated clusters under faults", () => {
       assert.isAbove(coverage.resumedWatches, 10)
     }
   )
+
+  it("changes of several voters at once break no property, and many runs have one", { tags: "long/seeds" }, () => {
+    const reports = Array.from({ length: 12 }, (_, i) => Run.run(JointChanges.planOf(1 + i), workload, { trace: true }))
+    assert.deepEqual(reports.flatMap(({ plan, violation }) => violation ? [{ seed: plan.seed, ...violation }] : []), [])
+    assert.isAtLeast(reports.filter(({ trace }) => trace.some((line) => /with n\d.* before/.test(line))).length, 5)
+  })
 })
 
 describe("a run", () => {
