@@ -12,7 +12,7 @@ import * as Fs from "node:fs"
 import * as Path from "node:path"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../../src/layers/queue/JobQueue.ts"
-import { withHistory } from "../../fixtures/histories.ts"
+import { withHistory, withPatch } from "../../fixtures/histories.ts"
 import { withSteps } from "../../fixtures/queues.ts"
 import { mismatch, renamedStep } from "../queue/stuckJobs.ts"
 import { clientOf, start } from "../soleServer.ts"
@@ -132,5 +132,20 @@ it.live.each(partsAt(6))(
         until: ({ running, waiting }) => running + waiting === 0
       })
       assert.isUndefined(stuck)
+    }).pipe(Effect.scoped)
+)
+
+it.live.each(partsAt(6))(
+  "the workflows in the $name of a server at feature level $level keep their patches and their rules",
+  ({ level, name }) =>
+    Effect.gen(function*() {
+      const queue = yield* open(level, `${name} patched`)
+      assert.include(
+        (yield* Effect.flip(queue.retry("completed"))).message,
+        "has completed; to run all its steps again"
+      )
+      for (const id of ["before", "after"]) yield* queue.send(id, "delivered", "")
+      yield* Effect.forkScoped(queue.workflow(withPatch(true)))
+      assert.deepStrictEqual(yield* Effect.all([queue.result("before"), queue.result("after")]), ["bare", "wrapped"])
     }).pipe(Effect.scoped)
 )
