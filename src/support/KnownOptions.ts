@@ -69,9 +69,9 @@ export const problem = <O extends object>(
   names: Names<NoInfer<O>>,
   what: string
 ): string | undefined => {
-  const known = Object.keys(names)
   const unknown = Object.entries(given).find(([name, value]) => value !== undefined && !Object.hasOwn(names, name))?.[0]
   if (unknown === undefined) return undefined
+  const known = Object.keys(names)
   const shown = JSON.stringify(unknown.slice(0, 60))
   const meant = known.find((name) => plain(name) === plain(unknown)) ??
     (known.length > listedMax ? nearest(unknown.slice(0, 60), known) : undefined)

@@ -1,6 +1,7 @@
 /** Options and answers of reads. */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
+import * as ShortBytes from "../../support/ShortBytes.ts"
 import { SettingsError } from "../errors/RaftErrors.ts"
 import * as KnownOptions from "./KnownOptions.ts"
 
@@ -32,9 +33,10 @@ export const refused = <O extends { readonly consistency?: Consistency }>(
   what: string
 ): Effect.Effect<never> | undefined => {
   const { consistency = "linearizable" } = given
+  const unknown = KnownOptions.refused(given, names, what)
+  if (unknown !== undefined || consistencies.includes(consistency)) return unknown
   const message = `consistency must be "linearizable", "lease" or "follower", but is ${String(consistency)}`
-  return KnownOptions.refused(given, names, what) ??
-    (consistencies.includes(consistency) ? undefined : Effect.die(new SettingsError({ message })))
+  return Effect.die(new SettingsError({ message }))
 }
 
 /**
@@ -45,7 +47,7 @@ export const copy = (answer: Uint8Array): Uint8Array => Uint8Array.prototype.sli
 
 /** Returns an answer that a program may keep, because it shares no memory with others. */
 export const own = (answer: Uint8Array): Uint8Array =>
-  answer.length === answer.buffer.byteLength ? answer : copy(answer)
+  ShortBytes.isShort(answer) || answer.length < answer.buffer.byteLength ? copy(answer) : answer
 
 /**
  * The answer to a query, and the last entry that was applied to the state it came from.

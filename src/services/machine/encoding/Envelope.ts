@@ -10,6 +10,7 @@
  *
  * The name of a machine beside the store comes before the envelope.
  */
+import * as ShortBytes from "../../../support/ShortBytes.ts"
 import * as NamedRequests from "./NamedRequests.ts"
 
 const requestMark = new TextEncoder().encode("\0titan as ")
@@ -58,7 +59,7 @@ export const hasFingerprint = (bytes: Uint8Array, fingerprint: Uint8Array): bool
 export const strip = (bytes: Uint8Array): Uint8Array => {
   let at = 0
   while (beginsAt(bytes, at)) at += headBytes
-  return at === 0 ? bytes : bytes.subarray(at)
+  return at === 0 ? bytes : ShortBytes.from(bytes, at)
 }
 
 const afterName = (bytes: Uint8Array): number => NamedRequests.isNamed(bytes) ? NamedRequests.nameEnd(bytes) : 0

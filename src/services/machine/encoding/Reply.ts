@@ -12,6 +12,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as ShortBytes from "../../../support/ShortBytes.ts"
 import * as ErrorIdentity from "../../errors/ErrorIdentity.ts"
 import * as ErrorResponse from "../../errors/ErrorResponse.ts"
 import { withoutOutcome } from "../../errors/OutcomePrefix.ts"
@@ -153,12 +154,6 @@ const readTooNew = (reply: Uint8Array): Malformed => {
   return new Malformed({ message: `not applied: ${message}`, reason: "TooNew", servers })
 }
 
-/**
- * V8 keeps arrays of up to this length in its own heap. Making a view moves the bytes out of it,
- * which takes longer than a copy.
- */
-const shortBytes = 64
-
 /** Decodes a reply to its value or its error. */
 export const read = <V>(
   reply: Uint8Array,
@@ -168,7 +163,7 @@ export const read = <V>(
     case understood: {
       // This runs within an effect, which turns an exception into a defect.
       if (decodeReply !== undefined) return Effect.succeed(decodeReply(reply))
-      const bytes = reply.length > shortBytes ? reply.subarray(1) : reply.slice(1)
+      const bytes = reply.length > ShortBytes.lengthMax ? reply.subarray(1) : reply.slice(1)
       return decodeLong?.(bytes) ?? Effect.succeed(decode(bytes))
     }
     case failed:

@@ -1,0 +1,12 @@
+/**
+ * V8 keeps short byte arrays in its own heap. Making a view on one, or reading its `buffer`, moves
+ * the bytes out of the heap, which takes many times as long as a copy.
+ */
+export const lengthMax = 64
+
+/** Returns true if a copy costs less than a view may. An array with an offset is a view already. */
+export const isShort = (bytes: Uint8Array): boolean => bytes.length <= lengthMax && bytes.byteOffset === 0
+
+/** Returns the bytes from `start` on, as a view or as a copy. */
+export const from = (bytes: Uint8Array, start: number): Uint8Array =>
+  isShort(bytes) ? bytes.slice(start) : bytes.subarray(start)
