@@ -6,9 +6,10 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { execFile, spawn, spawnSync } from "node:child_process"
-import { join, resolve } from "node:path"
+import { join } from "node:path"
 import { promisify } from "node:util"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
+import * as Go from "./go.ts"
 
 export class Missing extends Data.TaggedError("Missing")<{ readonly message: string }> {}
 
@@ -23,18 +24,6 @@ export interface Reading {
   readonly p99Ms: number
   readonly p999Ms: number
 }
-
-const buildLoad = (directory: string): Effect.Effect<string, Missing> =>
-  Effect.suspend(() => {
-    const program = join(directory, "etcd-load")
-    const built = spawnSync("go", ["build", "-o", program, resolve("bench/etcd-load/main.go")], {
-      env: { ...process.env, GO111MODULE: "off", GOPATH: "/usr/share/gocode", GOCACHE: join(directory, "go-cache") },
-      encoding: "utf8"
-    })
-    return built.status === 0
-      ? Effect.succeed(program)
-      : Effect.fail(new Missing({ message: `${needed}\n${built.error?.message ?? built.stderr}` }))
-  })
 
 const isHealthy = (url: string) =>
   Effect.tryPromise(async () => {
@@ -88,7 +77,7 @@ export const startMembers = Effect.fnUntraced(function*(directory: string) {
 /** Starts an etcd cluster; returns a function that puts load on it, or on other `endpoints`. */
 export const make = Effect.fnUntraced(function*(directory: string) {
   if (!isInstalled()) return yield* new Missing({ message: needed })
-  const program = yield* buildLoad(directory)
+  const program = yield* Go.build("etcd-load", directory, { needed })
   const { clients, pids } = yield* startMembers(directory)
   const own = clients.map((url) => url.replace("http://", ""))
   const load = (options: {

@@ -53,6 +53,9 @@
  * which begins with the ratios. With `--svg FILE` it also draws the results. `--row put-64`
  * measures only that row, and may be repeated.
  *
+ * `--vs hashicorp` measures a counter and a machine with 100,000 accounts on Titan and on
+ * hashicorp/raft. `--row counter-write-64` selects a row.
+ *
  * `--vs postgres` measures persisted requests to entities of Effect Cluster, with its storage in
  * Titan and in PostgreSQL.
  *
@@ -116,6 +119,7 @@ import * as TestCluster from "./testCluster.ts"
 import * as Versus from "./versus.ts"
 import * as VersusBullMQ from "./versusBullMQ.ts"
 import * as VersusDbos from "./versusDbos.ts"
+import * as VersusHashicorp from "./versusHashicorp.ts"
 import * as Wal from "./wal.ts"
 import * as Workers from "./workers.ts"
 
@@ -168,7 +172,12 @@ if (!/^[1-9]\d*$/.test(flags.rounds)) refuse(`--rounds ${flags.rounds}: expected
 const semiSpace = flags["semi-space"] === "0" ? [] : [`--max-semi-space-size=${flags["semi-space"]}`]
 const peerProtocol = flags["peer-protocol"]
 if (!["rpc", "frames"].includes(peerProtocol)) refuse(`--peer-protocol ${peerProtocol}: expected rpc or frames`)
-const { rowNames } = flags.vs === "dqlite" || flags.vs === "postgres-sql" ? Sql : Versus
+const ownRows = new Map([
+  ["dqlite", Sql.rowNames],
+  ["postgres-sql", Sql.rowNames],
+  ["hashicorp", VersusHashicorp.rowNames]
+])
+const rowNames = ownRows.get(flags.vs ?? "") ?? Versus.rowNames
 const unknownRow = flags.row.find((row) => !rowNames.includes(row))
 if (unknownRow !== undefined) refuse(`unknown row ${unknownRow}; choose from ${rowNames.join(", ")}`)
 // The servers inherit this environment.
@@ -232,6 +241,7 @@ const benches = {
   "--vs dbos": VersusDbos.bench(options),
   "--vs dqlite": Sql.bench("dqlite", options),
   "--vs etcd": Versus.bench(options),
+  "--vs hashicorp": VersusHashicorp.bench(options),
   "--vs postgres": Entities.bench(options),
   "--vs postgres-sql": Sql.bench("postgres", options)
 }

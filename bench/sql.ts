@@ -5,14 +5,15 @@
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import { execFile, spawn, spawnSync } from "node:child_process"
+import { execFile, spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdirSync } from "node:fs"
-import { join, resolve } from "node:path"
+import { join } from "node:path"
 import { promisify } from "node:util"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
 import * as Clients from "./clients.ts"
 import * as Directory from "./directory.ts"
+import * as Go from "./go.ts"
 import * as Postgres from "./postgres.ts"
 import type { Operation, Round, Setup } from "./sqlLoad.ts"
 import * as Table from "./table.ts"
@@ -81,13 +82,11 @@ const needed = "--vs dqlite needs Debian packages: apt-get install --no-install-
   "libdqlite-dev libraft-dev libsqlite3-dev golang-github-canonical-go-dqlite-dev"
 
 const dqlite = Effect.fnUntraced(function*(directory: string, { seconds }: Options) {
-  const program = join(directory, "dqlite-load")
-  const env = { ...process.env, GO111MODULE: "off", GOPATH: "/usr/share/gocode", SCHEMA: schema }
-  const flags = ["build", "-tags", "libsqlite3", "-o", program, resolve("bench/dqlite-load/main.go")]
-  const built = spawnSync("go", flags, { env: { ...env, CGO_LDFLAGS_ALLOW: "-Wl,-z,now" }, encoding: "utf8" })
-  if (built.status !== 0) {
-    return yield* new Postgres.Missing({ message: `${needed}\n${built.error?.message ?? built.stderr}` })
-  }
+  const program = yield* Go.build("dqlite-load", directory, {
+    needed,
+    flags: ["-tags", "libsqlite3"],
+    env: { CGO_LDFLAGS_ALLOW: "-Wl,-z,now" }
+  })
   const port = yield* LocalCluster.freePorts(3)
   const addresses = [0, 1, 2].map((i) => `127.0.0.1:${port + i}`)
   for (const [i, address] of addresses.entries()) {
@@ -103,6 +102,7 @@ const dqlite = Effect.fnUntraced(function*(directory: string, { seconds }: Optio
     )
     yield* Effect.promise(() => Promise.race([once(server.stdout ?? server, "data"), once(server, "exit")]))
   }
+  const env = { ...process.env, SCHEMA: schema }
   const load = (operation: string, inFlight: number) =>
     Effect.tryPromise({
       try: () => promisify(execFile)(program, [operation, String(inFlight), String(seconds), ...addresses], { env }),

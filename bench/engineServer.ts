@@ -1,0 +1,118 @@
+/**
+ * One of Titan's servers in `versusHashicorp.ts`. Its argument is a `Place` as JSON. It reads a
+ * `Round` from each input line, and prints the calls per second, or `null` if it doesn't lead.
+ */
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import * as HashMap from "effect/HashMap"
+import * as HttpRouter from "effect/http/HttpRouter"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as Option from "effect/Option"
+import * as References from "effect/References"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { createServer } from "node:http"
+import { createInterface } from "node:readline"
+import { Configuration, RaftHttp, RaftNode, Server, StateMachine, StorageFile, TransportHttp } from "titan-raft"
+import { Counter } from "../examples/counter.ts"
+
+export interface Place {
+  /** `layers` composes the README's Layers, which talk by Effect RPC. */
+  readonly kind: "server" | "layers"
+  /** 1 selects the README's counter. */
+  readonly accounts: number
+  readonly id: string
+  readonly peers: Readonly<Record<string, string>>
+  readonly directory: string
+}
+
+export interface Round {
+  readonly operation: "write" | "read"
+  readonly callers: number
+  readonly seconds: number
+  /** The round goes on until it has made this many calls. */
+  readonly timesMin: number
+}
+
+const { accounts, directory, id, kind, peers }: Place = JSON.parse(process.argv[2] ?? "{}")
+
+const balanceOf = (balances: HashMap.HashMap<number, number>, account: number): number =>
+  Option.getOrElse(HashMap.get(balances, account), () => 0)
+
+const Bank = StateMachine.make({
+  command: Schema.Struct({ account: Schema.Int, add: Schema.Int }),
+  result: Schema.Int,
+  query: Schema.Int,
+  answer: Schema.Int,
+  state: Schema.HashMap(Schema.Int, Schema.Int),
+  initial: HashMap.empty(),
+  apply: (balances, { account, add }) => {
+    const balance = balanceOf(balances, account) + add
+    return { state: HashMap.set(balances, account, balance), result: balance }
+  },
+  respond: balanceOf
+})
+
+/** A prime step visits every account once before it repeats one. */
+const accountOf = (n: number): number => n * 7919 % accounts
+
+type Call = (n: number) => Effect.Effect<unknown, unknown>
+
+const operationsOn = (node: RaftNode.RaftNode["Service"]): Record<Round["operation"], Call> => {
+  if (accounts === 1) {
+    const counter = Counter.on(node)
+    return { write: () => counter.propose({ add: 1 }), read: () => counter.read() }
+  }
+  const bank = Bank.on(node)
+  return { write: (n) => bank.propose({ account: accountOf(n), add: 1 }), read: (n) => bank.read(accountOf(n)) }
+}
+
+/** Records no latencies, unlike `closedLoop`, because that would slow the server that it measures. */
+const measure = Effect.fnUntraced(function*({ callers, seconds, timesMin }: Round, call: Call) {
+  let begun = 0
+  const beganMs = performance.now()
+  const caller = Effect.gen(function*() {
+    while (performance.now() - beganMs < 1000 * seconds || begun < timesMin) yield* call(begun++)
+  })
+  yield* Effect.all(Array.from({ length: callers }, () => caller), { concurrency: "unbounded", discard: true })
+  return 1000 * begun / (performance.now() - beganMs)
+})
+
+const answerRounds = Effect.gen(function*() {
+  const node = yield* RaftNode.RaftNode
+  const operations = operationsOn(node)
+  const answer = Effect.fnUntraced(function*(line: string) {
+    const round: Round = JSON.parse(line)
+    const isLeader = (yield* node.status).role === "Leader"
+    yield* Console.log(JSON.stringify(isLeader ? yield* measure(round, operations[round.operation]) : null))
+  })
+  yield* Stream.runForEach(Stream.fromAsyncIterable(createInterface({ input: process.stdin }), String), answer)
+})
+
+const stateMachine = accounts === 1 ? Counter.layer : Bank.layer
+
+const composed = (): Layer.Layer<RaftNode.RaftNode, unknown> => {
+  const urls = new Map(Object.entries(peers))
+  const { hostname, port } = new URL(urls.get(id) ?? "")
+  const node = RaftNode.layer({ configuration: Configuration.ofVoters([...urls.keys()], urls) }).pipe(
+    Layer.provide(stateMachine),
+    Layer.provideMerge(TransportHttp.layer({ id, urls })),
+    Layer.provide(StorageFile.layer({ directory, clusterId: "bench", nodeId: id }))
+  )
+  const listening = { host: hostname, port: Number(port), websocket: RaftHttp.websocket }
+  return HttpRouter.serve(RaftHttp.layer, { disableLogger: true }).pipe(
+    Layer.provide(NodeHttpServer.layer(createServer, listening)),
+    Layer.provideMerge(node)
+  )
+}
+
+answerRounds.pipe(
+  Effect.provide(kind === "layers" ? composed() : Server.layer({ id, peers, directory, stateMachine })),
+  Effect.tapCause(Effect.logError),
+  Effect.provideService(References.MinimumLogLevel, "Error"),
+  Effect.provideService(Logger.LogToStderr, true),
+  NodeRuntime.runMain({ disableErrorReporting: true })
+)

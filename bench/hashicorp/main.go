@@ -1,0 +1,158 @@
+// A server of `npm run bench -- --vs hashicorp`: hashicorp/raft with BoltDB and TCP. It answers
+// rounds as ../engineServer.ts does.
+//
+//	hashicorp DIRECTORY ACCOUNTS OWN_ADDRESS ADDRESS…
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"log"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	boltdb "github.com/hashicorp/raft-boltdb"
+)
+
+func must(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+type deposit struct {
+	Account int `json:",omitempty"`
+	Add     int
+}
+
+type balances map[int]int
+
+func (b balances) Release() {}
+
+func (b balances) Persist(sink raft.SnapshotSink) error {
+	must(json.NewEncoder(sink).Encode(b))
+	return sink.Close()
+}
+
+// A bank with one account is the counter.
+type bank struct {
+	sync.RWMutex
+	balances balances
+}
+
+func (b *bank) Apply(entry *raft.Log) interface{} {
+	var command deposit
+	must(json.Unmarshal(entry.Data, &command))
+	b.Lock()
+	defer b.Unlock()
+	b.balances[command.Account] += command.Add
+	return b.balances[command.Account]
+}
+
+func (b *bank) balance(account int) int {
+	b.RLock()
+	defer b.RUnlock()
+	return b.balances[account]
+}
+
+func (b *bank) Snapshot() (raft.FSMSnapshot, error) {
+	copied := make(balances, len(b.balances))
+	for account, balance := range b.balances {
+		copied[account] = balance
+	}
+	return copied, nil
+}
+
+func (b *bank) Restore(from io.ReadCloser) error {
+	b.Lock()
+	defer b.Unlock()
+	b.balances = balances{}
+	return json.NewDecoder(from).Decode(&b.balances)
+}
+
+func start(directory string, machine raft.FSM, own string, addresses []string) *raft.Raft {
+	config := raft.DefaultConfig()
+	config.LocalID = raft.ServerID(own)
+	config.LogOutput = io.Discard
+	config.MaxAppendEntries = 1024 // Its largest batch, and Titan's default. Its own default is 64.
+	must(os.MkdirAll(directory, 0o700))
+	store, err := boltdb.NewBoltStore(filepath.Join(directory, "log"))
+	must(err)
+	cached, err := raft.NewLogCache(8192, store)
+	must(err)
+	snapshots, err := raft.NewFileSnapshotStore(directory, 2, io.Discard)
+	must(err)
+	transport, err := raft.NewTCPTransport(own, nil, 3, 10*time.Second, io.Discard)
+	must(err)
+	node, err := raft.NewRaft(config, machine, cached, store, snapshots, transport)
+	must(err)
+	var servers []raft.Server
+	for _, address := range addresses {
+		servers = append(servers, raft.Server{ID: raft.ServerID(address), Address: raft.ServerAddress(address)})
+	}
+	must(node.BootstrapCluster(raft.Configuration{Servers: servers}).Error())
+	return node
+}
+
+type round struct {
+	Operation string
+	Callers   int
+	Seconds   float64
+	TimesMin  int64
+}
+
+// Returns the calls per second. The argument of `call` counts up from 0.
+func measure(r round, call func(n int64) error) float64 {
+	var begun int64
+	var callers sync.WaitGroup
+	began := time.Now()
+	for i := 0; i < r.Callers; i++ {
+		callers.Add(1)
+		go func() {
+			defer callers.Done()
+			for time.Since(began).Seconds() < r.Seconds || atomic.LoadInt64(&begun) < r.TimesMin {
+				must(call(atomic.AddInt64(&begun, 1) - 1))
+			}
+		}()
+	}
+	callers.Wait()
+	return float64(begun) / time.Since(began).Seconds()
+}
+
+func main() {
+	accounts, err := strconv.ParseInt(os.Args[2], 10, 64)
+	must(err)
+	accountOf := func(n int64) int { return int(n * 7919 % accounts) }
+	machine := &bank{balances: balances{}}
+	node := start(os.Args[1], machine, os.Args[3], os.Args[4:])
+	operations := map[string]func(n int64) error{
+		"write": func(n int64) error {
+			bytes, err := json.Marshal(deposit{accountOf(n), 1})
+			must(err)
+			return node.Apply(bytes, 0).Error()
+		},
+		"read": func(n int64) error {
+			err := node.VerifyLeader().Error()
+			machine.balance(accountOf(n))
+			return err
+		},
+	}
+	input := json.NewDecoder(os.Stdin)
+	for {
+		var r round
+		if input.Decode(&r) != nil {
+			return
+		}
+		var perSecond *float64
+		if node.State() == raft.Leader {
+			measured := measure(r, operations[r.Operation])
+			perSecond = &measured
+		}
+		must(json.NewEncoder(os.Stdout).Encode(perSecond))
+	}
+}
