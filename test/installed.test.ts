@@ -245,8 +245,10 @@ describe("installed in an empty project", () => {
           yield* run(folder, "npm", ["ls", "--all"])
           assert.include(yield* run(folder, "npm", ["ls", "effect"]), ` effect@${effect}\n`)
 
-          // Some examples import this package themselves, as their tutorials say.
-          yield* run(folder, "npm", [...npmInstall, `@effect/platform-node@${oldest}`])
+          // Some examples import the first package themselves. Its version 4.1.0 would take the
+          // latest of the second, which needs a newer `effect`.
+          const platform = ["platform-node", "platform-node-shared"].map((name) => `@effect/${name}@${effect}`)
+          yield* run(folder, "npm", [...npmInstall, ...platform])
 
           yield* runsExamples(folder)
           yield* run(folder, "npx", ["tsc"])
