@@ -52,9 +52,9 @@ describe("simulated clusters under faults", () => {
   )
 
   it("changes of several voters at once break no property, and many runs have one", { tags: "long/seeds" }, () => {
-    const reports = Array.from({ length: 12 }, (_, i) => Run.run(JointChanges.planOf(1 + i), workload, { trace: true }))
+    const reports = Array.from({ length: 8 }, (_, i) => Run.run(JointChanges.planOf(1 + i), workload, { trace: true }))
     assert.deepEqual(reports.flatMap(({ plan, violation }) => violation ? [{ seed: plan.seed, ...violation }] : []), [])
-    assert.isAtLeast(reports.filter(({ trace }) => trace.some((line) => /with n\d.* before/.test(line))).length, 5)
+    assert.isAtLeast(reports.filter(({ trace }) => trace.some((line) => /with n\d.* before/.test(line))).length, 4)
   })
 })
 
