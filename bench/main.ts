@@ -172,6 +172,9 @@ if (!/^[1-9]\d*$/.test(flags.rounds)) refuse(`--rounds ${flags.rounds}: expected
 const semiSpace = flags["semi-space"] === "0" ? [] : [`--max-semi-space-size=${flags["semi-space"]}`]
 const peerProtocol = flags["peer-protocol"]
 if (!["rpc", "frames"].includes(peerProtocol)) refuse(`--peer-protocol ${peerProtocol}: expected rpc or frames`)
+if (flags.vs === "hashicorp" && peerProtocol === "rpc") {
+  refuse("--vs hashicorp measures both protocols; omit --peer-protocol")
+}
 const ownRows = new Map([
   ["dqlite", Sql.rowNames],
   ["postgres-sql", Sql.rowNames],

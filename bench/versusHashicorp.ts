@@ -47,13 +47,14 @@ const startServer = Effect.fnUntraced(function*([program = "", ...args]: Readonl
     Effect.sync(() => spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] })),
     (started) => LocalCluster.stopped(started, "SIGKILL")
   )
-  // The end of its output reports a server that has ended.
+  // Ignores EPIPE, because the end of the output reports that the server has ended.
   child.stdin.on("error", () => {})
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
   return Effect.fnUntraced(function*(round: Round): Effect.fn.Return<number | null, InvalidRound> {
     child.stdin.write(`${JSON.stringify(round)}\n`)
     const { done, value } = yield* Effect.promise(() => lines.next())
-    return done === true ? yield* new InvalidRound({ message: "a server has ended" }) : JSON.parse(value)
+    if (done !== true) return JSON.parse(value)
+    return yield* new InvalidRound({ message: `a server of ${program} has ended; see its error above, and run again` })
   })
 })
 

@@ -6,6 +6,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"log"
 	"os"
@@ -30,19 +31,10 @@ type deposit struct {
 	Add     int
 }
 
-type balances map[int]int
-
-func (b balances) Release() {}
-
-func (b balances) Persist(sink raft.SnapshotSink) error {
-	must(json.NewEncoder(sink).Encode(b))
-	return sink.Close()
-}
-
 // A bank with one account is the counter.
 type bank struct {
 	sync.RWMutex
-	balances balances
+	balances map[int]int
 }
 
 func (b *bank) Apply(entry *raft.Log) interface{} {
@@ -60,42 +52,36 @@ func (b *bank) balance(account int) int {
 	return b.balances[account]
 }
 
-func (b *bank) Snapshot() (raft.FSMSnapshot, error) {
-	copied := make(balances, len(b.balances))
-	for account, balance := range b.balances {
-		copied[account] = balance
-	}
-	return copied, nil
-}
+// The library looks for a due snapshot only every two to four minutes, which would hit a random
+// round of any cluster. So this server takes none.
+var errNoSnapshots = errors.New("this benchmark takes no snapshots")
 
-func (b *bank) Restore(from io.ReadCloser) error {
-	b.Lock()
-	defer b.Unlock()
-	b.balances = balances{}
-	return json.NewDecoder(from).Decode(&b.balances)
-}
+func (b *bank) Snapshot() (raft.FSMSnapshot, error) { return nil, errNoSnapshots }
+
+func (b *bank) Restore(io.ReadCloser) error { return errNoSnapshots }
 
 func start(directory string, machine raft.FSM, own string, addresses []string) *raft.Raft {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(own)
 	config.LogOutput = io.Discard
-	config.MaxAppendEntries = 1024 // Its largest batch, and Titan's default. Its own default is 64.
+	config.SnapshotInterval = 24 * time.Hour
+	// 1024 is the library's maximum and Titan's default. The library's default is 64.
+	config.MaxAppendEntries = 1024
 	must(os.MkdirAll(directory, 0o700))
 	store, err := boltdb.NewBoltStore(filepath.Join(directory, "log"))
 	must(err)
 	cached, err := raft.NewLogCache(8192, store)
 	must(err)
-	snapshots, err := raft.NewFileSnapshotStore(directory, 2, io.Discard)
-	must(err)
+	snapshots := raft.NewDiscardSnapshotStore()
 	transport, err := raft.NewTCPTransport(own, nil, 3, 10*time.Second, io.Discard)
-	must(err)
-	node, err := raft.NewRaft(config, machine, cached, store, snapshots, transport)
 	must(err)
 	var servers []raft.Server
 	for _, address := range addresses {
 		servers = append(servers, raft.Server{ID: raft.ServerID(address), Address: raft.ServerAddress(address)})
 	}
-	must(node.BootstrapCluster(raft.Configuration{Servers: servers}).Error())
+	must(raft.BootstrapCluster(config, cached, store, snapshots, transport, raft.Configuration{Servers: servers}))
+	node, err := raft.NewRaft(config, machine, cached, store, snapshots, transport)
+	must(err)
 	return node
 }
 
@@ -128,7 +114,7 @@ func main() {
 	accounts, err := strconv.ParseInt(os.Args[2], 10, 64)
 	must(err)
 	accountOf := func(n int64) int { return int(n * 7919 % accounts) }
-	machine := &bank{balances: balances{}}
+	machine := &bank{balances: map[int]int{}}
 	node := start(os.Args[1], machine, os.Args[3], os.Args[4:])
 	operations := map[string]func(n int64) error{
 		"write": func(n int64) error {

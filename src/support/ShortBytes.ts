@@ -4,7 +4,7 @@
  */
 export const lengthMax = 64
 
-/** Returns true if a copy costs less than a view may. An array with an offset is a view already. */
+/** Returns true if the array may be in V8's heap. An array with an offset is a view already. */
 export const isShort = (bytes: Uint8Array): boolean => bytes.length <= lengthMax && bytes.byteOffset === 0
 
 /** Returns the bytes from `start` on, as a view or as a copy. */
