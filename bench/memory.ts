@@ -5,20 +5,44 @@
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import { setFlagsFromString } from "node:v8"
+import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
+import type { Limit } from "../src/services/status/LimitAdvice.ts"
 import * as Alone from "./alone.ts"
 import * as Directory from "./directory.ts"
+import * as Table from "./table.ts"
 
 const puts = 1_000_000
 const keys = 1_000
 const valueBytes = 100
-const percents = [10, 50, 100]
+const percents = [0, 10, 50, 100]
 
 const commandOf = (n: number) => Alone.put(`key-${n % keys}`, n, valueBytes)
 
 setFlagsFromString("--expose-gc")
 const collect: () => void = runInNewContext("gc")
+
+const width = 10
+
+/** Returns sizes in bytes. `heap`, `buffers`, `V8 spare` and `other` add up to `RSS`. */
+const sizesOf = (limits: ReadonlyArray<Limit>, directory: string) => {
+  // The figures then show memory in use, and not the time since the last collection.
+  collect()
+  collect()
+  const used = (name: Limit["name"]): number => limits.find((limit) => limit.name === name)?.used ?? 0
+  const { external, heapUsed, rss } = process.memoryUsage()
+  const heapResident = getHeapStatistics().total_physical_size
+  return {
+    "disk": Directory.bytesOf(directory),
+    "history": used("history-bytes"),
+    "log": used("log-bytes"),
+    "heap": heapUsed,
+    "buffers": external,
+    "V8 spare": heapResident - heapUsed,
+    "other": rss - heapResident - external,
+    "RSS": rss
+  }
+}
 
 export const bench = Effect.gen(function*() {
   const directory = yield* Directory.make
@@ -27,7 +51,9 @@ export const bench = Effect.gen(function*() {
     `one node, ${puts.toLocaleString("en")} puts on ${keys.toLocaleString("en")} keys, ${valueBytes}-byte values, ` +
       "default settings, sync on"
   )
-  yield* Console.log("   done     puts   entries in the log   on disk MiB   heap MiB   outside MiB   RSS MiB   seconds")
+  yield* Console.log("sizes in MiB; the history and the log are parts of the heap and the buffers")
+  const headings = ["puts", "entries", ...Object.keys(sizesOf([], directory)), "seconds"]
+  yield* Console.log(headings.map((heading) => heading.padStart(width)).join(""))
   const rows = []
   const startMs = performance.now()
   let from = 0
@@ -36,31 +62,12 @@ export const bench = Effect.gen(function*() {
     yield* Alone.putAll(node, { from, to, commandOf })
     from = to
     const secondsSoFar = (performance.now() - startMs) / 1000
-    // Collects garbage first, so that the figures show memory in use and not the time since the
-    // last collection.
-    collect()
-    const { lastLogIndex, prevLogIndex } = yield* node.status
-    const row = {
-      percent,
-      puts: to,
-      logEntries: lastLogIndex - prevLogIndex,
-      directoryBytes: Directory.bytesOf(directory),
-      ...Alone.memory(),
-      seconds: secondsSoFar
-    }
-    rows.push(row)
-    yield* Console.log(
-      [
-        `${percent} %`.padStart(7),
-        to.toLocaleString("en").padStart(9),
-        row.logEntries.toLocaleString("en").padStart(19),
-        Alone.mib(row.directoryBytes).padStart(13),
-        Alone.mib(row.heapBytes).padStart(10),
-        Alone.mib(row.externalBytes).padStart(13),
-        Alone.mib(row.rssBytes).padStart(9),
-        row.seconds.toFixed(1).padStart(9)
-      ].join(" ")
-    )
+    const { lastLogIndex, limits = [], prevLogIndex } = yield* node.status
+    const logEntries = lastLogIndex - prevLogIndex
+    const bytes = sizesOf(limits, directory)
+    rows.push({ percent, puts: to, logEntries, bytes, seconds: secondsSoFar })
+    const figures = [to, logEntries, ...Object.values(bytes).map((size) => size / 2 ** 20), secondsSoFar]
+    yield* Console.log(figures.map((figure) => Table.cell(figure, width)).join(""))
   }
   return { keys, valueBytes, rows }
 })
