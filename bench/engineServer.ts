@@ -70,7 +70,7 @@ const operationsOn = (node: RaftNode.RaftNode["Service"]): Record<Round["operati
   return { write: (n) => bank.propose({ account: accountOf(n), add: 1 }), read: (n) => bank.read(accountOf(n)) }
 }
 
-/** Records no latencies, unlike `closedLoop`, because that would slow the server that it measures. */
+/** Records no latencies, unlike `closedLoop`, because that would slow down the server. */
 const measure = Effect.fnUntraced(function*({ callers, seconds, timesMin }: Round, call: Call) {
   let begun = 0
   const beganMs = performance.now()
