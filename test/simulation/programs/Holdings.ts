@@ -77,11 +77,13 @@ export class Holdings {
    * Returns false if the guarantee has ended: the program did not run, or somebody has ended its
    * lease or replaced the cluster. The program then has time to notice that.
    */
-  #isGuarded({ heldMs = 0, program }: Claim): boolean {
+  #isGuarded({ fromMs, heldMs = 0, program }: Claim): boolean {
     const { nowMs, troubles } = this.#stage
     if (program.isDead || program.process.isPaused) return false
     const wasPaused = program.troubles.has(Math.max(heldMs, nowMs - noticeMs), ["Paused"])
-    return !wasPaused && !troubles.has(Math.max(heldMs, nowMs - this.#ttlMs - noticeMs), ["Revoked", "Replaced"])
+    // The answer that grants the permits may still be on its way when the guarantee ends.
+    const grantedMs = Math.max(fromMs, heldMs - noticeMs)
+    return !wasPaused && !troubles.has(Math.max(grantedMs, nowMs - this.#ttlMs - noticeMs), ["Revoked", "Replaced"])
   }
 
   /** Checks that those who hold permits at this moment have no more than there are. */
