@@ -36,6 +36,8 @@ export interface ChangeLog {
    * are open already.
    */
   readonly readable: { readonly firstPosition: number; readonly lostRevision: LogIndex }
+  /** Keeps these compacted changes readable while `isNeeded`. Otherwise they are freed at once. */
+  readonly keepCompactedWhile?: (isNeeded: () => boolean) => void
   /** One past the position of the last change. */
   readonly endPosition: number
   readonly at: (position: number) => KeyChange | undefined

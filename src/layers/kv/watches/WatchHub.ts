@@ -79,6 +79,7 @@ export const make = (
 ): WatchHub => {
   const hub = new Hub(changes, limits, context)
   changes.onChanged(hub.onChanged)
+  changes.keepCompactedWhile?.(() => hub.size > 0)
   return { size: () => hub.size, watch: hub.watch, tellProgress: hub.tellProgress }
 }
 

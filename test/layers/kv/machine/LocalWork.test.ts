@@ -6,14 +6,15 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { limitHistory } from "../../../../src/layers/kv/machine/LocalWork.ts"
-import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
+import { codecs, watchRequest } from "../../../../src/layers/kv/v2/Messages.ts"
 import { Overloaded } from "../../../../src/services/errors/RaftErrors.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { make, put } from "../store/coordinated.ts"
+import { all, make, put } from "../store/coordinated.ts"
 
 const historyBytesMax = 10_000
 
@@ -94,4 +95,18 @@ it.effect("deleting keys makes room in a full store, because history gives way",
     const again = yield* Effect.flip(TestCluster.whileTimePasses(fill))
     assert.strictEqual(again._tag, "DiskFull")
     assert.isAtLeast((yield* TestCluster.whileTimePasses(store.describe)).keys, 150)
+  }))
+
+it.effect("a server keeps compacted changes only while a watch is open", () =>
+  Effect.gen(function*() {
+    const { execute, local, machine, run } = make()
+    const watch = machine.subscribe?.(watchRequest.encode({ keys: all }), { clusterId: "here" }) ?? Stream.empty
+    yield* Effect.scoped(Effect.gen(function*() {
+      yield* Effect.flatten(Stream.toPull(watch))
+      yield* run(put("a", "1"))
+      yield* execute({ _tag: "Compact", revision: 1 })
+      assert.strictEqual(local.changes.at(0)?.key, "a")
+    }))
+    yield* run(put("b", "2"))
+    assert.isUndefined(local.changes.at(0))
   }))

@@ -250,7 +250,7 @@ describe("watches and leases of the server", () => {
       assert.deepStrictEqual(seen, ["a", "b", "revision 2", "c", "revision 4"])
       assert.strictEqual(changes.compactedRevision, 2)
       assert.strictEqual(changes.firstPosition, 2)
-      assert.deepStrictEqual([changes.positionAfter(0), changes.positionAfter(2), changes.positionAfter(4)], [0, 2, 3])
+      assert.deepStrictEqual([changes.positionAfter(0), changes.positionAfter(2), changes.positionAfter(4)], [2, 2, 3])
       stop()
       yield* commit(server, 5, write(put("d", "1")))
       assert.lengthOf(seen, 5)
