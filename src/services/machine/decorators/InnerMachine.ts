@@ -33,10 +33,10 @@ export const wrappable = (given: Service): Service => {
   const machine: Service = {
     ...given,
     apply,
-    query: typedQuery((query: Probe) => {
+    query: typedQuery(PromptQueries.like(given.query, (query: Probe) => {
       query[owner]?.add(machine)
       return given.query(query)
-    }),
+    })),
     // These get a mark, and the given ones may belong to the program.
     snapshot: Effect.suspend(() => given.snapshot),
     restore: (content) => given.restore(content),

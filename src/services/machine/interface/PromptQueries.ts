@@ -24,6 +24,13 @@ export const make = (ask: PromptQuery): Query => {
   return query
 }
 
+/** Gives `wrapper`, which changes no query and no answer, the prompt query of `inner`. */
+export const like = (inner: Query, wrapper: Query): Query => {
+  const ask = prompt.get(inner)
+  if (ask !== undefined) prompt.set(wrapper, ask)
+  return wrapper
+}
+
 /** Returns the function that asks a machine: its prompt query, or else `query`. */
 export const of = (machine: Pick<StateMachine["Service"], "query">): PromptQuery =>
   // Called as a method, because `query` may use `this`.

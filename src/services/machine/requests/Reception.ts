@@ -1,4 +1,5 @@
 /** Takes the envelopes off all requests that reach a node, and finds the translator of each. */
+import * as Effect from "effect/Effect"
 import * as Envelope from "../encoding/Envelope.ts"
 import * as NamedRequests from "../encoding/NamedRequests.ts"
 import { voided } from "../encoding/TimeEntries.ts"
@@ -66,7 +67,9 @@ const hasLaterVersion = ({ dialects }: Addressee): boolean => dialects?.all.some
 export const queriedDirectly = (machine: Service): Service => {
   if (![machine, ...machine.beside?.values() ?? []].some(hasLaterVersion)) return machine
   const query: Service["query"] = (bytes) =>
-    Envelope.stripAddressed(bytes) === bytes ? machine.query(bytes) : make(machine).ask(bytes, undefined)
+    Envelope.stripAddressed(bytes) === bytes
+      ? machine.query(bytes)
+      : Effect.suspend(() => make(machine).ask(bytes, undefined))
   return { ...machine, query }
 }
 

@@ -10,6 +10,7 @@ import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Admission, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { MachineVersions } from "../interface/MachineVersions.ts"
+import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
@@ -81,10 +82,12 @@ export const make = (chain: Chain): Service => {
   const usesTime = chain.some((definition) => definition.usesTime)
   const hasEvents = chain.some(({ schemas }) => schemas.event !== undefined)
   const answer: Service["query"] = (query) => Effect.sync(() => running.current.answer(query))
-  const position = Effect.sync(() => Reply.success(positions.encode(history.index)))
+  const position = (): Uint8Array => Reply.success(positions.encode(history.index))
   return {
     apply,
-    query: (query) => isPositionQuery(query) ? position : answer(query),
+    query: PromptQueries.make((query) =>
+      Effect.succeed(isPositionQuery(query) ? position() : running.current.answer(query))
+    ),
     subscribe: ServedSubscriptions.make(history, answer),
     renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
     snapshot: running.snapshot,
