@@ -77,7 +77,7 @@ export const lockHoldMs = 2 ** 31 - 1
 export const firstLockHoldMs = reconnectMs + 1
 
 /** The most small writes in one command. More would leave the writer idle during their commit. */
-export const groupWritesMax = 32
+export const groupWritesMax = 64
 
 /** The most slow reads that run at the same time. */
 export const slowReadsMax = 3

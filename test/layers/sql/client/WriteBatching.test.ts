@@ -36,14 +36,14 @@ const ticks = Effect.replicateEffect(Effect.yieldNow, 10)
 describe("writes of one tick", () => {
   shopTest("share revisions, and keep their order and their own results", ({ items, shop }) =>
     Effect.gen(function*() {
-      const all = yield* together(upTo(40).map((n) => shop.run(order, [n])))
+      const all = yield* together(upTo(70).map((n) => shop.run(order, [n])))
       assert.deepEqual(
         all.map(({ changes, lastInsertRowid }) => [changes, lastInsertRowid]),
-        upTo(40).map((n) => [1, n])
+        upTo(70).map((n) => [1, n])
       )
       const revisions = all.map(({ revision }) => revision - (all[0]?.revision ?? 0))
-      assert.deepEqual(revisions, upTo(40).map((n) => n <= 32 ? 0 : 1))
-      assert.deepEqual(yield* items, upTo(40))
+      assert.deepEqual(revisions, upTo(70).map((n) => n <= 64 ? 0 : 1))
+      assert.deepEqual(yield* items, upTo(70))
     }))
 
   shopTest(
@@ -87,8 +87,8 @@ describe("writes of one tick", () => {
         yield* shop.migrate(`create table a (n); create table b (n);
         create trigger audit after insert on a begin insert into b values (new.n); end`)
         const many = shop.run("insert into a select value from json_each(?)", [JSON.stringify(upTo(600))])
-        yield* together([many, ...upTo(40).map((n) => shop.run(order, [n]))])
-        assert.deepEqual(yield* items, upTo(40))
+        yield* together([many, ...upTo(70).map((n) => shop.run(order, [n]))])
+        assert.deepEqual(yield* items, upTo(70))
       })
   )
 
@@ -137,9 +137,9 @@ describe("writes of one tick", () => {
   it.effect("travel alone while 64 groups have no answer", () =>
     Effect.gen(function*() {
       const { answered, sizes, write } = batching()
-      const all = upTo(64 * 32 + 2).map(write)
+      const all = upTo(64 * 64 + 2).map(write)
       yield* ticks
-      assert.deepEqual(sizes, [...upTo(64).map(() => 32), 1, 1])
+      assert.deepEqual(sizes, [...upTo(64).map(() => 64), 1, 1])
       yield* Effect.andThen(answered.open, Fiber.joinAll(all))
       yield* Fiber.joinAll(upTo(2).map(write))
       assert.deepEqual(sizes.slice(66), [2])
@@ -148,9 +148,9 @@ describe("writes of one tick", () => {
   it.effect("leave out a write that is interrupted while earlier groups are sent", () =>
     Effect.gen(function*() {
       const { sizes, write } = batching(() => all.at(-1)?.interruptUnsafe())
-      const all = upTo(35).map(write)
+      const all = upTo(67).map(write)
       yield* ticks
-      assert.deepEqual(sizes, [32, 2])
+      assert.deepEqual(sizes, [64, 2])
     }))
 
   shopTest(
