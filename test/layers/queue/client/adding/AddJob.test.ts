@@ -42,6 +42,18 @@ describe("one job wakes one of many workers", () => {
   )
 })
 
+it.effect("a job of an idle program starts before those that addMany adds in the same tick", () =>
+  Effect.gen(function*() {
+    const { cluster } = yield* startCluster()
+    const queue = yield* queueOver(cluster.client)
+    const done: Array<string> = []
+    yield* whileTimePasses(queue.add("earlier"))
+    yield* whileTimePasses(Effect.all([queue.add("one"), queue.addMany([{ payload: "many" }])], { concurrency: 2 }))
+    yield* inBackground(queue.work((text) => Effect.sync(() => void done.push(text))))
+    yield* TestClock.adjust("1 second")
+    assert.deepStrictEqual(done, ["earlier", "one", "many"])
+  }))
+
 it.effect("more jobs than one write has room for start in order", () =>
   Effect.gen(function*() {
     const { cluster } = yield* startCluster()
