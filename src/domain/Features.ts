@@ -56,6 +56,8 @@ export const firstLevel = {
   packedChanges: 5,
   /** The leader takes the upload of a file for an import. */
   uploads: 5,
+  /** Servers compress the row history, which snapshots contain. */
+  compressedHistory: 6,
 
   // Queues
 

@@ -12,6 +12,7 @@ import * as Fs from "node:fs"
 import { join } from "node:path"
 import * as Server from "../../../src/layers/server/Server.ts"
 import * as Database from "../../../src/layers/sql/Database.ts"
+import { Output } from "../../../src/layers/wire/MessageBytes.ts"
 import { RaftClient } from "../../../src/services/RaftClient.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
@@ -111,8 +112,13 @@ describe("a server with databases", () => {
         })
         const revisions = yield* Effect.provide(writing, server)
         const path = join(directory, "pages")
-        // The text is in the blocks of the history, and in the bytes that packed changes refer to.
-        Fs.writeFileSync(path, Fs.readFileSync(path, "latin1").replaceAll("round 1 ", "round 9 "), "latin1")
+        // The revision is in the heads of two compressed blocks of the history. The text is in the
+        // bytes that packed changes refer to.
+        const out = new Output()
+        out.number(revisions[1] ?? 0)
+        const revision = String.fromCharCode(...out.done())
+        const changed = Fs.readFileSync(path, "latin1").replaceAll(revision, "x".repeat(revision.length))
+        Fs.writeFileSync(path, changed.replaceAll("round 1 ", "round 9 "), "latin1")
         if (files === "lost") yield* removeFiles
         const reading = Effect.gen(function*() {
           const shop = yield* Database.named("shop")

@@ -12,7 +12,7 @@ import { quietly, temporaryDirectory } from "../storageDirectory.ts"
 
 describe("a directory with a database", () => {
   it.live.each(
-    ["databases-1", "databases-2", "databases-3", "pages-1"].flatMap((format) =>
+    ["databases-1", "databases-2", "databases-3", "pages-1", "databases-4"].flatMap((format) =>
       [[format, "with"], [format, "without"]] as const
     )
   )(

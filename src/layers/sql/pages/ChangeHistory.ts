@@ -1,6 +1,7 @@
 /**
  * The recent changes of rows, for watches. They are in blocks, which a file keeps as a ring. Each
- * start writes the file anew from the snapshot and the log, so it needs no sync.
+ * start writes the file anew from the snapshot and the log, so it needs no sync. From feature level
+ * 6 on, most blocks are compressed with Brotli.
  *
  * ```
  * block = (revision number · later pieces of that revision number · piece bytes)…
@@ -8,11 +9,13 @@
  */
 import { Buffer } from "node:buffer"
 import { closeSync, ftruncateSync, openSync, readSync, rmSync } from "node:fs"
-import { crc32 } from "node:zlib"
+import { brotliCompressSync, brotliDecompressSync, constants, crc32 } from "node:zlib"
+import { countBytes } from "../../wire/Buffers.ts"
 import { Input, Output } from "../../wire/MessageBytes.ts"
 import { type Chunk, chunks, keyOf, reachedBy, type Section } from "../model/Changes.ts"
 import { historyBytesMax } from "../model/Limits.ts"
 import { orUndefined } from "../model/Messages.ts"
+import { pageBytes } from "./ChangedPages.ts"
 import { writeAll } from "./Wal.ts"
 
 const blockBytes = 32 << 10
@@ -23,10 +26,17 @@ const ringBytes = historyBytesMax + (16 << 20)
 /** Each chunk takes time to read, however small it is. */
 const chunkCost = 256
 
-/** The keys of a block's last chunk, and of the chunk before it. */
+/** The changes of a larger transaction stay as they are, so that it delays no heartbeat. */
+const compressibleBytesMax = 1 << 20
+
+const fastCompression = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
+
 export interface Span {
+  /** The keys of a block's last chunk, and of the chunk before it. */
   readonly key: bigint
   readonly previous: bigint
+  /** The original length of a compressed block. Other blocks have none. */
+  readonly plainLength?: number
 }
 
 export interface Block extends Span {
@@ -37,6 +47,15 @@ export interface Block extends Span {
 
 const inMemory = (span: Span, bytes: Uint8Array): Block => ({ ...span, length: bytes.length, read: () => bytes })
 
+/** A snapshot stores whole pages, which matters for blocks as short as compressed ones. */
+const diskBytesOf = ({ length, plainLength }: Block): number =>
+  plainLength === undefined ? length : pageBytes * Math.ceil(length / pageBytes)
+
+const readPlain = ({ plainLength, read }: Block): Uint8Array | undefined => {
+  const stored = read()
+  return stored === undefined || plainLength === undefined ? stored : brotliDecompressSync(stored)
+}
+
 const numbered = (sections: ReadonlyArray<Section>, revision: number): ReadonlyArray<Section> =>
   sections.map((one) => ({ ...one, runs: one.runs.map((run) => run.revision === 0 ? { ...run, revision } : run) }))
 
@@ -44,7 +63,9 @@ export class ChangeHistory {
   readonly #path: string
   #file: number | undefined
   #blocks: Array<Block> = []
+  /** The size of the blocks in a snapshot, and without compression. */
   #bytes = 0
+  #plainBytes = 0
   #at = 0
   #fileBytes = 0
   /** The key of the last chunk. */
@@ -53,6 +74,8 @@ export class ChangeHistory {
   #open: Array<Uint8Array> = []
   #openBytes = 0
   #beforeOpen = 0n
+  /** True once all servers can read compressed blocks in a snapshot. */
+  mayCompress = false
 
   constructor(path: string) {
     this.#path = path
@@ -62,7 +85,7 @@ export class ChangeHistory {
   clear(key: bigint): void {
     this.#blocks = []
     this.#open = []
-    this.#bytes = this.#openBytes = 0
+    this.#bytes = this.#plainBytes = this.#openBytes = 0
     this.last = this.#beforeOpen = key
   }
 
@@ -99,27 +122,34 @@ export class ChangeHistory {
     return bytes > 2 * bytesMax ? bytes - bytesMax : 0
   }
 
+  #dropOldest(): void {
+    const block = this.#blocks.shift()
+    if (block === undefined) return
+    this.#bytes -= diskBytesOf(block)
+    this.#plainBytes -= block.plainLength ?? block.length
+  }
+
   /** Keeps only the latest blocks, and moves them to the beginning of a shorter file. */
   shorten(bytesMax: number): void {
     if (this.excessOver(bytesMax) === 0) return
-    while (this.#bytes > bytesMax) this.#bytes -= this.#blocks.shift()?.length ?? 0
+    while (this.#bytes > bytesMax) this.#dropOldest()
     const contents = this.#blocks.map((block) => block.read())
     orUndefined(() => this.#file === undefined || ftruncateSync(this.#file))
     this.#at = this.#fileBytes = 0
-    this.#blocks = this.#blocks.map((block, i) =>
-      contents[i] === undefined ? block : this.#store({ key: block.key, previous: block.previous }, contents[i])
-    )
+    this.#blocks = this.#blocks.map((block, i) => contents[i] === undefined ? block : this.#store(block, contents[i]))
   }
 
   /** Adds a block of a snapshot. */
   addBlock(span: Span, bytes: Uint8Array): void {
-    this.#blocks.push(this.#store(span, bytes))
+    const block = this.#store(span, bytes)
+    this.#blocks.push(block)
     this.last = this.#beforeOpen = span.key
-    this.#bytes += bytes.length
-    while (this.#bytes > historyBytesMax) this.#bytes -= this.#blocks.shift()?.length ?? 0
+    this.#bytes += diskBytesOf(block)
+    this.#plainBytes += block.plainLength ?? block.length
+    while (this.#plainBytes > historyBytesMax) this.#dropOldest()
   }
 
-  add(key: bigint, piece: Uint8Array): void {
+  add(key: bigint, piece: Uint8Array, compresses = false): void {
     const out = new Output()
     const revision = reachedBy(key - 1n) + 1
     out.number(revision)
@@ -129,12 +159,19 @@ export class ChangeHistory {
     this.last = key
     if ((this.#openBytes += out.length) < blockBytes) return
     this.#openBytes = 0
-    this.addBlock({ key, previous: this.#beforeOpen }, Buffer.concat(this.#open.splice(0)))
+    const span: Span = { key, previous: this.#beforeOpen }
+    const plain = Buffer.concat(this.#open.splice(0))
+    const compressed = compresses ? brotliCompressSync(plain, fastCompression) : plain
+    if (compressed.length + pageBytes > plain.length) this.addBlock(span, plain)
+    else this.addBlock({ ...span, plainLength: plain.length }, compressed)
   }
 
   /** Adds the changes of a transaction. */
   addAll(revision: number, pieces: ReadonlyArray<Uint8Array>): void {
-    for (const [i, piece] of pieces.entries()) this.add(keyOf(revision) - BigInt(pieces.length - 1 - i), piece)
+    const compresses = this.mayCompress && countBytes(pieces) <= compressibleBytesMax
+    for (const [i, piece] of pieces.entries()) {
+      this.add(keyOf(revision) - BigInt(pieces.length - 1 - i), piece, compresses)
+    }
   }
 
   /** Returns the blocks that have chunks after `key`. */
@@ -150,7 +187,7 @@ export class ChangeHistory {
     const found: Array<Chunk> = []
     let size = 0
     for (const block of this.blocksAfter(after)) {
-      const bytes = block.read()
+      const bytes = readPlain(block)
       if (bytes === undefined || (found.length > 0 && found.at(-1)?.key !== block.previous)) {
         return found.length > 0 ? [found, size] : [[{ key: block.key, previous: block.key, sections: [] }], chunkCost]
       }

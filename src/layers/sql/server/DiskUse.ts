@@ -3,10 +3,17 @@ import * as Effect from "effect/Effect"
 import type { DiskUse, Footprint } from "../../../services/machine/interface/DiskUse.ts"
 import { reserveOf } from "../engine/SpaceLimit.ts"
 import { pageBytes } from "../pages/ChangedPages.ts"
+import type { ChangeHistory } from "../pages/ChangeHistory.ts"
 import { distanceMax } from "../pages/RecentBytes.ts"
 import type { Writes } from "./leader/Writes.ts"
 import type { Replica } from "./Replica.ts"
 import { delaySnapshot, type Phase } from "./SnapshotDelay.ts"
+
+/** The history is in its file, and the node holds room for its blocks in two snapshots. */
+const looseHistoryBytes = (history: ChangeHistory, keptBytes: number): number => {
+  const inFile = history.excessOver(keptBytes)
+  return inFile === 0 ? 0 : inFile + 2 * Math.max(0, history.bytes - keptBytes)
+}
 
 const footprintOf = ({ current, pages: { copy, history, ledger } }: Replica, historyBytes: number): Footprint => {
   const { recent, size, staged, usedBytes } = ledger
@@ -18,8 +25,7 @@ const footprintOf = ({ current, pages: { copy, history, ledger } }: Replica, his
     replaceableBytes: current.ledger.isShared ? fileBytes : 0,
     isRebuilding: copy === undefined,
     reserveBytes: reserveOf(usedBytes, fileBytes),
-    // The history is in its file, and the node holds room for it in two snapshots.
-    looseBytes: 3 * history.excessOver(historyBytes) + (copy?.file.walBytes ?? 0),
+    looseBytes: looseHistoryBytes(history, historyBytes) + (copy?.file.walBytes ?? 0),
     isChanging: staged !== undefined
   }
 }

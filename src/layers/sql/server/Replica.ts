@@ -208,6 +208,7 @@ export class Replica {
   }
 
   onLevel(level: number): void {
+    if (level >= firstLevel.compressedHistory) this.pages.history.mayCompress = true
     if (level >= firstLevel.packedChanges) this.hasPacking.openUnsafe()
     if (level >= firstLevel.pages) this.hasPages.openUnsafe()
   }

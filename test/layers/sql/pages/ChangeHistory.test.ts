@@ -1,15 +1,18 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { createHash } from "node:crypto"
 import * as Fs from "node:fs"
+import { firstLevel } from "../../../../src/domain/Features.ts"
 import { chunks, keyOf, reachedBy } from "../../../../src/layers/sql/model/Changes.ts"
 import { historyBytesMax } from "../../../../src/layers/sql/model/Limits.ts"
 import { ChangeHistory } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
 import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
+import { diskUseOf } from "../../../../src/layers/sql/server/DiskUse.ts"
 import * as SnapshotContent from "../../../../src/layers/sql/server/replica/SnapshotContent.ts"
 import { Watches } from "../../../../src/layers/sql/server/replica/Watches.ts"
 import { memoryGrowth } from "../../../heldMemory.ts"
-import { newPath, spoil } from "../server/rig.ts"
+import { newPath, spoil, start } from "../server/rig.ts"
 
 const opened = Effect.flatMap(newPath, (path) =>
   Effect.acquireRelease(
@@ -109,5 +112,73 @@ describe("the history", () => {
       spoil(path, 15)
       yield* SnapshotContent.readState(content, other.history)
       assert.deepEqual([0, 2].map((from) => after(other.history, from)), [[0, [1, 2]], [4, [5, 6, 7]]])
+    }))
+})
+
+describe("a compressed history", () => {
+  const compressing = Effect.tap(opened, ({ history }) => Effect.sync(() => history.mayCompress = true))
+  const snapshotOf = (history: ChangeHistory) => SnapshotContent.write(new PageLedger(), history, Stream.empty)
+
+  it.effect("begins at its feature level, and shares a snapshot with earlier blocks", () =>
+    Effect.gen(function*() {
+      const { replica } = yield* start({ path: yield* newPath, log: [] })
+      const { history } = replica.pages
+      replica.onLevel(firstLevel.compressedHistory - 1)
+      add(history, 1, 2, 40_000)
+      assert.strictEqual((yield* Stream.mkUint8Array(snapshotOf(history)))[0], 2)
+      replica.onLevel(firstLevel.compressedHistory)
+      add(history, 3, 12, 40_000)
+      const bytes = yield* Stream.mkUint8Array(snapshotOf(history))
+      assert.strictEqual(bytes[0], 4)
+      assert.closeTo(bytes.length, 2 * 40_000 + 10 * 4096, 500)
+      assert.closeTo(history.bytes, bytes.length, 500)
+      const other = yield* opened
+      yield* SnapshotContent.readState(Stream.succeed(bytes), other.history)
+      assert.deepEqual(after(other.history, 0), [0, range(1, 12)])
+    }))
+
+  it.effect("fills a page with each short block of a snapshot", () =>
+    Effect.gen(function*() {
+      const { history } = yield* opened
+      for (const n of range(1, 300)) {
+        history.addBlock({ key: keyOf(n), previous: keyOf(n - 1), plainLength: 40_000 }, new Uint8Array(3770 + n))
+      }
+      const lengths = (yield* Stream.runCollect(snapshotOf(history))).slice(-301, -1).map(({ length }) => length)
+      // A padding of exactly 128 bytes gets one byte too many.
+      assert.deepEqual(lengths.filter((length) => length !== 4096), [4097])
+    }))
+
+  it.effect("keeps 64 MiB of changes, and stays readable when it is shortened", () =>
+    Effect.gen(function*() {
+      const { history } = yield* compressing
+      add(history, 1, 70, 1e6)
+      assert.strictEqual(history.blocksAfter(-1n)[0]?.previous, keyOf(3))
+      history.shorten(2 * 4096)
+      assert.deepEqual(after(history, 0), [68, [69, 70]])
+    }))
+
+  it.effect("frees a dropped block only in its file, and a kept block in two snapshots too", () =>
+    Effect.gen(function*() {
+      const { replica } = yield* start({ path: yield* newPath, log: [] })
+      const { history } = replica.pages
+      for (const n of range(1, 10)) {
+        const span = { key: keyOf(n), previous: keyOf(n - 1), plainLength: historyBytesMax / 4 }
+        history.addBlock(span, new Uint8Array(4096))
+      }
+      const [user] = diskUseOf(replica, undefined as never).users
+      assert.strictEqual(user?.footprint(4096).looseBytes, (6 + 3 * 3) * 4096)
+    }))
+
+  it.effect("leaves random bytes and large transactions as they are", () =>
+    Effect.gen(function*() {
+      const { history } = yield* compressing
+      history.addAll(1, [createHash("shake128", { outputLength: 40_000 }).digest()])
+      add(history, 2, 2, 2e6)
+      add(history, 3, 3, 40_000)
+      assert.deepEqual(history.blocksAfter(-1n).map(({ plainLength }) => plainLength !== undefined), [
+        false,
+        false,
+        true
+      ])
     }))
 })

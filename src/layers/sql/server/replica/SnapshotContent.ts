@@ -15,6 +15,7 @@ import { toBuffer } from "../../../wire/Buffers.ts"
 import { bytes, count, flag, type Format, struct, type TypeOf, union } from "../../../wire/Encoding.ts"
 import { Output } from "../../../wire/MessageBytes.ts"
 import { codecOf, version } from "../../model/Messages.ts"
+import { pageBytes } from "../../pages/ChangedPages.ts"
 import type { Block, ChangeHistory } from "../../pages/ChangeHistory.ts"
 import { PageLedger } from "../../pages/PageLedger.ts"
 import type { Captured, SliceName } from "../../pages/PageVersions.ts"
@@ -26,7 +27,16 @@ const format = 2
 /** This format has `Recent` too, which only a log of feature level 5 leads to. */
 const formatWithRecent = 3
 
-export const hasPages = (given: number | undefined): boolean => given === format || given === formatWithRecent
+/** This format has `CompressedChanges` too, which only feature level 6 leads to. */
+const formatWithCompression = 4
+
+export const hasPages = (given: number | undefined): boolean =>
+  given === format || given === formatWithRecent || given === formatWithCompression
+
+const formatOf = (ledger: PageLedger, blocks: ReadonlyArray<Block>): number => {
+  if (blocks.some(({ plainLength }) => plainLength !== undefined)) return formatWithCompression
+  return ledger.recent.end === 0 ? format : formatWithRecent
+}
 
 const key: Format<bigint> = {
   write: (out, value) => {
@@ -53,7 +63,9 @@ const piece = union({
   LastChange: struct({ key }),
   Pages: struct({ bytes }),
   /** The next bytes of `PageLedger.recent`. */
-  Recent: struct({ bytes })
+  Recent: struct({ bytes }),
+  /** The padding fills a page, because snapshots share no shorter pieces. */
+  CompressedChanges: struct({ key, previous: key, plainLength: count, bytes, padding: bytes })
 })
 type Piece = TypeOf<typeof piece>
 
@@ -101,6 +113,16 @@ function* piecesOf(ledger: PageLedger): Generator<Piece> {
   }
 }
 
+const frameOfBlock = ({ key, plainLength, previous }: Block, stored: Uint8Array): Uint8Array => {
+  if (plainLength === undefined) return framed({ _tag: "Changes", key, previous, bytes: stored })
+  const padded = (length: number): Uint8Array =>
+    framed({ _tag: "CompressedChanges", key, previous, plainLength, bytes: stored, padding: new Uint8Array(length) })
+  const bare = padded(0)
+  const missing = pageBytes - bare.length
+  // From 128 bytes on, the length of the padding takes a second byte.
+  return missing <= 0 ? bare : padded(missing > 128 ? missing - 1 : missing)
+}
+
 function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint, reuse: Reuse): Generator<Uint8Array> {
   for (const one of piecesOf(ledger)) yield framed(one)
   for (const block of blocks) {
@@ -108,7 +130,7 @@ function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint
     const stored = standIn === undefined ? block.read() : undefined
     if (standIn !== undefined) yield standIn
     if (stored === undefined) continue
-    yield reuse.named(framed({ _tag: "Changes", key: block.key, previous: block.previous, bytes: stored }), block)
+    yield reuse.named(frameOfBlock(block, stored), block)
   }
   yield framed({ _tag: "LastChange", key: last })
 }
@@ -147,7 +169,7 @@ export const write = (
     Reuse,
     (reuse) => Stream.fromIterable(stateOf(ledger, blocks, last, reuse), { chunkSize: 4 })
   )
-  const head = Uint8Array.of(ledger.recent.end === 0 ? format : formatWithRecent)
+  const head = Uint8Array.of(formatOf(ledger, blocks))
   return Stream.succeed(head).pipe(Stream.concat(Stream.unwrap(state)), Stream.concat(pages))
 }
 
@@ -160,7 +182,8 @@ const lostFrame = (length: number): Uint8Array => {
 
 /** Returns true if the pieces up to `last` prove that the rest of the state serves only watches. */
 const isInHistory = (last: Piece["_tag"] | undefined, { checksums, size, staged }: PageLedger): boolean => {
-  if (last !== "Numbers") return last === "StagedChanges" || last === "Recent" || last === "Changes"
+  if (last === "Changes" || last === "CompressedChanges") return true
+  if (last !== "Numbers") return last === "StagedChanges" || last === "Recent"
   if (staged === undefined) return checksums.length > size
   return staged.pages.length > 0 && staged.checksums.length === staged.pages.length
 }
@@ -189,6 +212,8 @@ const take = (
       return ledger.recent.add(one.bytes)
     case "Changes":
       return history?.addBlock({ key: one.key, previous: one.previous }, one.bytes)
+    case "CompressedChanges":
+      return history?.addBlock({ key: one.key, previous: one.previous, plainLength: one.plainLength }, one.bytes)
     case "LastChange":
       if (history?.last !== one.key) history?.clear(one.key)
   }
