@@ -7,6 +7,7 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { randomBytes } from "node:crypto"
 import { ofVoters } from "../src/domain/Configuration.ts"
+import type { Settings } from "../src/domain/Settings.ts"
 import * as Protocol from "../src/layers/KeyValueProtocol.ts"
 import * as Store from "../src/layers/KeyValueStore.ts"
 import * as TransportMemory from "../src/layers/peer/TransportMemory.ts"
@@ -15,12 +16,9 @@ import * as RaftNode from "../src/services/RaftNode.ts"
 
 export const nodeId = "n1"
 
-/**
- * Starts a node with default settings and waits until it is the leader. It stops when the scope
- * closes.
- */
-export const start = Effect.fnUntraced(function*(directory: string) {
-  const layer = RaftNode.layer({ configuration: ofVoters([nodeId]) }).pipe(Layer.provide([
+/** Starts a node and waits until it is the leader. It stops when the scope closes. */
+export const start = Effect.fnUntraced(function*(directory: string, settings: Partial<Settings> = {}) {
+  const layer = RaftNode.layer({ configuration: ofVoters([nodeId]), settings }).pipe(Layer.provide([
     StorageFile.layer({ directory, clusterId: "bench", nodeId }),
     TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: nodeId }),
     Store.layer

@@ -1,4 +1,4 @@
-/** Processor times of processes, as Linux counts them. */
+/** Processor times and memory of processes, as Linux counts them. */
 import * as Effect from "effect/Effect"
 import { readdirSync, readFileSync } from "node:fs"
 
@@ -41,6 +41,10 @@ const childMs = (pid: number): number => {
     return 0
   }
 }
+
+/** Returns the most resident memory that a process has had. */
+export const peakMegabytes = (pid: number): number =>
+  Math.round(Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) * 1024 / 1e6)
 
 export const childrenOf = (pid: number): ReadonlyArray<number> =>
   readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number)

@@ -36,8 +36,7 @@ const commandOf = (pid: number): string => readFileSync(`/proc/${pid}/cmdline`, 
 const peakMegabytes = (pid: number, parent?: number): number => {
   try {
     if (parent !== undefined && commandOf(pid) === commandOf(parent)) return 0
-    const kibibytes = Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0)
-    return Math.round(kibibytes * 1024 / 1e6)
+    return Cpu.peakMegabytes(pid)
   } catch {
     return 0
   }

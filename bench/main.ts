@@ -14,13 +14,15 @@
  *   while they write and restore 100 MB. `--titan DIRECTORY` measures another built checkout
  * - `store`: operations per second and bytes per key of the key-value store's state machine alone
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
+ * - `footprint`: the peak memory of servers beside etcd's, the jobs that fit into 2 GiB, and the
+ *   snapshot of a busy database. `--row` selects `keys`, `jobs`, `million-jobs` or `database`
  * - `import`: the time of an import of a SQLite file, and the peak memory of each server. Options:
  *   `--megabytes` (default 1000) and `--nodes`
  * - `archive`: `put-64` with and without an archive, and the restore of a database from one.
  *   Options: `--archive` (a directory or `s3://BUCKET/PREFIX`) and `--megabytes` (default 1000)
  * - `pages`: the writes and the room of the snapshots of a database, and their transfer to a new
  *   server. Options: `--megabytes` (default 1000) and `--nodes`
- * - `restart`: the time until a node with a 100 MiB snapshot answers
+ * - `restart`: the time until a node answers, with a large snapshot and with a long log
  * - `start`: the processor time of an import and of a server's start, beside BullMQ and etcd, and
  *   the memory of an idle server
  * - `step`: proposals per second of the pure core, with three servers in one process and no input
@@ -94,6 +96,7 @@ import * as Coordination from "./coordination.ts"
 import * as Elections from "./elections.ts"
 import * as Entities from "./entities.ts"
 import * as Failover from "./failover.ts"
+import * as Footprint from "./footprint.ts"
 import * as Http from "./http.ts"
 import * as Idle from "./idle.ts"
 import * as Import from "./import.ts"
@@ -176,11 +179,12 @@ if (flags.vs === "hashicorp" && peerProtocol === "rpc") {
   refuse("--vs hashicorp measures both protocols; omit --peer-protocol")
 }
 const ownRows = new Map([
+  ["footprint", Footprint.rowNames],
   ["dqlite", Sql.rowNames],
   ["postgres-sql", Sql.rowNames],
   ["hashicorp", VersusHashicorp.rowNames]
 ])
-const rowNames = ownRows.get(flags.vs ?? "") ?? Versus.rowNames
+const rowNames = ownRows.get(flags.vs ?? positionals[0] ?? "") ?? Versus.rowNames
 const unknownRow = flags.row.find((row) => !rowNames.includes(row))
 if (unknownRow !== undefined) refuse(`unknown row ${unknownRow}; choose from ${rowNames.join(", ")}`)
 // The servers inherit this environment.
@@ -220,6 +224,7 @@ const benches = {
   "test-cluster": TestCluster.bench,
   limits: Limits.bench(options),
   failover: Failover.bench(options),
+  footprint: Footprint.bench(options),
   "slow-disk": SlowDisk.bench(options),
   busy: Busy.bench(options),
   idle: Idle.bench(options),

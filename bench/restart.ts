@@ -1,6 +1,6 @@
 /**
- * Measures the time from the start of a node to its first linearizable answer. The node has a 100
- * MiB snapshot and 10,000 entries after it.
+ * Measures the time from the start of a node to its first linearizable answer. It has had a million
+ * puts on 800,000 keys, which are mostly in a snapshot, or all in its log.
  */
 import * as Console from "effect/Console"
 import * as Data from "effect/Data"
@@ -13,21 +13,27 @@ import * as Directory from "./directory.ts"
 
 const keys = 800_000
 const valueBytes = 100
+const puts = 1_000_000
 const entriesBehind = 10_000
+
+/** With default settings, a server takes a snapshot before its log has a million entries. */
+const rarely = { snapshotEntries: 2 * puts, snapshotBytes: 1 << 30 }
+
+type Source = "snapshot" | "log"
 
 const keyOf = (n: number): string => `key/${String(n % keys).padStart(9, "0")}`
 
 const commandOf = (n: number) => Alone.put(keyOf(n * 7919), n, valueBytes)
 
 /** Writes the data directory of a stopped node. */
-const prepare = (directory: string) =>
+const prepare = (directory: string, source: Source) =>
   Effect.scoped(Effect.gen(function*() {
-    const node = yield* Alone.start(directory)
-    yield* Alone.putAll(node, { from: 0, to: keys, commandOf })
-    const snapshot = yield* node.takeSnapshot
-    yield* Alone.putAll(node, { from: keys, to: keys + entriesBehind, commandOf })
-    const status = yield* node.status
-    return { snapshotBytes: snapshot.sizeBytes, entriesBehind: status.lastLogIndex - status.snapshot.last.index }
+    const node = yield* Alone.start(directory, rarely)
+    yield* Alone.putAll(node, { from: 0, to: puts - entriesBehind, commandOf })
+    if (source === "snapshot") yield* node.takeSnapshot
+    yield* Alone.putAll(node, { from: puts - entriesBehind, to: puts, commandOf })
+    const { lastLogIndex, snapshot } = yield* node.status
+    return { snapshotBytes: snapshot.sizeBytes, entriesBehind: lastLogIndex - snapshot.last.index }
   }))
 
 class NoAnswer extends Data.TaggedError("NoAnswer")<{ readonly status: string }> {}
@@ -36,7 +42,7 @@ class NoAnswer extends Data.TaggedError("NoAnswer")<{ readonly status: string }>
 const answer = (url: string) =>
   Effect.tryPromise({
     try: async (signal) => {
-      const response = await fetch(`${url}/v1/kv/${encodeURIComponent(keyOf((keys + entriesBehind - 1) * 7919))}`, {
+      const response = await fetch(`${url}/v1/kv/${encodeURIComponent(keyOf((puts - 1) * 7919))}`, {
         signal
       })
       const { length } = await response.bytes()
@@ -45,30 +51,34 @@ const answer = (url: string) =>
     catch: (cause) => new NoAnswer({ status: String(cause) })
   }).pipe(Effect.retry({ schedule: Schedule.spaced("5 millis"), times: 6000 }), Effect.orDie)
 
-export const bench = Effect.fnUntraced(function*({ nodeOptions, rounds }: {
+interface Options {
   readonly rounds: number
   readonly nodeOptions: ReadonlyArray<string>
-}) {
+}
+
+const measure = Effect.fnUntraced(function*(source: Source, { nodeOptions, rounds }: Options) {
   const root = yield* Directory.make
-  const prepared = yield* prepare(join(root, Alone.nodeId))
+  const prepared = yield* prepare(join(root, Alone.nodeId), source)
   yield* Console.log(
-    `a snapshot of ${Alone.mib(prepared.snapshotBytes)} MiB, ${keys.toLocaleString("en")} keys, and ` +
+    `a snapshot of ${Alone.mib(prepared.snapshotBytes)} MiB, and ` +
       `${prepared.entriesBehind.toLocaleString("en")} entries behind it`
   )
-  const cluster = yield* LocalCluster.make({ size: 1, root, nodeOptions })
+  const args = [`--snapshot-entries=${rarely.snapshotEntries}`, `--snapshot-bytes=${rarely.snapshotBytes}`]
+  const cluster = yield* LocalCluster.make({ size: 1, root, nodeOptions, args })
   const [node] = cluster.nodes
   if (node === undefined) return yield* Effect.die(new Error("a cluster of one has no node"))
-  yield* answer(node.url)
-  yield* Console.log("stopped by   first answer after ms")
-  const rows = []
-  for (const signal of Array.from({ length: rounds }, () => ["SIGTERM", "SIGKILL"] as const).flat()) {
-    yield* node.stop(signal)
+  const answeredMs = []
+  for (let round = 0; round < rounds; round++) {
+    yield* node.stop("SIGKILL")
     const startMs = performance.now()
     yield* node.start
     yield* answer(node.url)
-    const row = { stoppedBy: signal, answeredMs: performance.now() - startMs }
-    rows.push(row)
-    yield* Console.log(`${row.stoppedBy.padEnd(10)} ${row.answeredMs.toFixed(0).padStart(23)}`)
+    answeredMs.push(Math.round(performance.now() - startMs))
   }
-  return { keys, valueBytes, ...prepared, rows }
+  yield* Console.log(`first answer after ${answeredMs.join(", ")} ms`)
+  return { source, ...prepared, answeredMs }
+}, Effect.scoped)
+
+export const bench = Effect.fnUntraced(function*(options: Options) {
+  return { keys, valueBytes, rows: [yield* measure("snapshot", options), yield* measure("log", options)] }
 })

@@ -99,7 +99,7 @@ const withEtcdClient = Effect.fnUntraced(function*(
 })
 
 /** Starts Titan with a port for clients of etcd on each server. */
-const startTitan = Effect.fnUntraced(function*(nodeOptions: ReadonlyArray<string>) {
+export const startTitan = Effect.fnUntraced(function*(nodeOptions: ReadonlyArray<string>) {
   const first = yield* LocalCluster.freePorts(3)
   const places = new Map(["n1", "n2", "n3"].map((id, i) => [id, `127.0.0.1:${first + i}`]))
   const loaded = yield* Loaded.start({
