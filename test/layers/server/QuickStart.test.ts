@@ -97,27 +97,29 @@ describe("a server with databases", () => {
       yield* Effect.provide(hasRows, server)
     }).pipe(silently))
 
-  it.live.each(["kept", "lost"])(
-    "loses only the history that is damaged, and tells watches (files %s)",
-    (files) =>
+  it.live.each(["kept", "lost"].flatMap((files) => ["plain", "compressed"].map((blocks) => ({ files, blocks }))))(
+    "loses only the history that is damaged, and tells watches (files $files, blocks $blocks)",
+    ({ blocks, files }) =>
       Effect.gen(function*() {
         const { directory, removeFiles, server } = yield* makeServer
         const writing = Effect.gen(function*() {
           const shop = yield* Database.named("shop")
-          yield* shop.migrate("create table t (id integer primary key, note)")
-          const write = (n: number) => shop.run(`replace into t values (1, 'round ${n} ' || hex(randomblob(20000)))`)
+          yield* shop.migrate("create table t (id integer primary key, note, body)")
+          const body = blocks === "plain" ? "randomblob(40000)" : "hex(randomblob(20000))"
+          const write = (n: number) => shop.run(`replace into t values (1, 'round ${n} ', ${body})`)
           const results = yield* Effect.forEach([0, 1, 2, 3, 4], write)
           yield* takeSnapshot
           return results.map(({ revision }) => revision)
         })
         const revisions = yield* Effect.provide(writing, server)
         const path = join(directory, "pages")
-        // The revision is in the heads of two compressed blocks of the history. The text is in the
-        // bytes that packed changes refer to.
+        // The revision is in the heads of two compressed blocks of the history. The text is in
+        // plain blocks, and in the bytes that packed changes refer to.
         const out = new Output()
         out.number(revisions[1] ?? 0)
         const revision = String.fromCharCode(...out.done())
-        const changed = Fs.readFileSync(path, "latin1").replaceAll(revision, "x".repeat(revision.length))
+        const stored = Fs.readFileSync(path, "latin1")
+        const changed = blocks === "plain" ? stored : stored.replaceAll(revision, "x".repeat(revision.length))
         Fs.writeFileSync(path, changed.replaceAll("round 1 ", "round 9 "), "latin1")
         if (files === "lost") yield* removeFiles
         const reading = Effect.gen(function*() {
