@@ -9,6 +9,7 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { once } from "node:events"
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs"
 import { join, resolve } from "node:path"
+import type { Readable } from "node:stream"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
 import * as Cpu from "./cpu.ts"
 import * as Directory from "./directory.ts"
@@ -35,13 +36,16 @@ interface Program {
 /** The time for which a server is idle before its memory is measured. */
 const idleSeconds = 15
 
-/** Returns a command that runs `code`, prints a line, and exits when its input ends. */
+/**
+ * Returns a command that runs `code`, prints a line, and exits when the pipe on descriptor 3 ends.
+ * It can't wait for standard input, because Effect's HTTP server makes that non-blocking.
+ */
 const script = (code: string) =>
   [
     process.execPath,
     "--input-type=module",
     "--eval",
-    `${code}; const fs = process.getBuiltinModule("node:fs"); fs.writeSync(1, "done\\n"); fs.readFileSync(0); process.exit()`
+    `${code}; const fs = process.getBuiltinModule("node:fs"); fs.writeSync(1, "done\\n"); fs.readFileSync(3); process.exit()`
   ] as const
 
 const bullmq: Program = {
@@ -100,7 +104,7 @@ const residentMegabytes = (pid: number): number =>
 const stop = async (child: ChildProcess, isServer: boolean): Promise<void> => {
   if (child.exitCode !== null || child.signalCode !== null) return
   if (isServer) child.kill("SIGTERM")
-  else child.stdin?.end()
+  else child.stdio[3]?.destroy()
   await once(child, "exit")
 }
 
@@ -114,13 +118,14 @@ const measure = Effect.fnUntraced(function*(program: Program, home: string, wait
   const [command, ...args] = program.command(place)
   const env = { PATH: process.env["PATH"], HOME: home, TMPDIR: home }
   const child = yield* Effect.acquireRelease(
-    Effect.sync(() => spawn(command, args, { cwd, env, stdio: ["pipe", "pipe", "ignore"] })),
+    Effect.sync(() => spawn(command, args, { cwd, env, stdio: ["ignore", "pipe", "ignore", "pipe"] })),
     (started) => Effect.promise(() => stop(started, readyPath !== undefined))
   )
+  const output = child.stdout as Readable
   const ready = readyPath === undefined
-    ? Effect.promise(() => once(child.stdout, "data"))
+    ? Effect.promise(() => once(output, "data"))
     : Effect.retry(isReady(place.url + readyPath), Schedule.spaced(100))
-  child.stdout.resume()
+  output.resume()
   yield* Effect.mapError(
     Effect.timeout(ready, "30 seconds"),
     () => new Etcd.Missing({ message: `${name}: did not start within 30 s` })
