@@ -68,6 +68,9 @@ describe("more than 64 small compactions", () => {
     Effect.gen(function*() {
       const { execute, local, run } = make({ historyBytesMax: 20_000 })
       const hub = WatchHub.make(local.changes, small)
+      // The store keeps compacted changes only while a watch is open.
+      yield* follow(hub, { keys: single("idle") })
+      yield* settle
       const watches = []
       const revisions: Array<number> = []
       // Together, they delete much more than the limit of the history.
@@ -79,6 +82,7 @@ describe("more than 64 small compactions", () => {
         }
         yield* run(put("k", "x"))
         revisions.push(local.changes.revision)
+        yield* settle
         yield* execute({ _tag: "Compact", revision: local.changes.revision })
       }
       const [tooLate = assert.fail("no watch"), late = assert.fail("no watch")] = watches
