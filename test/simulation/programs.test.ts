@@ -32,6 +32,10 @@ describe("programs on a simulated cluster", () => {
     )
   }
 
+  it("may hold a lock whose grant arrives after its cluster was replaced", { tags: "slow" }, () => {
+    assertHeld(Programs.hunt([76], { features: ["locks"], shrink: false }))
+  })
+
   it("do exactly the same for the same seed", () => {
     const one = Programs.runSeed(3, {}, true)
     const other = Programs.runSeed(3, {}, true)

@@ -56,6 +56,13 @@ export interface Passage {
   readonly answered: (answers: ReadonlyArray<Uint8Array | undefined>) => void
 }
 
+/** The origin of an answer, or of a message of a subscription. */
+export interface Origin {
+  /** The number of the cluster, as `Servers.clusters` counts them. */
+  readonly cluster: number
+  readonly sentMs: number
+}
+
 const valuesOf = (answers: Answers<unknown>) => answers.map((one) => Exit.isSuccess(one) ? one.value : undefined)
 
 export class Link {
@@ -68,6 +75,8 @@ export class Link {
   /** Called before a write is sent, and when it has taken effect but the program can't know yet. */
   readonly onWrite = new Set<(moment: "Before" | "After") => void>()
   onCall: ((call: Call) => Passage) | undefined
+  /** The origin of the latest data that the program has received, on which it acts. */
+  latest: Origin = { cluster: 0, sentMs: 0 }
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -89,13 +98,18 @@ export class Link {
   }
 
   /** Sends a call and waits for its answer. Interrupting the wait takes nothing back. */
-  readonly #through = <A, E>(
+  readonly #through = (cluster: number) =>
+  <A, E>(
     call: () => Effect.Effect<A, E>,
     about?: Call & { readonly answersOf: (answer: A) => ReadonlyArray<Uint8Array | undefined> }
   ): Effect.Effect<A, E | RaftClient.Lost> =>
     Effect.callback<A, E | RaftClient.Lost>((resume) => {
       const { process, simulator } = this.#parts
-      const arrive = (exit: Exit.Exit<A, E | RaftClient.Lost>) => process.scheduleTask(() => resume(exit))
+      const arrive = (exit: Exit.Exit<A, E | RaftClient.Lost>, origin?: Origin) =>
+        process.scheduleTask(() => {
+          this.latest = origin ?? this.latest
+          resume(exit)
+        })
       const lose = () => void simulator.after(silenceMs, () => arrive(Exit.fail(lost)))
       const isWrite = about?.kind === "Write"
       if (isWrite) this.onWrite.forEach((tell) => tell("Before"))
@@ -104,8 +118,9 @@ export class Link {
       const answer = (exit: Exit.Exit<A, E>): void => {
         const answers = Exit.isSuccess(exit) ? about?.answersOf(exit.value) ?? [] : []
         passage?.answered(answers)
-        if (isWrite && answers.some((one) => one !== undefined)) this.onWrite.forEach((tell) => tell("After"))
-        return this.isCut ? lose() : void simulator.after(this.#delayMs(), () => arrive(exit))
+        const origin = answers.some((one) => one !== undefined) ? { cluster, sentMs: simulator.nowMs } : undefined
+        if (isWrite && origin !== undefined) this.onWrite.forEach((tell) => tell("After"))
+        return this.isCut ? lose() : void simulator.after(this.#delayMs(), () => arrive(exit, origin))
       }
       const send = () =>
         void simulator.after(this.#delayMs(), () => this.#outside(Effect.suspend(call)).addObserver(answer))
@@ -137,14 +152,18 @@ export class Link {
 
   /** Reads a subscription outside of the program, because the server does not pause with it. */
   #subscribe(url: string, subscribe: Subscribe): Subscribe {
+    const { servers: { clusters: cluster }, simulator } = this.#parts
     return (request) =>
       Stream.unwrap(Effect.gen({ self: this }, function*() {
         type Failure = SubscriptionFailed | RaftClient.Lost
         const queue = yield* Queue.unbounded<Uint8Array, Failure | Cause.Done>()
-        const messages = Stream.runForEach(
-          subscribe(request),
-          (message) => this.#deliver(() => Queue.offerUnsafe(queue, message))
-        )
+        const messages = Stream.runForEach(subscribe(request), (message) => {
+          const origin = { cluster, sentMs: simulator.nowMs }
+          return this.#deliver(() => {
+            this.latest = origin
+            Queue.offerUnsafe(queue, message)
+          })
+        })
         const end = (exit: Exit.Exit<void, Failure>) =>
           this.#deliver(() => Exit.isSuccess(exit) ? Queue.endUnsafe(queue) : Queue.failCauseUnsafe(queue, exit.cause))
         const reading = Effect.flatMap(Effect.exit(messages as Effect.Effect<void, Failure>), end)
@@ -165,7 +184,7 @@ export class Link {
         servers.node(url),
         (id) => id
       )
-      const through = this.#through
+      const through = this.#through(servers.clusters)
       return Effect.succeed(RequestSizes.limited<RaftClient.Lost>({
         ...others,
         openSession: through(() => openSession),

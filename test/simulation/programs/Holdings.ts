@@ -4,6 +4,7 @@
  * All times are those of the simulation, which no program knows. So the model judges what really
  * happens at the same time, whatever the clocks of the programs show.
  */
+import type { Origin } from "../../../src/testing/programs/Link.ts"
 import type { Program } from "../../../src/testing/programs/Program.ts"
 import type { Stage } from "../../../src/testing/programs/Stage.ts"
 
@@ -20,8 +21,11 @@ export interface Claim {
   readonly fromMs: number
   /** When the program stopped to ask for permits or to hold them. */
   toMs: number
-  /** When the program got the permits. */
-  heldMs: number | undefined
+}
+
+/** The answer that gave a program its permits. */
+interface Grant extends Origin {
+  readonly heldMs: number
 }
 
 export class Holdings {
@@ -30,9 +34,9 @@ export class Holdings {
   readonly #permits: number
   readonly #ttlMs: number
   readonly #claims: Array<Claim> = []
-  readonly #held = new Set<Claim>()
-  #lastToken = 0
-  #cluster = 0
+  readonly #held = new Map<Claim, Grant>()
+  /** The latest token that each cluster has granted. */
+  readonly #lastTokens = new Map<number, number>()
 
   constructor(stage: Stage, what: string, { permits, ttlMs }: { readonly permits: number; readonly ttlMs: number }) {
     this.#stage = stage
@@ -43,24 +47,21 @@ export class Holdings {
 
   /** A program begins to ask for permits. */
   claim(program: Program, take: number): Claim {
-    const claim: Claim = { program, take, fromMs: this.#stage.nowMs, toMs: Infinity, heldMs: undefined }
+    const claim: Claim = { program, take, fromMs: this.#stage.nowMs, toMs: Infinity }
     this.#claims.push(claim)
     return claim
   }
 
   /** The program has got the permits, and begins to work. */
   hold(claim: Claim, token: number): void {
-    const { nowMs, servers } = this.#stage
-    this.#stage.note(`${claim.program.name} has ${this.#what}, token ${token}`)
-    claim.heldMs = nowMs
-    this.#held.add(claim)
+    const grant = { ...claim.program.link.latest, heldMs: this.#stage.nowMs }
+    this.#stage.note(`${claim.program.name} has ${this.#what}, token ${token} of cluster ${grant.cluster}`)
+    this.#held.set(claim, grant)
     this.#check(claim)
-    if (this.#cluster !== servers.clusters) this.#lastToken = 0
-    this.#cluster = servers.clusters
-    if (this.#permits === 1 && token <= this.#lastToken) {
+    if (this.#permits === 1 && token <= (this.#lastTokens.get(grant.cluster) ?? 0)) {
       this.#stage.fail("fencing tokens rise with every holder", `${claim.program.name} gets ${token} for ${this.#what}`)
     }
-    this.#lastToken = token
+    this.#lastTokens.set(grant.cluster, token)
   }
 
   /** The work has ended. */
@@ -75,26 +76,26 @@ export class Holdings {
 
   /**
    * Returns false if the guarantee has ended: the program did not run, or somebody has ended its
-   * lease or replaced the cluster. The program then has time to notice that.
+   * lease or replaced the cluster that granted it. The program then has time to notice that.
    */
-  #isGuarded({ fromMs, heldMs = 0, program }: Claim): boolean {
-    const { nowMs, troubles } = this.#stage
+  #isGuarded({ program }: Claim, { cluster, heldMs, sentMs }: Grant): boolean {
+    const { nowMs, servers, troubles } = this.#stage
     if (program.isDead || program.process.isPaused) return false
     const wasPaused = program.troubles.has(Math.max(heldMs, nowMs - noticeMs), ["Paused"])
-    // The answer that grants the permits may still be on its way when the guarantee ends.
-    const grantedMs = Math.max(fromMs, heldMs - noticeMs)
-    return !wasPaused && !troubles.has(Math.max(grantedMs, nowMs - this.#ttlMs - noticeMs), ["Revoked", "Replaced"])
+    const sinceMs = nowMs - this.#ttlMs - noticeMs
+    const wasReplaced = cluster !== servers.clusters && troubles.has(sinceMs, ["Replaced"])
+    return !wasPaused && !wasReplaced && !troubles.has(Math.max(sentMs, sinceMs), ["Revoked"])
   }
 
   /** Checks that those who hold permits at this moment have no more than there are. */
   #check(claim: Claim): void {
     if (!this.#held.has(claim)) return
     const holders = [...this.#held]
-    const sum = holders.reduce((sum, { take }) => sum + take, 0)
+    const sum = holders.reduce((sum, [{ take }]) => sum + take, 0)
     if (sum <= this.#permits) return
-    const guarded = holders.filter((one) => this.#isGuarded(one))
-    if (guarded.reduce((sum, { take }) => sum + take, 0) > this.#permits) {
-      const names = guarded.map(({ heldMs, program }) => `${program.name} since ${heldMs?.toFixed(0)} ms`)
+    const guarded = holders.filter((one) => this.#isGuarded(...one))
+    if (guarded.reduce((sum, [{ take }]) => sum + take, 0) > this.#permits) {
+      const names = guarded.map(([{ program }, { heldMs }]) => `${program.name} since ${heldMs.toFixed(0)} ms`)
       return this.#stage.fail("never more holders than permits", `${names.join(" and ")} have ${this.#what}`)
     }
     // A program that has lost its permits must notice that.
