@@ -46,7 +46,7 @@ describe("election", () => {
         }
         assert.isAbove(inTime, 99)
       }),
-    { tags: "long/seeds", timeout: 60_000 }
+    { tags: "slow" }
   )
 
   it.effect("when the leader crashes, another one takes over, in a later term", () =>
