@@ -36,6 +36,9 @@ new Worker(
 // At a normal exit, the writer's connection would copy uncommitted pages into the main file.
 process.on("exit", () => process.kill(process.pid, "SIGKILL"))
 
+// Node writes the cache of `NODE_COMPILE_CACHE` only at a normal exit. Deno lacks this function.
+process.getBuiltinModule("node:module").flushCompileCache?.()
+
 addStatements(Writer)
 
 const send = (pipe: number, frame: Buffer): void => {
