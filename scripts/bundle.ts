@@ -34,8 +34,6 @@ const embedSqlProgram = async (): Promise<void> => {
 
 await embedSqlProgram()
 
-for (const name of globSync("cli/{chunks,*.cjs.map}", { cwd: dist })) rmSync(join(dist, name), { recursive: true })
-
 await build({
   input: join(dist, "main.js"),
   platform: "node",

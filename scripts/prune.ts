@@ -1,6 +1,7 @@
 /**
  * Removes the files of `dist` that only the bundlers have needed. The modules and declarations that
- * programs can reach through `exports` stay, with their source maps.
+ * programs can reach through `exports` stay, with their source maps. Pass `--types` once the
+ * declarations exist.
  */
 import { existsSync, globSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync } from "node:fs"
 import { dirname, join } from "node:path"
@@ -29,7 +30,8 @@ const reachable = (extension: ".js" | ".d.ts"): ReadonlySet<string> => {
 }
 
 const bundled = globSync(["dist/main.js", "dist/cli/*.cjs*", "dist/{cli/chunks,promise/chunks,promise/effect,ui}/**"])
-const kept = new Set([...reachable(".js"), ...reachable(".d.ts"), ...bundled])
+const declarations = process.argv.includes("--types") ? reachable(".d.ts") : []
+const kept = new Set([...reachable(".js"), ...declarations, ...bundled])
 
 for (const path of globSync("dist/**/*.{js,ts,map}")) {
   if (!kept.has(path) && !kept.has(path.replace(/\.map$/, ""))) rmSync(path)

@@ -1,10 +1,11 @@
 /** Checks the scripts of the build after interruptions, in a small copy of the project. */
 import { assert, describe, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
-import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
 import { onTestFinished } from "vitest"
+import * as Built from "../scripts/built.ts"
 
 const root = resolve(import.meta.dirname, "..")
 
@@ -20,36 +21,51 @@ const project = () => {
     spawnSync(process.execPath, [path(`scripts/${script}`), ...args]).status === 0
   for (const file of ["package.json", "scripts"]) cpSync(join(root, file), path(file), { recursive: true })
   write("src/main.ts")
-  for (const file of globSync("**", { cwd: folder })) utimesSync(path(file), 1000, 1000)
   const build = (meanwhile?: () => void): void => {
-    run("isBuilt.ts", "begin")
+    const sources = Built.sourcesOf(folder)
     write("dist/main.js")
     write("dist/ui/dashboard.js")
     meanwhile?.()
-    run("isBuilt.ts", "end")
+    Built.record(folder, "code", sources)
   }
-  return { build, path, run, write, manifest: () => readFileSync(path("package.json"), "utf8") }
+  const stage = () => Built.stageOf(folder, Built.sourcesOf(folder))
+  return { build, path, run, stage, write, manifest: () => readFileSync(path("package.json"), "utf8") }
 }
 
 describe("a build", () => {
-  it("counts only when it has ended, also if an earlier one was complete", () => {
-    const { build, run } = project()
-    build()
-    assert.isTrue(run("isBuilt.ts"))
-    build(() => assert.isFalse(run("isBuilt.ts")))
+  it("counts only when it has ended", () => {
+    const { build, stage } = project()
+    build(() => assert.isUndefined(stage()))
+    assert.strictEqual(stage(), "code")
   })
 
-  it("doesn't count if one of its files is missing", () => {
-    const { build, path, run } = project()
-    build()
-    rmSync(path("dist/ui/dashboard.js"))
-    assert.isFalse(run("isBuilt.ts"))
+  it("doesn't count if one of its files is missing, changed or new", () => {
+    const { build, path, stage, write } = project()
+    const changes = [
+      () => rmSync(path("dist/ui/dashboard.js")),
+      () => write("dist/main.js", "x"),
+      () => write("dist/a.js")
+    ]
+    for (const change of changes) {
+      build()
+      change()
+      assert.isUndefined(stage())
+    }
   })
 
   it("doesn't count if a source has changed during it", () => {
-    const { build, run, write } = project()
+    const { build, stage, write } = project()
     build(() => write("src/main.ts", "changed"))
-    assert.isFalse(run("isBuilt.ts"))
+    assert.isUndefined(stage())
+  })
+
+  it("still counts while `npm pack` edits the manifest, but not with another version", () => {
+    const { build, manifest, run, stage, write } = project()
+    build()
+    run("manifest.ts", "pack")
+    assert.strictEqual(stage(), "code")
+    write("package.json", JSON.stringify({ ...JSON.parse(manifest()), version: "9.0.0" }))
+    assert.isUndefined(stage())
   })
 })
 

@@ -9,10 +9,11 @@ import { existsSync, readFileSync } from "node:fs"
 import { stripTypeScriptTypes } from "node:module"
 import { join } from "node:path"
 import { canaries, type Canary, innocent } from "./canaries/canaries.ts"
-import type { Finding, Report } from "./canaries/hunt.ts"
 import { search } from "./canaries/search.ts"
-import { occurrences, root, substituted } from "./canaries/substitute.ts"
-import { verdict } from "./canaries/verdict.ts"
+import * as StoredSeeds from "./canaries/storedSeeds.ts"
+import { occurrences, substituted } from "./canaries/substitute.ts"
+import { type Finding, verdict } from "./canaries/verdict.ts"
+import { root } from "./imports.ts"
 
 const sourceOf = ({ file }: Canary): string => readFileSync(join(root, file), "utf8")
 
@@ -43,6 +44,12 @@ describe("the list of canaries", () => {
     }
   })
 
+  it("has a seed for each canary of a simulation; `npm run canaries -- --only ID` stores it", () => {
+    const seeds = StoredSeeds.all()
+    const simulated = canaries.filter(({ caughtBy }) => caughtBy === "simulation").map(({ id }) => id)
+    assert.deepStrictEqual(simulated.filter((id) => seeds[id] === undefined), [])
+  })
+
   it("names existing test files", () => {
     const files = canaries.flatMap((canary) => canary.caughtBy === "tests" ? canary.tests : [])
     assert.deepStrictEqual(files.filter((file) => !existsSync(join(root, file))), [])
@@ -69,6 +76,15 @@ describe("a canary is caught", () => {
     assert.isFalse(reported([other]).isCaught)
   })
 
+  it("only if the same check passes without the bug", () => {
+    const found = { property: "the vote is kept", detail: "" }
+    const report = { runs: 1, findings: [found], control: found, isLoaded: true }
+    assert.include(verdict(canary, { _tag: "Reported", report }), {
+      isCaught: false,
+      found: "BROKEN without the bug: the vote is kept"
+    })
+  })
+
   it("by nothing else: not by a program error, a timeout or a bug that was never loaded", () => {
     const found = { property: "the vote is kept", detail: "" }
     assert.isFalse(reported([]).isCaught)
@@ -90,48 +106,46 @@ describe("npm run canaries", () => {
     return { status, stderr, stdout }
   }
 
-  /** Runs one check in a process that loads the program with the bug. */
-  const hunt = (canary: string, ...names: ReadonlyArray<string>): Report => {
-    const files = ["substitute.ts", "hunt.ts"].map((name) => join(root, "test/canaries", name))
-    const args = ["--import", ...files, ...names]
-    const { stdout } = spawnSync(process.execPath, args, { encoding: "utf8", env: { ...env, TITAN_CANARY: canary } })
-    return JSON.parse(stdout)
-  }
-
-  // Uses canaries of directed tests, because the simulation and the model first run without a bug,
-  // which takes half a minute.
-  it(
-    "catches a bug under vitest, and fails if the canary only changes a comment",
-    { tags: "long/tools", timeout: 120_000 },
-    () => {
-      const { status, stderr, stdout } = run("--only", "V8a,innocent", "--json")
-      assert.strictEqual(stderr, "")
-      const document: { readonly rows: ReadonlyArray<{ readonly canary: string; readonly isCaught: boolean }> } = JSON
-        .parse(stdout.trimEnd().split("\n").at(-1) ?? "")
-      assert.deepStrictEqual(document.rows.map(({ canary, isCaught }) => [canary, isCaught]), [
-        ["V8a", true],
-        ["innocent", false]
-      ])
-      assert.strictEqual(status, 1)
-    }
-  )
-
-  it("loads a bug into the simulation and the model, which find it", { tags: "long/tools", timeout: 120_000 }, () => {
-    for (const names of [["simulation", "20"], ["model", "elections"]]) {
-      const { findings, isLoaded } = hunt("L6a", ...names)
-      assert.isTrue(isLoaded, names.join(" "))
-      assert.match(findings[0]?.property ?? "", /waits for the disk/)
-    }
-    assert.deepStrictEqual(hunt("innocent", "simulation", "1"), { runs: 1, findings: [], isLoaded: true })
+  it("catches bugs with each kind of check, and fails if a canary only changes a comment", {
+    tags: "long/tools",
+    timeout: 120_000
+  }, () => {
+    const { status, stderr, stdout } = run("--only", "V8a,L6a,L6a-model,innocent", "--json")
+    assert.strictEqual(stderr, "")
+    const document: { readonly rows: ReadonlyArray<{ readonly canary: string; readonly isCaught: boolean }> } = JSON
+      .parse(stdout.trimEnd().split("\n").at(-1) ?? "")
+    assert.deepStrictEqual(
+      Object.fromEntries(document.rows.map(({ canary, isCaught }) => [canary, isCaught])),
+      { "V8a": true, "L6a": true, "L6a-model": true, "innocent": false }
+    )
+    assert.strictEqual(status, 1)
   })
 
-  it("tries further seeds if another check finds the bug first", () => {
-    const broken = [[3, "other"], [7, "wanted"], [9, "later"]] as const
-    const { findings, runs } = search(20, /wanted/, (firstSeed) => {
-      const [seed, property] = broken.find(([one]) => one >= firstSeed) ?? broken[2]
-      return { runs: seed - firstSeed + 1, found: { seed, property, detail: "" } }
+  it("keeps each bug out of the modules of other canaries, and of the runs without one", { tags: "slow" }, () => {
+    const program = `
+      import { byId } from "./test/canaries/canaries.ts"
+      import { enable, importWithBug, importWithoutBug } from "./test/canaries/substitute.ts"
+      enable()
+      for (const [load, id] of [[importWithBug, "V8a"], [importWithBug, "V8b"], [importWithoutBug, "V8a"]]) {
+        const { defaults } = await load("src/domain/Settings.ts", byId(id))
+        console.log(\`\${defaults.preVote} \${defaults.checkQuorum}\`)
+      }`
+    const { stdout } = spawnSync(process.execPath, ["--eval", program], { cwd: root, encoding: "utf8", env })
+    assert.strictEqual(stdout, "false true\ntrue false\ntrue true\n")
+  })
+
+  it.each([
+    ["runs only the stored seed if that catches the bug", 9, [9]],
+    ["searches from the first seed if the stored one does not", 2, [2, 1, 3, 4]],
+    ["tries further seeds if another check finds the bug first", undefined, [1, 2, 3, 4]]
+  ])("%s", (_, stored, expected) => {
+    const broken: Record<number, string> = { 3: "other", 4: "wanted", 9: "wanted" }
+    const tried: Array<number> = []
+    const { seed } = search({ ...innocent, property: /wanted/ }, { seedsMax: 20, stored }, (one) => {
+      tried.push(one)
+      return broken[one] === undefined ? undefined : { property: broken[one], detail: "" }
     })
-    assert.deepStrictEqual([findings.map(({ property }) => property), runs], [["other", "wanted"], 7])
+    assert.deepStrictEqual([tried, seed], [expected, expected.at(-1)])
   })
 
   it("reports wrong arguments", { tags: "slow" }, () => {

@@ -5,8 +5,8 @@
  */
 import { checkPackage, createPackageFromTarballData } from "@arethetypeswrong/core"
 import { assert, beforeAll, describe, it } from "@effect/vitest"
-import { execFileSync } from "node:child_process"
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
+import { execFileSync, spawnSync } from "node:child_process"
+import { cpSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, statSync, symlinkSync } from "node:fs"
 import { isBuiltin, SourceMap } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
@@ -160,29 +160,36 @@ describe("the scripts that npm runs by itself", () => {
 
 describe("a clone", () => {
   const root = resolve(import.meta.dirname, "..")
-  const builtFrom = ["package.json", "tsconfig.json", "tsconfig.build.json", "scripts", "src"]
+  const builtFrom = [".npmrc", "package.json", "tsconfig.json", "tsconfig.build.json", "scripts", "src"]
 
-  it("is built by `prepare`, which npm runs for git URLs, if the compiler is installed, and packed without it", {
+  it("is built once, gets its types when another project installs it, and is packed without `prepare`", {
     tags: "long/package",
     timeout: 300_000
   }, () => {
     const clone = mkdtempSync(join(tmpdir(), "titan-clone-"))
     try {
       for (const file of builtFrom) cpSync(join(root, file), join(clone, file), { recursive: true })
-      const prepare = () => execFileSync("npm", ["run", "prepare"], { cwd: clone, stdio: "pipe" })
       // `npm ci --omit=dev` installs no compiler and must still succeed.
-      prepare()
+      execFileSync("npm", ["run", "prepare"], { cwd: clone, stdio: "pipe" })
       assert.isFalse(existsSync(join(clone, "dist")))
       symlinkSync(join(root, "node_modules"), join(clone, "node_modules"))
-      prepare()
-      assert.isTrue(existsSync(join(clone, "dist/promise.js")))
-      rmSync(join(clone, "dist/ui"), { recursive: true })
-      prepare()
-      assert.isTrue(existsSync(join(clone, "dist/ui/dashboard.js")))
+      /** Returns whether the clone has types. For a git URL, npm prepares it for both projects. */
+      const prepareFor = (project: string): boolean => {
+        const env = { ...process.env, npm_command: "install", npm_config_local_prefix: project }
+        execFileSync(process.execPath, ["--run", "prepare"], { cwd: clone, env, stdio: "pipe" })
+        return existsSync(join(clone, "dist/promise.d.ts"))
+      }
+      const builtMs = () => statSync(join(clone, "dist/promise.js")).mtimeMs
+      assert.isFalse(prepareFor(realpathSync(clone)))
+      const firstMs = builtMs()
+      assert.isTrue(prepareFor(tmpdir()))
 
       // npm warns about the script at every installation of a package that has it.
       const before = readFileSync(join(clone, "package.json"), "utf8")
-      execFileSync("npm", ["pack"], { cwd: clone, stdio: "pipe" })
+      const { status, stderr, stdout } = spawnSync("npm", ["pack"], { cwd: clone, encoding: "utf8" })
+      assert.strictEqual(status, 0, stderr)
+      assert.isBelow(`${stdout}${stderr}`.split("\n").length, 20)
+      assert.strictEqual(builtMs(), firstMs)
       assert.strictEqual(readFileSync(join(clone, "package.json"), "utf8"), before)
       const tarball = join(clone, `titan-raft-${JSON.parse(before).version}.tgz`)
       const packedManifest = execFileSync("tar", ["-xzOf", tarball, "package/package.json"], { encoding: "utf8" })

@@ -4,7 +4,7 @@
  * that still passes when a rule is broken protects nothing.
  *
  * `npm run canaries` runs them all. `substitute.ts` inserts the bugs, `hunt.ts` runs the checks,
- * and `main.ts` judges the results.
+ * and `verdict.ts` judges the results.
  */
 import { canaries as access } from "./canaries-access.ts"
 import { canaries as answers } from "./canaries-answers.ts"
@@ -44,9 +44,6 @@ import { canaries as timelines } from "./canaries-timelines.ts"
 import { canaries as timers } from "./canaries-timers.ts"
 import { canaries as transfer } from "./canaries-transfer.ts"
 import { canaries as votes } from "./canaries-votes.ts"
-
-/** Limit on the seeds in which the simulation must find a canary. */
-export const seedsMax = 500
 
 interface Substitution {
   readonly id: string
@@ -145,3 +142,13 @@ export const innocent: Canary = {
 }
 
 export const byId = (id: string): Canary | undefined => [...canaries, innocent].find((canary) => canary.id === id)
+
+/** Returns the canaries that `batches.ts` has given to this process. */
+export const ofBatch = (): ReadonlyArray<Canary> =>
+  (process.env["TITAN_CANARIES"] ?? "").split(",").flatMap((id) => byId(id) ?? [])
+
+/** Returns the module that runs the simulation with these clients. */
+export const huntOf = (clients = ""): string =>
+  clients.startsWith("programs/")
+    ? "test/simulation/programs/hunt.ts"
+    : `test/simulation/${clients === "databases" ? "databaseHunt" : "hunt"}.ts`

@@ -1,30 +1,24 @@
 /** Searches the seeds of a simulation for the finding that a canary expects. */
-
-/** The number of seeds that have run, and the violation in the last one. */
-interface Hunted {
-  readonly runs: number
-  readonly found?: Finding & { readonly seed: number }
-}
-
-export interface Finding {
-  /** The violated property, or the title of the failed test. */
-  readonly property: string
-  readonly detail: string
-}
+import type { Check } from "./canaries.ts"
+import { type Finding, isExpected, type Report } from "./verdict.ts"
 
 /**
- * Runs seeds until one breaks the canary's property. A run ends at its first violation, so a bug
- * that breaks several properties may need another seed. `from` runs the seeds from the given one.
+ * Runs the stored seed, and then the seeds from 1, until one breaks the canary's property. A run
+ * ends at its first violation, so a bug that breaks several properties may need another seed.
  */
-export const search = (seeds: number, wanted: RegExp | undefined, from: (firstSeed: number) => Hunted) => {
+export const search = (
+  check: Check,
+  { seedsMax, stored = 1 }: { readonly seedsMax: number; readonly stored: number | undefined },
+  run: (seed: number) => Finding | undefined
+): Pick<Report, "findings" | "runs" | "seed"> => {
   const findings: Array<Finding> = []
   let runs = 0
-  while (runs < seeds) {
-    const { found, runs: more } = from(runs + 1)
-    runs += more
-    if (found === undefined) break
-    findings.push({ property: found.property, detail: `seed ${found.seed}: ${found.detail}` })
-    if (wanted === undefined || wanted.test(found.property)) break
+  for (const seed of new Set([stored, ...Array.from({ length: seedsMax }, (_, i) => i + 1)])) {
+    const found = run(seed)
+    runs++
+    if (found === undefined) continue
+    findings.push({ property: found.property, detail: `seed ${seed}: ${found.detail}` })
+    if (isExpected(check, found)) return { runs, findings, seed }
   }
   return { runs, findings }
 }

@@ -2,7 +2,23 @@
  * Judges the run of a canary: it is caught only if the right check fails.
  */
 import type { Canary, Check } from "./canaries.ts"
-import type { Finding, Report } from "./hunt.ts"
+
+export interface Finding {
+  /** The violated property, or the title of the failed test. */
+  readonly property: string
+  readonly detail: string
+}
+
+export interface Report {
+  /** The number of seeds, states or tests up to the last finding. */
+  readonly runs: number
+  readonly findings: ReadonlyArray<Finding>
+  /** A finding of the same seed, depth or tests without the bug. */
+  readonly control?: Finding | undefined
+  /** The seed that has shown the bug. */
+  readonly seed?: number
+  readonly isLoaded: boolean
+}
 
 export type Outcome =
   | { readonly _tag: "Reported"; readonly report: Report }
@@ -22,7 +38,8 @@ export interface Verdict {
 /** Texts of program errors and timeouts, which are not findings of a check. */
 const fault = /\b(?:TypeError|ReferenceError|SyntaxError|RangeError)\b|\btimed out\b|^cannot be loaded/
 
-export const isFault = (finding: Finding): boolean => fault.test(finding.detail) || fault.test(finding.property)
+export const isExpected = (check: Check, { detail, property }: Finding): boolean =>
+  check.property.test(property) && !fault.test(detail) && !fault.test(property)
 
 const units = { simulation: "seeds", model: "states" } as const
 
@@ -38,9 +55,10 @@ const survived = (found: string, needed = ""): Verdict => ({ isCaught: false, fo
 const judge = (canary: Canary, report: Report): Verdict => {
   const needed = neededBy(canary, report)
   if (!report.isLoaded) return survived(`not tested: the check does not load ${canary.file}`, needed)
+  if (report.control !== undefined) return survived(`BROKEN without the bug: ${textOf(report.control)}`, needed)
   const [first] = report.findings
-  if (first === undefined) return survived(`SURVIVED: all checks pass`, needed)
-  const meant = report.findings.find((finding) => canary.property.test(finding.property) && !isFault(finding))
+  if (first === undefined) return survived(`SURVIVED: no check fails with ${String(canary.property)}`, needed)
+  const meant = report.findings.find((finding) => isExpected(canary, finding))
   if (meant !== undefined) return { isCaught: true, found: meant.property, needed }
   return survived(`found by the wrong check, not by ${String(canary.property)}: ${textOf(first)}`, needed)
 }
@@ -58,14 +76,4 @@ export const verdict = (canary: Canary, outcome: Outcome): Verdict => {
     default:
       return outcome satisfies never
   }
-}
-
-/** Returns the problem of a run without a bug, or `undefined` if all checks pass, as they must. */
-export const problemOf = (outcome: Outcome): string | undefined => {
-  if (outcome._tag === "Crashed") return `the check crashed: ${outcome.detail}`
-  if (outcome._tag === "TimedOut") return `the check did not end within ${outcome.afterMs / 1000} s`
-  if (outcome._tag === "Stale") return undefined
-  const { findings, runs } = outcome.report
-  const [first] = findings
-  return first !== undefined ? textOf(first) : runs === 0 ? "the check ran nothing" : undefined
 }

@@ -1,24 +1,12 @@
-/**
- * Runs the project's tests with the bug of the canary that `TITAN_CANARY` names. Test files run one
- * after the other, because several canaries run in parallel.
- */
-import { join } from "node:path"
+/** Runs `huntInTests.ts` in a thread, which can write to the process's channel for reports. */
 import { defineConfig, mergeConfig } from "vitest/config"
-import { everyTest, options, withoutVite } from "../../vitest.config.ts"
-
-const root = join(import.meta.dirname, "../..")
+import { options, withoutVite } from "../../vitest.config.ts"
+import { root } from "../imports.ts"
 
 export default mergeConfig(
   options,
   defineConfig({
     root,
-    test: {
-      include: everyTest,
-      setupFiles: ["test/seedRandom.ts"],
-      experimental: withoutVite,
-      execArgv: ["--import", join(root, "test/canaries/substitute.ts")],
-      fileParallelism: false,
-      pool: "threads"
-    }
+    test: { include: ["test/canaries/huntInTests.ts"], experimental: withoutVite, pool: "threads", silent: true }
   })
 )

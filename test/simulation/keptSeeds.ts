@@ -1,5 +1,5 @@
 /**
- * Seeds that every `npm test` runs. A seed that found a bug stays, with a line about the bug. If
+ * Seeds that CI always runs. A seed that found a bug stays, with a line about the bug. If
  * the meaning of seeds changes (`Swarm.ts`), each of them becomes another run, and the line still
  * says what kind of run it was.
  */

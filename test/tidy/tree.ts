@@ -3,10 +3,11 @@
  */
 import { assert } from "@effect/vitest"
 import { execFileSync } from "node:child_process"
-import { existsSync, readFileSync } from "node:fs"
+import { existsSync } from "node:fs"
 import { dirname, join, relative, resolve } from "node:path"
+import { importsOf, read, root, withoutDocstrings } from "../imports.ts"
 
-export const root = resolve(import.meta.dirname, "../..")
+export { importsOf, read, root, withoutDocstrings }
 
 /**
  * Files of the project: tracked, or new and not ignored. Outside of a checkout the list is empty.
@@ -17,12 +18,6 @@ export const files = execFileSync("git", ["ls-files", "--cached", "--others", "-
 })
   .split("\n")
   .filter((file) => file !== "" && existsSync(join(root, file)))
-
-export const read = (file: string): string => readFileSync(join(root, file), "utf8")
-
-/** Returns a file without its docstrings, because their examples are programs of users. */
-export const withoutDocstrings = (file: string): string =>
-  read(file).replaceAll(/^ *(?:\/\*\*|\*\/|\*(?= |$)).*\n/gm, "")
 
 export const code = files.filter((file) => /\.(?:ts|tsx|mts)$/.test(file))
 export const sources = code.filter((file) => file.startsWith("src/"))
@@ -35,15 +30,6 @@ export const linesWhere = (paths: ReadonlyArray<string>, isFound: (line: string,
       isFound(line, file) ? [`${file}:${i + 1} ${line.trim().slice(0, 100)}`] : []
     )
   )
-
-/** Returns the module specifiers that a file imports, including types. */
-export const importsOf = (file: string): ReadonlyArray<string> =>
-  [
-    ...withoutDocstrings(file).matchAll(
-      /^(?:import|export)\s[^"]*?from "([^"]+)"|^import "([^"]+)"|\bimport\("([^"]+)"\)/gms
-    )
-  ]
-    .flatMap((match) => match[1] ?? match[2] ?? match[3] ?? [])
 
 export const targetOf = (file: string, specifier: string): string =>
   relative(root, resolve(root, dirname(file), specifier))

@@ -101,6 +101,9 @@ export const all = {
 
 export type Name = keyof typeof all
 
+/** The tools that `.ci/run` installs. */
+export const ofCi: ReadonlyArray<Name> = (Object.keys(all) as Array<Name>).filter((name) => !("isLong" in all[name]))
+
 export const isMissing = (name: Name): boolean => all[name].find() === undefined
 
 /** Says which tools are missing, and how to get them. */

@@ -178,7 +178,7 @@ const executeOrThrow = (model: Model, command: BasicCommand, index: number): rea
       return [next, { _tag: "Done", revision: next.revision, result }]
     }
     case "WriteAsEtcd":
-      throw new Error("etcd itself is the reference for this command: see test/etcd/differential.test.ts")
+      throw new Error("etcd itself is the reference for this command: see the differential test of the etcd port")
     case "GrantLease": {
       const lease = command.lease ?? index
       if (model.leases.has(lease)) return [model, { _tag: "LeaseExists", lease }]

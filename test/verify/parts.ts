@@ -1,0 +1,122 @@
+/** The parts of `npm run verify`, which `CONTRIBUTING.md` lists. */
+import { canaries, type Canary } from "../canaries/canaries.ts"
+import { named } from "../model/bounds.ts"
+import * as Tools from "../tools/Tools.ts"
+
+export interface Part {
+  readonly name: string
+  readonly about: string
+  /** Without these tools, the tests of the part would not be declared, and it would pass. */
+  readonly needs?: ReadonlyArray<Tools.Name>
+  /** The tag of the part's tests. */
+  readonly tag?: string
+  /** Returns the arguments of `node` for each script. Searches begin at `firstSeed`. */
+  readonly scripts?: (firstSeed: number) => ReadonlyArray<ReadonlyArray<string>>
+  /** True if the scripts run real servers, which must not wait for the processor. */
+  readonly hasServers?: true
+  readonly canaries?: ReadonlyArray<Canary>
+}
+
+/** The parts that `.ci/run` runs. */
+export const ofCi: ReadonlyArray<Part> = [
+  {
+    name: "check",
+    about: "types, lint and format",
+    scripts: () => ["types", "lint", "format:check"].map((name) => ["--run", name])
+  },
+  { name: "quick", about: "the tests of npm test" },
+  {
+    name: "rest",
+    about: "the other tests of npm run test:all",
+    needs: Tools.ofCi
+  }
+]
+
+/** This bound has half of all states, so it must start first. */
+const largest = "windows-disks"
+
+export const long: ReadonlyArray<Part> = [
+  {
+    name: "model",
+    about: "the bounds of the model that test:all leaves out",
+    tag: "long/model",
+    scripts: () =>
+      [...new Set([largest, ...named.filter(({ inTests }) => !inTests).map(({ name }) => name)])]
+        .map((name) => ["test/model/main.ts", "--bound", name])
+  },
+  {
+    name: "seeds",
+    about: "many seeds of each simulation, with new ones for each commit",
+    needs: ["the git history"],
+    tag: "long/seeds",
+    scripts: (firstSeed) =>
+      [
+        ["test/simulation/main.ts", "--seeds", "200"],
+        ["test/simulation/main.ts", "--programs", "--seeds", "100"],
+        ["test/simulation/main.ts", "--queues", "--seeds", "100"],
+        ["test/simulation/main.ts", "--databases", "--seeds", "10"],
+        ["test/workflows/main.ts", "--entry", "work", "--singles", "16", "--seeds", "8"],
+        ["test/workflows/main.ts", "--entry", "workflow", "--singles", "3", "--seeds", "8"]
+      ].map((args) => args.concat("--first", String(firstSeed)))
+  },
+  { name: "canaries", about: "all canaries", canaries },
+  {
+    name: "etcd",
+    about: "etcd's own tests, its clients for Node and Python, and more comparisons with etcd",
+    needs: ["etcd", "etcdctl", "Python with etcd3", "Go", "etcd's sources"],
+    tag: "long/etcd"
+  },
+  {
+    name: "libsql",
+    about: "libSQL's client and the libraries that use it, and a comparison with a local file",
+    needs: [
+      "@libsql/client",
+      "drizzle-orm",
+      "drizzle-kit",
+      "prisma",
+      "@prisma/client",
+      "@prisma/adapter-libsql",
+      "knex",
+      "@libsql/sqlite3",
+      "@mikro-orm/libsql",
+      "@mikro-orm/migrations"
+    ],
+    tag: "long/libsql"
+  },
+  {
+    name: "upgrades",
+    about: "upgrades from the releases, and their clients beside this version",
+    needs: ["the git history"],
+    tag: "long/upgrades"
+  },
+  {
+    name: "faults",
+    about: "chaos, and other runs of real servers with faults and load",
+    needs: ["SeaweedFS", "HAProxy"],
+    tag: "long/faults"
+  },
+  { name: "limits", about: "tests that reach the largest sizes and counts", tag: "long/limits" },
+  { name: "memory", about: "real servers whose small heap is filled in every way", tag: "long/memory" },
+  { name: "cli", about: "more cases of the command line, with real processes", tag: "long/cli" },
+  {
+    name: "growth",
+    about: "all features at a low rate, while heap, buffers, handles and disk must not grow",
+    scripts: () => [["test/growth/main.ts"]],
+    hasServers: true
+  },
+  {
+    name: "package",
+    about: "the types of the package and of the releases, its build, and the oldest Effect",
+    tag: "long/package"
+  },
+  { name: "tutorials", about: "the commands of the longest pages of the docs", tag: "long/tutorials" },
+  {
+    name: "tools",
+    about:
+      "Deno, Bun, Prometheus, PostgreSQL, S3, most pages of the dashboard in a browser, and the tools of the tests",
+    needs: ["Deno", "Bun", "promtool", "Chromium", "SeaweedFS"],
+    tag: "long/tools"
+  }
+]
+
+export const all: ReadonlyArray<Part> = [...ofCi, ...long]
