@@ -6,6 +6,7 @@ import { identity } from "effect/Function"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as Struct from "effect/Struct"
+import { deepStrictEqual } from "node:assert"
 import * as Fs from "node:fs"
 import { join } from "node:path"
 import { withProgress } from "../../../src/domain/Pipeline.ts"
@@ -103,7 +104,7 @@ describe("a decorator of the storage", () => {
       assert.isBelow(plain.sent.length, 2 * 4096)
       assert.deepEqual([plain.reads, plain.files.length, plain.lines], [1, 4, []])
       for (const name of Object.keys((yield* open(identity)).standard)) {
-        assert.deepEqual(yield* catchUp((storage) => observed(storage, [name])), plain, name)
+        deepStrictEqual(yield* catchUp((storage) => observed(storage, [name])), plain, name)
       }
     }), { tags: "slow" })
 

@@ -5,6 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { deepStrictEqual } from "node:assert"
 import { Buffer } from "node:buffer"
 import type * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as ByteKeys from "../../../../src/layers/kv/store/ByteKeys.ts"
@@ -170,7 +171,7 @@ const check = Effect.fnUntraced(function*(seed: number) {
       for (const result of results) assert.strictEqual(result._tag, "Invalid", context)
     } else {
       const [next, expected] = Reference.execute(model, command, index)
-      for (const result of results) assert.deepStrictEqual(result, expected, context)
+      for (const result of results) deepStrictEqual(result, expected, context)
       model = next
     }
     const [first] = servers
@@ -183,7 +184,7 @@ const check = Effect.fnUntraced(function*(seed: number) {
   for (const other of others) {
     assert.isTrue((yield* contentOf(other)).equals(content), `seed ${seed}`)
     assert.deepStrictEqual(yield* other.ask({ _tag: "Describe" }), description)
-    assert.deepStrictEqual(changesOf(other.local), changesOf(first.local))
+    deepStrictEqual(changesOf(other.local), changesOf(first.local))
   }
 })
 
@@ -216,7 +217,7 @@ describe("a refused command", () => {
     const before = yield* contentOf(server)
     const result = yield* server.execute(command)
     if (expected instanceof RegExp) assert.match(result._tag === "Invalid" ? result.message : result._tag, expected)
-    else assert.deepStrictEqual(result, expected)
+    else deepStrictEqual(result, expected)
     assert.isTrue((yield* contentOf(server)).equals(before))
   })
 

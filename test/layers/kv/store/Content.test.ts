@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import { deepStrictEqual } from "node:assert"
 import { Buffer } from "node:buffer"
 import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../../../src/layers/KeyValueStore.ts"
@@ -96,9 +97,9 @@ describe("a snapshot", () => {
         const written = yield* bytesOf(snapshot)
         assert.isTrue(written.equals(content))
         const restored = yield* restoredFrom(written, written.length > 100_000 ? Math.max(size, 1000) : size)
-        assert.deepStrictEqual(told(restored), state)
+        deepStrictEqual(told(restored), state)
         applyAll(restored, after, 1000)
-        assert.deepStrictEqual(told(restored), told(store))
+        deepStrictEqual(told(restored), told(store))
       }),
     { arbitrary: { runs: 60, seed: 1 } }
   )
@@ -118,7 +119,7 @@ describe("a snapshot", () => {
           }
         }))
       assert.isAbove(pieces.length, 5)
-      assert.deepStrictEqual(told(yield* restoredFrom(Buffer.concat(pieces))), state)
+      deepStrictEqual(told(yield* restoredFrom(Buffer.concat(pieces))), state)
       assert.notDeepEqual(told(store), state)
     }))
 
@@ -132,8 +133,8 @@ describe("a snapshot", () => {
       const secondState = told(store)
       store.apply({ _tag: "Delete", key: keyOf(4) }, { index: 502, term: 1 })
       const [firstBytes, secondBytes] = yield* Effect.all([bytesOf(first), bytesOf(second)], { concurrency: 2 })
-      assert.deepStrictEqual(told(yield* restoredFrom(firstBytes)), firstState)
-      assert.deepStrictEqual(told(yield* restoredFrom(secondBytes)), secondState)
+      deepStrictEqual(told(yield* restoredFrom(firstBytes)), firstState)
+      deepStrictEqual(told(yield* restoredFrom(secondBytes)), secondState)
     }))
 
   it.effect("is complete with keys of the maximum length", () =>
@@ -143,7 +144,7 @@ describe("a snapshot", () => {
         const key = String(i).padStart(Protocol.keyBytesMax - i % 7, "k")
         store.apply(put(key, new Uint8Array(i)), { index: i + 1, term: 1 })
       }
-      assert.deepStrictEqual(told(yield* restoredFrom(yield* contentOf(store))), told(store))
+      deepStrictEqual(told(yield* restoredFrom(yield* contentOf(store))), told(store))
     }))
 
   it.effect("is identical, byte for byte, after a restore", () =>
@@ -180,7 +181,7 @@ describe("restoring", () => {
   it.effect("an empty store's snapshot gives an empty store", () =>
     Effect.gen(function*() {
       const store = yield* restoredFrom(yield* contentOf(Store.make()))
-      assert.deepStrictEqual(told(store), { items: [], revision: 0 })
+      deepStrictEqual(told(store), { items: [], revision: 0 })
     }))
 
   it.effect("replaces everything", () =>
@@ -189,9 +190,9 @@ describe("restoring", () => {
       const small = Store.make()
       small.apply(put("only", Uint8Array.of(1)), { index: 7, term: 1 })
       yield* store.restore(yield* small.snapshot)
-      assert.deepStrictEqual(told(store), told(small))
+      deepStrictEqual(told(store), told(small))
       yield* store.restore(yield* Store.make().snapshot)
-      assert.deepStrictEqual(told(store), { items: [], revision: 0 })
+      deepStrictEqual(told(store), { items: [], revision: 0 })
     }))
 
   it.effect("does not keep the pieces in memory", () =>
@@ -209,14 +210,14 @@ describe("restoring", () => {
       const half = (yield* contentOf(filled(20))).subarray(0, 700)
       const content = Stream.concat(piecesOf(half, 100), Stream.fail("the disk is gone"))
       assert.strictEqual(yield* Effect.flip(store.restore(content)), "the disk is gone")
-      assert.deepStrictEqual(told(store), state)
+      deepStrictEqual(told(store), state)
     }))
 
   const problemOf = Effect.fnUntraced(function*(bytes: Uint8Array) {
     const store = filled(10)
     const state = told(store)
     const exit = yield* Effect.exit(store.restore(piecesOf(bytes, 64)))
-    assert.deepStrictEqual(told(store), state)
+    deepStrictEqual(told(store), state)
     return Exit.isFailure(exit) && Cause.hasDies(exit.cause) ? String(Cause.squash(exit.cause)) : "no defect"
   })
 

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { deepStrictEqual } from "node:assert"
 import {
   codecs,
   isNew,
@@ -161,7 +162,7 @@ describe("the encoding of the coordination store", () => {
         assert.strictEqual(reply[0], 0)
         assert.isTrue(Buffer.from(reply.subarray(1)).equals(encoded))
         turns = 0
-        assert.deepStrictEqual(yield* codecs.answer.decodeLong?.(encoded) ?? Effect.undefined, value)
+        deepStrictEqual(yield* codecs.answer.decodeLong?.(encoded) ?? Effect.undefined, value)
         assert.isAbove(turns, 1)
         others.interruptUnsafe()
         const damaged = codecs.answer.decodeLong?.(encoded.subarray(0, -1)) ?? Effect.void

@@ -5,6 +5,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { deepStrictEqual } from "node:assert"
 import * as Fs from "node:fs"
 import { DatabaseSync } from "node:sqlite"
 import { randomBelow } from "../../../domain/Given.ts"
@@ -89,10 +90,10 @@ it.effect.each(seeds)(
           for (const [end, bytes] of image) Fs.writeFileSync(path + end, bytes)
           const { aheadIndex, catchUp, errors, replica } = yield* start({ ...rest, path })
           // A stale read may come before the log is applied.
-          if (aheadIndex > 0) assert.deepEqual(contentOfFile(path), contents[aheadIndex - 1], moment)
+          if (aheadIndex > 0) deepStrictEqual(contentOfFile(path), contents[aheadIndex - 1], moment)
           kept += Number(aheadIndex > 0)
           yield* catchUp
-          assert.deepEqual(contentOfFile(path), contents[rest.log.length - 1], moment)
+          deepStrictEqual(contentOfFile(path), contents[rest.log.length - 1], moment)
           assert.deepEqual([yield* replica.pages.checks.suspect, errors], [false, []], moment)
         }))
       }
