@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
+import { hash } from "node:crypto"
 import Fs from "node:fs"
 import { syncBuiltinESMExports } from "node:module"
 import * as Os from "node:os"
@@ -44,6 +45,10 @@ export const restore = (directory: string, image: Image): void => {
 
 export const isSameImage = (a: Image, b: Image): boolean =>
   a.size === b.size && [...a].every(([name, bytes]) => b.get(name)?.equals(bytes) === true)
+
+/** Returns a short text that only images with the same files and bytes share. */
+export const digestOf = (image: Image): string =>
+  Array.from(image, ([name, bytes]) => `${name} ${hash("sha1", bytes)}`).toSorted().join()
 
 /** Returns an image in which `change` has edited a copy of one file. */
 export const changed = (image: Image, name: string, change: (bytes: Buffer) => Buffer | void): Image => {

@@ -13,6 +13,7 @@ import { entriesOf, entryAt, initial, plain, reopen, session, writeOf } from "..
 import {
   applyChange,
   type Change,
+  digestOf,
   type Image,
   memoryDirectory,
   quietly,
@@ -76,9 +77,11 @@ const tornWrites = (change: Change & { readonly _tag: "Write" }, before: Image):
   const last = Math.floor((change.position + change.bytes.length - 1) / sectorBytes)
   const some = (isWritten: (sector: number) => boolean): Change => {
     const bytes = Buffer.from(change.bytes)
-    for (let i = 0; i < bytes.length; i++) {
-      const at = change.position + i
-      if (!isWritten(Math.floor(at / sectorBytes))) bytes[i] = old[at] ?? 0
+    for (let sector = first; sector <= last; sector++) {
+      if (isWritten(sector)) continue
+      const from = Math.max(0, sector * sectorBytes - change.position)
+      const to = Math.min(bytes.length, (sector + 1) * sectorBytes - change.position)
+      bytes.fill(0, from, to).set(old.subarray(change.position + from, change.position + to), from)
     }
     return { ...change, bytes }
   }
@@ -110,6 +113,10 @@ const crashes = (run: ReadonlyArray<Marked>): ReadonlyArray<Crash> => {
   }
   return all
 }
+
+/** Drops repeated crashes. A torn write of zeros over zeros, for example, has only one result. */
+const distinct = (all: ReadonlyArray<Crash>): Iterable<Crash> =>
+  new Map(all.map((crash) => [`${crash.acknowledged} ${crash.attempted} ${digestOf(crash.image)}`, crash])).values()
 
 /** Runs the script in a new directory, and records every change. */
 const record = Effect.scoped(Effect.gen(function*() {
@@ -145,7 +152,7 @@ describe("StorageFile, after a power loss", () => {
         const directory = yield* memoryDirectory
         const all = crashes(yield* record)
         const outcomes = new Set<string>()
-        for (const crash of all) {
+        for (const crash of distinct(all)) {
           if (![...crash.image.keys()].some((name) => name.endsWith(".wal"))) {
             assert.strictEqual(crash.acknowledged, 0, crash.what)
             continue
@@ -191,21 +198,25 @@ describe("StorageFile, after a power loss", () => {
       Effect.gen(function*() {
         const directory = yield* memoryDirectory
         const torn = crashes(yield* record).filter(({ what }) => what.includes("Write 000"))
-        for (const crash of torn.filter((_, i) => i % 7 === 0)) {
+        for (const crash of distinct(torn.filter((_, i) => i % 7 === 0))) {
           restore(directory, crash.image)
           const changes = yield* Effect.scoped(Effect.gen(function*() {
             const changes = yield* watchChanges
             yield* recoverOnly(directory)
             return changes
           }))
+          const later: Array<Crash> = []
           let image = crash.image
           for (const change of changes) {
             for (const variant of change._tag === "Write" ? tornWrites(change, image) : [change]) {
-              restore(directory, applyChange(image, variant))
-              const { entries, hardState } = yield* recoverOnly(directory)
-              check(crash, { hardState: hardState ?? fresh.hardState, entries })
+              later.push({ ...crash, image: applyChange(image, variant) })
             }
             image = applyChange(image, change)
+          }
+          for (const second of distinct(later)) {
+            restore(directory, second.image)
+            const { entries, hardState } = yield* recoverOnly(directory)
+            check(second, { hardState: hardState ?? fresh.hardState, entries })
           }
         }
       }).pipe(quietly),

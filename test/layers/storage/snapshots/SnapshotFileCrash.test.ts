@@ -18,6 +18,7 @@ import { entriesOf, initial, plain, session, writeOf } from "../../../contracts/
 import { type PowerLoss, powerLosses } from "../../powerLoss.ts"
 import {
   type Change,
+  digestOf,
   type Image,
   imageOf,
   memoryDirectory,
@@ -193,7 +194,9 @@ describe("StorageFile, after a power loss", () => {
         const directory = yield* memoryDirectory
         const all = yield* crashes
         const found = new Set<string>()
-        for (const crash of all) {
+        // Many crashes during one call leave the same bytes.
+        const distinct = new Map(all.map((crash) => [`${crash.call} ${digestOf(crash.image)}`, crash]))
+        for (const crash of distinct.values()) {
           if (!hasLog(crash.image)) {
             assert.strictEqual(crash.call, 0, crash.what)
             continue
