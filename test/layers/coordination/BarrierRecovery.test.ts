@@ -57,6 +57,7 @@ describe("a program that was counted at a barrier, and has not noticed that", ()
           assert.deepStrictEqual(next.map((fiber) => fiber.pollUnsafe()), [undefined, undefined], "two have arrived")
           yield* whileTimePasses(as(program())(Barrier.wait("a", 3)))
           yield* whileTimePasses(Effect.forEach(next, Fiber.join))
+          yield* servers.stop
         }
       }))
   }

@@ -16,7 +16,7 @@ import * as Semaphore from "../../../src/layers/coordination/Semaphore.ts"
 import * as Txn from "../../../src/layers/kv/client/Txn.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { as, outcomeOf, started } from "./programs.ts"
+import { as, outcomeOf, started, startServers } from "./programs.ts"
 
 const { whileTimePasses } = TestCluster
 
@@ -89,7 +89,7 @@ describe("a lock", () => {
 
   it.effect("lasts as long as its work, however long its program has held none", () =>
     Effect.gen(function*() {
-      const { program } = yield* started
+      const { program } = yield* startServers(1)
       const store = program()
       const hold = (seconds: number) => as(store)(Lock.withLock("a", () => Effect.sleep(`${seconds} seconds`)))
       for (let pauseMs = 0; pauseMs <= 12_000; pauseMs += 1500) {

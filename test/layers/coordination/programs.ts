@@ -22,11 +22,13 @@ export const as = (store: Store) => <A, E, R>(effect: Effect.Effect<A, E, R | Ke
     Exclude<R, KeyValueClient.KeyValueClient>
   >
 
-export const started = Effect.gen(function*() {
-  const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1 })
+export const startServers = Effect.fnUntraced(function*(size: number) {
+  const cluster = yield* TestCluster.make({ size, stateMachine: KeyValueStore.layer, seed: 1 })
   yield* TestClock.adjust("2 seconds")
   return { cluster, program: () => KeyValueClient.make(cluster.client) }
 })
+
+export const started = startServers(3)
 
 /** A program whose network can be cut. Its requests then fail at the client's deadline. */
 export const cuttable = (

@@ -32,7 +32,7 @@ const config = { shardLockExpiration: "9 seconds", refreshAssignmentsInterval: 5
 
 /** Starts a runner whose entity takes 20 s for an order, and a program that runs no entities. */
 const started = Effect.gen(function*() {
-  const { servers } = yield* replaceable(KeyValueStore.layer)
+  const { servers } = yield* replaceable(KeyValueStore.layer, 1)
   yield* servers.create()
   yield* TestClock.adjust("5 seconds")
   const begun: Array<string> = []
@@ -131,7 +131,7 @@ describe("a caller that waits for a reply", () => {
 describe("an entity whose request to another one is lost", () => {
   it.effect("gets no error, because it runs again", () =>
     Effect.gen(function*() {
-      const { servers } = yield* replaceable(KeyValueStore.layer)
+      const { servers } = yield* replaceable(KeyValueStore.layer, 1)
       yield* servers.create()
       yield* TestClock.adjust("5 seconds")
       const BankLive = Bank.toLayer({ Pay: () => Effect.delay(Effect.succeed("paid"), "20 seconds") })
