@@ -17,6 +17,8 @@ const findingsIn = (file: string, text: string): ReadonlyArray<string> => {
   const report = (node: ESTree.Node, advice: string): void => {
     if (!allowed.has(node)) findings.push(`${file}:${text.slice(0, node.start).split("\n").length} ${advice}`)
   }
+  // The tree has the same statements without the fields for types, and is built faster.
+  const program = parseAst(text, { lang: file.endsWith(".tsx") ? "tsx" : "ts", astType: "js" })
   new Visitor({
     ForStatement: ({ init, update }) => void allowed.add(init).add(update),
     SequenceExpression: (node) => report(node, "write statements instead of a comma expression"),
@@ -28,7 +30,7 @@ const findingsIn = (file: string, text: string): ReadonlyArray<string> => {
     AssignmentExpression: (node) => {
       if (isPacked(node.left, node.right)) report(node, "write one assignment per line")
     }
-  }).visit(parseAst(text, { lang: file.endsWith(".tsx") ? "tsx" : "ts" }))
+  }).visit(program)
   return findings
 }
 

@@ -1,4 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
+import { Buffer } from "node:buffer"
 import { ValueMemory } from "../../../../../src/layers/kv/store/memory/ValueMemory.ts"
 import { State } from "../../../../../src/layers/kv/store/State.ts"
 import * as StoredValue from "../../../../../src/layers/kv/store/StoredValue.ts"
@@ -6,7 +7,7 @@ import { randomBelow } from "../../../../domain/Given.ts"
 import { textOf } from "../storedText.ts"
 
 const put = (state: State, key: string, text: string, revision: number): void => {
-  const value = state.values.make(new TextEncoder().encode(text), {
+  const value = state.values.make(Buffer.from(text), {
     revision,
     createRevision: revision,
     version: 1,
