@@ -1,5 +1,8 @@
 /** Starts a cluster of one server for commands that need one. */
+import { afterAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Scope from "effect/Scope"
 import * as Titan from "./titan.ts"
 
 /** Starts a cluster of one server with these additional flags, and waits until it leads. */
@@ -22,3 +25,13 @@ export const serve = Effect.fnUntraced(function*(flags: ReadonlyArray<string>, e
     process: (...args: ReadonlyArray<string>) => Titan.run([...args, "--endpoint", url])
   }
 })
+
+/**
+ * Returns one server for the tests of a file, which must use different names in it. The first test
+ * that needs the server starts it. Call this function at the top level of the file.
+ */
+export const shareServer = () => {
+  const scope = Scope.makeUnsafe()
+  afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
+  return serve([]).pipe(Scope.provide(scope), Effect.cached, Effect.runSync)
+}

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { createServer, Socket } from "node:net"
 import { join } from "node:path"
+import { serve } from "../cli/singleServer.ts"
 import * as Titan from "../cli/titan.ts"
 import { temporaryDirectory, withCluster } from "./withCluster.ts"
 
@@ -152,17 +153,16 @@ describe("titan elect", () => {
   it.live(
     "runs the command on the next machine when the leader dies, and ends when the command does",
     () =>
-      withCluster((cluster) =>
-        Effect.scoped(Effect.gen(function*() {
-          const { elect, series } = yield* workshop
-          const first = yield* elect(cluster.urls, stubborn, "first", "--ttl", "4s")
-          yield* first.printed(/begun/)
-          const next = yield* elect(cluster.urls, `${short}; exit 5`, "next")
-          first.process.kill("SIGKILL")
-          assert.strictEqual((yield* next.ended).code, 5)
-          assert.deepStrictEqual(series(), ["first", "next"])
-        }))
-      ),
+      Effect.gen(function*() {
+        const { url } = yield* serve([])
+        const { elect, series } = yield* workshop
+        const first = yield* elect([url], stubborn, "first", "--ttl", "4s")
+        yield* first.printed(/begun/)
+        const next = yield* elect([url], `${short}; exit 5`, "next")
+        first.process.kill("SIGKILL")
+        assert.strictEqual((yield* next.ended).code, 5)
+        assert.deepStrictEqual(series(), ["first", "next"])
+      }).pipe(Effect.scoped),
     waitMsMax
   )
 

@@ -3,10 +3,12 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { serve } from "../singleServer.ts"
+import { shareServer } from "../singleServer.ts"
 import * as Titan from "../titan.ts"
 
 const nowhere = { TITAN_ENDPOINTS: "http://127.0.0.1:1" }
+
+const sharedServer = shareServer()
 
 describe("titan lock", () => {
   it.live("refuses a command that can't be run before it asks for the lock", () =>
@@ -82,7 +84,7 @@ describe("titan lock", () => {
     "passes arguments, input, output and the exit code on, and prints nothing itself",
     () =>
       Effect.gen(function*() {
-        const { titan, url } = yield* serve([])
+        const { titan, url } = yield* sharedServer
         const run = (flags: ReadonlyArray<string>, ...command: ReadonlyArray<string>) =>
           Titan.run(["lock", "a b", "--endpoint", url, ...flags, "--", ...command], { stdin: "input" })
         const script = "cat; printf '|%s' \"$@\" \"$TITAN_LOCK_NAME\"; exit 7"
@@ -102,7 +104,7 @@ describe("titan lock", () => {
 
   it.live("limits how many commands run with --permits, and takes several locks at once", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const flags = ["--endpoint", url, "--", "sh", "-c", "echo $TITAN_LOCK_NAME; exec sleep 60"]
       const start = (...args: ReadonlyArray<string>) =>
         Effect.tap(Titan.start(["lock", ...args, ...flags]), (program) => program.printed(/\n/))
@@ -124,7 +126,7 @@ describe("titan lock", () => {
 
   it.live("passes a signal on once, and releases the lock after the command has ended", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const cwd = yield* Titan.directory
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
         const name = signal.slice(3)

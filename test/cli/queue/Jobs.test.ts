@@ -8,8 +8,10 @@ import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { connect } from "../../../src/promise.ts"
-import { serve } from "../singleServer.ts"
+import { serve, shareServer } from "../singleServer.ts"
 import * as Titan from "../titan.ts"
+
+const sharedServer = shareServer()
 
 describe("titan queue", () => {
   it.live("adds jobs, and lists, pauses and removes them", () =>
@@ -57,7 +59,7 @@ describe("titan queue", () => {
 
   it.live("shows the error of each attempt", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const script = "printf 'no\\npaper %s' $TITAN_JOB_ATTEMPT >&2; exit 1"
       yield* Titan.start(["queue", "work", "a", "--endpoint", url, "--", "sh", "-c", script])
       yield* titan("queue", "add", "a", "x", "--id", "job", "--attempts", "2", "--backoff", "1ms", "--wait")
@@ -74,7 +76,7 @@ describe("titan queue", () => {
 
   it.live("prints what happens to jobs until a signal", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const watch = yield* Titan.start(["queue", "watch", "emails", "--endpoint", url])
       yield* watch.printed(/watching the jobs of emails/)
       yield* titan("queue", "add", "emails", "x", "--id", "job")
@@ -86,8 +88,8 @@ describe("titan queue", () => {
 
   it.live("warns that --group-limit has no effect without --group, and adds the job", () =>
     Effect.gen(function*() {
-      const { titan } = yield* serve([])
-      const add = (...flags: ReadonlyArray<string>) => titan("queue", "add", "a", "x", "--group-limit", "2", ...flags)
+      const { titan } = yield* sharedServer
+      const add = (...flags: ReadonlyArray<string>) => titan("queue", "add", "b", "x", "--group-limit", "2", ...flags)
       assert.deepInclude(yield* add("--id", "one"), {
         code: 0,
         stdout: "one",
@@ -141,7 +143,7 @@ describe("titan queue", () => {
 describe("titan queue send", () => {
   it.live("ends a wait that get and watch show, and refuses a second message", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const client = connect({ endpoints: [url] })
       yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
       const watch = yield* Titan.start(["queue", "watch", "orders", "--endpoint", url])
@@ -177,21 +179,21 @@ describe("titan queue send", () => {
 describe("titan queue retry-step", () => {
   it.live("runs a caught step again, whose job then gets the messages of send --key", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const client = connect({ endpoints: [url] })
       yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
-      const orders = client.queue("orders")
+      const carts = client.queue("carts")
       let charges = 0
-      void orders.work(async (_, job) => {
+      void carts.work(async (_, job) => {
         await job.step("card", () => assert.isAbove(++charges, 1), { attempts: 1 }).catch(async (error) => {
           await job.step("alert", () => {})
           throw error
         })
         return [await job.waitFor("item"), await job.waitFor("item")]
       })
-      yield* Effect.flip(Effect.tryPromise(() => orders.run(1, { id: "a" })))
+      yield* Effect.flip(Effect.tryPromise(() => carts.run(1, { id: "a" })))
 
-      const send = (item: string, key: string) => titan("queue", "send", "orders", "a", "item", item, "--key", key)
+      const send = (item: string, key: string) => titan("queue", "send", "carts", "a", "item", item, "--key", key)
       assert.deepInclude(yield* send("1", "tea"), { code: 0, stdout: "item sent to a" })
       assert.deepInclude(yield* send("2", "tea"), {
         code: 3,
@@ -199,13 +201,13 @@ describe("titan queue retry-step", () => {
       })
       yield* send("3", "jam")
 
-      const retry = (id: string, step: string) => titan("queue", "retry-step", "orders", id, step)
+      const retry = (id: string, step: string) => titan("queue", "retry-step", "carts", id, step)
       assert.strictEqual((yield* retry("b", "card")).code, 3)
       const wrong = yield* retry("a", "alert")
       assert.strictEqual(wrong.code, 2)
       assert.include(wrong.stderr, "has no failed step \"alert\"")
       assert.deepInclude(yield* retry("a", "card"), { code: 0, stdout: "card of a runs again" })
-      assert.deepStrictEqual(yield* Effect.promise(() => orders.result("a")), [1, 3])
+      assert.deepStrictEqual(yield* Effect.promise(() => carts.result("a")), [1, 3])
     }).pipe(Effect.scoped), 60_000)
 })
 
@@ -239,14 +241,14 @@ describe("titan queue restart", () => {
 describe("titan queue cancel", () => {
   it.live("stops the command of a running job, and its worker goes on", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const script = "echo \"began $TITAN_JOB_ID\" >&2; exec sleep $(cat)"
-      const worker = yield* Titan.start(["queue", "work", "a", "--endpoint", url, "--", "sh", "-c", script])
-      yield* titan("queue", "add", "a", "600", "--id", "long")
+      const worker = yield* Titan.start(["queue", "work", "c", "--endpoint", url, "--", "sh", "-c", script])
+      yield* titan("queue", "add", "c", "600", "--id", "long")
       yield* worker.printed(/^began long/m)
-      assert.deepInclude(yield* titan("queue", "cancel", "a", "long"), { code: 0, stdout: "long cancelled" })
-      assert.strictEqual((yield* titan("queue", "add", "a", "0", "--wait")).code, 0)
-      assert.strictEqual((yield* titan("queue", "get", "a", "long")).code, 3)
+      assert.deepInclude(yield* titan("queue", "cancel", "c", "long"), { code: 0, stdout: "long cancelled" })
+      assert.strictEqual((yield* titan("queue", "add", "c", "0", "--wait")).code, 0)
+      assert.strictEqual((yield* titan("queue", "get", "c", "long")).code, 3)
     }).pipe(Effect.scoped), 60_000)
 })
 
@@ -255,7 +257,7 @@ describe("titan queue schedules", () => {
     "lists the schedules of a queue with their next time, and unschedule removes one",
     () =>
       Effect.gen(function*() {
-        const { titan, url } = yield* serve([])
+        const { titan, url } = yield* sharedServer
         const client = connect({ endpoints: [url] })
         yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
         yield* Effect.promise(() =>

@@ -8,7 +8,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { serve } from "../singleServer.ts"
+import { serve, shareServer } from "../singleServer.ts"
 import * as Titan from "../titan.ts"
 
 const revisionOf = ({ stdout }: Titan.Ended): string => /\d+/.exec(stdout)?.[0] ?? "none"
@@ -18,6 +18,8 @@ const assertFails = (ended: Titan.Ended, code: number, message: string): void =>
   assert.strictEqual(ended.code, code, ended.stderr)
   assert.include(ended.stderr, message)
 }
+
+const sharedServer = shareServer()
 
 describe("with a server", () => {
   it.live("titan get, list and delete work on several keys and on earlier revisions", () =>
@@ -60,7 +62,7 @@ describe("with a server", () => {
 
   it.live("titan lease grants, renews and revokes leases, and put attaches keys to them", () =>
     Effect.gen(function*() {
-      const { titan } = yield* serve([])
+      const { titan } = yield* sharedServer
       const { stdout: lease } = yield* titan("lease", "grant", "10min")
       assert.strictEqual((yield* titan("put", "k", "v", "--lease", lease)).code, 0)
       assert.match((yield* titan("lease", "list")).stdout, new RegExp(`^LEASE.*\n${lease} +10 min +\\S+ min$`))
@@ -79,7 +81,7 @@ describe("with a server", () => {
 
   it.live("titan txn runs a transaction from a file or from standard input", () =>
     Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
+      const { titan, url } = yield* sharedServer
       const txn = (stdin: string) => Titan.run(["txn", "--endpoint", url], { stdin })
       const create = {
         compare: [{ key: "a", revision: 0 }],
