@@ -10,7 +10,7 @@ import { readdirSync } from "node:fs"
 import { join } from "node:path"
 import * as BackupFile from "../../src/layers/storage/backups/BackupFile.ts"
 import * as Titan from "../cli/titan.ts"
-import { programOf, type Version } from "./releases.ts"
+import { processOf, type Version } from "./releases.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 export const isReady = /follows a leader|leads the cluster/
@@ -89,9 +89,7 @@ export const make = Effect.fnUntraced(
         "0",
         ...peers,
         ...flags
-      ], {
-        program: programOf(version)
-      })
+      ], processOf(version))
     const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
     const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
       Effect.suspend(() => {
@@ -99,9 +97,13 @@ export const make = Effect.fnUntraced(
         server.process.kill(signal)
         return server.ended
       })
+    let isLoading = false
     const start = Effect.fnUntraced(function*(i: number, version: Version) {
       const server = yield* launch(i, version)
       servers[i] = server
+      isLoading = true
+      yield* server.printed(/\n/)
+      isLoading = false
       yield* server.printed(isReady)
       return server
     })
@@ -118,6 +120,8 @@ export const make = Effect.fnUntraced(
       start,
       stop,
       takeSnapshots,
+      /** Returns true from `start` until the first line of the server's log. */
+      isLoading: () => isLoading,
       /** Waits until the output of a server's latest process matches. */
       printed: (i: number, pattern: RegExp) => Effect.suspend(() => servers[i]?.printed(pattern) ?? assert.fail()),
       restart: (i: number, version: Version, signal?: NodeJS.Signals) =>

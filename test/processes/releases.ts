@@ -60,6 +60,15 @@ export const current: Version = { name: "this version", level: levelMax, directo
 
 export const programOf = ({ directory }: Version): string => join(directory, "dist/main.js")
 
+/**
+ * Returns the options for a process of a version. A release keeps its compiled code beside its
+ * build, because versions that share a directory replace each other's code.
+ */
+export const processOf = (version: Version): { readonly program: string; readonly env: Record<string, string> } => ({
+  program: programOf(version),
+  env: version === current ? {} : { XDG_CACHE_HOME: version.directory }
+})
+
 const run = promisify(execFile)
 
 /** Writes the sources of a release into `cwd`, and links the installed dependencies. */
