@@ -1,6 +1,6 @@
 import { defineConfig } from "vitest/config"
 import { parseCLI } from "vitest/node"
-import { compileCache } from "./test/compileCache.ts"
+import { compileCache, hugePages } from "./test/compileCache.ts"
 import { LongestFirst } from "./test/LongestFirst.ts"
 import { quick } from "./test/quick.ts"
 
@@ -54,9 +54,6 @@ export const withVite = ["test/ui/**/*.test.ts", "test/package.test.ts"]
 
 /** One more than two cores, because tests with servers wait for a third of their time. */
 const workers = 3
-
-/** Linux copies a worker's page tables for each child process, and huge pages make them shorter. */
-const hugePages = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" }
 
 /** `npm test` has the mode `quick`. With names of files, it runs these instead of its own. */
 const isQuickRun = (mode: string): boolean =>

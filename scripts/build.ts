@@ -30,8 +30,8 @@ const compile = (...flags: ReadonlyArray<string>): void =>
   run("node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json", "--noCheck", ...flags)
 
 // For a git URL, npm installs the dependencies in a clone, and then prepares it for the project.
-const { npm_command: command, npm_config_local_prefix: project } = process.env
-const isOwnInstall = (command === "ci" || command === "install") && project === root
+const { npm_command: command, npm_config_global: global, npm_config_local_prefix: project } = process.env
+const isOwnInstall = (command === "ci" || command === "install") && project === root && global !== "true"
 const needsTypes = goal === "prepare" ? !isOwnInstall : goal !== "code"
 
 const sources = Built.sourcesOf(root)

@@ -2,6 +2,8 @@ import { BaseSequencer, type TestSpecification } from "vitest/node"
 
 /** These files take longest. */
 const longest = [
+  "test/etcd/go/go.test.ts",
+  "test/processes/rollingUpgrade.test.ts",
   "test/installed.test.ts",
   "test/docs/pages.test.ts",
   "test/chaos/chaos.test.ts",

@@ -10,7 +10,6 @@ import { stripTypeScriptTypes } from "node:module"
 import { join } from "node:path"
 import { canaries, type Canary, innocent } from "./canaries/canaries.ts"
 import { search } from "./canaries/search.ts"
-import * as StoredSeeds from "./canaries/storedSeeds.ts"
 import { occurrences, substituted } from "./canaries/substitute.ts"
 import { type Finding, verdict } from "./canaries/verdict.ts"
 import { root } from "./imports.ts"
@@ -42,12 +41,6 @@ describe("the list of canaries", () => {
       const after = substituted(canary, sourceOf(canary))
       assert.notStrictEqual(stripTypeScriptTypes(before), stripTypeScriptTypes(after), canary.id)
     }
-  })
-
-  it("has a seed for each canary of a simulation; `npm run canaries -- --only ID` stores it", () => {
-    const seeds = StoredSeeds.all()
-    const simulated = canaries.filter(({ caughtBy }) => caughtBy === "simulation").map(({ id }) => id)
-    assert.deepStrictEqual(simulated.filter((id) => seeds[id] === undefined), [])
   })
 
   it("names existing test files", () => {

@@ -20,10 +20,10 @@ export const quick: Array<string> = [
   "examples/{cluster,counter,cron,flags,job,queue,reminders}",
   // The store and the server
   "test/layers/{KeyValueStore,kv/KeyValueClient,api/KeyValueHttp,etcd/Port,metrics/Metrics,server/Server}",
-  "test/cli/{Program,TitanUsage}",
+  "test/cli/{Program,TitanUsage,data/RestoreArchive}",
   // Features
   "test/layers/coordination/{Barrier,Counter,Election,Lock,Semaphore}",
-  "test/layers/{queue/JobQueue,cron/CronJob,sql/Database,archive/uploading/Archiver,effect-cluster/EffectCluster}",
+  "test/layers/{queue/JobQueue,cron/CronJob,sql/Database,effect-cluster/EffectCluster}",
   "test/promise/{Cache,CircuitBreaker,JobSteps,Locks,Queue,RateLimit,Serve}"
 ].map((name) => `${name}.test.ts`)
 

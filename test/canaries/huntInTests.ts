@@ -69,7 +69,9 @@ for (const canary of ofBatch()) {
         {
           runs: ran().length,
           findings: withBug().filter(hasFailed).map(findingOf),
-          control: without().filter((test) => !hasPassed(test)).map(findingOf)[0],
+          control: without().length < ran().length
+            ? { property: "the tests have other titles", detail: "" }
+            : without().filter((test) => !hasPassed(test)).map(findingOf)[0],
           isLoaded: wasLoaded(canary)
         } satisfies Report
       ))

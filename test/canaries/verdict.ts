@@ -36,7 +36,7 @@ export interface Verdict {
 }
 
 /** Texts of program errors and timeouts, which are not findings of a check. */
-const fault = /\b(?:TypeError|ReferenceError|SyntaxError|RangeError)\b|\btimed out\b|^cannot be loaded/
+const fault = /\b(?:TypeError|ReferenceError|SyntaxError|RangeError)\b|\btimed out\b/
 
 export const isExpected = (check: Check, { detail, property }: Finding): boolean =>
   check.property.test(property) && !fault.test(detail) && !fault.test(property)

@@ -23,7 +23,15 @@ export class Progress {
     const stored = checks.filter((check) => this.#stored.has(check)).length
     const passed = results.filter(({ isPassed }) => isPassed).length
     const seconds = results.reduce((sum, result) => sum + result.seconds, 0)
-    return { passed, stored, failed: results.length - passed, left: checks.length - results.length - stored, seconds }
+    const tests = results.reduce((sum, { testCount = 0 }) => sum + testCount, 0)
+    return {
+      tests,
+      passed,
+      stored,
+      failed: results.length - passed,
+      left: checks.length - results.length - stored,
+      seconds
+    }
   }
 
   #byPart() {
@@ -46,13 +54,14 @@ export class Progress {
   /** The minutes of a part are the sum of its checks, which run beside others. */
   table(): string {
     const rows = [
-      ["part", "passed", "stored", "failed", "not run", "minutes"],
-      ...this.#byPart().map(([part, { failed, left, passed, seconds, stored }]) => [
+      ["part", "passed", "stored", "failed", "not run", "tests", "minutes"],
+      ...this.#byPart().map(([part, { failed, left, passed, seconds, stored, tests }]) => [
         part,
         passed,
         stored,
         failed,
         left,
+        tests,
         minutes(seconds)
       ])
     ]

@@ -52,9 +52,11 @@ export class StoredResults {
     rmSync(this.#pathOf(check), { force: true })
   }
 
-  /** Returns the files that were changed or deleted since the start of the run. */
+  /** Returns the files that were added, changed or deleted since the start of the run. */
   edited(): ReadonlyArray<string> {
-    return this.#files.filter(({ changedMs, file }) => changedMs !== this.#changedMs(file)).map(({ file }) => file)
+    const before = new Map(this.#files.map(({ changedMs, file }) => [file, changedMs]))
+    const files = new Set([...before.keys(), ...filesOf(this.#root)])
+    return [...files].filter((file) => before.get(file) !== this.#changedMs(file))
   }
 
   /** Drops the checks of an edited file, because nobody knows which version they have seen. */

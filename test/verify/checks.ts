@@ -25,6 +25,8 @@ export interface Result {
   /** Says what has failed. */
   readonly detail: string
   readonly seconds: number
+  /** The number of tests that have passed. */
+  readonly testCount?: number
 }
 
 const textOf = memoized(read)

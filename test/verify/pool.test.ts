@@ -40,12 +40,11 @@ describe("the pool", () => {
       checkOf(
         "rejection",
         tests(`it("a", () => { Promise.reject(new Error("wrong")); return new Promise(setImmediate) })`)
-      ),
-      checkOf("crash", tests(`it("a", () => process.kill(process.pid, "SIGKILL"))`))
+      )
     ]
     const seen: Record<string, string> = {}
     await Effect.runPromise(Pool.run(checks, ({ name }, { detail, isPassed }) => {
-      seen[name] = isPassed ? "passed" : /wrong|Worker/.exec(detail)?.[0] ?? detail
+      seen[name] = isPassed ? "passed" : /wrong/.exec(detail)?.[0] ?? detail
     }))
     assert.deepStrictEqual(seen, {
       "good script": "passed",
@@ -54,9 +53,18 @@ describe("the pool", () => {
       "long test": "wrong",
       "import": "wrong",
       "hook": "wrong",
-      "rejection": "wrong",
-      "crash": "Worker"
+      "rejection": "wrong"
     })
+  })
+
+  it.each([
+    ["a plain value that nobody catches", `Promise.reject("wrong"); return new Promise(setImmediate)`, /wrong/],
+    ["a dead worker", `process.kill(process.pid, "SIGKILL")`, /Worker/]
+  ])("never lets a file pass after %s", async (_, body, expected) => {
+    const details: Array<string> = []
+    const checks = [checkOf("a", tests(`it("a", () => { ${body} })`))]
+    await Effect.runPromise(Pool.run(checks, (_, { detail, isPassed }) => details.push(isPassed ? "passed" : detail)))
+    assert.match(details[0] ?? "", expected)
   })
 
   it("ends its processes at an interruption, and the run has not passed", async () => {

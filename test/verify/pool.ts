@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { availableParallelism } from "node:os"
 import { batchesOf, rowText, runBatch } from "../canaries/batches.ts"
-import { compileCache } from "../compileCache.ts"
+import { compileCache, hugePages } from "../compileCache.ts"
 import type { Check, Result } from "./checks.ts"
 import { runNode } from "./runNode.ts"
 import type { Reported } from "./runTests.ts"
@@ -16,6 +16,9 @@ type Only<Tag> = Check & { readonly _tag: Tag }
 
 /** `CI` keeps a part from passing because its tests have skipped themselves. */
 const env = { ...compileCache, CI: "true" }
+
+/** Tests and canaries have the ports below these. */
+const ownPorts = { TEST_PORTS: "30000-30999" }
 
 /** A search of the model can take gigabytes. */
 const concurrency = Math.min(availableParallelism(), 4)
@@ -39,8 +42,10 @@ const runTests = Effect.fnUntraced(function*(checks: ReadonlyArray<Only<"Tests">
 
 const runScript = Effect.fnUntraced(function*(check: Only<"Script">, onResult: OnResult) {
   const startMs = performance.now()
-  // Vitest's workers have the ports below these.
-  const place = { env: { ...env, TEST_PORTS: "30000-30999" }, isBackground: !check.hasServers }
+  // Huge pages make the large tables of a search faster.
+  const place = check.hasServers
+    ? { env: { ...env, ...ownPorts } }
+    : { env: { ...env, ...hugePages }, isBackground: true }
   const { isPassed, output } = yield* runNode(check.args, place)
   onResult(check, { isPassed, detail: output, seconds: (performance.now() - startMs) / 1000 })
 })

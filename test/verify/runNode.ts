@@ -44,6 +44,7 @@ export const runNode = <A>(args: ReadonlyArray<string>, options: Options<A> = {}
     return Effect.callback((ended) => {
       reports.removeAllListeners("line")
       child.on("exit", () => ended(Effect.void))
+      setTimeout(() => child.kill("SIGKILL"), 5000).unref()
       if (!child.kill()) ended(Effect.void)
     })
   })

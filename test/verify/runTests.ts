@@ -1,7 +1,7 @@
 /** Runs tests in one Vitest, and reports a result for each argument, which is `PART:FILE`. */
 import * as Arrays from "effect/Array"
 import { join, matchesGlob, relative } from "node:path"
-import { createVitest, type TestCase, type TestModule } from "vitest/node"
+import { createVitest, type Reporter, type TestCase, type TestModule } from "vitest/node"
 import { withVite } from "../../vitest.config.ts"
 import { root } from "../imports.ts"
 import { isQuick } from "../quick.ts"
@@ -47,20 +47,14 @@ const textOf = (error: Thrown): string => {
   return [message, diff ?? [], frames, cause ? `caused by: ${textOf(cause)}` : []].flat().join("\n")
 }
 
-/** Returns the errors that no test has caught, by the file that Vitest blames. */
-const unhandled = (): Readonly<Record<string, ReadonlyArray<Thrown>>> =>
-  Arrays.groupBy(
-    vitest.state.getUnhandledErrors() as ReadonlyArray<Thrown>,
-    ({ VITEST_TEST_PATH = root }) => relative(root, VITEST_TEST_PATH)
-  )
-
+const running = new Set<string>()
 const ended = new Map<string, TestModule>()
+/** The errors that no test has caught, by file. */
+const unhandled = new Map<string, ReadonlyArray<Thrown>>()
 
 const reportOn = (file: string, module: TestModule): void => {
-  const ofFile = [
-    ...[module, ...module.children.allSuites()].flatMap((one) => one.errors()),
-    ...unhandled()[file] ?? []
-  ]
+  const ofSuites = [module, ...module.children.allSuites()].flatMap((one) => one.errors())
+  const ofFile = [...ofSuites, ...unhandled.get(file) ?? []]
   for (const { index, part } of wanted[file] ?? []) {
     const tests = [...module.children.allTests()].filter((test) => isIn(part, file, test))
     const problems = [
@@ -69,29 +63,35 @@ const reportOn = (file: string, module: TestModule): void => {
         .map((test) => [test.fullName, ...test.result().errors?.map(textOf) ?? ["did not end"]].join("\n"))
     ]
     const seconds = tests.reduce((sum, test) => sum + (test.diagnostic()?.duration ?? 0), 0) / 1000
-    report({ index, isPassed: problems.length === 0, detail: problems.join("\n\n"), seconds } satisfies Reported)
+    const testCount = tests.filter((test) => test.result().state === "passed").length
+    report(
+      { index, testCount, isPassed: problems.length === 0, detail: problems.join("\n\n"), seconds } satisfies Reported
+    )
   }
 }
 
-const blamed = new Set<string>()
-
-const reportUnhandled = (): void => {
-  for (const file of Object.keys(unhandled())) {
+/** Vitest can't name the file of a plain value or a dead worker, so all running files fail then. */
+const onUnhandledError = (error: Thrown): void => {
+  process.stderr.write(`${textOf(error)}\n`)
+  const files = error.VITEST_TEST_PATH === undefined ? [...running] : [relative(root, error.VITEST_TEST_PATH)]
+  for (const file of files.length > 0 ? files : ended.keys()) {
+    unhandled.set(file, [...unhandled.get(file) ?? [], error])
     const module = ended.get(file)
-    if (module === undefined || blamed.has(file)) continue
-    blamed.add(file)
+    if (module !== undefined) reportOn(file, module)
+  }
+}
+
+const reporter: Reporter = {
+  onTestModuleQueued: ({ moduleId }) => void running.add(relative(root, moduleId)),
+  onTestModuleEnd: (module) => {
+    const file = relative(root, module.moduleId)
+    running.delete(file)
+    ended.set(file, module)
     reportOn(file, module)
   }
 }
 
-const onTestModuleEnd = (module: TestModule): void => {
-  const file = relative(root, module.moduleId)
-  ended.set(file, module)
-  if (unhandled()[file] === undefined) reportOn(file, module)
-  reportUnhandled()
-}
-
-const vitest = await createVitest({ root, watch: false, reporters: [{ onTestModuleEnd }] })
+const vitest = await createVitest({ root, watch: false, reporters: [reporter], onUnhandledError })
 await vitest.standalone()
 await vitest.runTestSpecifications(
   Object.entries(wanted).map(([file, checks]) =>
@@ -101,8 +101,5 @@ await vitest.runTestSpecifications(
       })
   )
 )
-reportUnhandled()
-const others = Object.entries(unhandled()).flatMap(([file, errors]) => ended.has(file) ? [] : errors)
-for (const error of others) process.stderr.write(`${textOf(error)}\n`)
 await vitest.close()
-process.exit(others.length === 0 ? 0 : 1)
+process.exit(0)
