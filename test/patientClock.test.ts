@@ -18,3 +18,11 @@ it.effect("the TestClock waits for a woken fiber although the machine stands sti
     yield* TestClock.adjust(1)
     assert.strictEqual(steps, 50)
   }))
+
+it.effect("the TestClock moves on beside a fiber that never rests", () =>
+  Effect.gen(function*() {
+    yield* Effect.forkChild(Effect.delay(Effect.forever(Effect.yieldNow), 1))
+    const later = yield* Effect.forkChild(Effect.sleep(2))
+    yield* TestClock.adjust(2)
+    assert.isDefined(later.pollUnsafe())
+  }))
