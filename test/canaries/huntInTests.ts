@@ -41,8 +41,12 @@ const declare = (
   load: typeof importWithBug,
   isWanted: (test: RunnerTestCase) => boolean
 ): () => ReadonlyArray<RunnerTestCase> => {
+  // The error would end the whole batch. Without its tests, this canary runs again alone.
+  const onFailedLoad = (error: unknown): void => {
+    if (ofBatch().length === 1) throw error
+  }
   const collector = describe(load.name, () => {
-    for (const file of canary.tests) describe(file, async () => void await load(file, canary))
+    for (const file of canary.tests) describe(file, async () => void await load(file, canary).catch(onFailedLoad))
     beforeAll(() => {
       for (const file of files()) {
         rename(file, [file.name])
@@ -57,7 +61,7 @@ const declare = (
   return () => files().flatMap(testsIn).filter(isWanted)
 }
 
-enable()
+enable(ofBatch().length === 1)
 for (const canary of ofBatch()) {
   if (canary.caughtBy !== "tests") throw new Error(`${canary.id} names no tests`)
   describe(canary.id, () => {

@@ -46,8 +46,11 @@ const stripped = memoized((file) => stripTypeScriptTypes(read(file)))
 /** The URLs of earlier imports, because Node's search for a module takes longer than its start. */
 const resolved = new Map<string, string>()
 
-/** Call this once in a process, before it imports a copy. */
-export const enable = (): void =>
+/**
+ * Call this once in a process, before it imports a copy. With `copiesAll`, copies share none of the
+ * project's modules, which a module needs if it registers itself in another one.
+ */
+export const enable = (copiesAll = false): void =>
   void registerHooks({
     resolve: (specifier, context, next) => {
       if (!context.parentURL?.includes("?copy=")) return next(specifier, context)
@@ -55,7 +58,7 @@ export const enable = (): void =>
       const key = `${pathname} ${specifier}`
       const url = resolved.get(key) ?? next(specifier, context).url
       resolved.set(key, url)
-      const isCopied = isOurs(url) && loadedBy(fileOf(url)).has(searchParams.get("copy") ?? "")
+      const isCopied = isOurs(url) && (copiesAll || loadedBy(fileOf(url)).has(searchParams.get("copy") ?? ""))
       return { url: isCopied ? url + search : url, shortCircuit: true }
     },
     load: (url, context, next) => {
