@@ -109,7 +109,7 @@ export const isMissing = (name: Name): boolean => all[name].find() === undefined
 /** Says which tools are missing, and how to get them. */
 export const advice = (names: ReadonlyArray<Name>): string => {
   const flag = names.some((name) => "isLong" in all[name]) ? " -- --long" : ""
-  return `needs ${names.join(" and ")}: run npm run test:tools${flag}`
+  return `needs ${new Intl.ListFormat("en-GB").format(names)}: run npm run test:tools${flag}`
 }
 
 /** Returns the path of a tool. Throws if it is missing. */

@@ -11,6 +11,8 @@ const usage = `Usage: npm run verify [-- PART… FLAG…]
 
 Runs these parts, or all of them:
 ${Parts.all.map(({ about, name }) => `  ${name.padEnd(10)}${about}`).join("\n")}
+
+To run one file of tests: npm run test:all -- FILE
 `
 
 const flag = { type: "boolean", default: false } as const

@@ -4,7 +4,8 @@ import * as Exit from "effect/Exit"
 import { spawnSync } from "node:child_process"
 import { mkdirSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { root } from "../imports.ts"
+import * as StoredSeeds from "../canaries/storedSeeds.ts"
+import { read, root } from "../imports.ts"
 import * as Tools from "../tools/Tools.ts"
 import * as Checkout from "./checkout.ts"
 import { type Check, checksOf } from "./checks.ts"
@@ -59,14 +60,16 @@ const plan = flags.since !== undefined && checks.length === 0
 const prepare = (): void => {
   const parts = flags.parts.filter(({ name }) => open.some(({ part }) => part === name))
   const missing = [...new Set(parts.flatMap(({ needs = [] }) => needs))].filter(Tools.isMissing)
-  if (missing.length > 0) fail(`This check ${Tools.advice(missing)}`)
+  if (missing.length > 0) fail(`The parts check and quick need no tools, but this run ${Tools.advice(missing)}`)
   if (parts.every(({ name }) => name === "check")) return
-  const { status } = spawnSync(process.execPath, ["scripts/build.ts", "package"], { cwd: root, stdio: "inherit" })
+  const goal = parts.every(({ name }) => name === "check" || name === "quick") ? "code" : "package"
+  const { status } = spawnSync(process.execPath, ["scripts/build.ts", goal], { cwd: root, stdio: "inherit" })
   if (status !== 0) fail("The build has failed.")
 }
 
 const run = async (): Promise<number> => {
   const progress = new Progress(checks, stored)
+  const seeds = read(StoredSeeds.file)
   let lastDetail = ""
   const onResult: Pool.OnResult = (check, result) => {
     progress.record(check, result)
@@ -93,6 +96,7 @@ const run = async (): Promise<number> => {
     return 130
   }
   if (Exit.isFailure(exit)) await Effect.runPromise(exit)
+  if (read(StoredSeeds.file) !== seeds) print(`Some canaries have new seeds. Commit ${StoredSeeds.file}.`)
   const edited = results.edited().filter((file) => checks.some(({ dependsOn }) => dependsOn(file)))
   if (edited.length > 0) {
     print(`${edited.join(", ")} changed during the run. Run npm run verify again to repeat the affected checks.`)

@@ -81,6 +81,6 @@ describe("npm run verify", { tags: "slow" }, () => {
     const PATH = spawnSync("git", ["--exec-path"], { encoding: "utf8" }).stdout.trim()
     const { status, stderr } = run(["etcd", "--fresh"], { PATH })
     assert.strictEqual(status, 1)
-    assert.match(stderr, /^Nothing was run\. This check needs etcd and .*: run npm run test:tools -- --long\n$/)
+    assert.match(stderr, /^Nothing was run\. .* needs etcd, .*: run npm run test:tools -- --long\n$/)
   })
 })

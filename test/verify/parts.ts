@@ -21,7 +21,7 @@ export interface Part {
 export const ofCi: ReadonlyArray<Part> = [
   {
     name: "check",
-    about: "types, lint and format",
+    about: "types, lint and format; the rules of test/tidy are in rest",
     scripts: () => ["types", "lint", "format:check"].map((name) => ["--run", name])
   },
   { name: "quick", about: "the tests of npm test" },

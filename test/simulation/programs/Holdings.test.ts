@@ -4,7 +4,7 @@ import type { Stage } from "../../../src/testing/programs/Stage.ts"
 import { Troubles } from "../../../src/testing/programs/Troubles.ts"
 import { Holdings } from "./Holdings.ts"
 
-/** Programs wait for a lock, a second cluster replaces the first, and then they get their grants. */
+/** Programs wait for a lock, a second cluster replaces the first, and then the grants arrive. */
 const findingsOf = (afterMs: number, grants: ReadonlyArray<{ cluster: number; token: number }>) => {
   const findings: Array<string> = []
   let nowMs = 0
