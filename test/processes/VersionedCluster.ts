@@ -97,13 +97,9 @@ export const make = Effect.fnUntraced(
         server.process.kill(signal)
         return server.ended
       })
-    let isLoading = false
     const start = Effect.fnUntraced(function*(i: number, version: Version) {
       const server = yield* launch(i, version)
       servers[i] = server
-      isLoading = true
-      yield* server.printed(/\n/)
-      isLoading = false
       yield* server.printed(isReady)
       return server
     })
@@ -120,8 +116,6 @@ export const make = Effect.fnUntraced(
       start,
       stop,
       takeSnapshots,
-      /** Returns true from `start` until the first line of the server's log. */
-      isLoading: () => isLoading,
       /** Waits until the output of a server's latest process matches. */
       printed: (i: number, pattern: RegExp) => Effect.suspend(() => servers[i]?.printed(pattern) ?? assert.fail()),
       restart: (i: number, version: Version, signal?: NodeJS.Signals) =>

@@ -16,9 +16,6 @@ const patienceMs = 60_000
 
 const pauseMs = 20
 
-/** The number of further pauses between two steps while a server loads its program. */
-const loadingPausesMax = 15
-
 /** Connects with the package of a release. Its client has only a part of today's members. */
 export const connectAs = async (
   { directory }: Release,
@@ -38,7 +35,6 @@ export class MixedClients {
   readonly #clients: ReadonlyArray<Client>
   readonly #release: Release
   readonly #prefix: string
-  readonly #isLoading: () => boolean
   readonly #stopping = new AbortController()
   readonly #loops: Array<Promise<void>> = []
   readonly #failures: Array<string> = []
@@ -53,27 +49,18 @@ export class MixedClients {
   readonly #worked: Array<string> = []
   #holders = 0
 
-  private constructor(clients: ReadonlyArray<Client>, release: Release, prefix: string, isLoading: () => boolean) {
+  private constructor(clients: ReadonlyArray<Client>, release: Release, prefix: string) {
     this.#clients = clients
     this.#release = release
     this.#prefix = prefix
-    this.#isLoading = isLoading
   }
 
-  /**
-   * Starts the clients. All their names begin with `prefix`. They slow down while a server loads
-   * its program, because they compete with it for the processor and can't reach it yet.
-   */
-  static async start(
-    release: Release,
-    endpoints: ReadonlyArray<string>,
-    prefix: string,
-    isLoading: () => boolean = () => false
-  ): Promise<MixedClients> {
+  /** Starts the clients. All their names begin with `prefix`. */
+  static async start(release: Release, endpoints: ReadonlyArray<string>, prefix: string): Promise<MixedClients> {
     const options = { endpoints, deadlineMs: patienceMs }
     const old = await connectAs(release, options)
     const current = Current.connect(options)
-    const clients = new MixedClients([old, current], release, prefix, isLoading)
+    const clients = new MixedClients([old, current], release, prefix)
     const { revision } = await old.put(prefix, "")
     for (const [name, client] of Object.entries({ old, current })) {
       clients.#write(name, client)
@@ -99,7 +86,6 @@ export class MixedClients {
         await step(number)
         this.#count(activity)
         await sleep(pauseMs)
-        for (let i = 0; i < loadingPausesMax && this.#isLoading(); i++) await sleep(pauseMs)
       }
     }
     this.#loops.push(this.#keep(activity, loop()))

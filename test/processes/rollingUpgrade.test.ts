@@ -24,7 +24,7 @@ describeWith(["the git history"], "a rolling upgrade", () => {
             steps: ReadonlyArray<Effect.Effect<unknown, never, R>>
           ) {
             yield* Effect.acquireUseRelease(
-              Effect.promise(() => MixedClients.start(release, urls, name, cluster.isLoading)),
+              Effect.promise(() => MixedClients.start(release, urls, name)),
               (clients) => {
                 const progress = Effect.promise(() => clients.progress())
                 const taken = Effect.forEach([Effect.void, ...steps], (step) => Effect.andThen(step, progress))
