@@ -76,12 +76,17 @@ describe("ops/prometheus/alerts.yaml", () => {
 })
 
 describeWith(["promtool"], "according to promtool", () => {
-  it("the alert rules fire when they should", { tags: "long/tools" }, () => {
-    const files = ["alerts.yaml", "alertsOverTime.yaml"].map((name) => join(import.meta.dirname, "ops", name))
-    const { stderr, stdout } = spawnSync("promtool", ["test", "rules", ...files], { encoding: "utf8" })
-    assert.notInclude(stdout + stderr, "FAILED")
-    assert.include(stdout, "SUCCESS", stderr)
-  })
+  it.for(["alerts.yaml", "alertsOverTime.yaml"])(
+    "the alert rules fire when they should: %s",
+    { tags: "long/tools" },
+    (name) => {
+      const args = ["test", "rules", join(import.meta.dirname, "ops", name)]
+      // With Go's default, promtool spends almost half of its time on collecting garbage.
+      const { stderr, stdout } = spawnSync("promtool", args, { encoding: "utf8", env: { ...process.env, GOGC: "800" } })
+      assert.notInclude(stdout + stderr, "FAILED")
+      assert.include(stdout, "SUCCESS", stderr)
+    }
+  )
 })
 
 it("a query with an unknown metric or label is reported", () => {

@@ -63,8 +63,15 @@ const prepare = (): void => {
   if (missing.length > 0) fail(`The parts check and quick need no tools, but this run ${Tools.advice(missing)}`)
   if (parts.every(({ name }) => name === "check")) return
   const goal = parts.every(({ name }) => name === "check" || name === "quick") ? "code" : "package"
-  const { status } = spawnSync(process.execPath, ["scripts/build.ts", goal], { cwd: root, stdio: "inherit" })
-  if (status !== 0) fail("The build has failed.")
+  for (
+    const args of [
+      ["scripts/build.ts", goal],
+      ...parts.flatMap(({ setup }) => setup === undefined ? [] : [[setup]])
+    ]
+  ) {
+    const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: "inherit" })
+    if (status !== 0) fail(`${args.join(" ")} has failed.`)
+  }
 }
 
 const run = async (): Promise<number> => {

@@ -8,6 +8,8 @@ export interface Part {
   readonly about: string
   /** Without these tools, the tests of the part would not be declared, and it would pass. */
   readonly needs?: ReadonlyArray<Tools.Name>
+  /** A script that runs alone, before all checks. */
+  readonly setup?: string
   /** The tag of the part's tests. */
   readonly tag?: string
   /** Returns the arguments of `node` for each script. Searches begin at `firstSeed`. */
@@ -64,6 +66,7 @@ export const long: ReadonlyArray<Part> = [
     name: "etcd",
     about: "etcd's own tests, its clients for Node and Python, and more comparisons with etcd",
     needs: ["etcd", "etcdctl", "Python with etcd3", "Go", "etcd's sources"],
+    setup: "test/etcd/go/compile.ts",
     tag: "long/etcd"
   },
   {

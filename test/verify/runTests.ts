@@ -41,10 +41,18 @@ interface Thrown {
   readonly VITEST_TEST_PATH?: string
 }
 
+/** A message may contain the whole log of a program, which would hide the other failures. */
+const shortened = (text: string): string => {
+  const lines = text.split("\n")
+  return lines.length <= 120
+    ? text
+    : [...lines.slice(0, 60), `… ${lines.length - 120} more lines`, ...lines.slice(-60)].join("\n")
+}
+
 const textOf = (error: Thrown): string => {
   const { cause, diff, message = JSON.stringify(error), stack = "" } = error
   const frames = stack.split("\n").filter((line) => /^\s+at (?!.*(?:node_modules|node:|<anonymous>\)))/.test(line))
-  return [message, diff ?? [], frames, cause ? `caused by: ${textOf(cause)}` : []].flat().join("\n")
+  return [shortened(message), diff ?? [], frames, cause ? `caused by: ${textOf(cause)}` : []].flat().join("\n")
 }
 
 const running = new Set<string>()

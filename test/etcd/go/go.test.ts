@@ -24,7 +24,7 @@ class Shared extends Context.Service<Shared, {
   readonly program: (name: Programs.Package) => Effect.Effect<Programs.Program, Programs.BuildFailed>
   /** The servers that most tests use. */
   readonly servers: Readonly<Record<Servers.Kind, Servers.Environment>>
-  /** Starts other servers, for a test that changes the members. */
+  /** Starts other servers, for a test that leaves them unfit for the next one. */
   readonly newServers: (kind: Servers.Kind) => ReturnType<typeof Servers.make>
 }>()("titan/test/etcd/go/Shared") {
   static readonly layer = Layer.effect(
@@ -45,6 +45,9 @@ class Shared extends Context.Service<Shared, {
 
 const changesMembers = /^TestMember(?:Add|AddForLearner|Remove|Update)$|Learner.*Cluster/
 
+/** The next test would have to revoke thousands of leases before it could begin. */
+const leavesLeases = /^TestV3Lease\w+Stress$/
+
 const exceptions = new Set(
   [...Exceptions.needOtherServers, ...system === "titan" ? Exceptions.differ : []].flatMap(({ tests }) => tests)
 )
@@ -52,7 +55,7 @@ const exceptions = new Set(
 const run = Effect.fnUntraced(function*(name: Programs.Package, test: string, kind: Servers.Kind) {
   const { newServers, program, servers } = yield* Shared
   const { run } = yield* program(name)
-  const environment = changesMembers.test(test) ? yield* newServers(kind) : servers[kind]
+  const environment = changesMembers.test(test) || leavesLeases.test(test) ? yield* newServers(kind) : servers[kind]
   const { output, result } = yield* run(test, {
     ...environment,
     TEST_NUMBERING: Exceptions.expectSmallRevisions.has(test) ? "new cluster" : ""
