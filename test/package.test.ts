@@ -12,6 +12,7 @@ import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
 import { publint } from "publint"
 import { formatMessage } from "publint/utils"
+import { memoized } from "./imports.ts"
 import { pack, type Packed } from "./packed.ts"
 
 let packed: Packed
@@ -35,7 +36,10 @@ describe("the package", () => {
     "has types for each module when imported as an ES module",
     { tags: "long/package", timeout: 300_000 },
     async () => {
-      const analysis = await checkPackage(createPackageFromTarballData(new Uint8Array(tarball)))
+      const files = createPackageFromTarballData(new Uint8Array(tarball))
+      // Each call searches all files, and the compiler asks for the same folders again and again.
+      files.directoryExists = memoized(files.directoryExists.bind(files))
+      const analysis = await checkPackage(files)
       assert.ok(analysis.types !== false)
       // The package does not support CommonJS or module resolution without `exports`; the tool
       // calls that `esm-only`.
