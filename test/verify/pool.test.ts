@@ -5,7 +5,9 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { once } from "node:events"
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { type AddressInfo, createServer } from "node:net"
 import { join, relative } from "node:path"
 import { onTestFinished } from "vitest"
 import { root } from "../imports.ts"
@@ -67,7 +69,20 @@ describe("the pool", () => {
     assert.match(details[0] ?? "", expected)
   })
 
-  it("ends its processes at an interruption, and the run has not passed", async () => {
+  it("kills the servers of a check at an interruption", async () => {
+    const listener = createServer().listen(0, "127.0.0.1")
+    onTestFinished(() => void listener.close())
+    await once(listener, "listening")
+    const { port } = listener.address() as AddressInfo
+    const server = `net.connect(${port}, '127.0.0.1'); setTimeout(process.exit, 100_000)`
+    const check = checkOf("a", script(`child_process.spawn(process.execPath, ["--eval", "${server}"])`))
+    const fiber = Effect.runFork(Pool.run([check], () => {}))
+    const [socket] = await once(listener, "connection")
+    fiber.interruptUnsafe()
+    assert.deepStrictEqual(await once(socket.resume(), "close"), [false])
+  })
+
+  it("has not passed after an interruption", async () => {
     const checks = [checkOf("short", script("")), checkOf("long", script("setTimeout(() => {}, 100_000)"))]
     const progress = new Progress(checks, new Set())
     const interruption = new AbortController()

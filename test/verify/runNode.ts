@@ -1,6 +1,6 @@
 /** Runs the process of a check. */
 import * as Effect from "effect/Effect"
-import { spawn } from "node:child_process"
+import { spawn, spawnSync } from "node:child_process"
 import { createInterface } from "node:readline"
 import type { Readable } from "node:stream"
 import { root } from "../imports.ts"
@@ -22,7 +22,21 @@ export interface Ended {
   readonly output: string
 }
 
-/** An interruption ends the process, and waits for that. */
+/** Returns a process and all that it has started. `detached` would weaken `nice` on Linux. */
+const familyOf = (pid: number): ReadonlySet<number> => {
+  const { stdout } = spawnSync("ps", ["-A", "-o", "pid=", "-o", "ppid="], { encoding: "utf8" })
+  const processes = [...(stdout ?? "").matchAll(/(\d+) +(\d+)/g)]
+  const family = new Set([pid])
+  for (const member of family) {
+    for (const [, child, parent] of processes) if (Number(parent) === member) family.add(Number(child))
+  }
+  return family
+}
+
+/** The process may have ended meanwhile. */
+const kill = (pid: number): Effect.Effect<void> => Effect.ignore(Effect.try(() => process.kill(pid, "SIGKILL")))
+
+/** An interruption kills the process, with the servers of its tests. */
 export const runNode = <A>(args: ReadonlyArray<string>, options: Options<A> = {}): Effect.Effect<Ended> =>
   Effect.callback((resume) => {
     const [command = "", ...rest] = [...options.isBackground ? ["nice", "-n", "19"] : [], process.execPath, ...args]
@@ -41,10 +55,9 @@ export const runNode = <A>(args: ReadonlyArray<string>, options: Options<A> = {}
     child.on("close", (code, signal) => {
       resume(Effect.succeed({ isPassed: code === 0, output: `${output}${signal ?? `exit code ${code}`}` }))
     })
-    return Effect.callback((ended) => {
+    return Effect.suspend(() => {
       reports.removeAllListeners("line")
-      child.on("exit", () => ended(Effect.void))
-      setTimeout(() => child.kill("SIGKILL"), 5000).unref()
-      if (!child.kill()) ended(Effect.void)
+      const isRunning = child.exitCode === null && child.signalCode === null
+      return Effect.forEach(isRunning && child.pid !== undefined ? familyOf(child.pid) : [], kill, { discard: true })
     })
   })
