@@ -78,11 +78,11 @@ const reportOn = (file: string, module: TestModule): void => {
   }
 }
 
-/** Vitest can't name the file of a plain value or a dead worker, so all running files fail then. */
+/** Vitest can't name the file of a plain value or a dead worker, so all started files fail then. */
 const onUnhandledError = (error: Thrown): void => {
   process.stderr.write(`${textOf(error)}\n`)
-  const files = error.VITEST_TEST_PATH === undefined ? [...running] : [relative(root, error.VITEST_TEST_PATH)]
-  for (const file of files.length > 0 ? files : ended.keys()) {
+  const path = error.VITEST_TEST_PATH
+  for (const file of path === undefined ? [...running, ...ended.keys()] : [relative(root, path)]) {
     unhandled.set(file, [...unhandled.get(file) ?? [], error])
     const module = ended.get(file)
     if (module !== undefined) reportOn(file, module)
