@@ -10,13 +10,20 @@ const longest = [
   "test/parity/scenarios.test.ts"
 ]
 
+/** Most other long files are in these folders. */
+const longFolders = ["test/processes/", "test/releases/", "test/simulation/", "test/testing/"]
+
+const rankOf = ({ moduleId }: TestSpecification): number => {
+  if (longest.some((path) => moduleId.endsWith(path))) return 0
+  return longFolders.some((folder) => moduleId.includes(folder)) ? 1 : 2
+}
+
 /**
  * Starts the longest files first, so that no core is idle at the end, and then the others by their
  * paths. Vitest's own order needs the times of an earlier run, which a fresh clone lacks.
  */
 export class LongestFirst extends BaseSequencer {
   override async sort(files: Array<TestSpecification>): Promise<Array<TestSpecification>> {
-    const isLong = ({ moduleId }: TestSpecification) => Number(longest.some((path) => moduleId.endsWith(path)))
-    return files.toSorted((a, b) => isLong(b) - isLong(a) || a.moduleId.localeCompare(b.moduleId, "en"))
+    return files.toSorted((a, b) => rankOf(a) - rankOf(b) || a.moduleId.localeCompare(b.moduleId, "en"))
   }
 }
