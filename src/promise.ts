@@ -6,6 +6,16 @@
  * "not-applied" or is "unknown", and `message` says what to do. `statusCode` is the status with
  * which a web framework should answer.
  *
+ * Errors that your work throws, and the reason of your signal, are passed on unchanged.
+ *
+ * `titan-raft/promise` is a bundle with its own copy of Effect. Run Node with
+ * `--enable-source-maps` to see Titan's sources in stack traces. `NODE_COMPILE_CACHE=DIRECTORY`
+ * shortens later starts.
+ *
+ * A program may also use `titan-raft` with its own Effect. Transactions, durations, `Redacted`
+ * tokens and `instanceof` for errors work on both sides. If you bundle such a program, pass tokens
+ * as text.
+ *
  * @since 0.1.0
  */
 import * as Layer from "effect/Layer"
@@ -89,6 +99,17 @@ export type { InMemoryClock, InMemoryOptions, InMemoryServers } from "./promise/
  * A client of the key-value store, its locks, elections and scheduled jobs. It keeps connections
  * until it is closed.
  *
+ * **Details**
+ *
+ * `watch`, `watchRevisions` and `events` deliver the changes of all programs. They begin at the
+ * call, not at the first `next()`. They miss no later write of this client, because its writes wait
+ * until the watch has begun. `leaders`, `scan`, `jobs` and the `watch` of a state machine begin at
+ * the first `next()`.
+ *
+ * `break`, `return()`, an aborted `signal` and `close` end an iterable at once; the last two reject
+ * a pending `next()`. An async generator in between, such as `Readable.map`, passes on the end only
+ * after the next change, so call `return()` yourself.
+ *
  * @see {@link connect} for making one
  * @category models
  * @since 0.1.0
@@ -128,6 +149,15 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
    * With `finishWithin`, it first lets jobs and work under locks finish. Until then, no new work
    * begins, and requests still get answers. The signal of a leader aborts at once, and its work has
    * this time to end. Another call without it ends all work at once.
+   *
+   * Waits for locks, elections, permits and barriers reject with `Closed` at once. If a leader's
+   * work throws after the abort, `elect` rejects with `Closed` and that `cause`.
+   *
+   * A job or scheduled run that returns within a second of its abort counts as finished, unless it
+   * has read its `signal`. Work that ignores its `signal` keeps the process alive.
+   *
+   * If the cluster doesn't answer, `close` ends about three seconds after the abort, or five if it
+   * has a completed job to store. Unreleased locks, leases and jobs end after their `ttl`.
    */
   readonly close: (options?: Runner.CloseOptions) => Promise<void>
   /**
@@ -209,6 +239,11 @@ export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
  *
  * If another process has the directory, `serve` waits 10 seconds for it to stop, and longer once
  * that process has called `close`.
+ *
+ * A `heartbeatMs` above 75 makes the default election timeout three to six heartbeats.
+ *
+ * For a test on the real clock, pass a temporary `directory` and `listen: false`. The server then
+ * uses no port, so test files can run at the same time.
  *
  * **Gotchas**
  *

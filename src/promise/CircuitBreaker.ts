@@ -39,6 +39,8 @@ export interface CircuitBreakerOptions {
   /**
    * The time for which an open circuit refuses calls, before one may try. If that call hangs for
    * the same time, and at least for a second, another one may try. Default: 30 seconds.
+   *
+   * A shorter time also applies to a circuit that is already open.
    */
   readonly openDuration?: Durations.Input
   /** Says whether an error of the work is a failure of the service. Default: every error. */

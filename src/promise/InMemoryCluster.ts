@@ -25,6 +25,12 @@ export interface InMemoryOptions
   /**
    * Moves the test's fake timers whenever the clock moves: `vi.advanceTimersByTime` in Vitest, or
    * `(ms) => t.mock.timers.tick(ms)` in `node:test`. If it throws, `advance` rejects.
+   *
+   * It must be synchronous. Move time only with `clock.advance` then.
+   *
+   * Prefer `clock.sleep` to fake timers, which move in steps of up to a minute. A loop with a fake
+   * timer runs once in each step. A callback that waits for one after real input or output costs
+   * two real seconds.
    */
   readonly tick?: ((ms: number) => unknown) | undefined
 }
@@ -38,7 +44,11 @@ export interface InMemoryOptions
 export interface InMemoryClock {
   /** Returns the time as `Date.now()` does. */
   readonly now: () => number
-  /** Moves the clock, and waits for the work that becomes due. Idle time costs nothing. */
+  /**
+   * Moves the clock, and waits for the work that becomes due. Idle time costs nothing.
+   *
+   * It is fast while a majority of the servers is up, and none is paused or isolated.
+   */
   readonly advance: (duration: Durations.Input) => Promise<void>
   /** Waits until the clock has moved so far, without moving it. */
   readonly sleep: (duration: Durations.Input, options?: Abortable) => Promise<void>

@@ -25,6 +25,58 @@ type Json = any
  * calls then get their stored results and errors, by name and in their original order.
  * Results are stored as JSON, so a date becomes text. Take locks and leases inside a step.
  *
+ * **Details**
+ *
+ * Only `sleep`, `waitFor` and a failed step can repeat a name. A job leaves its worker once all its
+ * open calls wait. A negative or past time is due at once. The earlier event wins a race, even if
+ * no worker runs at that time.
+ *
+ * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
+ * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
+ *
+ * Code outside of steps goes on after the job has left, and `job.signal` does not abort. If that
+ * code returns or reaches a step, the program warns and wakes the job. Later runs then give such
+ * code more time before they leave. If the program has stopped by then, the job stays delayed until
+ * the wait ends or you `retry` it.
+ *
+ * A step that is never awaited causes a warning if it fails, and no unhandled rejection. A stuck
+ * run aborts `job.signal` and rejects its steps, and no step in `catch` runs.
+ *
+ * **Pauses of steps**
+ *
+ * A wait, or a result that can't be stored, never frees the slot of a limiter around the step. So
+ * the job stays `running` for a backoff or `RetryLater` of up to five minutes, within the first
+ * half of `timeLimit`. It still counts for its group and for `totalConcurrency`.
+ *
+ * The worker takes other jobs meanwhile, and runs the steps of at most `concurrency` jobs at once.
+ * Code outside of steps can overlap beyond that. A step that is due goes before new jobs. The
+ * worker takes no other job in place of one that waits for your limiter, or pauses inside of
+ * another step.
+ *
+ * A job leaves without using an attempt in these cases:
+ *
+ * - It pauses, and its worker stops or already has 256 pausing jobs.
+ * - Its step has waited for the steps of other jobs for a minute, or until half of `timeLimit`.
+ *   They may need something that it holds.
+ *
+ * Then `job.signal` aborts and its steps reject, which frees their limiters. No step in `catch` or
+ * `finally` runs, and the next run goes on at the same point.
+ *
+ * **Locks**
+ *
+ * A call that begins under a lock or lease throws `Unrecoverable`. A lock that the handler holds
+ * keeps a waiting job in its worker.
+ *
+ * A wait can leave a lock without code to release it: a step has kept it from `acquire`, or its
+ * holder awaits a step that never returns. The second case also applies to leaderships, permits and
+ * leases. When the job ends, the holding program waits for the steps of that run, and aborts the
+ * lock's `signal`. It releases the lock 5 seconds later. No `catch` or `finally` runs, so other
+ * work under that lock must stop at the abort.
+ *
+ * Don't await an earlier step under a lock. If you do so through an `async` function or
+ * `Promise.all` that began outside the lock, Titan can't tell that from slow work, and the lock
+ * stays. A lease that a step has kept belongs to the program.
+ *
  * @category models
  * @since 0.2.0
  */
@@ -32,6 +84,9 @@ export interface Steps {
   /**
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
+   *
+   * A step can contain steps, which retry with its options, but no waits. A result that can't be
+   * stored, such as a `Response`, `Map` or `bigint`, fails the job without reaching `catch`.
    */
   readonly step: <A>(
     name: string,
@@ -56,9 +111,18 @@ export interface Steps {
   /**
    * Waits in the same way for the next message with this name. `undefined` after `timeout`. A
    * `Date` in it arrives as text, so write `waitFor<AsJson<Message>>(…)`.
+   *
+   * The promise stays open when it loses a race. A later wait for the same name then fails the job,
+   * unless both begin together. In a loop, use `timeout`, or keep one promise for all rounds.
    */
   waitFor<A = Json>(name: string, options?: { readonly timeout?: Until }): Promise<A | undefined>
-  /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
+  /**
+   * Adds jobs once, waits for them in the same way, and returns their results in their order.
+   *
+   * Children without `queue` run this handler. A failed child affects only this call, which fails
+   * with `onChildFailure: "fail"`. By default, `run` and the job's `error` report the child once
+   * the job waits for nothing else. A job that completes removes its failed and waiting children.
+   */
   readonly waitForChildren: (
     name: string,
     children: ReadonlyArray<Omit<JobQueue.ChildJob, "children">>

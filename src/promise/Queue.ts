@@ -52,6 +52,8 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
 /**
  * A job that is running.
  *
+ * Errors of `progress` and `log` are ignored unless you await them.
+ *
  * **Gotchas**
  *
  * A promise can't be interrupted. The work has to stop by itself when `signal` aborts: pass it on
@@ -94,6 +96,8 @@ export interface DurableJob extends JobWithSteps {
   /**
    * Calls `cleanUp` when this run ends for any reason, also for a wait: after its running steps,
    * and the last one first. It can't begin steps, and its errors are logged.
+   *
+   * Each clean-up has 30 seconds, or 5 while the worker stops.
    */
   readonly defer: (cleanUp: () => unknown) => void
 }
@@ -126,6 +130,10 @@ export interface Queue<A = Json, B = Json> {
   /**
    * Checks all jobs, and then adds them in order, with few requests. After any error other than
    * `PartlyAdded` or an abort, no job was added.
+   *
+   * Each request is atomic, and has up to 64 jobs or 256 KiB. The first jobs of a longer list can
+   * begin early. Towards the 64, a job counts once more for every 256 characters of its id and
+   * queue name.
    */
   readonly addMany: (
     jobs: ReadonlyArray<JobQueue.JobToAdd<A>>,
@@ -134,6 +142,22 @@ export interface Queue<A = Json, B = Json> {
   /**
    * Returns an operation for `titan.txn` that adds a job, together with other changes of the store.
    * Its result is true if the job is new.
+   *
+   * This adds a job only if the user is new:
+   *
+   * ```ts server
+   * import { connect, Txn } from "titan-raft/promise"
+   *
+   * const titan = connect({ endpoints: ["http://127.0.0.1:7101", "http://127.0.0.1:7102"] })
+   * const emails = titan.queue("emails")
+   *
+   * const welcome = await emails.adding({ to: "ada@example.org" })
+   * const { succeeded } = await titan.txn(
+   *   Txn.if(Txn.isMissing("users/ada")).then(Txn.put("users/ada", "ada@example.org"), welcome)
+   * )
+   * console.log(succeeded) // true
+   * await titan.close()
+   * ```
    */
   readonly adding: (
     payload: A,
@@ -155,6 +179,10 @@ export interface Queue<A = Json, B = Json> {
    * Runs jobs that have steps, like `work`. A step retries in place, and its stored outcome never
    * changes. A job whose history does not fit the handler waits for a worker with other code.
    *
+   * `timeLimit` and `limit` apply to each run. A dead worker or the `timeLimit` uses an attempt of
+   * the job, and stores no error for the step. A failed attempt waits for its running steps up to
+   * `timeLimit`, and aborts `job.signal` after 30 seconds.
+   *
    * @since 0.4.0
    */
   readonly workflow: (
@@ -171,7 +199,11 @@ export interface Queue<A = Json, B = Json> {
     message?: unknown,
     options?: JobQueue.SendOptions & Abortable
   ) => Promise<boolean>
-  /** Removes a job and its descendants, and aborts their `signal`. False if it has ended. */
+  /**
+   * Removes a job and its descendants, and aborts their `signal`. False if it has ended.
+   *
+   * Waits up to 5 seconds for the removal of the descendants.
+   */
   readonly cancel: (id: string, options?: Abortable) => Promise<boolean>
   /** Stores or replaces a schedule. The cluster then adds a job with this payload at its times. */
   readonly schedule: (
@@ -193,9 +225,19 @@ export interface Queue<A = Json, B = Json> {
   ) => AsyncIterableIterator<JobQueue.Job<A, B>>
   /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
   readonly logs: (id: string, options?: Abortable) => Promise<ReadonlyArray<string>>
-  /** Removes a job that does not run, or its record. */
+  /**
+   * Removes a job that does not run, or its record.
+   *
+   * Also removes its unfinished descendants. Running ones go on as ordinary jobs.
+   */
   readonly remove: (id: string, options?: Abortable) => Promise<void>
-  /** Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow. */
+  /**
+   * Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow.
+   *
+   * An ended job gets all attempts anew, and a delayed one keeps its count. A wait in a step is not
+   * shortened. A completed job loses its log and messages. It can add a child with an `id` again
+   * only after you remove the earlier one.
+   */
   readonly retry: (id: string, options?: Abortable) => Promise<void>
   /**
    * Starts a job anew, without its history, messages and log. All steps run again, with new
@@ -208,9 +250,18 @@ export interface Queue<A = Json, B = Json> {
   readonly retryFailed: (options?: Abortable) => Promise<number>
   /** Removes all failed jobs. Returns their number. */
   readonly removeFailed: (options?: Abortable) => Promise<number>
-  /** Removes the jobs that wait or are delayed. Returns their number. */
+  /**
+   * Removes the jobs that wait or are delayed. Returns their number.
+   *
+   * That includes jobs that wait in a step. Jobs that are added meanwhile stay.
+   */
   readonly drain: (options?: Abortable) => Promise<number>
-  /** Removes all jobs, records and logs, and ends a pause. Returns the number of jobs. */
+  /**
+   * Removes all jobs, records, logs and schedules, and ends a pause. Returns the number of jobs.
+   *
+   * Pauses the queue while it works, and keeps jobs that are added meanwhile. Repeat the call after
+   * an error.
+   */
   readonly delete: (options?: JobQueue.DeleteOptions & Abortable) => Promise<number>
   readonly counts: (options?: Abortable) => Promise<JobQueue.Counts>
   /** Lets no more jobs begin. Those that run go on. */

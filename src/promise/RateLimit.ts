@@ -16,6 +16,8 @@ import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
 /**
  * Options of a rate limit.
  *
+ * A new `limit` and a shorter `window` also apply to calls that are already counted.
+ *
  * @category options
  * @since 0.2.0
  */

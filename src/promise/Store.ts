@@ -87,6 +87,11 @@ export interface PromiseStore {
    * Delivers every change of the keys after this call, once and in order, until the loop ends or
    * `signal` aborts it. After a failure, the watch goes on at another server. If the client is
    * closed meanwhile, the loop throws `Closed`.
+   *
+   * To feed an `EventSource`, send each change's `position` as its id, and pass the header
+   * `Last-Event-ID` as `after`. A browser that reconnects then misses nothing, even at another
+   * process. After `Compacted`, it must read the keys again. Call `return()` when the response
+   * closes. Abort `signal` at SIGTERM, because `server.close` waits for all open responses.
    */
   readonly watch: (keys: KeyRange, options?: WatchOptions & Abortable) => AsyncIterableIterator<Change>
   /** Like `watch`, with all changes of one revision together. */

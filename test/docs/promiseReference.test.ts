@@ -1,5 +1,5 @@
 /**
- * Runs the calls in the tables of `docs/reference/promise.md`, as they stand there and in their
+ * Runs the calls in the tables of `docs/features/promises.md`, as they stand there and in their
  * order.
  */
 import { assert, it } from "@effect/vitest"
@@ -36,12 +36,12 @@ const callsOf = (section: string): ReadonlyArray<Call> =>
     })
   )
 
-const sections = pageOf("docs/reference/promise.md").text.split(/^(?=## )/m)
+const sections = pageOf("docs/features/promises.md").text.split(/^(?=## )/m)
 
 /** Closing comes last, because it ends the client. */
 const calls = [
-  ...sections.filter((text) => !text.startsWith("## Closing")),
-  ...sections.filter((text) => text.startsWith("## Closing"))
+  ...sections.filter((text) => !text.startsWith("## Close ")),
+  ...sections.filter((text) => text.startsWith("## Close "))
 ]
   .flatMap(callsOf)
 

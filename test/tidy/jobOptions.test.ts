@@ -31,7 +31,7 @@ describe("the options of jobs", () => {
   })
 
   it("each have a row in the reference", () => {
-    const page = read("docs/reference/job-queue.md")
+    const page = read("docs/features/queues.md")
     assertNone(table.map(({ name }) => name).filter((name) => !page.includes(`\n| \`${name}\` | `)))
   })
 

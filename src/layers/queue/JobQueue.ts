@@ -43,6 +43,28 @@ export type { JobWorker } from "./model/WorkerName.ts"
 /**
  * Returns a job queue. Queues with the same name share their jobs, in all programs.
  *
+ * **Details**
+ *
+ * A job takes two commands in the log, a third if several workers are idle, and one more for a
+ * delay. Up to 64 simultaneous jobs share a command.
+ *
+ * If the store or a quota is full, `add` fails with `DiskFull`. Workers and operators can still
+ * empty the queue, because their writes may exceed the limit:
+ *
+ * | write | reserve | when it is used up |
+ * | --- | --- | --- |
+ * | workers join, `pause` | 256 KiB, or 1/64 of a large store | the worker retries |
+ * | `progress`, `log`, `errors` | an eighth of the limit | they are dropped |
+ * | steps of a job that has none yet | an eighth | the job is delayed by 30 seconds before its first step |
+ * | steps of other jobs, and a first step that has run | a quarter | the step waits. After 30 seconds, it gives its worker and turn to waiting jobs. Its result is then lost, so **its function runs again** with the same `key`, as do unfinished steps beside it, which are aborted |
+ * | results of children above 256 bytes, in their parent's queue | an eighth; a quarter for the last child; half to finish the oldest flow | the result waits |
+ * | other results and errors above 256 bytes | a quarter | the result waits; an error is shortened |
+ * | other ends, `retry`, `remove`, `drain`, `delete` | unlimited | |
+ *
+ * A worker goes on while up to 64 results wait. Their jobs show as `running`, and run again if the
+ * worker stops, without using an attempt. A flow whose results don't fit waits until you free
+ * capacity or remove its parent. A job whose result alone exceeds the quota and its reserve fails.
+ *
  * **Example** (Sending emails in the background)
  *
  * ```ts

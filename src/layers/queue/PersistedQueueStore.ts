@@ -151,6 +151,15 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
  * If the process dies, other workers get its jobs when its lease ends. A new job wakes one waiting
  * process.
  *
+ * - `take` runs one job; repeat it with `Effect.forever(Effect.ignore(…))`. `retrySchedule` sets
+ *   the pauses between attempts, but `take` obeys the `attempts` and `backoff` of jobs that other
+ *   programs add. It is not interrupted if its worker loses the job.
+ * - With `deduplicate: "untilExecuted"`, an id is free once its job has ended. Otherwise a record
+ *   of about 140 bytes remains until `PersistedQueue.layerCleanup()` removes it, by default after
+ *   30 days. With the option `failedTimeToLive`, that layer also deletes failed jobs, except the
+ *   children of flows.
+ * - `Persistence.countJobs`, `failedJobs`, `retryJob` and `deleteJob` manage failed jobs.
+ *
  * **Example** (Sending emails in the background)
  *
  * ```ts

@@ -114,6 +114,10 @@ export interface JobQueue<A, B> {
   /**
    * Checks all jobs, and then adds them in order, with few requests. After any error other than
    * `PartlyAdded`, no job was added.
+   *
+   * Each request is atomic, and has up to 64 jobs or 256 KiB. The first jobs of a longer list can
+   * begin early. Towards the 64, a job counts once more for every 256 characters of its id and
+   * queue name.
    */
   readonly addMany: (
     jobs: ReadonlyArray<Many.JobToAdd<A>>
@@ -139,6 +143,10 @@ export interface JobQueue<A, B> {
    * Runs jobs that have steps, like `work`. A step retries in place, and its stored outcome never
    * changes. A job whose history does not fit the handler waits for a worker with other code.
    *
+   * `timeLimit` and `limit` apply to each run. A dead worker or the `timeLimit` uses an attempt of
+   * the job, and stores no error for the step. A failed attempt waits for its running steps up to
+   * `timeLimit`.
+   *
    * @since 0.4.0
    */
   readonly workflow: <E, R>(
@@ -148,6 +156,8 @@ export interface JobQueue<A, B> {
   /**
    * Gives a job a message for its `waitFor` with this name. Returns false if it is repeated
    * or late, or if the job has completed. Without a `key`, only the first one can precede its wait.
+   *
+   * Replaces a message that the workers' `schema` has refused, unless the job is running.
    */
   readonly send: <M>(
     id: string,
@@ -155,7 +165,11 @@ export interface JobQueue<A, B> {
     message: M,
     options?: StepOptions<M> & SendOptions
   ) => Effect.Effect<boolean, JobNotFound | RequestError>
-  /** Removes a job and its descendants, and interrupts their work. False if it has ended. */
+  /**
+   * Removes a job and its descendants, and interrupts their work. False if it has ended.
+   *
+   * Waits up to 5 seconds for the removal of the descendants.
+   */
   readonly cancel: (id: string) => Effect.Effect<boolean, JobNotFound | RequestError>
   /** Stores or replaces a schedule. The cluster then adds a job with this payload at its times. */
   readonly schedule: (
@@ -177,9 +191,19 @@ export interface JobQueue<A, B> {
   readonly jobs: (state: JobState | ReadonlyArray<JobState>) => Stream.Stream<Job<A, B>, RequestError>
   /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
   readonly logs: (id: string) => Effect.Effect<ReadonlyArray<string>, RequestError>
-  /** Removes a job that does not run, or its record. */
+  /**
+   * Removes a job that does not run, or its record.
+   *
+   * Also removes its unfinished descendants. Running ones go on as ordinary jobs.
+   */
   readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
-  /** Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow. */
+  /**
+   * Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow.
+   *
+   * An ended job gets all attempts anew, and a delayed one keeps its count. A wait in a step is not
+   * shortened. A completed job loses its log and messages. It can add a child with an `id` again
+   * only after you remove the earlier one.
+   */
   readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /**
    * Starts a job anew, without its history, messages and log. All steps run again, with new
@@ -192,11 +216,18 @@ export interface JobQueue<A, B> {
   readonly retryFailed: Effect.Effect<number, RequestError>
   /** Removes all failed jobs. Returns their number. After an error, some may be gone. */
   readonly removeFailed: Effect.Effect<number, RequestError>
-  /** Removes the waiting and delayed jobs, and counts them. After an error, some may be gone. */
+  /**
+   * Removes the waiting and delayed jobs, and counts them. After an error, some may be gone.
+   *
+   * That includes jobs that wait in a step. Jobs that are added meanwhile stay.
+   */
   readonly drain: Effect.Effect<number, RequestError>
   /**
-   * Removes all jobs, records and logs, and ends a pause. Returns the number of jobs.
+   * Removes all jobs, records, logs and schedules, and ends a pause. Returns the number of jobs.
    * After an error other than `QueueBusy`, some jobs may be gone, and the queue may be paused.
+   *
+   * Pauses the queue while it works, and keeps jobs that are added meanwhile. Repeat the call after
+   * an error.
    */
   readonly delete: (options?: Removal.DeleteOptions) => Effect.Effect<number, QueueBusy | RequestError>
   readonly counts: Effect.Effect<Counts, RequestError>

@@ -82,6 +82,8 @@ export const afterFailure = (
  * error. If the work throws that error, the job fails for good. In a workflow, every step
  * retries, and both options default to those of the job.
  *
+ * `Unrecoverable` skips the remaining attempts, and `RetryLater` pauses without using one.
+ *
  * @category options
  * @since 0.3.0
  */

@@ -23,6 +23,12 @@ export interface JobError {
 /**
  * The error with which an attempt has ended.
  *
+ * It has up to 4 KiB and 8 causes. After a crash, its tag is `WorkerDied`.
+ *
+ * `Redacted` values stay hidden, and so do passwords and queries of URLs in fields, and fields with
+ * names such as `password` or `token`. Errors stay when a failed job is retried, and go with the
+ * job's log.
+ *
  * @category models
  * @since 0.2.0
  */

@@ -110,7 +110,11 @@ export interface Job<A, B> extends Relatives {
    * next attempt. For a parent, `get` names the failed job that holds it up.
    */
   readonly error: string | undefined
-  /** Present while the job waits for a worker whose code fits its history. */
+  /**
+   * Present while the job waits for a worker whose code fits its history.
+   *
+   * The job is `delayed`. After the first minute, it is offered with the lowest priority.
+   */
   readonly stuck?: Mismatch
   /** Only from `get`: the errors of its attempts, the oldest first, if it has any. */
   readonly errors?: ReadonlyArray<AttemptError>

@@ -38,7 +38,13 @@ export interface JobOptions {
   readonly jitter?: Durations.Input | undefined
   /** An attempt that takes longer is interrupted, and has failed. Default: no limit. */
   readonly timeLimit?: Durations.Input | undefined
-  /** Jobs with a higher priority run first. From -1000 to 1000, by default 0. */
+  /**
+   * Jobs with a higher priority run first. From -1000 to 1000, by default 0.
+   *
+   * Jobs that several programs get at the same moment start in any order. A retried or delayed job
+   * goes to the end. A job that has waited in a step goes on before all jobs of its priority that
+   * were added later, even those of other groups.
+   */
   readonly priority?: number | undefined
   /**
    * The time for which the record of a completed job is kept: its result, and its id, which can't
@@ -48,6 +54,11 @@ export interface JobOptions {
   /**
    * If a child fails permanently, the job waits for its retry or removal, fails too, or continues
    * without its result. Children inherit it. Default: "wait".
+   *
+   * - "wait": `run` and `result` of the jobs above the child fail with its `JobFailed`. Retrying
+   *   the parent does nothing.
+   * - "fail": the parent's `JobFailed` has the child's error. Retry the child, and then the parent.
+   * - "continue": the child stays failed.
    */
   readonly onChildFailure?: OnChildFailure | undefined
 }
@@ -64,30 +75,62 @@ export interface AddOptions extends JobOptions {
    * added. Default: a new id.
    */
   readonly id?: string | undefined
-  /** The job does not start before this time has passed. */
+  /**
+   * The job does not start before this time has passed.
+   *
+   * It uses the leader's clock, and begins anew if that clock is set back.
+   */
   readonly delay?: Durations.Input | undefined
   /**
    * If a job with this key has not begun, it gets the new payload and options, and its delay begins
    * anew. The result has the id of that job. Jobs with one key never run at the same time, and a
    * newer one replaces an older one that waits for its next attempt.
+   *
+   * Only `add` and `run` take it, and not with `id`. A key that looks like a time needs a `delay`.
+   *
+   * A newer job waits while an older one runs, but not while it waits in a step. The older job then
+   * goes on later. An older job that has ended stays; if you retry it, the newer one replaces it.
+   *
+   * A replaced job does not run again. Without `keep` or a caller of `run`, it is removed.
+   * Otherwise it is `waiting`, and then gets the result or the error of the newer job, whose record
+   * stays for at least a minute. It is removed if the newer job has begun and is gone, and runs
+   * after all if you remove the newer job before that begins.
    */
   readonly debounce?: string | undefined
-  /** With `debounce`: later calls postpone the job by at most this time. Default: no limit. */
+  /**
+   * With `debounce`: later calls postpone the job by at most this time. Default: no limit.
+   *
+   * Once due, the job keeps its place in the queue.
+   */
   readonly maxDelay?: Durations.Input | undefined
   /**
    * Jobs of a group, such as those of one customer, take turns with the others: only `groupLimit`
    * of them run or are next at the same time.
+   *
+   * The rest wait for a turn, by priority. A job with a higher priority takes the turn of one that
+   * has not begun, and so does an older job that has waited in a step.
    */
   readonly group?: string | undefined
   /**
    * Jobs that are added with this one, all or none. It begins when they have completed, and gets
    * their results as `job.children`.
+   *
+   * The parent counts as `waiting`, even with a `delay`, and later begins before newer jobs. Its
+   * worker reads all results into memory as plain JSON, within `timeLimit`. A retried parent gets
+   * the same results again.
+   *
+   * If the id of the top job exists, `isNew` is false. If the id of a child exists, `add` fails
+   * with `Malformed`. If the program dies while it adds a flow, the leader removes the added jobs
+   * after 15 seconds, not counting outages. Flows can't be part of a transaction or of `addMany`.
    */
   readonly children?: ReadonlyArray<ChildJob> | undefined
 }
 
 /**
  * A job whose result another job waits for.
+ *
+ * It inherits `priority` and `onChildFailure`. Only children in the queue on which you call `add`
+ * get its schema and defaults. A child that a `PersistedQueue` runs has the result `null`.
  *
  * @category options
  * @since 0.2.0
@@ -110,23 +153,52 @@ export interface Limit {
 }
 
 /**
- * Options of a worker. Those of the job, and those of the queue, take precedence.
+ * Options of a worker. They override those of its queue, but not those that a job was added with.
  *
  * @category options
  * @since 0.2.0
  */
 export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "jitter" | "timeLimit"> {
-  /** The classes with which the stored errors of steps are restored, so that `instanceof` works. */
+  /**
+   * The classes with which the stored errors of steps are restored, so that `instanceof` works.
+   *
+   * | part of an error | the handler gets it |
+   * | --- | --- |
+   * | name, message, cause, other fields, and nested numbers such as `response.status` | up to 16 KiB in all |
+   * | class | if it is built in, comes from Titan, or is listed: `queue.workflow(handler, { errors: [CardError] })`. Effect's `catchTag` needs none |
+   * | nested texts, such as `response.data.code` | if its class is listed, or it has a `_tag` |
+   * | texts that are not enumerable, or that `toJSON` hides | if its class is listed |
+   * | fields such as `token`, `request` or `headers`, and instances of other classes | never, so decide inside the step |
+   */
   readonly errors?: ReadonlyArray<ErrorClass> | undefined
-  /** The number of jobs that this program runs at the same time. Default: 1. */
+  /**
+   * The number of jobs that this program runs at the same time. Default: 1.
+   *
+   * Jobs whose steps pause don't count. A queue's only worker prefetches up to 64 jobs, and returns
+   * unstarted ones after 50 ms. If it stalls, a new worker gets them only after `ttl`. With several
+   * workers, a new job never waits for a stalled one.
+   */
   readonly concurrency?: number
-  /** The number of jobs that all workers together run at the same time, while this one lives. */
+  /**
+   * The number of jobs that all workers together run at the same time, while this one lives.
+   *
+   * The lowest value among the workers applies.
+   */
   readonly totalConcurrency?: number | undefined
-  /** Limits the jobs of each group that begin in a time, in all workers while this one lives. */
+  /**
+   * Limits the jobs of each group that begin in a time, in all workers while this one lives.
+   *
+   * It counts attempts, so a job that goes on after a wait does not count again. The lowest rate
+   * among the workers applies.
+   */
   readonly groupRate?: Limit | undefined
   /**
    * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
    * workers of the queue together while this one lives. Default: no limit.
+   *
+   * If workers have different limits, up to 256 of them all apply. A restart of the workers keeps
+   * the count, and a new limit counts from 0. If the leader's clock goes back, the period begins
+   * anew; a jump forward ends it early.
    */
   readonly limit?: Limit | undefined
   /**
@@ -137,11 +209,21 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
   /**
    * The time that running jobs have to finish after an interruption. No job begins then. Jobs that
    * have not finished run again elsewhere, and the attempt does not count. Default: 0.
+   *
+   * After this time, the worker stores no result, even of an uninterruptible handler.
    */
   readonly finishWithin?: Durations.Input | undefined
   /**
    * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
    * longer loses its jobs too. Default: 30 seconds.
+   *
+   * A worker keeps its jobs if the queue has no other worker, or while the whole cluster is down.
+   * It can't end a job that another worker has taken.
+   *
+   * A job that crashes its process within five minutes of its start costs each other job of that
+   * process at most two attempts. After a second crash in a row, and for their last attempt, the
+   * jobs of a crashed process run one at a time in each process. New jobs still run beside them.
+   * Jobs with `attempts: 1` fail at the first crash.
    */
   readonly ttl?: Durations.Input | undefined
   /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */

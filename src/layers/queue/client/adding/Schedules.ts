@@ -22,6 +22,13 @@ import { type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 /**
  * Options of a schedule, and of the jobs that it adds.
  *
+ * With a `group`, the jobs don't overlap, unless they wait in steps.
+ *
+ * If the leader's clock goes back, a schedule normally waits for its next time. A clock that was
+ * more than a day ahead could thus stop it for long. So a schedule that was stored under such a
+ * clock, or has jumped ahead with it, follows the corrected clock after 5 minutes. If the clock
+ * jumps forward again, the schedule goes on where it was.
+ *
  * @category options
  * @since 0.2.0
  */

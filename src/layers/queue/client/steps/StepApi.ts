@@ -25,7 +25,11 @@ import { plainJson } from "./StepFormats.ts"
  * @since 0.2.0
  */
 export interface StepOptions<A> {
-  /** The type of the stored value. Default: any value of JSON, in which a date becomes text. */
+  /**
+   * The type of the stored value. Default: any value of JSON, in which a date becomes text.
+   *
+   * If it refuses a stored value, the job is left to other workers.
+   */
   readonly schema?: Schema.Codec<A, unknown> | undefined
 }
 
@@ -75,6 +79,19 @@ type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
  * The steps of a running job. After a failure or a wait, the work runs from its start again. Its
  * calls then get their stored results and errors, by name and in their original order.
  *
+ * **Details**
+ *
+ * Only `sleep`, `waitFor` and a failed step can repeat a name. A job leaves its worker once all its
+ * open calls wait. A negative or past time is due at once. The earlier event wins a race, even if
+ * no worker runs at that time.
+ *
+ * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
+ * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
+ *
+ * A wait interrupts all effects outside of steps, even `Effect.timeout`. It releases a lock, and
+ * the next run takes it again. Without `Effect.scoped`, a lock from `Lock.acquire` belongs to the
+ * scope around the worker.
+ *
  * @category models
  * @since 0.2.0
  */
@@ -82,6 +99,9 @@ export interface Steps {
   /**
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
+   *
+   * A step can contain steps, which retry with its options, but no waits. A result that can't be
+   * stored, such as a `Response`, `Map` or `bigint`, fails the job without reaching `catch`.
    */
   readonly step: <A, E, R, O extends StepOptions<A> & StepRetries = NoSchema>(
     name: string,
@@ -97,12 +117,22 @@ export interface Steps {
   ) => Effect.Effect<ResultOf<A, O>, E | FailureOf<T> | StepError, R>
   /** Lets the job leave its worker for a time, or until a date. That interrupts the work. */
   sleep(name: string, until: Until): Effect.Effect<void, StepError>
-  /** Waits in the same way for the next message with this name. Has none after `timeout`. */
+  /**
+   * Waits in the same way for the next message with this name. Has none after `timeout`.
+   *
+   * An interrupted wait leaves its message to the next one.
+   */
   waitFor<A = unknown>(
     name: string,
     options?: StepOptions<A> & { readonly timeout?: Until | undefined }
   ): Effect.Effect<Option.Option<A>, StepError>
-  /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
+  /**
+   * Adds jobs once, waits for them in the same way, and returns their results in their order.
+   *
+   * Children without `queue` run this handler. A failed child affects only this call, which fails
+   * with `onChildFailure: "fail"`. By default, `run` and the job's `error` report the child once
+   * the job waits for nothing else. A job that completes removes its failed and waiting children.
+   */
   readonly waitForChildren: (
     name: string,
     children: ReadonlyArray<Omit<ChildJob, "children">>

@@ -99,6 +99,8 @@ export interface DurableJob extends JobWithSteps {
   /**
    * Runs `cleanUp` when this run ends for any reason, also for a wait: after its running steps, and
    * the last one first. It can't begin steps, and its errors are logged.
+   *
+   * Each clean-up has 30 seconds, or 5 while the worker stops.
    */
   readonly defer: <R>(cleanUp: Effect.Effect<unknown, unknown, R>) => Effect.Effect<void, never, R>
   /**
