@@ -253,7 +253,7 @@ export interface Queue<A = Json, B = Json> {
   /**
    * Removes the jobs that wait or are delayed. Returns their number.
    *
-   * That includes jobs that wait in a step. Jobs that are added meanwhile stay.
+   * Also removes jobs that wait in a step. Jobs that are added meanwhile stay.
    */
   readonly drain: (options?: Abortable) => Promise<number>
   /**

@@ -219,7 +219,7 @@ export interface JobQueue<A, B> {
   /**
    * Removes the waiting and delayed jobs, and counts them. After an error, some may be gone.
    *
-   * That includes jobs that wait in a step. Jobs that are added meanwhile stay.
+   * Also removes jobs that wait in a step. Jobs that are added meanwhile stay.
    */
   readonly drain: Effect.Effect<number, RequestError>
   /**
