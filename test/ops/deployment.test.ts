@@ -204,7 +204,7 @@ describe("ops/kubernetes/titan.yaml", () => {
     }))
 
   it.each(["titan-0", "titan-1", "titan-2"])("shows %s the files of its settings, and no other key", (id) => {
-    const { text } = pageOf("docs/how-to/deploy-kubernetes.md")
+    const { text } = pageOf("docs/operations/deploy.md")
     const all = [...text.matchAll(/--from-file=(?:certs\/)?(\S+)/g)].map(([, key = ""]) => ({ key, path: key }))
     const pod = find("StatefulSet")?.spec.template.spec
     const [container] = pod?.containers ?? []
@@ -236,7 +236,7 @@ describe("ops/kubernetes/titan.yaml", () => {
 
 describe("ops/systemd/titan.service", () => {
   const unit = read("ops/systemd/titan.service")
-  const page = pageOf("docs/how-to/deploy-systemd.md")
+  const page = pageOf("docs/operations/deploy.md")
 
   it("starts the program that its page installs, with the settings on the page", () => {
     const [, program, config] = /^ExecStart=\/usr\/bin\/node \S+ (\S+) serve --config (\S+)$/m.exec(unit) ?? []
@@ -244,7 +244,7 @@ describe("ops/systemd/titan.service", () => {
     assert.strictEqual(config, "/etc/titan/titan.toml")
     assert.include(page.text, "npm install --prefix /opt/titan ")
     assert.include(manifest.files, "ops")
-    const settings = page.fences.find((fence) => valueOf(fence, "file") === "titan.toml")?.text
+    const settings = page.fences.find((fence) => valueOf(fence, "file") === "n1/titan.toml")?.text
     assert.include(settings, `data-dir = "/var/lib/${/^StateDirectory=(.*)$/m.exec(unit)?.[1]}"`)
   })
 

@@ -125,7 +125,7 @@ describe("titan status, titan doctor and the dashboard", () => {
     const shown = findProblems(clusters[name]).find((one) => one.text.toLowerCase() === text.toLowerCase())
     if (table[name].isOfCommand) return assert.isUndefined(shown)
     assert.deepStrictEqual([shown?.level, shown?.advice?.toLowerCase()], [severity, `${advice.toLowerCase()}.`])
-    assert.include(files, explanations[topic].page)
+    assert.include(files, explanations[topic].page.replace(/#.*/, ""))
   })
 })
 
@@ -208,6 +208,6 @@ describe("the alert rules about servers", () => {
 })
 
 it("the manual lists every check", () => {
-  const manual = read("docs/how-to/monitor.md")
+  const manual = read("docs/operations/watch.md")
   assertNone(names.filter((name) => !manual.includes(`\n| ${table[name].check} |`)))
 })

@@ -40,7 +40,7 @@ describe("one table names the feature levels", () => {
   })
 
   it("the guide to upgrades lists every level", () => {
-    const rows = read("docs/how-to/upgrade.md").matchAll(/^\| \[?(\d+)[\] ]/gm)
+    const rows = read("docs/operations/change.md").matchAll(/^\| \[?(\d+)[\] ]/gm)
     assert.deepStrictEqual(Array.from(rows, (row) => Number(row[1])), Array.from({ length: levelMax + 1 }, (_, i) => i))
   })
 })
