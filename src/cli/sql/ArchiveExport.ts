@@ -1,6 +1,8 @@
 /**
  * `titan sql NAME --export FILE --archive LOCATION`: saves a database of an archive as a SQLite
  * file. The work happens in a hidden folder beside FILE, because the temporary folder may be small.
+ *
+ * That folder needs space for the archive's snapshot and later log, and for the database twice.
  */
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"

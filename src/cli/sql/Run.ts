@@ -1,4 +1,9 @@
-/** Runs the statements of an argument or a file, all or none. */
+/**
+ * Runs the statements of an argument or a file, all or none.
+ *
+ * A file may exceed the limit of a request if each statement is smaller. With
+ * `pragma foreign_keys = off`, as in a dump of `sqlite3`, it runs like a migration.
+ */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import type { Reading } from "../../layers/kv/KeyValueClient.ts"

@@ -126,6 +126,9 @@ export const layerBacking: Layer.Layer<EffectPersistence.BackingPersistence, nev
  * A lookup is a read that finds nothing, followed by a write of that key in the same fiber, as in
  * `PersistedCache` and `RequestResolver.persisted`. Such a read costs a write.
  *
+ * A hit costs a read. An entry has at most 1 MiB of JSON (`--value-bytes-max`), and keeps its
+ * original time to live.
+ *
  * **Example** (Remembering the results of a slow request for an hour)
  *
  * ```ts

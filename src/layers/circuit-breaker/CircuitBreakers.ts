@@ -55,6 +55,8 @@ export interface CircuitBreakerStoreOptions {
  * If no server answers, a call waits for the client's deadline before it runs unrecorded. Set a
  * shorter one in the options of `RaftClientHttp.layer` if that is too long.
  *
+ * A new `openDuration` applies from the next opening.
+ *
  * **Example** (Sparing a payment service that fails)
  *
  * ```ts

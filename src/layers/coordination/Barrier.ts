@@ -72,6 +72,10 @@ const optionNames: KnownOptions.Names<Omit<Request.Options, "grace">> = { ttl: t
  * The barrier can be used again at once. If more programs arrive than it needs, the last ones wait
  * for the next time.
  *
+ * The call fails with `OutcomeUnknown` if the others may have passed without it. This happens if it
+ * gives up and the cluster doesn't confirm that. It also happens if the program was cut off for
+ * over 20 minutes, and the key history of that time is compacted.
+ *
  * **Example** (Starting a load test on three machines at the same time)
  *
  * ```ts

@@ -83,6 +83,13 @@ export const acquire = (
  * With several names, the program holds all of these locks. Calls that have some names in common
  * can't block each other for ever, whatever order the names have.
  *
+ * The work gets one token for all of its locks. If a write with `lock.store` fails with `LockLost`
+ * and the outcome "unknown", it was applied before the next holder began, or never.
+ *
+ * If an operator deletes the lock's key or revokes its lease, the holder learns of it within about
+ * a second. After a restore, it learns of it at its next renewal. A holder that reaches no server
+ * can go on for a whole `ttl`.
+ *
  * **Example** (A report that one program at a time writes)
  *
  * ```ts

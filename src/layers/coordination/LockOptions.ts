@@ -21,11 +21,21 @@ export interface Options {
   /**
    * The time after which others can go on if this program dies. A longer time survives longer
    * failures of the network and the cluster. Default: 10 seconds.
+   *
+   * The time for which a machine is suspended counts. A program's locks with the same `ttl` share
+   * one lease, so revoking it ends all of them. An idle lease stays listed until it expires.
    */
   readonly ttl?: Durations.Input
   /**
    * The longest time to wait for others. 0 means not to wait at all. Default: no limit, also while
    * the cluster does not answer.
+   *
+   * If the cluster doesn't answer, the call fails up to 2 seconds late (`titan lock`: 3), or with 0
+   * at the client's deadline. In a new cluster, it fails after 30 seconds if a server has never
+   * started.
+   *
+   * A dead waiter keeps its place until its lease ends. A waiter whose lease ends during an outage
+   * goes to the end of the queue. A call that doesn't wait can't overtake waiters.
    */
   readonly wait?: Durations.Input
   /**

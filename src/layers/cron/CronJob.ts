@@ -45,6 +45,11 @@ export type { Run } from "./CronRun.ts"
  *
  * A run starts when the clocks of a copy and of the cluster's leader have both reached its time.
  *
+ * If both clocks were more than 3 hours ahead and are set back, the job goes on after ten minutes.
+ * Times that come again run again.
+ *
+ * After a copy has died during a run, the next run may wait for `ttl`.
+ *
  * **Example** (Making a report each night)
  *
  * ```ts
@@ -145,6 +150,9 @@ export const list: Effect.Effect<ReadonlyArray<History.JobStatus>, RangeError, K
  * **Gotchas**
  *
  * A run that lasts is interrupted. Programs that still have the job create it again.
+ *
+ * The new job has no record of past runs. A program whose clock is behind can therefore repeat
+ * recent runs that it has not seen.
  *
  * **Example** (Deleting a job that no program has any more)
  *

@@ -24,6 +24,10 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
   /**
    * The time zone of the schedule, such as `"Europe/Berlin"`. Default: the zone of the `Cron`, or
    * UTC.
+   *
+   * When the zone's clocks change, a schedule whose hour begins with `*`, or lists all hours,
+   * follows the new time. For other schedules, a skipped 2:30 runs at 3:30, and a repeated time
+   * runs once.
    */
   readonly timeZone?: string
   /**
@@ -51,6 +55,8 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
   /**
    * The longest time for which a run may last. Then its work is interrupted, and the run has
    * failed. Default: no limit.
+   *
+   * With promises, a function that ignores its `signal` can overlap with the next run.
    */
   readonly timeLimit?: Durations.Input
   /**

@@ -118,6 +118,9 @@ const makeMessages = Effect.fnUntraced(function*(options: Options, locks?: Shard
  * `MessageRetention` for single entity types. It needs `effect` 4.1.3. A message or reply can be as
  * large as a value of the store, by default 1 MiB.
  *
+ * While the store is full, replies wait. After SIGTERM, work continues elsewhere within a few
+ * seconds. After a crash, `shardLockExpiration` starts again if Titan elects a new leader.
+ *
  * **Example** (A runner that stores its messages in Titan)
  *
  * ```ts

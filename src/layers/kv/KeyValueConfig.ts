@@ -104,6 +104,8 @@ export const make = Effect.fnUntraced(function*(
  * Lets `Config` read the keys that start with `prefix`. For names that have no key, the provider
  * that was installed before answers, such as the environment.
  *
+ * End the prefix with `/`. Programs see all changes of one transaction together.
+ *
  * **Example** (A feature flag that an operator can switch at any time)
  *
  * ```ts

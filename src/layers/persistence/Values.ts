@@ -94,6 +94,8 @@ const make = (store: KeyValueClient["Service"], prefix: string): EffectStore.Key
  * The entry `greeting` is the key `_titan/values/default/greeting` of the store. Text is stored as
  * it is, so `titan get` shows it.
  *
+ * `modify` costs a read and a write for each attempt, and tries up to 100 times.
+ *
  * **Example** (Counting starts of all programs)
  *
  * ```ts

@@ -93,11 +93,19 @@ export interface Database extends Statements<Reading & Abortable> {
   /**
    * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
    * again, so it must have no other effects. If it throws, nothing is changed.
+   *
+   * Await each call of `tx`, because a failed call that nothing awaits fails the transaction.
    */
   readonly transaction: <A>(body: (tx: Transaction) => Promise<A> | A, options?: Abortable) => Promise<A>
   /**
    * Waits for the write lock, and begins a transaction. It is not run again after a conflict. With
    * `deferred`, it reads a snapshot, and takes the lock at its first write. Disposal rolls back.
+   *
+   * Await no other write of this database before its end, because that write waits for the lock.
+   *
+   * SQLite decides which statement is that first write. `explain`, savepoints, pragmas that store
+   * nothing, and statements that don't compile take no lock. A temporary table takes it, and so do
+   * `create … if not exists` and `drop … if exists` when they find nothing to do.
    */
   readonly begin: (options?: { readonly deferred?: boolean | undefined } & Abortable) => Promise<OpenTransaction>
   /**

@@ -203,6 +203,9 @@ const schemaOf = (fullSchema: Schema): Setup["schema"] => {
 /**
  * Returns a database of Drizzle for a database of the cluster.
  *
+ * `.get()` reads all rows, so add `.limit(1)`. If a single query fails, Drizzle's error has Titan's
+ * as its `cause`.
+ *
  * **Example** (Adding an order together with its job)
  *
  * ```ts no-run
@@ -250,6 +253,9 @@ export const drizzle = <S extends Schema = Record<string, never>>(
 /**
  * Applies the migrations of `drizzle-kit generate` that the database lacks, each as one
  * transaction. Several programs may call it at the same time.
+ *
+ * Generate them with `dialect: "sqlite"`. Apply them either with this function or as the servers'
+ * `migrations`.
  *
  * **Example** (Migrating at the start of a program)
  *

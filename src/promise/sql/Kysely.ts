@@ -131,6 +131,8 @@ class Introspector extends Kysely.SqliteIntrospector {
 /**
  * Lets Kysely use a database of the cluster. `db.destroy()` leaves the client of Titan open.
  *
+ * Kysely's `Migrator` runs all pending migrations as one transaction, and a second program waits.
+ *
  * **Example** (Selecting orders)
  *
  * ```ts no-run

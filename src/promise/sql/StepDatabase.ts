@@ -16,6 +16,11 @@ interface OfDrizzle<T> {
 /**
  * A database of Titan, or a database of Kysely or Drizzle with Titan's driver.
  *
+ * The callback of `job.transaction` runs again after a conflict or an outage, so it must have no
+ * other effects. Its result is stored as JSON. Kysely's results of writes contain a `bigint`, so
+ * return rows or nothing. A failed query fails the step with Titan's error, without Drizzle's
+ * wrapper. For other drivers, use `job.step`.
+ *
  * @category models
  * @since 0.4.0
  */

@@ -93,6 +93,14 @@ export interface Description {
  * Revisions and ids can repeat in another timeline. Store the id beside numbers that your program
  * keeps for long, and compare it before you use them again.
  *
+ * A watch position (`REVISION@TIMELINE`) or a range's next page from another timeline gets
+ * `Compacted`. So does a revision without a timeline, if a restore or recovery has lost it, or if
+ * it is more than 1,000,000 above the latest. A lease of an earlier timeline can't be renewed or
+ * get keys. Its keys are deleted after one full time to live.
+ *
+ * Requests wait until the timeline has begun, which in a new cluster needs a connection to every
+ * member. If one is missing, requests go on after three seconds, but watches wait.
+ *
  * @category models
  * @since 0.2.0
  */
@@ -189,7 +197,11 @@ export interface Service {
     prefix?: string,
     options?: Reading & { readonly limit?: number; readonly after?: string }
   ) => Effect.Effect<Listing, ReadError | Malformed>
-  /** Reads several keys, such as `range("config/")`, now or at an earlier revision. */
+  /**
+   * Reads several keys, such as `range("config/")`, now or at an earlier revision.
+   *
+   * Keys are ordered by their bytes.
+   */
   readonly range: (
     keys: KeyRange,
     options?: RangeOptions & GetOptions
@@ -231,7 +243,12 @@ export interface Service {
    * programs on several machines compare, because one of their clocks may be wrong.
    */
   readonly leaderTimeMs: Effect.Effect<number, ReadError | StoreError | Malformed>
-  /** Grants a lease, renews it while the scope is open, and then ends it. */
+  /**
+   * Grants a lease, renews it while the scope is open, and then ends it.
+   *
+   * A renewal writes nothing to the log. A paused process can't notice the end of its lease, so use
+   * the `createRevision` of a leased key as a fencing token.
+   */
   readonly lease: (
     options: LeaseOptions
   ) => Effect.Effect<Lease, ProposeError | RangeError, Scope.Scope>

@@ -1,4 +1,10 @@
-/** Uploads a SQLite file to the leader, which then imports it as one transaction. */
+/**
+ * Uploads a SQLite file to the leader, which then imports it as one transaction.
+ *
+ * A new leader gets the upload again, and an abandoned upload is deleted after a minute. The
+ * command needs space in `TMPDIR` for a dump, and for a copy of a file that has a WAL or mostly
+ * free pages.
+ */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../../../services/machine/encoding/NamedRequests.ts"

@@ -2,6 +2,10 @@
  * Sends the statements of one transaction to the leader, which keeps it open between them. If the
  * leader has taken it back, all statements go there again, with the results that the program has
  * seen. The transaction goes on only if they are the same, so it is serializable either way.
+ *
+ * The leader also takes a transaction back when the time limit, a full database or a full disk
+ * stops a statement. Before a planned stop or transfer, it grants no new lock or read snapshot, and
+ * waits up to 3 seconds for the transactions that have one.
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

@@ -11,6 +11,10 @@ import type { Change, WatchError, WatchOptions } from "./Watches.ts"
  * The values of a statement: a list for `?`, or an object for names such as `:id`. `true` and
  * `false` become 1 and 0.
  *
+ * Names may also begin with `@` or `$`. Whole numbers are bound as integers, and `-0` becomes 0.
+ * `undefined`, `NaN`, dates and objects are refused. To match a list, pass it as JSON to
+ * `in (select value from json_each(?))`.
+ *
  * @category models
  * @since 0.2.0
  */
@@ -69,6 +73,13 @@ export interface Statement {
 /**
  * Runs single statements. Each function takes both reads and writes, such as `insert … returning`.
  *
+ * A write can outlast `deadlineMs` while the leader reports that it is waiting or running. Pragmas
+ * that only tune, such as `synchronous`, or that set the present value do nothing.
+ *
+ * Outside of a transaction, a write that returns more than 1 MiB runs twice and commits once,
+ * because the log keeps no larger result for retries. Writes that were sent after it may pass it.
+ * With the session headers of the HTTP API, it fails with `Limit`.
+ *
  * @category models
  * @since 0.2.0
  */
@@ -88,12 +99,19 @@ export interface Statements<O> {
  * @since 0.2.0
  */
 export interface Savepoint {
-  /** Takes back the statements, jobs and keys since the savepoint. The savepoint stays. */
+  /**
+   * Takes back the statements, jobs and keys since the savepoint. The savepoint stays.
+   *
+   * Conditions of `require` stay too. SQL's `rollback to` does the same.
+   */
   readonly rollback: Effect.Effect<void, SqlFailure>
 }
 
 /**
  * A transaction. Its statements, jobs and keys take effect together, or not at all.
+ *
+ * It begins with `changes()` and `last_insert_rowid()` at 0. Only in a transaction does `or fail`
+ * keep the rows before the error. A job that is too large fails the commit.
  *
  * @category models
  * @since 0.2.0
@@ -118,6 +136,10 @@ export interface Transaction extends Statements<never> {
  * A transaction that its caller commits. It has the write lock until it ends, its client
  * disconnects, or it is idle for `transactionIdleMs`. So always commit it or roll it back.
  *
+ * A statement that is refused or too large fails alone. A failed `commit` ends the transaction, and
+ * a second one repeats the first result. With a token for reading, the transaction uses a read
+ * snapshot instead of the lock.
+ *
  * @category models
  * @since 0.2.0
  */
@@ -141,11 +163,22 @@ export interface Database extends Statements<Reading> {
   /**
    * Runs a text with several statements as one transaction, after the statements in `first`. It
    * checks foreign keys at the end and runs none of their actions, so that it can rebuild tables.
+   *
+   * The check fails if a table has more violations than before. A renamed table may keep its
+   * violations, if their number stays the same and no new table takes its old name. SQLite can't
+   * check a table that has a "foreign key mismatch".
+   *
+   * It ignores `begin`, `commit`, and the pragmas `foreign_keys`, `defer_foreign_keys` and
+   * `writable_schema`. So it takes a `.dump` of `sqlite3` that has no virtual tables.
    */
   readonly migrate: (script: string, first?: ReadonlyArray<Statement>) => Effect.Effect<void, SqlFailure>
   /**
    * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
    * again, so it must have no other effects.
+   *
+   * If `body` writes or has the lock, `tx` can show another commit a moment before other reads do.
+   * `tx.require` always sees that commit. The result of `body` waits for it, and `body` runs again
+   * if the log loses it.
    */
   readonly transaction: <A, E, R>(
     body: (tx: Transaction) => Effect.Effect<A, E, R>
@@ -155,6 +188,16 @@ export interface Database extends Statements<Reading> {
   /**
    * Returns the changed rows of a table in order, without gaps or repeats. It fails with
    * `Compacted` if changes would be missing. It starts when the stream runs.
+   *
+   * It includes the changes of triggers and foreign keys. `replace` is a delete and an insert.
+   * Changes of columns don't end a watch, but these events do:
+   *
+   * - An import replaces the table.
+   * - A transaction exceeds the limit of recorded changes, possibly in another table.
+   * - A statement may `replace` rows of a table with a delete trigger. Use `on conflict do update`
+   *   instead.
+   * - A statement that may `replace` rows has triggers that write to tables whose triggers it runs
+   *   too.
    */
   readonly watch: <R = Row>(table: string, options?: WatchOptions) => Stream.Stream<Change<R>, WatchError>
   /** Starts a watch now. Its stream has all later writes of this client, whenever it runs. */

@@ -1,6 +1,10 @@
 /**
  * Sends the reads of a batch, or of a transaction before its first write. They see one state of the
  * database, and take no lock. The result `undefined` leaves them to the writer, as at level 4.
+ *
+ * A snapshot ends after `transactionIdleMs` without a read. Without one, each read repeats the
+ * earlier ones, and has a conflict if their results have changed. The writer answers if that
+ * exceeds 1,000 statements or the size of a result, or if the leader has no usable file.
  */
 import * as Effect from "effect/Effect"
 import { type Outcome, type Query, replies, type Statement } from "../model/Messages.ts"

@@ -1,6 +1,14 @@
 /**
  * Transactions. The first attempt of a short one holds no turn, because most touch different rows.
  * After a conflict it holds the turn from its first statement on. `begin` takes the write lock.
+ *
+ * A first attempt that has written takes the lock if it exceeds 4 statements, 16 KiB or 100 ms in
+ * SQLite. It also does if it uses time or random numbers. Others then wait 1 second for its next
+ * statement. After a conflict they wait 0.5 seconds, doubling with each attempt up to 5.
+ *
+ * Reads begin without a snapshot, and the attempt runs again with one if a write changes their
+ * results. Time, random numbers, pragmas, `explain` and `savepoint` get a snapshot at once. If five
+ * attempts can't keep one state, the next takes the lock.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -2,6 +2,9 @@
  * Sends the small writes of one tick as one command, because a command costs the servers more than
  * a small write. Each write stays a transaction of its own. They keep their order, unless the
  * leader takes some back.
+ *
+ * A small write has at most 16 KiB and returns no rows. If the writes exceed the time limit
+ * together, the client sends each again alone, behind later writes.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

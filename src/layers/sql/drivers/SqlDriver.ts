@@ -177,6 +177,20 @@ const make = Effect.fnUntraced(function*(options: Options) {
  * `withTransaction` waits for the write lock, and runs its effect once. Other writes wait for its
  * end. The `reason.cause` of a `SqlError` is the error of Titan.
  *
+ * The client obeys `SqlClient.SafeIntegers`. Several programs may run the `Migrator` at once.
+ *
+ * | `reason` | cause | `isRetryable` |
+ * | --- | --- | --- |
+ * | `UniqueViolation` | a unique index | no |
+ * | `ConstraintError` | another constraint, a primary key, or a false condition of `require` | no |
+ * | `SqlSyntaxError` | a mistake in the text, or a missing table or column | no |
+ * | `AuthorizationError` | a statement that Titan refuses | no |
+ * | `AuthenticationError` | a token that the servers refuse | no |
+ * | `SerializationError` | a conflict | yes |
+ * | `StatementTimeoutError` | the time limit of statements | yes |
+ * | `ConnectionError` | no leader, no answer in time, or overload; nothing was applied | yes |
+ * | `UnknownError` | all others, including writes whose outcome is unknown | no |
+ *
  * **Example** (Counting orders)
  *
  * ```ts

@@ -13,6 +13,8 @@ export type SqlFunction = (...values: Array<any>) => Value | boolean
 /**
  * The options of one database.
  *
+ * They override the server's flags.
+ *
  * @category options
  * @since 0.2.0
  */
@@ -20,6 +22,17 @@ export interface DatabaseOptions {
   /**
    * A directory with `.sql` files, or their texts by name. Each runs once in the cluster, in the
    * order of the names.
+   *
+   * A relative path begins at the working directory. A directory has files such as `001-shop.sql`,
+   * `002-prices/migration.sql` or `002-prices/up.sql`, in UTF-8 or UTF-16. Titan ignores
+   * `*.down.sql`, and the text after `-- migrate:down`, `-- +goose Down` or `-- +migrate Down`.
+   *
+   * 2 sorts before 10. A new file that sorts before applied ones runs with a warning. A file
+   * without statements is skipped. A changed or renamed file counts as failed, but line endings may
+   * change.
+   *
+   * Calls in the server's own process wait for migrations until their `deadlineMs`, or else for a
+   * minute. Other clients wait up to 5 seconds for a missing table or column.
    */
   readonly migrations?: string | URL | Readonly<Record<string, string>> | undefined
   /** The size from which the database refuses writes that may need room. Default 10 GiB. */
@@ -28,13 +41,31 @@ export interface DatabaseOptions {
   readonly statementMsMax?: number | undefined
   /** A transaction loses the write lock after so many idle milliseconds. Default 30,000. */
   readonly transactionIdleMs?: number | undefined
-  /** The largest statement or batch, and the largest result. From 1 MiB to the default, 32 MiB. */
+  /**
+   * The largest statement or batch, and the largest result. From 1 MiB to the default, 32 MiB.
+   *
+   * Large requests wait for memory, while small ones pass. The leader admits new writes of over 1
+   * MiB while it holds less than 64 MiB. Each server holds 96 MiB of bodies over 2 MiB, and refuses
+   * a further one after 10 seconds. A client's requests share one connection, so give large
+   * statements their own client and a longer `deadlineMs` on a slow network. A value near 32 MiB
+   * can block the server's thread for about 150 ms at a time, which is an election timeout, and the
+   * leader can grow to roughly 1 GB of memory.
+   */
   readonly statementBytesMax?: number | string | undefined
-  /** Records changed rows, which watches need. `false` makes writes faster. Default `true`. */
+  /**
+   * Records changed rows, which watches need. `false` makes writes faster. Default `true`.
+   *
+   * Recording also slows schema changes in a database with many tables.
+   */
   readonly recordsChanges?: boolean | undefined
   /**
    * Functions for statements, by name. Indexes and generated columns accept only those with
    * `deterministic: true`, whose result must depend on nothing but their arguments.
+   *
+   * A statement fails if its function throws, returns `undefined`, or is missing. You can still
+   * drop whatever uses a missing function. `count()`, `changes()` and `last_insert_rowid()` always
+   * mean the built-in functions, because Titan calls them. Your function of such a name takes 1 to
+   * 32 arguments.
    */
   readonly functions?:
     | Readonly<Record<string, SqlFunction | { readonly call: SqlFunction; readonly deterministic?: boolean }>>
@@ -45,6 +76,9 @@ export interface DatabaseOptions {
 
 /**
  * The SQL databases of a server, by name. Every server of a cluster needs the same names.
+ *
+ * A name has 1 to 60 characters of `a-z 0-9 _ -`. A server refuses to run without a database that
+ * the cluster has. To start over in development, delete the data directories.
  *
  * @category options
  * @since 0.2.0

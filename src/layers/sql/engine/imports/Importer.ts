@@ -1,6 +1,16 @@
 /**
  * Copies an uploaded SQLite file into the writer's open migration. So an import has the lock, the
  * limits and the commit of any other write, and the log gets only its pages.
+ *
+ * It copies tables with their rowids, virtual tables, views, indexes, triggers, `autoincrement`
+ * counters, statistics, `user_version` and `titan_migrations`. Other tables stay.
+ *
+ * A view, trigger or foreign key whose table is missing in the file too only causes a warning. So
+ * do a missing column without quotes, and a foreign key whose parent columns are not unique
+ * ("foreign key mismatch").
+ *
+ * If `--overwrite` replaces the `content` of a full-text table that the file lacks, the import
+ * rebuilds that index. The triggers that maintain it stay, unless the file has its own.
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"

@@ -1,6 +1,10 @@
 /**
  * Decides when a server compares its pages with their checksums. SQLite reads pages without them,
  * so a leader with a damaged page could compute a wrong write, and all servers would store it.
+ *
+ * A server verifies a page when it changes it, copies it into a snapshot, or has moved it by a
+ * checkpoint. The writer verifies its WAL when it opens, and at a write 10 minutes after its last
+ * check. Before a planned transfer, the leader waits up to 3 seconds for its own check.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

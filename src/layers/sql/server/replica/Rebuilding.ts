@@ -1,6 +1,9 @@
 /**
  * Makes the file of a database anew, from the server's latest snapshot and its log. The node goes
  * on applying commands meanwhile.
+ *
+ * The old file stays until the new one has the snapshot's pages. On a disk without room for both,
+ * it stays until the snapshot has proved intact.
  */
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
