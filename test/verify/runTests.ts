@@ -82,8 +82,9 @@ const reportOn = (file: string, module: TestModule): void => {
 const onUnhandledError = (error: Thrown): void => {
   process.stderr.write(`${textOf(error)}\n`)
   const path = error.VITEST_TEST_PATH
+  const located = path === undefined ? { message: `Thrown while ${[...running].join(", ")} ran`, cause: error } : error
   for (const file of path === undefined ? [...running, ...ended.keys()] : [relative(root, path)]) {
-    unhandled.set(file, [...unhandled.get(file) ?? [], error])
+    unhandled.set(file, [...unhandled.get(file) ?? [], located])
     const module = ended.get(file)
     if (module !== undefined) reportOn(file, module)
   }
