@@ -1,4 +1,4 @@
-# Three servers with TLS and tokens, to try on one machine: docs/how-to/deploy-docker.md
+# Three servers with TLS and tokens, to try on one machine: docs/operations/deploy.md#docker
 name: titan
 
 x-image: &image

@@ -11,7 +11,6 @@ export const createTables = Effect.gen(function*() {
   yield* sql`CREATE TABLE IF NOT EXISTS prices (item text PRIMARY KEY, cents int NOT NULL)`
 })
 
-// #region fenced
 /**
  * Runs statements in one transaction, unless a leader with a higher token has already done so. The
  * first statement locks the row of the election until the transaction ends. Other leaders wait for
@@ -29,7 +28,6 @@ export const fenced = Effect.fnUntraced(function*<A, E, R>(
   const refuseIfReplaced = Effect.filterOrFail(claim, (rows) => rows.length > 0, () => new Replaced({ token }))
   return yield* sql.withTransaction(Effect.andThen(refuseIfReplaced, statements))
 })
-// #endregion
 
 /**
  * Asks for the present price and saves it. If the program is paused in between, another leader may

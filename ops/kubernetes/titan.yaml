@@ -1,4 +1,4 @@
-# Three servers of Titan with TLS and tokens: docs/how-to/deploy-kubernetes.md
+# Three servers of Titan with TLS and tokens: docs/operations/deploy.md#kubernetes
 apiVersion: v1
 kind: Service
 metadata:

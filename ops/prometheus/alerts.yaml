@@ -12,7 +12,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus gets no metrics from {{ $labels.instance }}"
-          action: "If titan status shows it as healthy, check the network, the token and the CA of Prometheus. If it is a member that is down, start it with its data directory; if that is lost, run titan member replace OLD NEW, or without a majority see docs/how-to/lost-quorum.md. If it was removed or replaced, or belongs to a cluster from before a restore or a recovery, leave it stopped and delete it from the targets of Prometheus."
+          action: "If titan status shows it as healthy, check the network, the token and the CA of Prometheus. If it is a member that is down, start it with its data directory; if that is lost, run titan member replace OLD NEW, or without a majority see docs/operations/recover.md#lost-quorum. If it was removed or replaced, or belongs to a cluster from before a restore or a recovery, leave it stopped and delete it from the targets of Prometheus."
 
       - alert: TitanAllServersDown
         # No server is left to say that there is no leader.
@@ -22,7 +22,7 @@ groups:
           severity: critical
         annotations:
           summary: "Prometheus gets no metrics from any server of {{ $labels.job }}"
-          action: "If titan status reaches them, check the targets, the network, the token and the CA of Prometheus. Otherwise read in their logs why they ended, and start them with their data directories. During a restore, finish it instead. If the data of a majority is lost, see docs/how-to/lost-quorum.md; if all of it is, see docs/how-to/backup.md."
+          action: "If titan status reaches them, check the targets, the network, the token and the CA of Prometheus. Otherwise read in their logs why they ended, and start them with their data directories. During a restore, finish it instead. If the data of a majority is lost, see docs/operations/recover.md#lost-quorum; if all of it is, see docs/operations/recover.md#backup."
 
       - alert: TitanClusterDown
         # Names clusters that share their job with others. The three parts:
@@ -53,7 +53,7 @@ groups:
           severity: critical
         annotations:
           summary: "Prometheus gets no metrics from any server of the cluster {{ or $labels.exported_cluster $labels.cluster }}"
-          action: "If this cluster was replaced or shut down on purpose, leave its servers stopped and delete them from the targets of Prometheus. If titan status reaches them, check the network, the token and the CA of Prometheus. Otherwise read in their logs why they ended, and start them with their data directories. If the data of a majority is lost, see docs/how-to/lost-quorum.md; if all of it is, see docs/how-to/backup.md."
+          action: "If this cluster was replaced or shut down on purpose, leave its servers stopped and delete them from the targets of Prometheus. If titan status reaches them, check the network, the token and the CA of Prometheus. Otherwise read in their logs why they ended, and start them with their data directories. If the data of a majority is lost, see docs/operations/recover.md#lost-quorum; if all of it is, see docs/operations/recover.md#backup."
 
       - alert: TitanNoLeader
         expr: >-
@@ -67,7 +67,7 @@ groups:
           severity: critical
         annotations:
           summary: "No leader in the cluster {{ or $labels.exported_cluster $labels.cluster }}, and nothing can be written or read linearizably"
-          action: "If a restore or a recovery has replaced this cluster, stop its remaining servers. Otherwise run titan status: a majority of the voters must run, reach each other, and have the same cluster id. Start those that are down, and look in the logs for 'cannot reach a peer', refused peers and stalled state machines. If a majority is lost permanently, see docs/how-to/lost-quorum.md."
+          action: "If a restore or a recovery has replaced this cluster, stop its remaining servers. Otherwise run titan status: a majority of the voters must run, reach each other, and have the same cluster id. Start those that are down, and look in the logs for 'cannot reach a peer', refused peers and stalled state machines. If a majority is lost permanently, see docs/operations/recover.md#lost-quorum."
 
       - alert: TitanCommitsStalled
         expr: >-
@@ -108,7 +108,7 @@ groups:
           severity: warning
         annotations:
           summary: "The leader has changed {{ $value | humanize }} times in the last 15 minutes, as seen by {{ $labels.instance }}"
-          action: "Restarts and titan transfer-leader also count, and need nothing. Otherwise titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/how-to/timeouts.md."
+          action: "Restarts and titan transfer-leader also count, and need nothing. Otherwise titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/operations/change.md#timeouts."
 
       - alert: TitanServerCopied
         expr: >-
@@ -173,7 +173,7 @@ groups:
           severity: critical
         annotations:
           summary: "The state of {{ $labels.instance }} differs from the majority in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}"
-          action: "The server votes, but serves no clients. To repair it, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again. Find the cause with docs/how-to/diverged.md."
+          action: "The server votes, but serves no clients. To repair it, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again. Find the cause with docs/operations/recover.md#diverged."
 
       - alert: TitanStatesDisputed
         expr: titan_state_disputed_index > 0
@@ -181,7 +181,7 @@ groups:
           severity: critical
         annotations:
           summary: "The state of {{ $labels.instance }} differs from other servers in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}, and no majority agrees"
-          action: "The servers go on serving, and may give different answers. Start any voters that are down, and check that apply uses no clock or random numbers. Then choose the state to keep, and repair the other servers: see docs/how-to/diverged.md."
+          action: "The servers go on serving, and may give different answers. Start any voters that are down, and check that apply uses no clock or random numbers. Then choose the state to keep, and repair the other servers: see docs/operations/recover.md#diverged."
 
       - alert: TitanDiskSlow
         # One or two slow writes of a quiet server are chance.
@@ -284,7 +284,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ if eq $labels.certificate \"ca\" }}CA{{ else }}certificate{{ end }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
-          action: "{{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/how-to/tls.md."
+          action: "{{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/operations/deploy.md#renew."
 
       - alert: TitanCertificateExpiresNow
         expr: titan_certificate_expiry_timestamp_seconds - time() < 2 * 86400
@@ -292,7 +292,7 @@ groups:
           severity: critical
         annotations:
           summary: "The {{ if eq $labels.certificate \"ca\" }}CA{{ else }}certificate{{ end }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
-          action: "Servers and clients refuse new connections once it has expired. {{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/how-to/tls.md."
+          action: "Servers and clients refuse new connections once it has expired. {{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/operations/deploy.md#renew."
 
       - alert: TitanVersionsDiffer
         expr: count by (cluster, exported_cluster) (count by (cluster, exported_cluster, version) (titan_build_info)) > 1
@@ -301,7 +301,7 @@ groups:
           severity: warning
         annotations:
           summary: "The versions differ: the cluster {{ or $labels.exported_cluster $labels.cluster }} has run several for a day"
-          action: "Complete the upgrade: titan status shows the version of each member, and docs/how-to/upgrade.md has the steps. If all members agree, stop the removed server that still runs."
+          action: "Complete the upgrade: titan status shows the version of each member, and docs/operations/change.md#upgrade has the steps. If all members agree, stop the removed server that still runs."
 
       - alert: TitanSnapshotsFail
         expr: increase(titan_snapshot_failed_total[15m]) > 0
@@ -344,7 +344,7 @@ groups:
           severity: warning
         annotations:
           summary: "The event loop of {{ $labels.instance }} was blocked for longer than a second, {{ $value | humanize }} times in the last 10 minutes"
-          action: "The process gets too little processor time, or one step takes that long: code of a program that embeds the server, a state machine's apply or query, a very large value, or garbage collection. The log says when and for how long. See docs/how-to/timeouts.md."
+          action: "The process gets too little processor time, or one step takes that long: code of a program that embeds the server, a state machine's apply or query, a very large value, or garbage collection. The log says when and for how long. See docs/operations/change.md#timeouts."
 
       - alert: TitanHeapRunsOut
         # The least in a while is what garbage collection leaves.

@@ -18,7 +18,7 @@ const at = (path: string): URL => new URL(path, import.meta.url)
 
 // Copies the pages, because pages outside of this package would not find Vue.
 rmSync(at("../pages"), { recursive: true, force: true })
-for (const path of ["docs", "bench/README.md", "CHANGELOG.md", "SECURITY.md"]) {
+for (const path of ["docs", "bench/README.md", "AGENTS.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"]) {
   cpSync(at(`../../${path}`), at(`../pages/${path}`), { recursive: true })
 }
 
@@ -39,12 +39,12 @@ const onSite = (href: string): string =>
   href
     .replace(/^(?:\.\.\/)*docs\//, "/")
     .replace(/^(?:\.\.?\/)*decisions\/README\.md/, "/decisions/index.md")
-    .replace(/^(?:\.\.\/)+((?:SECURITY|CHANGELOG)\.md)/, "/$1")
+    .replace(/^(?:\.\.\/)+((?:AGENTS|CHANGELOG|CONTRIBUTING|SECURITY)\.md)/, "/$1")
     .replace(/^(?:\.\.\/)+bench\/README\.md/, "/bench.md")
 
 export default defineConfig({
   title: "Titan",
-  description: "Raft consensus for TypeScript, and a linearizable key-value store",
+  description: "A Raft engine for Effect",
   srcDir: "pages",
   outDir: "dist",
   cleanUrls: false,
@@ -87,94 +87,64 @@ export default defineConfig({
     outline: [2, 3],
     nav: [
       { text: "Quickstart", link: "/quickstart" },
-      { text: "Operating", link: "/OPERATING" },
+      { text: "Operating", link: "/operations/deploy" },
       { text: "HTTP", link: "/reference/http" }
     ],
     sidebar: [
-      group("Begin", [["Quickstart", "/quickstart"], ["Questions and answers", "/faq"], [
-        "Titan and others",
-        "/comparison"
-      ]]),
-      group("Tutorials", [
-        ["Titan in any Node program", "/tutorials/node"],
-        ["An order and its email", "/tutorials/order-and-email"],
-        ["A workflow", "/tutorials/steps"],
+      group("The engine", [
+        ["Quickstart", "/quickstart"],
         ["Your own state machine", "/tutorials/state-machine"],
-        ["Reservations that expire", "/tutorials/reservations"],
-        ["A service on three servers", "/tutorials/service"],
-        ["Test it in simulated time", "/tutorials/testing"],
-        ["Find the bugs that crashes cause", "/tutorials/testing-faults"],
-        ["A job that runs once", "/tutorials/run-once"],
-        ["Live feature flags", "/tutorials/feature-flags"],
-        ["Effect Cluster without a database", "/tutorials/effect-cluster"],
-        ["A three-node deployment", "/tutorials/three-nodes"],
-        ["HTTP from any language", "/tutorials/http"]
-      ]),
-      group("How to", [
-        ["Run a job queue", "/how-to/job-queue"],
-        ["Move from BullMQ", "/how-to/from-bullmq"],
-        ["Use a SQL database", "/how-to/sql"],
-        ["Prisma, Drizzle and other libraries", "/how-to/sql-libraries"],
-        ["Caches, limits and queues of Effect", "/how-to/effect-services"],
-        ["Write with a fencing token", "/how-to/fencing"],
-        ["Use clients of etcd", "/how-to/etcd"],
-        ["Test without Effect", "/how-to/test-in-memory"],
-        ["Add or change a state machine", "/how-to/change-machines"],
+        ["Timers and live queries", "/tutorials/reservations"],
+        ["In an Effect app", "/tutorials/service"],
+        ["Tests in simulated time", "/tutorials/testing"],
+        ["Tests under faults", "/tutorials/testing-faults"],
+        ["Guarantees", "/guarantees"],
+        ["How it works", "/ARCHITECTURE"],
+        ["How Titan is tested", "/PROOF"],
+        ["Change a machine", "/how-to/change-machines"],
         ["Test a deployment", "/how-to/test-deployments"],
-        ["Your own Storage or Transport", "/how-to/own-layers"],
-        ["Operate a cluster", "/OPERATING"],
-        ["One address", "/how-to/one-address"],
-        ["TLS and tokens", "/how-to/tls"],
-        ["Share a cluster between teams", "/how-to/teams"],
-        ["Add, replace, remove servers", "/how-to/members"],
-        ["Upgrade", "/how-to/upgrade"],
-        ["Back up and restore", "/how-to/backup"],
-        ["Recover from a lost quorum", "/how-to/lost-quorum"],
-        ["Repair a diverged server", "/how-to/diverged"],
-        ["Monitor", "/how-to/monitor"],
-        ["Use the dashboard", "/how-to/dashboard"],
-        ["Troubleshoot", "/how-to/troubleshoot"],
-        ["Tune timeouts", "/how-to/timeouts"],
-        ["Deploy with systemd", "/how-to/deploy-systemd"],
-        ["Deploy with Docker", "/how-to/deploy-docker"],
-        ["Deploy on Kubernetes", "/how-to/deploy-kubernetes"]
+        ["Your own Storage or Transport", "/how-to/own-layers"]
+      ]),
+      group("Built on it", [
+        ["Store and locks", "/features/store"],
+        ["Queues", "/features/queues"],
+        ["Workflows", "/features/workflows"],
+        ["SQL", "/features/sql"],
+        ["Effect's services", "/features/effect-services"],
+        ["Without Effect", "/features/promises"],
+        ["Other clients", "/features/other-clients"]
+      ]),
+      group("Operate a cluster", [
+        ["Deploy", "/operations/deploy"],
+        ["Change", "/operations/change"],
+        ["Watch", "/operations/watch"],
+        ["Recover", "/operations/recover"]
       ]),
       group("Reference", [
-        ["Settings", "/reference/settings"],
-        ["Commands", "/reference/cli"],
-        ["HTTP API", "/reference/http"],
-        ["titan-raft/promise", "/reference/promise"],
-        ["Job queues", "/reference/job-queue"],
-        ["Workflows", "/reference/steps"],
         ["State machines", "/reference/state-machines"],
         ["Changes within a version", "/reference/schema-changes"],
         ["Clients of state machines", "/reference/machine-clients"],
         ["Test clusters", "/reference/test-clusters"],
         ["Simulated time", "/reference/simulated-time"],
+        ["Settings", "/reference/settings"],
+        ["Rules of commands", "/reference/cli"],
+        ["All commands", "/api/commands"],
+        ["HTTP API", "/reference/http"],
         ["Errors", "/reference/errors"],
         ["Metrics", "/reference/metrics"],
         ["Files", "/reference/files"],
-        ["Changelog", "/CHANGELOG"]
+        ["Limits and sizing", "/explanation/limits"]
       ]),
       { text: "TypeScript API", link: "/api/", items: apiGroups, collapsed: true },
-      group("How it works", [
-        ["Architecture", "/ARCHITECTURE"],
-        ["The store", "/explanation/store"],
-        ["Databases", "/explanation/sql"],
-        ["How workflows run", "/explanation/workflows"],
-        ["Locks and elections", "/explanation/locks"],
-        ["Consistency", "/explanation/consistency"],
-        ["Durability", "/explanation/durability"],
+      group("More", [
+        ["Questions and answers", "/faq"],
+        ["Titan and others", "/comparison"],
         ["Snapshots", "/explanation/snapshots"],
-        ["Membership", "/explanation/membership"],
-        ["Sessions", "/explanation/sessions"],
-        ["Clocks and leases", "/explanation/leases"],
-        ["Limits and sizing", "/explanation/limits"],
-        ["How Titan is tested", "/PROOF"],
         ["Log pointers", "/LOG_POINTERS"],
         ["Glossary", "/GLOSSARY"],
         ["Benchmarks", "/bench"],
-        ["Security", "/SECURITY"]
+        ["Security", "/SECURITY"],
+        ["Changelog", "/CHANGELOG"]
       ])
     ]
   }

@@ -39,7 +39,8 @@ const root = Command.make("titan", {}, () => Effect.fail(new NoCommand())).pipe(
     }).pipe(Flag.optional)
   }),
   Command.withDescription(
-    "Titan, a linearizable key-value store replicated with Raft. Without arguments: one server on 127.0.0.1:7100 with its data in " +
+    "Titan is a Raft engine for Effect. This command runs and operates its servers, with a linearizable key-value store. " +
+      "Without arguments: one server on 127.0.0.1:7100 with its data in " +
       `./titan-data. Exit codes: ${exitCodes.map(([code, meaning]) => `${code} ${meaning}`).join(", ")}.`
   )
 )

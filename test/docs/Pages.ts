@@ -10,6 +10,9 @@
  * | `sh no-run` | not run, because it needs something that the test does not have |
  * | `text` or `json` right after commands | the output of these commands (`Shown.ts`) |
  * | `… file=NAME` | a file that the reader saves under this name; for TypeScript see `TypeScriptExamples.ts` |
+ *
+ * The line `<!-- shell: NAME -->` starts a new shell in an empty directory. With `long` after the
+ * name, CI leaves its commands to the long checks.
  */
 import { readdirSync, readFileSync } from "node:fs"
 import { join, resolve } from "node:path"
@@ -53,6 +56,20 @@ export const all: ReadonlyArray<Page> = readdirSync(join(root, "docs"), { recurs
   .filter((name) => name.endsWith(".md"))
   .toSorted()
   .map((name) => pageOf(join("docs", name)))
+
+/** A part of a page whose commands run in one shell. */
+export interface Walkthrough extends Page {
+  readonly name: string
+  readonly isLong: boolean
+}
+
+export const walkthroughsOf = ({ path, text: whole }: Page): ReadonlyArray<Walkthrough> =>
+  whole.split(/^(?=<!-- shell: )/m).map((part) => {
+    const [, name = "", long] = /^<!-- shell: (\S+)( long)? -->/.exec(part) ?? []
+    // Empty lines replace the earlier parts, so that fences keep their line numbers.
+    const text = whole.slice(0, whole.indexOf(part)).replaceAll(/.+/g, "") + part
+    return { path, text, fences: fencesOf(text), name, isLong: long !== undefined }
+  })
 
 /** Returns the value of a mark such as `file=counter.ts`. */
 export const valueOf = ({ marks }: Fence, name: string): string | undefined =>

@@ -1,54 +1,86 @@
-/**
- * Checks that links lead to existing files and headings.
- */
+/** Parses every page, and checks its fences, links and anchors. */
 import { assert, describe, it } from "@effect/vitest"
-import { existsSync, readFileSync } from "node:fs"
-import { dirname, join, normalize } from "node:path"
+import { lexer, type Token, walkTokens } from "marked"
+import { existsSync } from "node:fs"
+import { dirname, join } from "node:path"
+import { assertNone, files, read } from "../tidy/tree.ts"
 import * as Pages from "./Pages.ts"
 
-/** The pages of `docs/`, and others that link to them. */
-const pages = [...Pages.all, ...["README.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md"].map(Pages.pageOf)]
+const pages = files.filter((file) => file.endsWith(".md"))
 
-const withoutFences = (text: string): string => text.replaceAll(/^( *)```.*?^\1```$/gms, "")
-
-/** Returns the anchors that GitHub and the site create for the headings of a page. */
-const anchorsOf = (text: string): ReadonlySet<string> =>
-  new Set(
-    [...withoutFences(text).matchAll(/^#+ (.*)$/gm)].map(([, title]) =>
-      (title ?? "").replaceAll(/\[([^\]]*)\]\([^)]*\)/g, "$1").toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "")
-        .replaceAll(" ", "-")
-    )
-  )
-
-const links = pages.flatMap(({ path, text }) =>
-  [...withoutFences(text).replaceAll(/`[^`\n]*`/g, "").matchAll(/\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]*))?\)/g)].map(
-    ([, file, anchor]) => ({
-      from: path,
-      to: file === "" || file === undefined ? path : normalize(join(dirname(path), file)),
-      anchor
-    })
-  )
-)
-
-const problemOf = ({ anchor, from, to }: (typeof links)[number]): ReadonlyArray<string> => {
-  if (!existsSync(join(Pages.root, to))) return [`${from}: no ${to}`]
-  return anchor === undefined || anchorsOf(readFileSync(join(Pages.root, to), "utf8")).has(anchor)
-    ? []
-    : [`${from}: no heading #${anchor} in ${to}`]
+const tokensOf = (text: string): ReadonlyArray<Token> => {
+  const tokens: Array<Token> = []
+  walkTokens(lexer(text), (token) => void tokens.push(token))
+  return tokens
 }
 
-describe("links", () => {
-  it("lead to files that exist, and to headings in them", () => {
-    assert.isAbove(links.length, 100)
-    assert.deepStrictEqual([...new Set(links.flatMap(problemOf))], [])
+/** An open fence takes in the rest of its page, or the next fence. */
+const openFencesOf = (text: string): ReadonlyArray<string> =>
+  tokensOf(text).flatMap(({ raw, type }) => {
+    const [first, ...others] = type === "code" ? raw.match(/^ *```.*/gm) ?? [] : []
+    return first === undefined || others.join().trim() === "```" ? [] : [first]
   })
 
-  it("in the site's navigation lead to every page of the manual", () => {
-    const navigation = readFileSync(join(Pages.root, "site/.vitepress/config.ts"), "utf8")
-    // The API reference and the decisions have their own indexes.
-    const routes = Pages.all.map(({ path }) => path.slice("docs".length, -".md".length))
-      .filter((route) => !/^\/(?:api\/|decisions\/|README$)/.test(route))
-    assert.include(routes, "/reference/steps")
-    assert.deepStrictEqual(routes.filter((route) => !navigation.includes(`"${route}"`)), [])
+/** Returns the anchors that GitHub and the site create for the headings of a page. */
+const anchorsOf = (text: string): ReadonlyArray<string> =>
+  tokensOf(text).flatMap((token) =>
+    token.type === "heading"
+      ? String(token.text).replaceAll(/\[([^\]]*)\]\([^)]*\)/g, "$1").toLowerCase()
+        .replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-")
+      : []
+  )
+
+const anchors = new Map<string, ReadonlyArray<string>>()
+
+/** `target` is a path from the root, perhaps with an anchor. */
+const problemsOf = (from: string, target: string): ReadonlyArray<string> => {
+  const [to = "", anchor] = target.split("#")
+  if (!existsSync(join(Pages.root, to))) return [`${from}: no ${to}`]
+  if (anchor === undefined) return []
+  if (!anchors.has(to)) anchors.set(to, anchorsOf(read(to)))
+  const count = anchors.get(to)?.filter((one) => one === anchor).length
+  return count === 1 ? [] : [`${from}: ${count} headings for ${target}`]
+}
+
+const targetsOf = (page: string): ReadonlyArray<string> =>
+  tokensOf(read(page))
+    .flatMap((token) => token.type === "link" || token.type === "image" ? String(token.href) : [])
+    .filter((href) => !/^\w+:/.test(href))
+    .map((href) => href.startsWith("#") ? page + href : join(dirname(page), href))
+
+describe("fences", () => {
+  it("are closed", () => {
+    assertNone(pages.flatMap((page) => openFencesOf(read(page)).map((line) => `${page}: ${line}`)))
+  })
+
+  it("stay open if text follows their last line", () => {
+    assert.deepStrictEqual(openFencesOf("```ts\na\n```\n\n- b\n  ```sh\n  c\n  ```\n"), [])
+    for (const text of ["```ts\na\n", "```ts\na\n``` b\n", "```ts\na\n``` b\n\n```sh\nc\n```\n"]) {
+      assert.deepStrictEqual(openFencesOf(text), ["```ts"], text)
+    }
+  })
+})
+
+describe("links", () => {
+  it("lead to files that exist, and to one heading in them", () => {
+    const links = pages.flatMap((page) => targetsOf(page).map((target) => ({ page, target })))
+    assert.isAbove(links.length, 100)
+    assertNone(links.flatMap(({ page, target }) => problemsOf(page, target)))
+  })
+
+  it("in messages, alerts and comments do so too", () => {
+    const links = files.filter((file) => /^(?:src\/|ops\/|examples\/|Dockerfile|compose)/.test(file))
+      .flatMap((file) => (read(file).match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []).map((to) => ({ file, to })))
+    assert.isAbove(links.length, 30)
+    assertNone(links.flatMap(({ file, to }) => problemsOf(file, to)))
+  })
+
+  it("in the index and in the site's navigation lead to every page of the manual", () => {
+    // The decisions have their own index.
+    const manual = pages.filter((page) => /^docs\/(?!decisions\/|README)/.test(page))
+    assert.include(manual, "docs/guarantees.md")
+    assert.includeMembers([...targetsOf("docs/README.md")], manual)
+    const navigation = read("site/.vitepress/config.ts")
+    assertNone(manual.filter((page) => !navigation.includes(`"${page.slice("docs".length, -".md".length)}"`)))
   })
 })

@@ -9,26 +9,16 @@ import * as Shell from "./Shell.ts"
 import { isShown } from "./Shown.ts"
 import * as Workshop from "./Workshop.ts"
 
-/** This page replaces servers of the cluster that pages share, so it runs last. */
-const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
+/** These commands replace servers of the cluster that pages share, so they run last. */
+const isLast = ({ name }: Pages.Walkthrough) => name === "members"
 
-const tutorialsInCi = /\/node\.md$/
-const longGuides =
-  /\/how-to\/(?:backup|change-machines|job-queue|lost-quorum|monitor|teams|test-in-memory|timeouts|tls|upgrade)\.md$/
-
-/** These pages take longest, so CI leaves them to the long checks. */
-const isLong = ({ path }: Pages.Page) =>
-  path.startsWith("docs/tutorials/")
-    ? !tutorialsInCi.test(path)
-    : longGuides.test(path) || path === "docs/reference/files.md"
-
-const pages = Pages.all.filter((page) => page.fences.some(Shell.isRun))
+const all = Pages.all.flatMap(Pages.walkthroughsOf).filter(({ fences }) => fences.some(Shell.isRun))
 
 layer(Workshop.layer, { timeout: "2 minutes", excludeTestServices: true })("the pages of docs/", (it) => {
-  for (const page of [...pages.filter((one) => !isLast(one)), ...pages.filter(isLast)]) {
-    it.effect(`${page.path} shows the real output`, () => Shell.run(page), {
-      concurrent: !isLast(page),
-      tags: isLong(page) ? "long/tutorials" : "slow",
+  for (const part of [...all.filter((one) => !isLast(one)), ...all.filter(isLast)]) {
+    it.effect(`${part.path} shows the real output${part.name && ` of ${part.name}`}`, () => Shell.run(part), {
+      concurrent: !isLast(part),
+      tags: part.isLong ? "long/tutorials" : "slow",
       timeout: 600_000
     })
   }

@@ -96,7 +96,7 @@ describe("the reference", () => {
   })
 
   it("lists everything that programs without Effect can call", () => {
-    const { text } = pageOf("docs/reference/promise.md")
+    const { text } = pageOf("docs/features/promises.md")
     const missing = promiseMembers().filter((name) => !new RegExp(String.raw`\.${name}\b`).test(text))
     assert.deepStrictEqual(missing, [])
   })

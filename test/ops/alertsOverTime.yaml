@@ -257,8 +257,8 @@ tests:
           - exp_labels: { severity: warning, job: titan, instance: a, certificate: ca }
             exp_annotations:
               summary: The CA of a has expired
-              action: Add a new CA on all servers and clients, then replace the certificates, then remove the old CA. Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/how-to/tls.md.
+              action: Add a new CA on all servers and clients, then replace the certificates, then remove the old CA. Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/operations/deploy.md#renew.
           - exp_labels: { severity: warning, job: titan, instance: a, certificate: server }
             exp_annotations:
               summary: The certificate of a expires in 1h 0m 0s
-              action: Replace the certificate and its key. Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/how-to/tls.md.
+              action: Replace the certificate and its key. Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/operations/deploy.md#renew.

@@ -263,7 +263,6 @@ export const commandsPage = Effect.gen(function*() {
   const all = yield* describe([])
   const helpAt = (path: string) => all.find((one) => one.path.join(" ") === path)?.help
   const root = helpAt("")
-  const serve = helpAt("serve")
   const get = helpAt("get")
   const codes = [
     ...exitCodes,
@@ -276,7 +275,7 @@ export const commandsPage = Effect.gen(function*() {
 
 # Commands
 
-\`titan\` is \`node dist/main.js\`. Results go to stdout, errors and logs to stderr. \`--help\` after any command prints the same information.
+\`titan\` is \`node dist/main.js\`. Results go to stdout, errors and logs to stderr. \`--help\` after any command prints its arguments, flags and examples. This page has the rules that commands share.
 
 ## Exit codes
 
@@ -350,9 +349,14 @@ titan --completions fish > ~/.config/fish/completions/titan.fish
 \`\`\`
 
 The scripts complete commands, flags, files and fixed values. They do not call Titan, so create them again after an upgrade.
-
-${all.map((one) => section(one, serve)).join("\n\n")}
 `
+})
+
+/** Generates the help of all commands as one page, for the website. */
+export const helpPage = Effect.map(describe([]), (all) => {
+  const serve = all.find(({ path }) => path.join(" ") === "serve")?.help
+  const sections = all.map((one) => section(one, serve).replaceAll("](#", "](../reference/cli.md#"))
+  return `# All commands\n\n${sections.join("\n\n")}\n`
 })
 
 const errorRow = ([tag, { etcd, exitCode, page, status, statusIf = {} }]: [string, ErrorTable.Row]) => {

@@ -9,7 +9,8 @@ export const faults = {
   expired: {
     obstacle: "Expired",
     text: "or its CA has expired",
-    advice: "renew it (docs/how-to/tls.md). If that date can't have passed, check the clock of this machine"
+    advice:
+      "renew it (docs/operations/deploy.md#renew). If that date can't have passed, check the clock of this machine"
   },
   early: {
     obstacle: "NotYetValid",

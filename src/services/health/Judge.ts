@@ -120,7 +120,7 @@ const certificates = ({ certificates = [], id, timeMs = 0 }: ServerStatus): Find
       certificate: certificateNames[name] ?? name,
       time: counted(days, "day"),
       how: name === "ca"
-        ? "all servers and clients must trust the new CA before any certificate is replaced (docs/how-to/tls.md)"
+        ? "all servers and clients must trust the new CA before any certificate is replaced (docs/operations/deploy.md#renew)"
         : "the server reads the new file by itself, but a pod of Kubernetes needs a restart"
     })
   })

@@ -60,7 +60,7 @@ const fail = <const Topic>(check: string, topic: Topic) => ({ severity: "fail", 
 
 const checkNetwork = "check the network and the addresses between them; their logs have the errors"
 const restoreMajority =
-  "a majority of the voters must run and reach each other. Only if the others are lost for good, use titan recover (docs/how-to/lost-quorum.md)"
+  "a majority of the voters must run and reach each other. Only if the others are lost for good, use titan recover (docs/operations/recover.md#lost-quorum)"
 const freeSpace = "free some space, or use a larger disk; no restart is needed"
 const silent = "{servers} {have} not answered{for}{outlook}"
 const stalled = {
@@ -382,13 +382,13 @@ export const problems = {
   versions: {
     ...warn("versions", "versions"),
     text: "the versions differ: {values}",
-    advice: "complete the upgrade, one server after the other (docs/how-to/upgrade.md)",
+    advice: "complete the upgrade, one server after the other (docs/operations/change.md#upgrade)",
     alerts: ["TitanVersionsDiffer"]
   },
   level: {
     ...warn("versions", "versions"),
     text: "feature level {level} is in force; level {highest} follows once {servers} {have} been upgraded",
-    advice: "complete the upgrade, one server after the other (docs/how-to/upgrade.md)"
+    advice: "complete the upgrade, one server after the other (docs/operations/change.md#upgrade)"
   },
   ...VersionProblems.problems,
   jointChange: {

@@ -6,7 +6,7 @@ export const problems = {
     check: "versions",
     topic: "versions",
     text: "upgrades are held by {servers}, so new feature levels, machines and versions of machines wait",
-    advice: "to make a deployment final, restart {servers} without --hold-upgrades (docs/how-to/upgrade.md)"
+    advice: "to make a deployment final, restart {servers} without --hold-upgrades (docs/operations/change.md#upgrade)"
   },
   switchWaits: {
     severity: "warn",

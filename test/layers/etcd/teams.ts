@@ -94,7 +94,7 @@ const exists = (keys: object) => ({ ...keys, target: "VERSION", result: "GREATER
 const watch = (keys: object) => ({ create_request: keys })
 const leader = (name: string) => ({ leader: { name: text(name), key: text(`${name}/b`), rev: 1, lease: 11 } })
 
-/** `etcd` is the outcome at etcd 3.4.23, if it differs. `docs/how-to/etcd.md` lists these cases. */
+/** `etcd` is the outcome at etcd 3.4.23, if it differs. `layers/etcd/Etcd.ts` lists these cases. */
 export type Case = readonly [user: User, path: string, body: object, outcome: string, etcd?: string]
 
 const keys: ReadonlyArray<Case> = [

@@ -5,7 +5,8 @@ export const settings = {
     flag: "backup-dir",
     type: "directory",
     otherwise: "none",
-    meaning: "Directory in which this server saves backups by itself, best on another disk; see docs/how-to/backup.md"
+    meaning:
+      "Directory in which this server saves backups by itself, best on another disk; see docs/operations/recover.md#backup"
   },
   backupEvery: {
     flag: "backup-every",
@@ -25,7 +26,7 @@ export const settings = {
     type: "text",
     otherwise: "none",
     meaning:
-      "Directory or s3://BUCKET/PREFIX that gets snapshots and the log, so that any moment can be restored; give the same to every server; see docs/how-to/backup.md"
+      "Directory or s3://BUCKET/PREFIX that gets snapshots and the log, so that any moment can be restored; give the same to every server; see docs/operations/recover.md#archive"
   },
   archiveKeep: {
     flag: "archive-keep",

@@ -293,7 +293,7 @@ const timing = {
     type: "switch",
     default: Raft.defaults.leaseReads,
     meaning:
-      "Let the leader answer reads with lease consistency by itself while its lease lasts; relies on clocks, see docs/explanation/leases.md"
+      "Let the leader answer reads with lease consistency by itself while its lease lasts; relies on clocks, see docs/guarantees.md#lease-reads"
   },
   clockDriftPercentMax: {
     flag: "clock-drift-percent",

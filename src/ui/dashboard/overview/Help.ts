@@ -23,14 +23,14 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
       "Don't restart the remaining servers or delete their data. Members can't be replaced or removed now, because that needs a majority too.",
       "Only if the missing servers are lost for good, recover the cluster from a remaining one with titan recover, or restore a backup. Both can lose the latest writes."
     ],
-    page: "docs/how-to/lost-quorum.md"
+    page: "docs/operations/recover.md#lost-quorum"
   },
   "no-leader": {
     title: "The servers have no leader",
     meaning:
       "One server, the leader, decides the order of all writes. If it fails, the others choose a new one, usually within a second. Writes wait meanwhile, and nothing that was saved is lost.",
     steps: ["titan doctor measures the connections between the servers."],
-    page: "docs/how-to/timeouts.md"
+    page: "docs/operations/change.md#timeouts"
   },
   "server-down": {
     title: "A server doesn't answer",
@@ -41,35 +41,35 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
       "If it runs, check its machine and the network to it.",
       "If its machine or disk is lost, replace the server. Never start it with an empty directory and its old id."
     ],
-    page: "docs/how-to/members.md"
+    page: "docs/operations/change.md#members"
   },
   "disk-full": {
     title: "A disk is full",
     meaning:
       "A server saves every write to its disk first. Without room, it refuses more data while it leads. Reads still work, and usually deletes too. Nothing that was saved is lost.",
     steps: [],
-    page: "docs/how-to/troubleshoot.md"
+    page: "docs/operations/watch.md#troubleshoot"
   },
   "old-leader": {
     title: "A former leader doesn't know of its successor",
     meaning:
       "It was paused or cut off, and the others chose a new leader. It can't save anything, because a write needs more than half of the servers, and those follow the new leader. It steps down as soon as it hears from them.",
     steps: [],
-    page: "docs/how-to/troubleshoot.md"
+    page: "docs/operations/watch.md#troubleshoot"
   },
   commits: {
     title: "The cluster commits nothing",
     meaning:
       "A leader is elected, but a majority of the servers doesn't store its entries. Writes time out, and may still take effect later. No committed write is lost.",
     steps: ["Check the disks of all servers.", "Look in their logs for dropped messages and lost connections."],
-    page: "docs/how-to/troubleshoot.md"
+    page: "docs/operations/watch.md#troubleshoot"
   },
   "not-ready": {
     title: "A server can't take part",
     meaning:
       "The server runs, but something keeps it from serving clients. If it leads, their requests fail; otherwise, clients can use the others.",
     steps: [],
-    page: "docs/how-to/troubleshoot.md"
+    page: "docs/operations/watch.md#troubleshoot"
   },
   limits: {
     title: "A limit is near",
@@ -83,21 +83,21 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     meaning:
       "Clients and the other servers connect to a server only if its certificate is valid, names it, and is from a CA that they trust.",
     steps: ["If the date is surprising, check the clock of the server's machine."],
-    page: "docs/how-to/tls.md"
+    page: "docs/operations/deploy.md#renew"
   },
   clocks: {
     title: "The clocks differ",
     meaning:
       "Writes and locks don't depend on the time of day. But while a server with a wrong clock leads, jobs run too early or too late.",
     steps: ["Until the clock is right, titan transfer-leader makes another server the leader."],
-    page: "docs/how-to/monitor.md"
+    page: "docs/operations/watch.md#monitor"
   },
   backups: {
     title: "A server saves no backups",
     meaning:
       "The cluster works, and the server keeps its earlier backups. But a restore from them would lose all later writes.",
     steps: ["Until the cause is removed, save a backup with titan snapshot save."],
-    page: "docs/how-to/backup.md"
+    page: "docs/operations/recover.md#backup"
   },
   archive: {
     title: "The archive lacks writes",
@@ -107,60 +107,60 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
       "Run titan snapshot status LOCATION to see which times can be restored.",
       "Until the cause is removed, save a backup with titan snapshot save."
     ],
-    page: "docs/how-to/backup.md"
+    page: "docs/operations/recover.md#archive"
   },
   strain: {
     title: "A server has trouble keeping up",
     meaning:
       "Requests may be slow or fail, but nothing that was saved is lost. The notice ends by itself at most 15 minutes after its cause.",
     steps: ["Run titan doctor on the machine of the server, to measure its disk and its processor."],
-    page: "docs/how-to/monitor.md"
+    page: "docs/operations/watch.md#monitor"
   },
   clusters: {
     title: "The servers belong to different clusters",
     meaning: "They refuse each other, so each group has data of its own. Clients may reach either group.",
     steps: [],
-    page: "docs/how-to/troubleshoot.md"
+    page: "docs/operations/watch.md#troubleshoot"
   },
   copies: {
     title: "A server was started twice",
     meaning:
       "A data directory was copied, and a second process was started from the copy. Both would vote as the same server, so the others refuse one of them. This report ends 15 minutes after the last refusal.",
     steps: ["Leave the original running. Never start the copy again, because it lacks the later writes."],
-    page: "docs/how-to/members.md"
+    page: "docs/operations/change.md#members"
   },
   "database-files": {
     title: "A server cannot use the file of a database",
     meaning:
       "The file is damaged or missing, the disk refuses writes, or SQLite keeps failing. The server rebuilds a damaged file from its snapshot and its log, and a leader hands over first. No committed write is lost.",
     steps: ["Free some space if the disk is full.", "Replace the disk if the damage comes back."],
-    page: "docs/how-to/sql.md"
+    page: "docs/features/sql.md"
   },
   behind: {
     title: "A server is far behind",
     meaning:
       "It lacks many recent writes, for example after a restart. If the leader failed now, this server could not replace it. It catches up by itself, unless its disk hangs.",
     steps: [],
-    page: "docs/how-to/monitor.md"
+    page: "docs/operations/watch.md#monitor"
   },
   versions: {
     title: "The servers run different versions",
     meaning: "That is normal during an upgrade. New features wait until all servers have the new version.",
     steps: [],
-    page: "docs/how-to/upgrade.md"
+    page: "docs/operations/change.md#upgrade"
   },
   "joint-change": {
     title: "Several members are being changed",
     meaning: "Until the change is complete, each write needs a majority of the old voters and of the new ones.",
     steps: [],
-    page: "docs/how-to/members.md"
+    page: "docs/operations/change.md#members"
   },
   "page-lost": {
     title: "This page has lost its server",
     meaning:
       "One server sends this page and collects the reports of the others. It doesn't answer now, so the page shows its last report. That says nothing about the other servers.",
     steps: ["Open the dashboard of another server. This page connects again by itself."],
-    page: "docs/how-to/troubleshoot.md"
+    page: "docs/operations/watch.md#troubleshoot"
   }
 }
 
