@@ -1,7 +1,7 @@
 /**
  * Makes the rows of `titan doctor` from the problems of the cluster and from its own measurements.
  * Most thresholds here derive from the election timeout, because a slow machine or network causes
- * elections. `docs/operations/watch.md#monitor` lists them in a table.
+ * elections. `docs/operations/watch.md#check-for-problems` lists them in a table.
  */
 import { clockOffset, judge, slowestRoundTrip } from "../../services/health/Judge.ts"
 import * as Problems from "../../services/health/Problems.ts"
