@@ -100,7 +100,15 @@ const reporter: Reporter = {
   }
 }
 
-const vitest = await createVitest({ root, watch: false, reporters: [reporter], onUnhandledError })
+/**
+ * A long test can keep five processes busy, so two of them leave a third too little processor time
+ * for its limit. The searches use any time that two workers leave.
+ */
+const workers = Object.values(wanted).flat().every(({ part }) => part === "quick" || part === "rest")
+  ? {}
+  : { maxWorkers: 2 }
+
+const vitest = await createVitest({ root, watch: false, reporters: [reporter], onUnhandledError, ...workers })
 await vitest.standalone()
 await vitest.runTestSpecifications(
   Object.entries(wanted).map(([file, checks]) =>
