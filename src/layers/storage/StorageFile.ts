@@ -15,8 +15,8 @@
  * - `SnapshotReading.ts`, `SnapshotBlocks.ts`: reading a snapshot, or only parts of it
  * - `pages/`: the pages of databases, which snapshots share
  *
- * The reasons for this design are in `docs/decisions/0002-write-ahead-log.md`, `0005-snapshots.md`
- * and `0007-lost-disks.md`.
+ * The reasons for this design are in `docs/decisions/write-ahead-log.md`, `snapshots.md`
+ * and `lost-disks.md`.
  *
  * @since 0.1.0
  */
