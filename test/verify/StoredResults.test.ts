@@ -5,7 +5,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { onTestFinished } from "vitest"
 import { changedSince } from "./checkout.ts"
-import { StoredResults } from "./StoredResults.ts"
+import { StoredResults, timesOf } from "./StoredResults.ts"
 
 const check = { part: "rest", name: "a", dependsOn: (file: string) => file.startsWith("a") }
 
@@ -63,4 +63,13 @@ it("the changes since a commit include edited, new and moved files", () => {
   write("b", "edited")
   write("new ü", "")
   assert.sameMembers([...changedSince(root, tree)], ["a", "moved", "b", "new ü"])
+})
+
+it("a tool's folder changes with its files, and not with its own time", () => {
+  const { root, write } = project()
+  const before = timesOf(root)
+  utimesSync(root, 2000, 2000)
+  assert.deepStrictEqual(timesOf(root), before)
+  write("a", "upgraded")
+  assert.notDeepEqual(timesOf(root), before)
 })

@@ -1,11 +1,20 @@
 /** Remembers the checks that have passed, by a hash of everything that each depends on. */
 import { hash } from "node:crypto"
-import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { filesOf } from "./checkout.ts"
 import type { Check } from "./checks.ts"
 
 type Named = Pick<Check, "dependsOn" | "name" | "part">
+
+/**
+ * Returns the times of a tool's files. A folder's own time is of no use, because etcd's tests
+ * create their sockets beside their sources.
+ */
+export const timesOf = (path: string): ReadonlyArray<number> => {
+  const paths = statSync(path).isDirectory() ? readdirSync(path).toSorted().map((name) => join(path, name)) : [path]
+  return paths.map((one) => statSync(one, { throwIfNoEntry: false })).flatMap((one) => one?.isFile() ? one.mtimeMs : [])
+}
 
 export class StoredResults {
   readonly #root: string

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { spawnSync } from "node:child_process"
-import { mkdirSync, statSync, writeFileSync } from "node:fs"
+import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as StoredSeeds from "../canaries/storedSeeds.ts"
 import { read, root } from "../imports.ts"
@@ -12,7 +12,7 @@ import { type Check, checksOf } from "./checks.ts"
 import { readFlags, refuse } from "./flags.ts"
 import * as Pool from "./pool.ts"
 import { Progress } from "./Progress.ts"
-import { StoredResults } from "./StoredResults.ts"
+import { StoredResults, timesOf } from "./StoredResults.ts"
 
 const { columns, isTTY } = process.stdout
 const clearLine = isTTY ? "\r\u001b[K" : ""
@@ -44,7 +44,7 @@ const environment = (): string => {
   const isRead = /^(?:TEST_SEED|GROWTH_MINUTES|DAMAGE|SQL_SEEDS|UPDATE_SCENARIOS|NODE_OPTIONS|ETCD_\w+|TITAN_\w+)$/
   return JSON.stringify([
     process.version,
-    [...paths, join(root, "node_modules/.package-lock.json")].map((path) => [path, statSync(path).mtimeMs]),
+    [...paths, join(root, "node_modules/.package-lock.json")].map((path) => [path, timesOf(path)]),
     Object.entries(process.env).filter(([name]) => isRead.test(name)).toSorted()
   ])
 }
