@@ -13,5 +13,6 @@ export const keptSeeds: ReadonlyArray<{ readonly seed: number; readonly why: str
     why: "a leader outside of a joint configuration stayed in it while it handed over, as it must (M6, M7)"
   },
   { seed: 20_808_121, why: "a new cluster refused sessions that were opened while it waited for a member (R5)" },
-  { seed: 20_813_032, why: "without pre-vote, a server that was added again deposed the leader during a write" }
+  { seed: 20_813_032, why: "without pre-vote, a server that was added again deposed the leader during a write" },
+  { seed: 211_728_011, why: "without stickiness, a server whose removal needed a snapshot deposed every leader" }
 ]

@@ -244,6 +244,12 @@ const failed = (error: RaftNode.ChangeError): Ended => {
   return { _tag: "Refused", message, isPassing }
 }
 
+/** Returns the leader of the highest term, if its configuration is not committed yet. */
+const changingLeader = (statuses: ReadonlyArray<RaftNode.Status>): RaftNode.Status | undefined =>
+  statuses.find(({ isConfigurationCommitted, role, term }) =>
+    role === "Leader" && !isConfigurationCommitted && statuses.every((other) => other.term <= term)
+  )
+
 /**
  * Changes a cluster as its plan says.
  *
@@ -392,13 +398,17 @@ export class Operator {
   /**
    * Prepares the servers for the recovery. Every server that is or may be a member runs. The others
    * are stopped if the settings lack leader stickiness: they would disturb the members forever
-   * (thesis §4.2.3), so a real operator would have to stop them too.
+   * (thesis §4.2.3), so a real operator would have to stop them too. That includes a server whose
+   * removal is under way, because it can interrupt every snapshot that the commit needs.
    */
   readonly tend = (isSticky: boolean): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {
       const possible = yield* this.#cluster.mayBeInForce
+      const changing = isSticky ? undefined : changingLeader(yield* this.#cluster.statuses)
       for (const id of this.#cluster.ids) {
-        if (isSticky || possible.some((configuration) => Configuration.isMember(configuration, id))) {
+        const isLeaving = changing !== undefined && changing.id !== id &&
+          !Configuration.isMember(changing.configuration, id)
+        if (isSticky || (!isLeaving && possible.some((configuration) => Configuration.isMember(configuration, id)))) {
           yield* this.#injector.takeUp(id)
         } else yield* this.#injector.layDown(id)
       }
