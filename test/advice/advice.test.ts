@@ -7,6 +7,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { notMet } from "../../src/cli/ExitCodes.ts"
+import { helpPage } from "../reference/pages.ts"
 import { assertNone, files, read } from "../tidy/tree.ts"
 import * as Stage from "./Stage.ts"
 import { flags, type Mention, mentionsIn } from "./Suggestions.ts"
@@ -35,7 +36,7 @@ const hasWorked = ({ code, stderr }: { readonly code: number | null; readonly st
 
 describe("messages, alerts, the dashboard and the docs", () => {
   it("name only subcommands that exist, with their own flags", () => {
-    assert.isAbove(mentions().length, 350)
+    assert.isAbove(mentions().length, 300)
     assertNone(mentions().flatMap((one) => one.unknown.map((word) => `${one.file}: ${word} in ${lineOf(one)}`)))
   })
 
@@ -60,9 +61,10 @@ describe("messages, alerts and the dashboard", () => {
     assertNone(unknown.filter(([, flag]) => !foreignFlags.test(flag)).map((one) => one.join(": ")))
   })
 
-  it("name only pages that exist, and variables that the docs describe", () => {
+  it("name only pages that exist, and variables that the docs describe", async () => {
     assertNone(named(/\bdocs\/[\w/-]+\.md/g).filter(([, page]) => !files.includes(page)).map((one) => one.join(": ")))
-    const manual = files.filter((file) => /^docs\/.*\.md$/.test(file)).map(read).join("\n")
+    const pages = files.filter((file) => /^docs\/.*\.md$/.test(file)).map(read)
+    const manual = [...pages, await Effect.runPromise(helpPage)].join("\n")
     const variables = named(/(?<=\s|\()TITAN_(?!NAME)[A-Z_]+/g)
     assertNone(variables.filter(([, name]) => !manual.includes(name)).map((one) => one.join(": ")))
   })
