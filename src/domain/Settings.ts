@@ -32,7 +32,8 @@ export interface Settings {
   readonly heartbeatIntervalMs: number
   /**
    * Pre-vote, check-quorum and leader stickiness (thesis §9.6, §6.2, §4.2.3). Use them together,
-   * because each alone leaves a gap (rule V8).
+   * because each alone leaves a gap (rule V8). Without them, stop a server as soon as its removal
+   * begins, or it can depose every leader.
    */
   readonly preVote: boolean
   readonly checkQuorum: boolean
