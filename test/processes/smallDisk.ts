@@ -5,7 +5,10 @@
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
 import { setTimeout } from "node:timers/promises"
-import { connect, serve } from "../../src/promise.ts"
+import type * as Titan from "../../src/promise.ts"
+
+// The bundle starts seconds faster than the sources, and so do its processes for SQLite.
+const { connect, serve }: typeof Titan = await import(new URL("../../dist/promise.js", import.meta.url).href)
 
 const [kind, directory = "", port] = process.argv.slice(2)
 const url = `http://127.0.0.1:${port}`
