@@ -38,9 +38,9 @@ const isPage = (href: string): boolean => /^(?:\w+:|#)/.test(href) || /\.(?:md|h
 const onSite = (href: string): string =>
   href
     .replace(/^(?:\.\.\/)*docs\//, "/")
-    .replace(/^(?:\.\.?\/)*decisions\/README\.md/, "/decisions/index.md")
     .replace(/^(?:\.\.\/)+((?:AGENTS|CHANGELOG|CONTRIBUTING|SECURITY)\.md)/, "/$1")
-    .replace(/^(?:\.\.\/)+bench\/README\.md/, "/bench.md")
+    .replace(/^(?:\.\.\/)*bench\/README\.md/, "/bench.md")
+    .replace("README.md", "index.md")
 
 export default defineConfig({
   title: "Titan",
@@ -65,7 +65,7 @@ export default defineConfig({
             if (token.type === "link_open") {
               const href = token.attrGet("href") ?? ""
               isHidden = !isPage(href)
-              token.attrSet("href", onSite(href))
+              token.attrSet("href", isHidden ? "#" : onSite(href))
             }
             if (isHidden && /^link_/.test(token.type)) token.hidden = true
             if (token.type === "link_close") isHidden = false
