@@ -2,7 +2,7 @@
  * `titan sql NAME --export FILE --archive LOCATION`: saves a database of an archive as a SQLite
  * file. The work happens in a hidden folder beside FILE, because the temporary folder may be small.
  *
- * That folder needs space for the archive's snapshot and later log, and for the database twice.
+ * The export stores the archive's snapshot, its later log, and two copies of the database there.
  */
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
