@@ -34,18 +34,11 @@ export const ofCi: ReadonlyArray<Part> = [
   }
 ]
 
-/** This bound has half of all states, so it must start first. */
+/** This bound has half of all states, so it must start before the other bounds. */
 const largest = "windows-disks"
 
 export const long: ReadonlyArray<Part> = [
-  {
-    name: "model",
-    about: "the bounds of the model that test:all leaves out",
-    tag: "long/model",
-    scripts: () =>
-      [...new Set([largest, ...named.filter(({ inTests }) => !inTests).map(({ name }) => name)])]
-        .map((name) => ["test/model/main.ts", "--bound", name])
-  },
+  // New seeds can fail on a commit that has broken nothing, so their searches start first.
   {
     name: "seeds",
     about: "many seeds of each simulation, with new ones for each commit",
@@ -60,6 +53,14 @@ export const long: ReadonlyArray<Part> = [
         ["test/workflows/main.ts", "--entry", "work", "--singles", "16", "--seeds", "8"],
         ["test/workflows/main.ts", "--entry", "workflow", "--singles", "3", "--seeds", "8"]
       ].map((args) => args.concat("--first", String(firstSeed)))
+  },
+  {
+    name: "model",
+    about: "the bounds of the model that test:all leaves out",
+    tag: "long/model",
+    scripts: () =>
+      [...new Set([largest, ...named.filter(({ inTests }) => !inTests).map(({ name }) => name)])]
+        .map((name) => ["test/model/main.ts", "--bound", name])
   },
   { name: "canaries", about: "all canaries", canaries },
   {
