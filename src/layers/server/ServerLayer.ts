@@ -189,6 +189,12 @@ const makeListener = (
   }
 }
 
+/** With some versions of Effect, `HttpRouter.serve` would share the router of the program. */
+const ownRouter: Layer.Layer<HttpRouter.HttpRouter> = Layer.provide(
+  Layer.fresh(HttpRouter.layer),
+  Layer.succeed(HttpRouter.RouterConfig, KvHttp.routerConfig)
+)
+
 /**
  * Serves the routes of Titan and those in `further`, which get the server's connections. All
  * services that the routes need are provided outside of `HttpRouter.serve`. A layer that is first
@@ -247,8 +253,7 @@ export const served = <E, R>(
       Layer.provide(Layer.succeed(RecentEvents.RecentEvents, events))
     )
   }))
-  return HttpRouter.serve(Layer.provideMerge(routes, further(connections)), {
-    routerConfig: KvHttp.routerConfig,
+  return HttpRouter.serve(routes.pipe(Layer.provideMerge(further(connections)), Layer.provideMerge(ownRouter)), {
     disableLogger: true,
     disableListenLog: true
   }).pipe(
