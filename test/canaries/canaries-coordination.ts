@@ -94,8 +94,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "leases",
     bug: "a leader renews a lease after it has proposed its end",
     file: term,
-    find: "if (known === undefined) return 0\n",
-    replace: "if (known === undefined) return this.#ending.get(lease)?.ttlMs ?? 0\n",
+    find: "this.#ending.has(lease) ? undefined : 0",
+    replace: "this.#ending.get(lease)?.ttlMs ?? 0",
     ...found,
     property: leases
   },

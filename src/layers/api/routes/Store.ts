@@ -1,7 +1,9 @@
 /** The routes of transactions, watches, leases and history. */
 import * as Effect from "effect/Effect"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
+import * as Schedule from "effect/Schedule"
 import { ReadUnconfirmed } from "../../../services/errors/RaftErrors.ts"
+import { retriesMax, retryMs } from "../../kv/client/LeaseRenewals.ts"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import { LeaseNotFound } from "../../kv/client/StoreErrors.ts"
 import * as AccessControl from "../AccessControl.ts"
@@ -89,8 +91,11 @@ const oneLease = Effect.fnUntraced(function*(node: Node, lease: number) {
 /** Renews a lease. The leader answers, because only it counts the time. */
 const keepAlive = Effect.fnUntraced(function*(node: Node, lease: number) {
   const query = { _tag: "KeepAlive", leases: [lease] } as const
-  const answer = yield* StoreAccess.direct(node).read(query, ["KeptAlive", "NotLeading"])
-  // The leader has changed between the confirmation and the answer.
+  const answer = yield* Effect.repeat(StoreAccess.direct(node).read(query, ["KeptAlive", "NotLeading"]), {
+    while: ({ _tag }): boolean => _tag === "NotLeading",
+    schedule: Schedule.spaced(retryMs),
+    times: retriesMax
+  })
   if (answer._tag === "NotLeading") return yield* new ReadUnconfirmed()
   const { driftPercent: clockDriftPercent, leases: [found] } = answer
   if (found === undefined || found.ttlMs === 0) return yield* new LeaseNotFound({ lease })

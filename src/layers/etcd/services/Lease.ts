@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { ReadUnconfirmed } from "../../../services/errors/RaftErrors.ts"
-import { retryMs } from "../../kv/client/LeaseRenewals.ts"
+import { retriesMax, retryMs } from "../../kv/client/LeaseRenewals.ts"
 import type { Call } from "../Call.ts"
 import * as Errors from "../Errors.ts"
 import { codes, EtcdError } from "../Errors.ts"
@@ -17,9 +17,6 @@ const idMax = Number.MAX_SAFE_INTEGER
 
 /** The most renewals in one request to the leader. */
 const renewalsMax = 4096
-
-/** For how many pauses a renewal waits while a new leader begins. */
-const retriesMax = 50
 
 const isId = (id: bigint): boolean => id > 0n && id <= idMax
 
@@ -69,7 +66,7 @@ const revoke = unary({
 
 /**
  * Renews leases with one request, and returns their times to live. The answer `NotLeading` means
- * that the leader has just changed.
+ * that the leader has just changed, or is ending one of them.
  */
 const renew = ({ store }: Call, leases: ReadonlyArray<number>) =>
   store.read({ _tag: "KeepAlive", leases }, ["KeptAlive", "NotLeading"]).pipe(

@@ -11,6 +11,7 @@ import * as Fiber from "effect/Fiber"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
+import { DeadlineExceeded } from "../../../services/client/ClientErrors.ts"
 import * as ErrorIdentity from "../../../services/errors/ErrorIdentity.ts"
 import { isTransient } from "../../../services/errors/ErrorTable.ts"
 import type * as Durations from "../../../services/options/Durations.ts"
@@ -22,7 +23,7 @@ import { toMs } from "../Arguments.ts"
 import type { StoreResult } from "../v2/Messages.ts"
 import { decodeKey, type Key } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
-import { instant, KeptLease, LeaseRenewals, retryMs } from "./LeaseRenewals.ts"
+import { instant, KeptLease, LeaseRenewals, retriesMax, retryMs } from "./LeaseRenewals.ts"
 import { briefly, type Client } from "./ShutdownDeadline.ts"
 import { refuseIf, type StoreAccess } from "./StoreAccess.ts"
 import * as Arguments from "./StoreArguments.ts"
@@ -150,16 +151,17 @@ const renew = Effect.fnUntraced(function*(store: StoreAccess, lease: number) {
   const clock = yield* Clock.Clock
   // Retries don't move this time: the client may get the answer to an earlier attempt.
   const sentAt = instant(clock)
-  for (;;) {
+  for (let retries = 0; retries < retriesMax; retries++) {
     const answer = yield* store.read({ _tag: "KeepAlive", leases: [lease] }, ["KeptAlive", "NotLeading"])
     if (answer._tag === "KeptAlive") {
       const { driftPercent, leases, timeMs } = answer
       const ttlMs = leases[0]?.ttlMs ?? 0
       return ttlMs === 0 ? yield* new LeaseNotFound({ lease }) : { sentAt, ttlMs, driftPercent, timeMs }
     }
-    // The leader has changed between the confirmation and the answer.
+    // The leader has just changed, or is ending this lease.
     yield* Effect.sleep(retryMs)
   }
+  return yield* new DeadlineExceeded({ deadlineMs: retriesMax * retryMs, attempts: [] })
 })
 
 /**

@@ -20,6 +20,9 @@ import type { StoreAccess } from "./StoreAccess.ts"
 /** The pause before a renewal is tried again, while no server can confirm it. */
 export const retryMs = 100
 
+/** The pauses for which a server holds a renewal, while a leader begins or the lease ends. */
+export const retriesMax = 50
+
 /** The longest time between two looks at the clock, so that a suspended machine notices soon. */
 const lookMs = 1000
 

@@ -71,7 +71,13 @@ export const make = (
     // Without a confirmation, another server may lead already, and count the time differently.
     if (current === undefined || read === undefined || !read.isConfirmed) return { _tag: "NotLeading" }
     const term = current
-    const renewed = asked.map((lease) => ({ lease, ttlMs: term.renew(lease, read.arrivedMs) }))
+    const renewed = asked.flatMap((lease) => {
+      const ttlMs = term.renew(lease, read.arrivedMs)
+      return ttlMs === undefined ? [] : { lease, ttlMs }
+    })
+    // An ending lease still has its keys, and another leader may keep it. Every client asks again
+    // after this answer. Waiting here would hold up the other reads of its batch.
+    if (renewed.length < asked.length) return { _tag: "NotLeading" }
     // A clock that is set to a time before 1970 must not stop the server.
     const time = clock === undefined ? {} : { timeMs: Math.max(0, clock.currentTimeMillisUnsafe()) }
     return { _tag: "KeptAlive", leases: renewed, driftPercent: term.driftPercent, ...time }

@@ -94,11 +94,11 @@ export class LeaseTerm {
 
   /**
    * Restarts the time of a lease whose keep-alive arrived at `arrivedMs`. Returns 0 if it has
-   * ended.
+   * ended, and `undefined` until its proposed end is applied.
    */
-  renew(lease: number, arrivedMs: number): number {
+  renew(lease: number, arrivedMs: number): number | undefined {
     const known = this.#find(lease)
-    if (known === undefined) return 0
+    if (known === undefined) return this.#ending.has(lease) ? undefined : 0
     const { deadlineMs, grant } = known
     if (arrivedMs + grant.ttlMs > deadlineMs) {
       this.#noteChange(lease)

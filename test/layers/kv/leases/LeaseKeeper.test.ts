@@ -111,9 +111,12 @@ describe("a lease", () => {
       yield* lead
       leases.grant(1, 1000)
       yield* TestClock.adjust(1100)
-      assert.strictEqual(keepAlive(1), 0)
+      leases.grant(2, 5000)
+      assert.deepStrictEqual([keepAlive(1), keepAlive(2)], ["NotLeading", 5000])
+      leases.end(2)
       isOverloaded = false
       yield* TestClock.adjust(1000)
+      assert.strictEqual(keepAlive(1), 0)
       assert.deepStrictEqual(revoked, [[1, 1000], [1, 1200]])
       assert.strictEqual(leases.size, 0)
     }))
@@ -285,6 +288,6 @@ describe("a new leader, which reads the leases in slices,", () => {
       for (let i = 0; i < 10 && revoked.length === 0; i++) yield* Effect.yieldNow
       assert.deepStrictEqual(revoked.map(([lease]) => lease), [1])
       assert.isBelow(leases.readCount, many)
-      assert.strictEqual(keepAlive(1), 0)
+      assert.strictEqual(keepAlive(1), "NotLeading")
     }))
 })
