@@ -1,4 +1,4 @@
-/** Grows a tree of clusters by restores and copied directories, all with one archive. */
+/** Grows a tree of clusters by restores, copies and empty restarts, all with one archive. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -46,7 +46,7 @@ const write = Effect.fnUntraced(function*({ archive, draws, uploaders, writes }:
   const seen = Tree.reachable({ ...archive, put }, () => cluster.isCutOff === true)
   cluster.running ??= yield* Tree.start(cluster.directories, draws.below(2 ** 30), seen)
   const key = `k${1000 + writes.length}`
-  const { revision } = yield* cluster.running.store.put(key, "")
+  const { revision } = yield* cluster.running.put(key)
   const written = { key, revision, timeMs: yield* Clock.currentTimeMillis }
   cluster.writes.push(written)
   writes.push(written)
@@ -97,9 +97,8 @@ const restore = Effect.fnUntraced(
     const { index = opened.log.last.index, timeMs } = moment
     const writes = cluster.writes.filter((one) => timeMs === undefined ? one.revision <= index : one.timeMs <= timeMs)
     const directories = yield* Tree.restore(archive, opened, size)
-    const { store } = yield* Tree.start(Tree.copy(directories), draws.below(2 ** 30))
-    const { items } = yield* store.range({ prefix: "k" })
-    assert.strictEqual(keysOf(items), keysOf(writes), `${opened.folder} at ${JSON.stringify(moment)}`)
+    const { items } = yield* Tree.start(Tree.copy(directories), draws.below(2 ** 30))
+    assert.strictEqual(keysOf(yield* items), keysOf(writes), `${opened.folder} at ${JSON.stringify(moment)}`)
     return { directories, writes }
   },
   Effect.scoped
@@ -134,6 +133,13 @@ const addCopy = Effect.fnUntraced(function*(world: World, original: Cluster) {
   for (let left = world.draws.below(6); left > 0; left--) yield* write(world, world.draws.pick([original, copy]))
 })
 
+/** The first cluster's servers start again with empty disks, and so with its id. */
+const addEmpty = Effect.fnUntraced(function*(world: World) {
+  const cluster = { directories: Tree.empty(1), writes: [] }
+  world.clusters.push(cluster)
+  yield* write(world, cluster)
+})
+
 const grow = Effect.fnUntraced(function*(world: World) {
   const { clusters, draws } = world
   const cluster = draws.pick(clusters)
@@ -142,6 +148,7 @@ const grow = Effect.fnUntraced(function*(world: World) {
     addRestored(world),
     addCopy(world, cluster),
     addCopy(world, cluster),
+    addEmpty(world),
     kill(cluster),
     Effect.sync(() => void (cluster.isCutOff = cluster.isCutOff !== true))
   ])
@@ -162,6 +169,7 @@ const simulate = Effect.fnUntraced(function*(seed: number, steps: number) {
   yield* TestClock.adjust("2 seconds")
   for (let step = 0; step < steps; step++) yield* whileTimePasses(grow(world))
 
+  yield* whileTimePasses(addEmpty(world))
   for (const cluster of world.clusters) cluster.isCutOff = false
   for (const cluster of world.clusters) yield* whileTimePasses(write(world, cluster))
   for (let seconds = 0; world.clusters.some(({ running }) => running !== undefined); seconds += 2) {
@@ -176,7 +184,12 @@ const simulate = Effect.fnUntraced(function*(seed: number, steps: number) {
 }, Effect.provideService(References.MinimumLogLevel, "None"))
 
 describe("a restore has the state of the chosen cluster, or says what to choose", { timeout: 120_000 }, () => {
-  it.effect("seed 1", () => simulate(1, 6), { tags: "slow" })
-
-  for (let seed = 2; seed <= 11; seed++) it.effect(`seed ${seed}`, () => simulate(seed, 12), { tags: "long/seeds" })
+  for (let seed = 1; seed <= 12; seed++) {
+    const isOwn = seed % 2 === 0
+    it.effect(
+      `seed ${seed}, with ${isOwn ? "an own machine" : "the store"}`,
+      () => Effect.provideService(simulate(seed, seed <= 2 ? 6 : 12), Tree.IsOwn, isOwn),
+      { tags: seed <= 2 ? "slow" : "long/seeds" }
+    )
+  }
 })

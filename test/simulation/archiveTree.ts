@@ -1,9 +1,11 @@
 /** Clusters that share one archive, and that descend from each other by restores and copies. */
 import { assert } from "@effect/vitest"
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scheduler from "effect/Scheduler"
+import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { firstLevel } from "../../src/domain/Features.ts"
@@ -21,10 +23,26 @@ import { type Archive, ArchiveError } from "../../src/services/Archive.ts"
 import * as Connection from "../../src/services/client/Connection.ts"
 import { ArchiveClock } from "../../src/services/node/own-entries/BatchTimes.ts"
 import * as RaftClient from "../../src/services/RaftClient.ts"
+import * as StateMachine from "../../src/services/StateMachine.ts"
 import { Servers } from "../../src/testing/programs/Servers.ts"
 import { dayMs, type Memory } from "./archivedCluster.ts"
 
 export const startMs = Date.UTC(2027, 0, 1)
+
+/** A program's own machine, which runs without the store and so without a timeline. */
+const Keys = StateMachine.make({
+  command: Schema.String,
+  result: Schema.Struct({ revision: Schema.Int }),
+  query: Schema.Void,
+  answer: Schema.Array(Schema.Struct({ key: Schema.String })),
+  state: Schema.Array(Schema.String),
+  initial: [],
+  apply: (keys, key, { index }) => ({ state: [...keys, key], result: { revision: index } }),
+  respond: (keys) => keys.map((key) => ({ key }))
+})
+
+/** True if all clusters run `Keys`. */
+export const IsOwn = Context.Reference("test/archiveTree/IsOwn", { defaultValue: () => false })
 
 /** The data directories of a cluster. */
 export interface Directories {
@@ -55,7 +73,7 @@ export const restore = Effect.fnUntraced(function*(archive: Memory, opened: Arch
     urls: new Map(idsOf(size).map((id) => [id, `http://${id}`])),
     skippedIndices: UsedRevisions.toSkip(yield* UsedRevisions.list(archive), revision, restoredAtMs),
     restoredAtMs,
-    levelMin: firstLevel.timelines
+    levelMin: (yield* IsOwn) ? 0 : firstLevel.timelines
   }
   const beginning = Restore.planBeginning(opened, options)
   const clusterId = Restore.deriveClusterId(opened, beginning, options)
@@ -87,8 +105,10 @@ export const locate = Effect.fnUntraced(function*(archive: Memory, given: string
 })
 
 class GivenServers extends Servers {
+  nowMs = startMs
+
   protected override get nextMs(): number {
-    return startMs
+    return this.nowMs
   }
 
   startOn({ disks }: Directories): Effect.Effect<void> {
@@ -112,7 +132,8 @@ export const reachable = (archive: Archive["Service"], isCutOff: () => boolean):
 }
 
 export interface Running {
-  readonly store: ReturnType<typeof KeyValueClient.make>
+  readonly put: (key: string) => Effect.Effect<{ readonly revision: number }, unknown>
+  readonly items: Effect.Effect<ReadonlyArray<{ readonly key: string }>, unknown>
   /** Returns the highest index that a server reports as restorable. */
   readonly archivedIndex: () => number
   /** Ends the servers without a last upload. */
@@ -130,11 +151,12 @@ export const start = Effect.fnUntraced(function*(directories: Directories, seed:
     size: directories.disks.length,
     seed,
     electionTimeoutMs: 1000,
-    stateMachine: KeyValueStore.layer,
+    stateMachine: (yield* IsOwn) ? Keys.layer : KeyValueStore.layer,
     clock,
     scheduler: yield* Scheduler.Scheduler,
     simulator: { after }
   })
+  servers.nowMs = clock.currentTimeMillisUnsafe()
   yield* Effect.provideService(servers.startOn(directories), ArchiveClock, () => clock.currentTimeMillisUnsafe())
   const scope = yield* Scope.fork(yield* Effect.scope)
   yield* Scope.addFinalizer(scope, servers.stop)
@@ -149,5 +171,9 @@ export const start = Effect.fnUntraced(function*(directories: Directories, seed:
   const connect = (url: string) =>
     Effect.sync(() => Connection.ofNode(servers.node(url.replace("http://", "")), () => undefined))
   const client = yield* Scope.provide(RaftClient.make({ endpoints: servers.ids }, connect), scope)
-  return { store: KeyValueClient.make(client), archivedIndex, kill: Scope.close(scope, Exit.void) } satisfies Running
+  const store = KeyValueClient.make(client)
+  const access: Pick<Running, "items" | "put"> = (yield* IsOwn)
+    ? { put: Keys.on(client).propose, items: Keys.on(client).read() }
+    : { put: (key) => store.put(key, ""), items: Effect.map(store.range({ prefix: "k" }), ({ items }) => items) }
+  return { ...access, archivedIndex, kill: Scope.close(scope, Exit.void) } satisfies Running
 })

@@ -8,7 +8,7 @@ import * as Provenance from "../../layers/archive/reading/Provenance.ts"
 import { byteSize, counted } from "../../services/text/Wording.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"
-import * as BackupSource from "./BackupSource.ts"
+import { withAllHistories } from "./OtherHistories.ts"
 
 interface Report extends ArchiveCheck.Report {
   readonly origin: Provenance.Provenance
@@ -54,7 +54,7 @@ const endProblem = ({ gaps, location, periods }: ArchiveCheck.Report): string | 
 }
 
 export const run = (location: string, isJson: boolean): Effect.Effect<void, CommandFailed> =>
-  BackupSource.withArchive(location, (archive) =>
+  withAllHistories(location, (archive) =>
     Effect.gen(function*() {
       const reports = yield* Effect.forEach(
         yield* ArchiveCheck.run(archive),

@@ -5,7 +5,9 @@ import * as ObjectNames from "../../layers/archive/formats/ObjectNames.ts"
 import type { Moment, Opened } from "../../layers/archive/reading/ArchiveReader.ts"
 import * as Forks from "../../layers/archive/reading/Forks.ts"
 import * as Histories from "../../layers/archive/reading/Histories.ts"
+import * as Periods from "../../layers/archive/reading/Periods.ts"
 import { locationOf } from "../../layers/archive/reading/RestorePlan.ts"
+import { type Archive, ArchiveError } from "../../services/Archive.ts"
 import { listed } from "../../services/text/Wording.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as BackupSource from "./BackupSource.ts"
@@ -16,6 +18,43 @@ export const archiveOf = (location: string, { folder, head, history }: Opened): 
   return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
 }
 
+/** Servers of earlier versions accept the folder of a history as their archive. */
+const findNested = Effect.fnUntraced(function*(archive: Archive["Service"]) {
+  const folders = yield* Histories.foldersIn(archive)
+  if (!folders.includes("base") || folders.every((name) => /^(?:base|log|moved|origin)$/.test(name))) return []
+  return (yield* Histories.listAll(archive)).flatMap(({ history }) =>
+    history === "" ? [] : locationOf(archive.location, history)
+  )
+})
+
+const refuseNested = Effect.fnUntraced(function*(archive: Archive["Service"]) {
+  const folders = yield* Histories.foldersIn(archive)
+  for (const name of folders.includes("base") ? [] : folders) {
+    const found = yield* Effect.orElseSucceed(
+      BackupSource.withArchive(locationOf(archive.location, name), findNested),
+      () => []
+    )
+    if (found.length === 0) continue
+    const message = `the history ${name} contains the history of another cluster, which may have later writes. ` +
+      `Move ${listed(found)} into ${archive.location}, and give its servers that location`
+    return yield* new ArchiveError({ reason: "NotRestorable", message })
+  }
+})
+
+/** Opens an archive, unless the list of its histories would miss one. */
+export const withAllHistories: typeof BackupSource.withArchive = (given, use) =>
+  BackupSource.withArchive(given, (archive) => Effect.flatMap(refuseNested(archive), () => use(archive)))
+
+/** With earlier versions, a cluster without a timeline continues the folder of its predecessor. */
+const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], history: string) {
+  const previous = Periods.of(yield* Histories.list(archive, history)).at(-2)
+  if (previous === undefined) return
+  yield* StandardError.warn(
+    "this history has a gap, so its end may belong to a cluster that began again with empty disks. " +
+      `The state before the gap needs --at-revision ${previous.last}`
+  )
+})
+
 /** Warns if the end of the history may be old, because a cluster moves to a fork by itself. */
 export const warnOfForks = Effect.fnUntraced(function*(
   location: string,
@@ -25,6 +64,9 @@ export const warnOfForks = Effect.fnUntraced(function*(
   const whole = archiveOf(location, opened)
   if (whole === undefined || moment.index !== undefined || moment.timeMs !== undefined) return
   const own = Forks.parse(opened.folder).location
+  if (own === ObjectNames.history(opened.head.clusterId, undefined)) {
+    yield* Effect.ignore(BackupSource.withArchive(location, (archive) => warnOfTakeover(archive, opened.history)))
+  }
   const first = ObjectNames.forkedFrom(own) ?? own
   // A key may be limited to one history.
   const folders = yield* Effect.orElseSucceed(BackupSource.withArchive(whole, Histories.foldersIn), () => [])

@@ -8,7 +8,7 @@ import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { resolve } from "node:path"
+import { dirname, resolve } from "node:path"
 import { firstLevel } from "../../domain/Features.ts"
 import { termAt } from "../../domain/Numbering.ts"
 import * as ArchiveReader from "../../layers/archive/reading/ArchiveReader.ts"
@@ -30,7 +30,7 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 import * as ArchivedMachines from "./ArchivedMachines.ts"
 import * as BackupSource from "./BackupSource.ts"
 import * as Moment from "./Moment.ts"
-import { archiveOf, warnOfForks } from "./OtherHistories.ts"
+import { archiveOf, warnOfForks, withAllHistories } from "./OtherHistories.ts"
 import { toFailed } from "./SnapshotSave.ts"
 
 interface Flags extends Moment.Flags {
@@ -161,7 +161,7 @@ const describeRepeat = ({ history, last }: UsedRevisions.Used, location: string)
   "new cluster replaces that one, restore all its servers again, the first without --restored-at and --skip-revisions"
 
 const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Moment, target: Target) =>
-  BackupSource.withArchive(file, (archive) =>
+  withAllHistories(file, (archive) =>
     ArchiveReader.read(
       archive,
       moment,
@@ -188,7 +188,9 @@ const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Momen
           state: `state that cluster ${opened.head.clusterId} had at revision ${revision}, as of ${time}`,
           source: { kind: "revision", arguments: `${shellWord(location)} --at-revision ${revision}` },
           history: location,
-          archive: archiveOf(archive.location, opened),
+          // `whole` may itself be a history, in which no server begins another.
+          archive: archiveOf(archive.location, opened) &&
+            (used.some(({ history, last }) => history === "" && last > 0) ? dirname(whole) : whole),
           needsReplay: revision > opened.snapshot.last.index,
           json: { machines: machines(), skipRevisions: skippedIndices, archive: { location, revision, time } }
         } satisfies Restored

@@ -21,8 +21,7 @@ import * as Restore from "../../layers/storage/backups/Restore.ts"
 import { databaseOf } from "../../services/machine/interface/MachineNames.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { byteSize, listed } from "../../services/text/Wording.ts"
-import * as BackupSource from "../data/BackupSource.ts"
-import { warnOfForks } from "../data/OtherHistories.ts"
+import { warnOfForks, withAllHistories } from "../data/OtherHistories.ts"
 import { type CommandFailed, failed, notMet } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
 import { failure, io, publish } from "./Export.ts"
@@ -140,7 +139,7 @@ const save = Effect.fnUntraced(
 )
 
 export const run = (options: Options) =>
-  BackupSource.withArchive(
+  withAllHistories(
     options.location,
     (archive) =>
       ArchiveReader.read(archive, options.moment, (opened) => save({ ...options, location: archive.location }, opened))

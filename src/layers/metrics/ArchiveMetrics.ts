@@ -29,7 +29,10 @@ export const all: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_archive_gap_age_seconds",
-    "Time since this server found that the archive permanently lacks entries; absent if it has found no gap since its start",
-    ({ status: { archive } }) => archive?.gap && archive.gap.ageMs / 1000
+    "Time since this server found that the archive permanently lacks entries, or began a new history; absent if neither has happened since its start",
+    ({ status: { archive } }) => {
+      const ageMs = Math.min(archive?.gap?.ageMs ?? Infinity, archive?.forkAgeMs ?? Infinity)
+      return ageMs === Infinity ? undefined : ageMs / 1000
+    }
   )
 ]

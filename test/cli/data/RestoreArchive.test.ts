@@ -106,6 +106,28 @@ describe("an archive", () => {
       assert.include(pinned.stderr, `${location}/later has reached revision ${index + 4e9}`)
     }))
 
+  it.live("is refused while a history hides another, until the operator follows the advice", () =>
+    Effect.gen(function*() {
+      const { location, restore } = yield* prepare
+      yield* writer(ArchiveDirectory.make(join(location, "h")), "inner", opening).base(9, Date.now(), storeAt(9))
+      for (
+        const { stderr } of [yield* restore("n1", location), yield* Titan.runHere(["snapshot", "status", location])]
+      ) {
+        assert.include(stderr, `Move ${location}/h/inner into ${location},`)
+      }
+      renameSync(join(location, "h/inner"), join(location, "inner"))
+      assert.include((yield* restore("n1", location)).stderr, "several clusters")
+    }))
+
+  it.live("warns if a cluster without a timeline may have taken over the history", () =>
+    Effect.gen(function*() {
+      const { location, restore } = yield* prepare
+      renameSync(join(location, "h"), join(location, "c"))
+      assert.notInclude((yield* restore("n1", location)).stderr, "empty disks")
+      yield* writer(ArchiveDirectory.make(location), "c", opening).base(90, Date.now(), storeAt(90))
+      assert.match((yield* restore("n2", location)).stderr, /empty disks.*--at-revision 7/)
+    }))
+
   it.live("warns at the end of a history whose cluster may have gone on in a fork", () =>
     Effect.gen(function*() {
       const { location, restore } = yield* prepare

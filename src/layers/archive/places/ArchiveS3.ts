@@ -86,13 +86,13 @@ const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): L
 
 /** Does no I/O until it is used. */
 const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] => {
-  const { location } = bucket
+  const { encryption: headers = {}, location } = bucket
   const failed = failureIn(location)
   const { folders, list } = makeLists(bucket, requests)
   const flat: Archive["Service"] = {
     location,
     put: (name, sizeBytes, bytes) => {
-      const target = { call: requests.call, name, sizeBytes, failed: failed("write", name) }
+      const target = { call: requests.call, name, sizeBytes, headers, failed: failed("write", name) }
       return Effect.andThen(
         Objects.checkName(name),
         Upload.put(target, Objects.sized(name, sizeBytes, bytes))

@@ -26,7 +26,6 @@ export const listAll = Effect.fnUntraced(function*(
   archive: Archive["Service"]
 ): Effect.fn.Return<ReadonlyArray<Listing>, ArchiveError> {
   const folders = yield* foldersIn(archive)
-  const own = folders.includes("base") || folders.includes("log") ? yield* list(archive, "") : undefined
-  if (own !== undefined && hasObjects(own)) return [own]
-  return (yield* Effect.forEach(folders, (history) => list(archive, history), { concurrency: 4 })).filter(hasObjects)
+  const all = folders.includes("base") || folders.includes("log") ? ["", ...folders] : folders
+  return (yield* Effect.forEach(all, (history) => list(archive, history), { concurrency: 4 })).filter(hasObjects)
 })

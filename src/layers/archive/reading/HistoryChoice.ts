@@ -14,7 +14,8 @@ const describe = (archive: Archive["Service"], listing: Periods.Listing): Effect
     [
       `  ${RestorePlan.locationOf(archive.location, listing.history)}`,
       `    origin      ${Provenance.describe(provenance)}`,
-      ...RestorePlan.describePeriods(listing).map((period) => `    restorable  ${period}`)
+      ...RestorePlan.describePeriods(listing).map((period) => `    restorable  ${period}`),
+      ...listing.history === "" ? ["    To use this one, first move the other histories into the folder above it"] : []
     ].join("\n"))
 
 /** Returns the only history of the location. With several, the error lists them, oldest first. */

@@ -22,6 +22,8 @@ export interface Bucket {
   /** The URL with the bucket in the host's name, for a server that refuses `url`. */
   readonly virtualUrl?: string
   readonly region: string
+  /** The headers that ask S3 to encrypt a new object. */
+  readonly encryption?: Readonly<Record<string, string>>
   /** The keys in the variables, if there are any. */
   readonly credentials: Redacted.Redacted<Credentials> | undefined
 }
@@ -78,6 +80,20 @@ const parseCredentials = (env: Environment): Credentials | string | undefined =>
   return { accessKeyId: key.value, secretAccessKey: secret.value, ...token && { sessionToken: token.value } }
 }
 
+const parseEncryption = (env: Environment): Pick<Bucket, "encryption"> | string => {
+  const method = first(env, "AWS_S3_SSE")?.value
+  const key = first(env, "AWS_S3_SSE_KMS_KEY_ID")?.value
+  if (key !== undefined && (method?.startsWith("aws:kms") !== true || !CredentialSource.fitsHeader(key))) {
+    return "AWS_S3_SSE_KMS_KEY_ID must be the id or ARN of a key, and needs AWS_S3_SSE=aws:kms"
+  }
+  if (method === undefined) return {}
+  if (!["AES256", "aws:kms", "aws:kms:dsse"].includes(method)) {
+    return "AWS_S3_SSE must be AES256, aws:kms or aws:kms:dsse"
+  }
+  const header = "x-amz-server-side-encryption"
+  return { encryption: { [header]: method, ...key !== undefined && { [`${header}-aws-kms-key-id`]: key } } }
+}
+
 /** AWS's certificates cover one label before `s3`, so other names go into the path. */
 const urlAtAws = (name: string, region: string): string => {
   const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`
@@ -92,7 +108,9 @@ export const parse = (location: string, env: Environment): Bucket | string => {
   if (typeof credentials === "string") return credentials
   const { name: variable, value: region } = first(env, "AWS_REGION", "AWS_DEFAULT_REGION") ?? { value: "us-east-1" }
   if (!/^[\w-]{1,63}$/.test(region)) return `${variable} is not the name of a region. Set it to one such as eu-west-1`
-  const bucket = { ...place, region, credentials: credentials && Redacted.make(credentials) }
+  const encryption = parseEncryption(env)
+  if (typeof encryption === "string") return encryption
+  const bucket = { ...place, ...encryption, region, credentials: credentials && Redacted.make(credentials) }
   const endpoint = first(env, "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
   if (endpoint === undefined) return { ...bucket, url: urlAtAws(place.name, region) }
   const address = endpoint.value.replace("://{bucket}.", `://${place.name}.`)

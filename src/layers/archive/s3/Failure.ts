@@ -59,7 +59,7 @@ const adviceByCode: ReadonlyMap<string, string> = new Map([
 const adviceByStatus = (status: number): string =>
   status === 401 || status === 403
     ? "Check the credentials, and allow them s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject and " +
-      "s3:AbortMultipartUpload"
+      "s3:AbortMultipartUpload. If the bucket demands encryption, set AWS_S3_SSE"
     : status >= 300 && status < 400
     ? "Check AWS_REGION and the endpoint, because redirects are not followed"
     : "Check the endpoint and the settings of the bucket"

@@ -15,6 +15,8 @@ export interface Target {
   readonly call: Call
   readonly name: string
   readonly sizeBytes: number
+  /** Only the request that creates the object has them, because S3 refuses them on a part. */
+  readonly headers: Readonly<Record<string, string>>
   readonly failed: (failure: Failure) => ArchiveError
 }
 
@@ -68,10 +70,10 @@ const complete = (target: Target, uploadId: string, parts: ReadonlyArray<string>
 
 const putInParts = Effect.fnUntraced(
   function*<E>(target: Target, parts: Stream.Stream<Buffer<ArrayBuffer>, E>) {
-    const { call, failed, name } = target
+    const { call, failed, headers, name } = target
     const uploadId = yield* Effect.acquireRelease(
       Effect.mapError(
-        call({ method: "POST", name, query: { uploads: "" } }, (xml) => Xml.text(xml, "UploadId")),
+        call({ method: "POST", name, headers, query: { uploads: "" } }, (xml) => Xml.text(xml, "UploadId")),
         failed
       ),
       (id, exit) => Exit.isSuccess(exit) ? Effect.void : abort(call, name, id),
@@ -95,11 +97,12 @@ export const put = <E>(
   target: Target,
   bytes: Stream.Stream<Uint8Array, E>
 ): Effect.Effect<void, ArchiveError | E> => {
-  const { call, failed, name, sizeBytes } = target
+  const { call, failed, headers, name, sizeBytes } = target
   const partBytes = partBytesFor(sizeBytes)
   const parts = Objects.inParts(bytes, sizeBytes, partBytes)
   return sizeBytes > partBytes ? putInParts(target, parts) : Effect.flatMap(
     Stream.runCollect(parts),
-    ([body = Buffer.alloc(0)]) => Effect.asVoid(Effect.mapError(call({ method: "PUT", name, body }, readEtag), failed))
+    ([body = Buffer.alloc(0)]) =>
+      Effect.asVoid(Effect.mapError(call({ method: "PUT", name, headers, body }, readEtag), failed))
   )
 }

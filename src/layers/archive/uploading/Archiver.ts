@@ -12,6 +12,7 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
+import { isUnknown } from "../../../domain/Configuration.ts"
 import type { LogIndex, Term } from "../../../domain/Entry.ts"
 import { mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import { type Archive, ArchiveError } from "../../../services/Archive.ts"
@@ -29,7 +30,7 @@ import { type Clocks, CommittedLog } from "./CommittedLog.ts"
 import * as Holdings from "./Holdings.ts"
 import { findMergeable } from "./Housekeeping.ts"
 import { Job } from "./Job.ts"
-import { OwnFolder } from "./OwnFolder.ts"
+import { OwnFolder, refuseNested } from "./OwnFolder.ts"
 import type { Uploads } from "./Uploads.ts"
 
 export interface Options {
@@ -74,6 +75,10 @@ class Archiver {
   #uploadedMs = -Infinity
   #ledMs = -Infinity
   #earlyLists = Limits.earlyLists
+  /** True until the first list, if the log shows that this cluster has had an archive. */
+  #expectsBase: boolean
+  /** The entries up to here precede this process. A server that joins learns that later. */
+  #startIndex: LogIndex | undefined
 
   constructor(parts: Parts) {
     const { clocks, watching } = parts
@@ -81,6 +86,8 @@ class Archiver {
     this.#parts = parts
     // A small heap gets a small log, and so must get few kept entries.
     this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
+    this.#expectsBase = !mustMove(state) && this.#committed.endsWithTime
+    this.#startIndex = isUnknown(state.configuration.latest) ? undefined : this.#committed.recovered
     this.#folder = new OwnFolder({ ...parts, leads, committed: this.#committed })
     this.#jobs = {
       logs: new Job("upload the log to the archive", clocks.now, Limits.retryMsMax),
@@ -120,6 +127,7 @@ class Archiver {
       return leads(state()) && this.#committed.ageAfter(0) > Limits.retryMsMax ? yield* notBegun() : undefined
     }
     const history = yield* ObjectNames.current(archive, clusterId, timeline)
+    yield* refuseNested(archive, history)
     if (this.#parts.origin?.clusterId === clusterId) yield* OriginObject.put(archive, history, this.#parts.origin)
     return this.#uploads = yield* this.#folder.open(history)
   })
@@ -147,6 +155,9 @@ class Archiver {
       this.#restorable = undefined
     })
     const followed = yield* this.#folder.follow(uploads)
+    const isGone = this.#expectsBase && followed.bases.length === 0 && this.#folder.forkedMs === undefined
+    this.#expectsBase = false
+    if (isGone) yield* followed.noteEmpty()
     if (listed.term !== undefined) this.#earlyLists--
     this.#listed = { ...listed, isValid: true }
     return this.#uploads = followed
@@ -181,12 +192,13 @@ class Archiver {
   #present(): Holdings.Present {
     const { clocks, keepMs, watching } = this.#parts
     const state = watching.state()
+    this.#startIndex ??= state.commitIndex
     return {
       available: this.#committed.ranges,
       commitIndex: state.commitIndex,
       timeMs: clocks.timeMs(),
       keepMs,
-      deployedIndex: watching.hasOwnMachines ? Math.min(this.#committed.recovered, state.lastApplied) : 0
+      deployedIndex: watching.hasOwnMachines ? Math.min(this.#startIndex, state.lastApplied) : 0
     }
   }
 
@@ -227,10 +239,9 @@ class Archiver {
   }
 
   readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
-    const { clocks, watching } = this.#parts
+    const { clocks } = this.#parts
     const isUrgent = this.#needsBase?.isUrgent === true
-    // Without a timeline, the latest base before a gap may be that of another cluster.
-    if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
+    yield* uploads.expire()
     const gap = isUrgent ? undefined : yield* uploads.findGap()
     const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
     if (!isUrgent && this.#needsBase?.isUrgent !== true) yield* this.#noteGap(gap)

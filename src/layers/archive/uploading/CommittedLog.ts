@@ -95,8 +95,15 @@ export class CommittedLog {
     return covered(this.#sources())
   }
 
-  get nextIndex(): LogIndex {
-    return this.#state.commitIndex + 1
+  /** The index from which this server has all committed entries, without a hole. */
+  get unbrokenFrom(): LogIndex {
+    const { commitIndex } = this.#state
+    return this.ranges.find(({ last }) => last === commitIndex)?.first ?? commitIndex + 1
+  }
+
+  /** True if a leader with an archive has written the latest entries. */
+  get endsWithTime(): boolean {
+    return this.#findTime(this.#state.log.lastIndex, -1) !== undefined
   }
 
   #batchFrom(from: LogIndex, to: LogIndex): ReadonlyArray<Entry> {

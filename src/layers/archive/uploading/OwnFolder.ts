@@ -4,15 +4,17 @@
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
+import * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../../../domain/Entry.ts"
 import { hasFeature } from "../../../domain/Features.ts"
 import { listPeers, type NodeState } from "../../../domain/NodeState.ts"
-import type { ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../../../services/Archive.ts"
 import type { Watching } from "../../../services/node/Observers.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import * as Proof from "../formats/Proof.ts"
 import { followerEveryMs, gapCheckMs, retryMsMax } from "../Limits.ts"
 import { failed } from "../Objects.ts"
+import * as Forks from "../reading/Forks.ts"
 import * as Holdings from "./Holdings.ts"
 import { type Parts as UploadParts, Uploads } from "./Uploads.ts"
 
@@ -20,6 +22,18 @@ interface Parts extends Omit<UploadParts, "history" | "hasTimeline" | "hasProofs
   readonly watching: Watching
   readonly leads: (state: NodeState) => boolean
 }
+
+/** Fails if `history` would begin inside of another one, where a list of the archive misses it. */
+export const refuseNested = Effect.fnUntraced(function*(
+  archive: Archive["Service"],
+  history: string
+): Effect.fn.Return<void, ArchiveError> {
+  const folders = yield* archive.folders
+  const isNested = folders.includes("base") && !folders.some((one) => one.startsWith(history)) &&
+    (yield* Stream.runCount(Stream.take(ObjectNames.bases(archive, ""), 1))) > 0
+  if (!isNested && Forks.parse(archive.location).side === undefined) return
+  return yield* failed(`${archive.location} is the history of one cluster. Give the servers the folder above it`)
+})
 
 export class OwnFolder {
   readonly #parts: Parts
@@ -67,7 +81,7 @@ export class OwnFolder {
       const isOwn = (yield* uploads.list(this.#lastIndex)) === "Own"
       // `check` reports a contradiction. A copy whose log begins after the archive would meet none.
       if (forks.length === 0) return isOwn && uploads.isOutOfReach ? undefined : uploads
-      if (isOwn && uploads.chain.provenIndex > (best?.chain.provenIndex ?? 0)) best = uploads
+      if (isOwn && uploads.ownIndex > (best?.ownIndex ?? 0)) best = uploads
     }
     return best
   })
@@ -76,7 +90,9 @@ export class OwnFolder {
   open(first: string): Effect.Effect<Uploads | undefined, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, clocks, committed, leads, watching } = this.#parts
-      const found = this.#hasProofs() ? yield* this.#find(first, yield* this.#forksOf(first)) : this.#uploadsTo(first)
+      // Without a timeline, a cluster that was created again finds the folder of its predecessor.
+      const mayBeForeign = this.#hasProofs() || !watching.hasTimelines
+      const found = mayBeForeign ? yield* this.#find(first, yield* this.#forksOf(first)) : this.#uploadsTo(first)
       if (found !== undefined || !leads(watching.state())) return found
       const problem = `this server's log doesn't continue ${archive.location}/${this.#left ?? first}`
       if (this.#left === undefined && !this.#hasWaited(gapCheckMs)) {
@@ -104,7 +120,7 @@ export class OwnFolder {
       const first = ObjectNames.forkedFrom(uploads.history) ?? uploads.history
       const forks = yield* this.#forksOf(first)
       const found = forks.length === 0 ? undefined : yield* this.#find(first, forks)
-      if (found === undefined || found.history === uploads.history || found.chain.provenIndex <= reached) return uploads
+      if (found === undefined || found.history === uploads.history || found.ownIndex <= reached) return uploads
       yield* Effect.logInfo(`the archive of this cluster goes on in ${found.location}`)
       return found
     })

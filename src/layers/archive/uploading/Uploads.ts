@@ -113,6 +113,14 @@ export class Uploads implements Holdings.Holdings {
     })
   }
 
+  noteEmpty(): Effect.Effect<void> {
+    this.loss = { afterIndex: 0, timeMs: this.#parts.clocks.timeMs() }
+    return Effect.logWarning(
+      `${this.location} has no snapshot, although this cluster has run with an archive. ` +
+        "Unless the location is new, check that it is mounted"
+    )
+  }
+
   #noteLoss(afterIndex: LogIndex): Effect.Effect<void> {
     this.loss = { afterIndex, timeMs: this.#parts.clocks.timeMs() }
     return Effect.logError(
@@ -137,7 +145,16 @@ export class Uploads implements Holdings.Holdings {
   /** True if the history ends before this server's entries begin, so that nothing links them. */
   get isOutOfReach(): boolean {
     const end = Math.max(this.bases.at(-1)?.index ?? 0, this.logs.at(-1)?.last ?? 0)
-    return end > 0 && end + 1 < (this.#parts.committed.ranges[0]?.first ?? this.#parts.committed.nextIndex)
+    return end > 0 && this.chain.provenIndex === 0 && end + 1 < this.#parts.committed.unbrokenFrom
+  }
+
+  /** The latest index that links the history to this server's log. A base may have no hash. */
+  get ownIndex(): LogIndex {
+    const { index = 0, proof } = this.bases.at(-1) ?? {}
+    const { committed, hasTimeline } = this.#parts
+    const isLinked = proof === undefined && !hasTimeline &&
+      committed.ranges.some(({ first, last }) => first - 1 <= index && index <= last)
+    return Math.max(this.chain.provenIndex, isLinked ? index : 0)
   }
 
   get history(): string {
@@ -218,11 +235,10 @@ export class Uploads implements Holdings.Holdings {
 
   expire(): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
-      const { archive, clocks, hasTimeline, history, keepMs } = this.#parts
+      const { archive, clocks, history, keepMs } = this.#parts
       const expiry = { keepMs, timeMs: clocks.timeMs(), knownMs: clocks.now() - this.#latestBase.sinceMs }
-      const beginning = hasTimeline ? Effect.succeed(0) : this.#gaps.findOwnBeginning(this.bases.at(-1)?.index ?? 0)
       const { removeAll } = this.#deleting.expired
-      const expired = yield* Housekeeping.expire(archive, { history, beginning, removeAll }, this.bases, expiry)
+      const expired = yield* Housekeeping.expire(archive, { history, removeAll }, this.bases, expiry)
       this.#useBases(this.bases.filter(({ name }) => !expired.has(name)))
     })
   }

@@ -26,7 +26,7 @@ export const settings = {
     type: "text",
     otherwise: "none",
     meaning:
-      "Directory or s3://BUCKET/PREFIX that gets snapshots and the log, so that any moment can be restored; give the same to every server; see docs/operations/recover.md#archive"
+      "Directory or s3://BUCKET/PREFIX that gets snapshots and the log, so that any moment can be restored; give the same to every server; AWS_S3_SSE makes S3 encrypt them; see docs/operations/recover.md#archive"
   },
   archiveKeep: {
     flag: "archive-keep",

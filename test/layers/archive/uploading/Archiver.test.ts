@@ -161,6 +161,29 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       assert.isDefined(status("n1").gap)
     }).pipe(silently))
 
+  it.effect.each([false, true])(
+    "reports a gap after a restart only if it is empty: %s",
+    (isEmpty) =>
+      Effect.gen(function*() {
+        const { archive, restart, status, stop } = yield* start({ size: 1 })
+        yield* stop("n1")
+        if (isEmpty) archive.objects.clear()
+        yield* Effect.andThen(restart("n1"), TestClock.adjust("5 seconds"))
+        assert.strictEqual(status("n1").gap !== undefined, isEmpty)
+      }).pipe(silently)
+  )
+
+  it.effect("gets no history inside of another, and a restore overlooks none there", () =>
+    Effect.gen(function*() {
+      const { archive } = yield* start({ size: 1 })
+      const [history = ""] = yield* archive.folders
+      const outer = Archived.folderOf(archive, history)
+      const { status } = yield* start({ size: 1, seed: 2, archive: outer })
+      assert.include(status("n1").problem, "the folder above it")
+      for (const [name, bytes] of archive.objects) outer.objects.set(name, bytes)
+      assert.include((yield* Effect.flip(ArchiveReader.open(outer, {}))).message, `memory/${history}`)
+    }).pipe(silently))
+
   it.effect("reports that it was emptied even if it had an older gap", () =>
     Effect.gen(function*() {
       const { archive, faults, loseLogs, put, status } = yield* start({ size: 1 })

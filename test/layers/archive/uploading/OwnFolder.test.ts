@@ -1,14 +1,18 @@
 import { assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
+import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { Buffer } from "node:buffer"
+import * as Numbering from "../../../../src/domain/Numbering.ts"
 import * as ArchiveMemory from "../../../../src/layers/archive/places/ArchiveMemory.ts"
 import * as ArchiveReader from "../../../../src/layers/archive/reading/ArchiveReader.ts"
 import * as Forks from "../../../../src/layers/archive/reading/Forks.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import type { Archive } from "../../../../src/services/Archive.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import * as Archived from "../../../simulation/archivedCluster.ts"
 
@@ -115,4 +119,38 @@ describe("a cluster that has begun a new history", { tags: "slow", timeout: 120_
       assert.deepInclude(status("n3"), { index, failures: 0, lagMs: 0 })
       assert.strictEqual(status("n3").snapshot?.index, snapshot?.index)
     }).pipe(silently), { tags: "long/seeds" })
+})
+
+describe("a cluster with an own machine that begins again", { tags: "slow", timeout: 120_000 }, () => {
+  const Sum = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (a, b) => a + b })
+
+  it.effect.each([1, 3])("leaves the history of its predecessor: %i servers", (size) =>
+    Effect.gen(function*() {
+      const archive = ArchiveMemory.make()
+      const live = Effect.gen(function*() {
+        const numbering = Numbering.at(yield* Clock.currentTimeMillis)
+        const { cluster, kill, restart } = yield* Archived.start({
+          size,
+          numbering,
+          seed: 1,
+          skipIdleTime: true,
+          archive,
+          stateMachine: Sum.layer
+        })
+        // The feature level stays at 0 while a member is missing.
+        if (size > 1) yield* kill("n3")
+        yield* TestCluster.whileTimePasses(Sum.on(cluster.client).propose(1))
+        yield* TestClock.adjust("5 minutes")
+        const leader = yield* cluster.awaitLeader
+        yield* Effect.all([kill(leader), restart(leader), TestClock.adjust("5 minutes")])
+      })
+      yield* TestClock.setTime(Date.UTC(2027, 0, 1))
+      yield* Effect.scoped(live)
+      const [history = ""] = yield* archive.folders
+      const before = Archived.folderOf(archive, history).objects
+      yield* live
+      assert.lengthOf(yield* archive.folders, 2)
+      assert.deepStrictEqual(Archived.folderOf(archive, history).objects, before)
+      assert.include((yield* Effect.flip(ArchiveReader.open(archive, {}))).message, "several clusters")
+    }).pipe(silently))
 })
