@@ -11,6 +11,7 @@ import type * as Option from "effect/Option"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
 import { Gateways } from "../layers/client-protocol/client/Detours.ts"
+import { isAtOwnUrl } from "../layers/client-protocol/client/OwnCluster.ts"
 import * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
 import { type KeyAnswer, type KeyQuery, textKeys } from "../layers/kv/client/StoreAccess.ts"
 import { type KeyValueClient, make as makeStore } from "../layers/kv/KeyValueClient.ts"
@@ -245,6 +246,10 @@ export const atMembers = <A, E>(
 /** Returns the endpoints of the flags, or all that a command tries without any. */
 export const namedEndpoints = (given: Flags): ReadonlyArray<string> =>
   given.endpoints.length > 0 ? given.endpoints : onPorts([...portsOfDev, ...portsOfSingleServer], given)
+
+/** Returns false behind a tunnel or a proxy, where the members' URLs may lead to other servers. */
+export const isInside = (given: Flags, answers: ReadonlyArray<EndpointStatus>): boolean =>
+  answers.some((one) => one._tag === "Up" && namedEndpoints(given).includes(one.url) && isAtOwnUrl(one.url, one.status))
 
 export interface Refusal {
   readonly _tag: string

@@ -68,8 +68,9 @@ const changeMember = (flags: Flags, asked: Configuration.Change, what: string) =
       if (flags.dryRun) return yield* ClusterChanges.preview(flags, [asked])
       // Removing an unknown server is no error, so that a removal can be repeated.
       const hadNone = asked._tag === "Remove" && (yield* isUnknown(flags, asked.id))
+      const needsMembers = asked._tag === "Remove" && Client.isInside(flags, yield* (yield* RaftClient).status)
       const configuration = yield* ClusterChanges.change(flags, [asked])
-      const after = ClusterChanges.withMembers(flags, configuration)
+      const after = needsMembers ? ClusterChanges.withMembers(flags, configuration) : flags
       const found = yield* Effect.result(Client.withClient(after, ClusterChanges.leader(after)))
       const stands = ClusterChanges.toleranceIn(configuration)
       const json = Result.isSuccess(found) ? membersJson(found.success) : { leader: null, ...stands }

@@ -77,8 +77,10 @@ const cluster = (flags: Client.Flags, survey: Survey.Survey, { electionMs, statu
     if (statuses.length === 0) return found
     const places = survey.servers.flatMap(placeOf)
     const offsets = yield* Effect.forEach(places, (place) => ServerProbes.clockOffset(flags, place), all)
-    const delays = yield* Effect.forEach(places, (place) => ServerProbes.loopDelayMs(flags, place), all)
-    const late = places.flatMap(({ id }, i): ReadonlyArray<Verdict.Delay> => {
+    // No server forwards requests for metrics.
+    const near = places.filter(({ url }) => Client.isInside(flags, survey.endpoints) || flags.endpoints.includes(url))
+    const delays = yield* Effect.forEach(near, (place) => ServerProbes.loopDelayMs(flags, place), all)
+    const late = near.flatMap(({ id }, i): ReadonlyArray<Verdict.Delay> => {
       const delayMs = delays[i]
       return delayMs === undefined ? [] : [{ of: id, delayMs }]
     })

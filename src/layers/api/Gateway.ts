@@ -129,6 +129,14 @@ const readBody = Effect.fnUntraced(function*({ bodyBytesMax }: Options, request:
 const respondTo = (request: Request, error: RaftNode.NotLeader | RaftNode.OutcomeUnknown): Effect.Effect<Answer> =>
   ErrorResponse.responseTo(request, () => undefined, error)
 
+const notForwarded = (request: Request, leader: string, { reason }: MemberRequests.NoAnswer): Effect.Effect<Answer> =>
+  ErrorResponse.respond({
+    _tag: "NoLeader",
+    message:
+      `this server cannot forward the request to its leader ${leader} (${reason}); check that server and its URL`,
+    outcome: ErrorResponse.refusedOutcome(request)
+  })
+
 /**
  * Sends the request to the leader, or answers it here if this server leads. Asks again while an
  * election changes the leader, unless the previous one may have made the change. The caller
@@ -154,7 +162,14 @@ const answerAtLeader = <E, R>(
           [MemberRequests.passedOn]: "1",
           ...(body.bytes === undefined ? {} : { "content-length": String(body.bytes.length) })
         }
-        const message = { url: place.url, path: request.url, method: request.method, headers, body: body.bytes }
+        const message = {
+          id: place.id,
+          url: place.url,
+          path: request.url,
+          method: request.method,
+          headers,
+          body: body.bytes
+        }
         const sent = yield* Effect.result(
           Effect.raceFirst(options.members.sendKept(message), replaced(options, place.id))
         )
@@ -162,6 +177,8 @@ const answerAtLeader = <E, R>(
         if (sent._tag === "Success") sent.success.destroy()
         else if (sent.failure.isSent && !isRead(request)) {
           return yield* respondTo(request, new RaftNode.OutcomeUnknown())
+        } else if ((yield* Clock.currentTimeMillis) + retryMs >= untilMs) {
+          return yield* notForwarded(request, place.id, sent.failure)
         }
       }
       if ((yield* Clock.currentTimeMillis) >= untilMs) return yield* respondTo(request, new RaftNode.NotLeader())

@@ -6,12 +6,12 @@ import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { Agent, type IncomingMessage, request as requestHttp, type RequestOptions } from "node:http"
+import { Agent, type IncomingMessage, request as requestHttp } from "node:http"
 import { Agent as TlsAgent, request as requestHttps } from "node:https"
 import type { Socket } from "node:net"
 import { urlToHttpOptions } from "node:url"
 import { type Explanation, fromSystem, type Obstacle } from "../../services/errors/Obstacle.ts"
-import { tlsProblem } from "./Tls.ts"
+import { memberOptions, tlsProblem } from "./Tls.ts"
 
 /** The member has not answered. `isSent` is true if it may have got the request. */
 export class NoAnswer extends Data.TaggedError("NoAnswer")<{
@@ -32,6 +32,7 @@ export const OnConnection = Context.Reference<(socket: Socket) => void>("titan/l
 })
 
 export interface MemberRequest {
+  readonly id: string
   /** The base URL of the member. */
   readonly url: string
   /** The path and the query. */
@@ -81,16 +82,15 @@ const withoutTls = new NoAnswer({
   isSent: false
 })
 
-/** Without an agent, the request gets a connection of its own. */
 const sendWith =
-  (tls: Tls, onConnection: (socket: Socket) => void, agentFor: (isSecure: boolean) => RequestOptions["agent"]) =>
-  ({ body, headers, method = "GET", path, url }: MemberRequest): Effect.Effect<IncomingMessage, NoAnswer> =>
+  (tls: Tls, onConnection: (socket: Socket) => void, agentFor: (isSecure: boolean, id: string) => Agent) =>
+  ({ body, headers, id, method = "GET", path, url }: MemberRequest): Effect.Effect<IncomingMessage, NoAnswer> =>
     Effect.callback((resume) => {
       const target = new URL(url)
       const isSecure = target.protocol === "https:"
       // The token of the caller could be read on the way.
       if (tls !== undefined && !isSecure) return resume(Effect.fail(withoutTls))
-      const options = { ...urlToHttpOptions(target), path, method, headers, agent: agentFor(isSecure) }
+      const options = { ...urlToHttpOptions(target), path, method, headers, agent: agentFor(isSecure, id) }
       const sent = isSecure ? requestHttps({ ...options, ...(tls && { ca: tls.ca }) }) : requestHttp(options)
       let isSent = false
       sent.on("socket", (socket) => {
@@ -142,18 +142,21 @@ const perToken = (agent: Agent): Agent => {
   return agent
 }
 
+const newAgent = (isSecure: boolean, id: string, options: object = {}): Agent =>
+  isSecure ? new TlsAgent({ ...options, ...memberOptions(id) }) : new Agent(options)
+
 export const make = Effect.fnUntraced(function*(tls: Tls): Effect.fn.Return<MemberRequests, never, Scope.Scope> {
-  const agents = { plain: perToken(new Agent(keptOptions)), secure: perToken(new TlsAgent(keptOptions)) }
-  yield* Effect.addFinalizer(() =>
-    Effect.sync(() => {
-      agents.plain.destroy()
-      agents.secure.destroy()
-    })
-  )
+  const agents = new Map<string, Agent>()
+  yield* Effect.addFinalizer(() => Effect.sync(() => agents.forEach((agent) => agent.destroy())))
   const onConnection = yield* OnConnection
-  const sendKept = sendWith(tls, onConnection, (isSecure) => isSecure ? agents.secure : agents.plain)
+  const sendKept = sendWith(tls, onConnection, (isSecure, id) => {
+    const key = `${isSecure} ${id}`
+    const agent = agents.get(key) ?? perToken(newAgent(isSecure, id, keptOptions))
+    agents.set(key, agent)
+    return agent
+  })
   return {
-    send: sendWith(tls, onConnection, () => false),
+    send: sendWith(tls, onConnection, newAgent),
     sendKept,
     getJson: (request) =>
       Effect.flatMap(

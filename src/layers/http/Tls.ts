@@ -71,6 +71,16 @@ export const callingOptions = (
 })
 
 /**
+ * Options for a server that calls the API of member `id`. The certificate there names that id, and
+ * may lack the host of the member's URL.
+ */
+export const memberOptions = (id: NodeId | undefined): object =>
+  id === undefined ? {} : {
+    checkServerIdentity: (host, certificate) =>
+      names(new X509Certificate(certificate.raw), id) ? undefined : Tls.checkServerIdentity(host, certificate)
+  } satisfies Tls.ConnectionOptions
+
+/**
  * Returns the caller's certificate if it is trusted, and the problem otherwise. A resumed session
  * would count as trusted without a certificate.
  */

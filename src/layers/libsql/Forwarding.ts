@@ -25,6 +25,7 @@ const untilSilent = (members: Members, probe: MemberRequest): Effect.Effect<neve
 
 export const passOn = (
   members: Members,
+  id: string,
   url: string | undefined,
   request: Pick<Request, "url" | "headers">,
   body: Uint8Array
@@ -33,7 +34,7 @@ export const passOn = (
   const { authorization } = request.headers
   const caller = { ...(authorization && { authorization }) }
   const headers = { ...caller, [passedOn]: "1", "content-length": String(body.length) }
-  const answered = Effect.mapBoth(members.send({ url, path: request.url, method: "POST", headers, body }), {
+  const answered = Effect.mapBoth(members.send({ id, url, path: request.url, method: "POST", headers, body }), {
     onFailure: ({ isSent, reason }) => isSent ? unknownOutcome(`the server of this stream ${reason}`) : expired(),
     onSuccess: (response) => {
       response.setTimeout(silenceMs, () => response.destroy(new Error("the response has stalled")))
@@ -44,5 +45,5 @@ export const passOn = (
     }
   })
   const path = request.url.replace(/\/(?:pipeline|cursor)(?:\?.*)?$/, "")
-  return Effect.raceFirst(answered, untilSilent(members, { url, path, headers: caller }))
+  return Effect.raceFirst(answered, untilSilent(members, { id, url, path, headers: caller }))
 }

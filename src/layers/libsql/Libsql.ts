@@ -100,7 +100,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     if (baton === undefined) return yield* problem("PROTOCOL_ERROR", "not applied: the baton is not from Titan")
     const { server, state } = baton
     if (server !== "" && server !== options.id) {
-      return yield* passOn(members, options.urlOf(server), request, body.bytes)
+      return yield* passOn(members, server, options.urlOf(server), request, body.bytes)
     }
     const requests = yield* Requests.decodeAll(body.requests)
     const owner = { database, token: options.tokens === undefined ? "" : tokenOf(request) }

@@ -39,8 +39,13 @@ interface Options {
 
 const decodeEvents = Schema.decodeUnknownOption(Schema.Struct({ events: Schema.Array(ServerEvent) }))
 
-const ask = ({ headers, members }: Options, url: string, limitMs: number): Effect.Effect<ServerStatus, NoAnswer> =>
-  members.getJson({ url, path: "/v1/status", headers }).pipe(
+const ask = (
+  { headers, members }: Options,
+  id: string,
+  url: string,
+  limitMs: number
+): Effect.Effect<ServerStatus, NoAnswer> =>
+  members.getJson({ id, url, path: "/v1/status", headers }).pipe(
     Effect.flatMap((json) =>
       Effect.mapError(decode(json), () => new NoAnswer({ reason: "its status cannot be read", isSent: true }))
     ),
@@ -87,8 +92,8 @@ export class MemberPolls {
     })
 
   /** Servers of earlier versions record no events. */
-  readonly #askEvents = (url: string): Effect.Effect<void> =>
-    this.#options.members.getJson({ url, path: "/v1/events", headers: this.#options.headers }).pipe(
+  readonly #askEvents = (id: string, url: string): Effect.Effect<void> =>
+    this.#options.members.getJson({ id, url, path: "/v1/events", headers: this.#options.headers }).pipe(
       Effect.timeout(timeoutMs),
       Effect.map((json) => {
         const found = decodeEvents(json)
@@ -100,7 +105,7 @@ export class MemberPolls {
   readonly #poll = (id: string, url: string): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {
       const hasFailed = this.#polled.get(id)?.problem !== undefined
-      const answer = yield* Effect.result(ask(this.#options, url, hasFailed ? connectingMs : timeoutMs))
+      const answer = yield* Effect.result(ask(this.#options, id, url, hasFailed ? connectingMs : timeoutMs))
       const atMs = yield* Effect.clockWith((clock) => Effect.sync(() => monotonicMs(clock)))
       const before = this.#polled.get(id)
       const seen = Result.isSuccess(answer) ? { status: answer.success, atMs } : before?.seen
@@ -110,7 +115,7 @@ export class MemberPolls {
       const isSame = before?.problem === problem && before?.seen?.status.leader?.id === seen?.status.leader?.id &&
         before?.seen?.status.term === seen?.status.term
       const hasNews = seen?.status.lastEvent !== before?.seen?.status.lastEvent
-      if (hasNews && this.#options.onEvents !== undefined) yield* this.#askEvents(url)
+      if (hasNews && this.#options.onEvents !== undefined) yield* this.#askEvents(id, url)
       if (!isSame) this.#options.onChange()
     })
 }

@@ -66,7 +66,8 @@ describe("over the network", () => {
       const leaderUrl = yield* FakeNode.serve(leader, routes())
       const follower = FakeNode.make("n1")
       follower.onPropose = Effect.fail(new NotLeader({ leader: "n2" }))
-      const followerUrl = yield* FakeNode.serve(follower, routes(() => leaderUrl))
+      follower.status = { ...follower.status, leaderId: "n2" }
+      const followerUrl = yield* FakeNode.serve(follower, routes((id) => id === "n2" ? leaderUrl : undefined))
       const client = yield* clientOf([yield* closedPort, followerUrl])
       assert.deepStrictEqual(yield* put(client, "k"), { _tag: "Written", revision: 1 })
       assert.strictEqual(follower.proposed, 1)

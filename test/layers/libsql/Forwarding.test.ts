@@ -15,7 +15,7 @@ it.effect("a request that was passed on waits for a busy server, but not for a s
     const send: MemberRequests["send"] = ({ path }) =>
       path === "/v1/sql/shop/v2" && !isSilent ? Effect.succeed(new IncomingMessage(new Socket())) : Effect.never
     const request = { url: "/v1/sql/shop/v2/pipeline", headers: Headers.empty }
-    const passed = yield* Effect.forkChild(Effect.flip(passOn({ send }, "n2", request, new Uint8Array())))
+    const passed = yield* Effect.forkChild(Effect.flip(passOn({ send }, "n2", "http://n2", request, new Uint8Array())))
     yield* TestClock.adjust(4 * silenceMs)
     assert.isUndefined(passed.pollUnsafe())
     isSilent = true

@@ -2,6 +2,9 @@
  * Chooses the way to a server: straight if the client reaches it, and otherwise through a gateway,
  * which is an endpoint that forwards the connection (`ForwardedConnections.ts`). The rest of the
  * client sees the same `Connection` either way, so it routes and retries as always.
+ *
+ * Outside of the servers' network, a member's URL may lead anywhere (`OwnCluster.ts`). Without TLS,
+ * such a client therefore takes the gateway first.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -10,8 +13,10 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import { type Connect, type Connection, Unreachable } from "../../../services/RaftClient.ts"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
+import { exposesToken, usesTls } from "../../http/RequestUrl.ts"
 import * as Links from "./Links.ts"
-import type { Target } from "./ServerConnection.ts"
+import type { OwnCluster } from "./OwnCluster.ts"
+import { explainDetour, type Target } from "./ServerConnection.ts"
 
 /** The user's endpoints, for a client whose own endpoints are members that a command has found. */
 export const Gateways = Context.Reference<ReadonlyArray<string> | undefined>("titan/layers/Gateways", {
@@ -27,6 +32,8 @@ const directAgainMs = 10_000
 export interface Options {
   readonly direct: Links.Links
   readonly gateways: ReadonlyArray<string>
+  readonly cluster: Pick<OwnCluster, "hasTimeline" | "isGiven" | "isInside" | "known">
+  readonly hasToken: boolean
   readonly attemptMs: number
   readonly open: Links.Open<Target>
 }
@@ -43,7 +50,7 @@ const throughGateway = ({ direct, gateways, open }: Options): Links.Open<string>
       (yield* Effect.raceAll(others.map((one) => Effect.as(direct.connect(one), one))))
     const connection = yield* Effect.mapError(
       open({ url, gateway }, scope, broken),
-      (error) => new Unreachable({ ...error, reason: `not reached through ${gateway} (${error.reason})` })
+      (error) => explainDetour(gateway, error)
     )
     // Failing closes the detour, which would otherwise stay open on two servers without any use.
     if (direct.get(url) !== undefined) return yield* new Unreachable({ reason: "reached directly meanwhile" })
@@ -59,6 +66,22 @@ const explain = (direct: Unreachable, detour: Unreachable): Unreachable =>
     ? new Unreachable({ reason: `${detour.reason}; directly: ${direct.reason}` })
     : direct
 
+/** Outside of the servers' network, the detour is the expected way, so its failure comes first. */
+const afterDetour = (
+  detour: Unreachable,
+  straight: Effect.Effect<Connection, Unreachable>,
+  attemptMs: number
+): Effect.Effect<Connection, Unreachable> =>
+  straight.pipe(
+    Effect.mapError((direct) =>
+      direct.obstacle === "Refused"
+        ? direct
+        : new Unreachable({ ...detour, reason: `${detour.reason}; directly: ${direct.reason}` })
+    ),
+    // The connection goes on opening, and serves the next attempt.
+    Effect.timeoutOrElse({ duration: attemptMs / 2, orElse: () => Effect.fail(detour) })
+  )
+
 /** Ends as `detour` does, unless the direct connection opens before. */
 const firstOf = (
   straight: Fiber.Fiber<Connection, Unreachable>,
@@ -66,8 +89,30 @@ const firstOf = (
 ): Effect.Effect<Connection, Unreachable> =>
   Effect.raceFirst(Effect.catch(Fiber.join(straight), () => Effect.never), detour)
 
+/** `direct` refuses a URL that would expose the token, and says why. */
+const mayGoStraight = ({ cluster, gateways }: Options, url: string): boolean =>
+  cluster.isInside || cluster.isGiven(url) || (usesTls(url) && cluster.hasTimeline) || exposesToken(gateways, url)
+
+/** Tries a member's URL only if no gateway can forward, or if a stranger there gains nothing. */
+const fromOutside = (
+  { attemptMs, cluster, direct, hasToken }: Options,
+  url: string,
+  detour: Effect.Effect<Connection, Unreachable>
+): Effect.Effect<Connection, Unreachable> => {
+  const isHarmless = !hasToken && cluster.hasTimeline
+  const straight = direct.connect(url)
+  const inTurn = Effect.catchIf(
+    detour,
+    ({ obstacle }) => obstacle === "Proxy" || isHarmless,
+    (error) => afterDetour(error, straight, attemptMs)
+  )
+  // The gateway may hang.
+  const late = Effect.catch(Effect.delay(straight, attemptMs / 2), () => Effect.never)
+  return isHarmless ? Effect.raceFirst(inTurn, late) : inTurn
+}
+
 export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Connect, never, Scope.Scope> {
-  const { attemptMs, direct, gateways } = options
+  const { attemptMs, cluster, direct, gateways } = options
   const clock = yield* Clock.Clock
   const clientScope = yield* Effect.scope
   const forwarded = yield* Links.make(throughGateway(options))
@@ -84,7 +129,9 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     yield* Effect.catchIf(headStart, ({ obstacle }) => obstacle !== "Refused", () => Effect.void)
     const detour = Effect.tap(forwarded.connect(url), () => Effect.sync(() => detours.set(url, monotonicMs(clock))))
     const neither = (error: Unreachable): Effect.Effect<Connection, Unreachable> =>
-      Effect.mapError(Fiber.join(straight), (own) => gateways.includes(url) ? own : explain(own, error))
+      cluster.isInside || cluster.isGiven(url)
+        ? Effect.mapError(Fiber.join(straight), (own) => cluster.isGiven(url) ? own : explain(own, error))
+        : afterDetour(error, Fiber.join(straight), attemptMs)
     return yield* direct.get(url) ?? firstOf(straight, Effect.catch(detour, neither))
   })
 
@@ -106,5 +153,12 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     return open !== undefined && monotonicMs(clock) - triedMs < directAgainMs ? open : takeDetour(url)
   }
 
-  return (url) => direct.get(url) ?? connect(url)
+  const choose: Connect = (url) =>
+    mayGoStraight(options, url) ? connect(url) : forwarded.get(url) ?? fromOutside(options, url, forwarded.connect(url))
+
+  return (url) =>
+    direct.get(url) ??
+      (forwarded.get(url) !== undefined || cluster.isGiven(url)
+        ? choose(url)
+        : Effect.flatMap(cluster.known, () => choose(url)))
 })

@@ -17,6 +17,7 @@ import type { Parents } from "../../../services/observation/Spans.ts"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 import { NumberedMap } from "../../../support/NumberedMap.ts"
 import * as NodeSocket from "../../http/platform/NodeSocket.ts"
+import { memberOptions } from "../../http/Tls.ts"
 import type { Frame } from "../../wire/Frames.ts"
 import * as ClientFrames from "../ClientFrames.ts"
 import { serialization } from "../ClientRpc.ts"
@@ -26,6 +27,8 @@ export interface Options {
   /** The address of the route, which begins with `http:` or `https:`. */
   readonly url: string
   readonly ca: string | undefined
+  /** The member at this address, if the client runs in a server. */
+  readonly id?: string | undefined
   readonly headers: Readonly<Record<string, string>>
   readonly timeoutMs: number
 }
@@ -70,12 +73,13 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
   Effect.suspend(() => {
     let opened: { readonly destroy: () => unknown } | undefined
     const asked = Effect.callback<Duplex | Refused, Socket.SocketError>((resume) => {
-      const { ca, headers, timeoutMs, url } = options
+      const { ca, headers, id, timeoutMs, url } = options
       const isSecure = url.startsWith("https:")
       const beganMs = performance.now()
       const request = (isSecure ? Https : Http).request(url, {
         ...(ca === undefined ? {} : { ca }),
         headers: { ...headers, connection: "Upgrade", upgrade: ClientFrames.protocol },
+        ...memberOptions(id),
         ...addressOptions(timeoutMs),
         agent: false
       })

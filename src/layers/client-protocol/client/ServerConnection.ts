@@ -88,6 +88,12 @@ const unreachable = (cause: Cause.Cause<unknown>, url: string): Unreachable => {
   )
 }
 
+/** Servers before version 0.4.0 don't know the path that forwards, and a proxy may block it. */
+export const explainDetour = (gateway: string, error: Unreachable): Unreachable =>
+  error.obstacle === "Proxy" || /Unexpected server response: 4(?:00|03|04|05)/.test(error.reason)
+    ? new Unreachable({ reason: `${gateway} does not forward the connection (${error.reason})`, obstacle: "Proxy" })
+    : new Unreachable({ ...error, reason: `not reached through ${gateway} (${error.reason})` })
+
 type Sent = typeof Reconfigure.payloadSchema.Type["changes"]
 
 /**
@@ -167,19 +173,41 @@ const losses = (broken: Effect.Effect<void>) => {
 /** Shared by all connections of one client. */
 export interface Shared {
   readonly request: Pick<FrameClient.Options, "ca" | "headers">
+  /** Returns the member at a URL, if the client runs in a server. */
+  readonly idAt?: ((url: string) => Effect.Effect<string | undefined>) | undefined
   readonly refusals: Refusals
   /** The ping timeouts after which the latest connections to these URLs were closed. */
   readonly silences: Map<string, number>
 }
 
 /** Opens a WebSocket at once, because RPC would count the time of connecting as silence. */
-const openWebSocket = Effect.fnUntraced(function*({ ca, headers, timeoutMs, url }: FrameClient.Options) {
-  const options = { ...(ca === undefined ? {} : { ca }), headers, ...FrameClient.addressOptions(timeoutMs) }
+const openWebSocket = Effect.fnUntraced(function*({ ca, headers, id, timeoutMs, url }: FrameClient.Options) {
+  const options = {
+    ...(ca === undefined ? {} : { ca }),
+    headers,
+    ...Tls.memberOptions(id),
+    ...FrameClient.addressOptions(timeoutMs)
+  }
   const { reader, writer } = yield* Socket.makeWebSocket(url, { openTimeout: Duration.millis(timeoutMs) }).pipe(
     Effect.provideService(Socket.WebSocketConstructor, WebSocketRoute.constructor(() => options))
   )
   return Socket.make({ writer, reader: Effect.succeed(yield* reader) })
 })
+
+/** The times at which attempts to open one connection begin, in milliseconds. */
+const attemptsAtMs = [0, 1500, 3000, 6000, 10_000, 15_000, 21_000, 28_000]
+
+/**
+ * Starts further attempts while `opening` is silent, because a load balancer may have chosen a
+ * server that hangs. Earlier attempts go on, because the link may only be slow.
+ */
+const hedged = <A, E>(opening: Effect.Effect<A, E, Scope.Scope>, scope: Scope.Scope): Effect.Effect<A, E> => {
+  const attempt = Effect.flatMap(
+    Scope.fork(scope),
+    (own) => Effect.onError(Scope.provide(opening, own), () => Scope.close(own, Exit.void))
+  )
+  return Effect.raceAllFirst(attemptsAtMs.map((ms) => ms === 0 ? attempt : Effect.delay(attempt, ms)))
+}
 
 /**
  * Returns the options for probes of a connection that took `openingMs` to open, which is at least a
@@ -226,18 +254,19 @@ export const open = Effect.fnUntraced(
     broken: Effect.Effect<void>
   ) {
     const { gateway, url } = target
-    const request = { ...requestFor(shared, target), timeoutMs }
+    const request = { ...requestFor(shared, target), timeoutMs, id: yield* shared.idAt?.(url) ?? Effect.undefined }
     const address = WebSocketRoute.address(gateway ?? url, gateway === undefined ? path : memberPath)
     if ("problem" in address) return yield* new Unreachable({ reason: address.problem })
     const opened = yield* Deferred.make<void, Unreachable>()
-    const orUnreachable = <A>(
-      opening: Effect.Effect<A, Socket.SocketError, Scope.Scope>
-    ) => Effect.catchCause(Scope.provide(opening, scope), (cause) => Effect.fail(unreachable(cause, address.url)))
-    const beganMs = performance.now()
-    const framed = yield* orUnreachable(
-      withFrames({ ...request, url: address.httpUrl }, shared.refusals)
+    const opening = Effect.gen(function*() {
+      const beganMs = performance.now()
+      const framed = yield* withFrames({ ...request, url: address.httpUrl }, shared.refusals)
+      return { beganMs, framed, socket: framed?.socket ?? (yield* openWebSocket({ ...request, url: address.url })) }
+    })
+    const { beganMs, framed, socket } = yield* Effect.catchCause(
+      hedged(opening, scope),
+      (cause) => Effect.fail(unreachable(cause, address.url))
     )
-    const socket = framed?.socket ?? (yield* orUnreachable(openWebSocket({ ...request, url: address.url })))
     const protocol = Layer.effect(
       RpcClient.Protocol,
       RpcClient.makeProtocolSocket({

@@ -47,11 +47,12 @@ const join = (client: Socket, accepted: Message): Effect.Effect<void> =>
 
 const forwardTo = (
   members: MemberRequests,
+  id: string,
   url: string,
   request: Message
 ): Effect.Effect<HttpServerResponse.HttpServerResponse> =>
   Effect.acquireUseRelease(
-    members.send({ url, path: clientPath, headers: Object.fromEntries(handshakeOf(request)) }).pipe(
+    members.send({ id, url, path: clientPath, headers: Object.fromEntries(handshakeOf(request)) }).pipe(
       Effect.timeout(upgradeMs),
       Effect.interruptible
     ),
@@ -76,8 +77,11 @@ export const make = (node: Service, urlOf: UrlOf, members: MemberRequests): Forw
     )
     if (id === ownId) return undefined
     const url = id === undefined ? undefined : urlOf(id)
-    if (url === undefined) return refusal(404, `${memberHeader}: no member of this cluster has this URL`)
+    // After a 404, a client would try that URL itself, as with a server that cannot forward.
+    if (id === undefined || url === undefined) {
+      return refusal(502, `${memberHeader}: no member of this cluster has this URL`)
+    }
     const message = NodeHttpServerRequest.toIncomingMessage(request)
     if ("encrypted" in message.socket && !usesTls(url)) return refusal(502, `${url} would expose the token`)
-    return yield* forwardTo(members, url, message)
+    return yield* forwardTo(members, id, url, message)
   })

@@ -11,36 +11,45 @@ import { silent } from "../../scriptedServers.ts"
 const failures = {
   closed: (way: string) => Effect.fail(new Unreachable({ reason: `${way} is closed`, obstacle: "NotListening" })),
   refused: (way: string) => Effect.fail(new Unreachable({ reason: `${way} refuses`, obstacle: "Refused" })),
+  blocked: () => Effect.fail(new Unreachable({ reason: "Unexpected server response: 404" })),
   dropped: () => Effect.never
 }
 
 /** A way is the name of a server, or `gateway>server`. Ways that `blocked` lacks are open. */
-const network = Effect.fnUntraced(function*(gateways: Array<string>, blocked: Record<string, keyof typeof failures>) {
-  const tried: Array<string> = []
-  const ways = new Map<Connection, string>()
-  const breaks = new Map<string, Effect.Effect<void>>()
-  const delaysMs: Record<string, number> = {}
-  const closed: Array<string> = []
-  const open: Links.Open<string> = (way, scope, broken) =>
-    Effect.suspend(() => {
-      tried.push(way)
-      if (blocked[way] !== undefined) return failures[blocked[way]](way)
-      const connection = { ...silent }
-      ways.set(connection, way)
-      breaks.set(way, broken)
-      const opened = Effect.as(Scope.addFinalizer(scope, Effect.sync(() => closed.push(way))), connection)
-      return delaysMs[way] === undefined ? opened : Effect.delay(opened, delaysMs[way])
+const network = Effect.fnUntraced(
+  function*(
+    gateways: Array<string>,
+    blocked: Record<string, keyof typeof failures>,
+    { hasTimeline = true, hasToken = true, isInside = true } = {}
+  ) {
+    const tried: Array<string> = []
+    const ways = new Map<Connection, string>()
+    const breaks = new Map<string, Effect.Effect<void>>()
+    const delaysMs: Record<string, number> = {}
+    const closed: Array<string> = []
+    const open: Links.Open<string> = (way, scope, broken) =>
+      Effect.suspend(() => {
+        tried.push(way)
+        if (blocked[way] !== undefined) return failures[blocked[way]](way)
+        const connection = { ...silent }
+        ways.set(connection, way)
+        breaks.set(way, broken)
+        const opened = Effect.as(Scope.addFinalizer(scope, Effect.sync(() => closed.push(way))), connection)
+        return delaysMs[way] === undefined ? opened : Effect.delay(opened, delaysMs[way])
+      })
+    const connect = yield* Detours.make({
+      direct: yield* Links.make(open),
+      gateways,
+      cluster: { isInside, hasTimeline, isGiven: (url) => gateways.includes(url), known: Effect.void },
+      hasToken,
+      attemptMs: 1000,
+      open: ({ gateway, url }, scope, broken) => open(`${gateway}>${url}`, scope, broken)
     })
-  const connect = yield* Detours.make({
-    direct: yield* Links.make(open),
-    gateways,
-    attemptMs: 1000,
-    open: ({ gateway, url }, scope, broken) => open(`${gateway}>${url}`, scope, broken)
-  })
-  const wayTo = (url: string) =>
-    Effect.match(connect(url), { onSuccess: (found) => ways.get(found), onFailure: ({ reason }) => reason })
-  return { blocked, closed, delaysMs, tried, wayTo, cut: (way: string) => breaks.get(way) ?? Effect.die(way) }
-})
+    const wayTo = (url: string) =>
+      Effect.match(connect(url), { onSuccess: (found) => ways.get(found), onFailure: ({ reason }) => reason })
+    return { blocked, closed, delaysMs, tried, wayTo, cut: (way: string) => breaks.get(way) ?? Effect.die(way) }
+  }
+)
 
 describe("the way to a server", () => {
   it.effect("is direct if the client reaches it", () =>
@@ -113,5 +122,29 @@ describe("the way to a server", () => {
       const { tried, wayTo } = yield* network(["a"], { b: "refused" })
       assert.strictEqual(yield* wayTo("b"), "b refuses")
       assert.deepStrictEqual(tried, ["b"])
+    }))
+})
+
+describe("outside of the servers' network, the way to a member", () => {
+  it.effect.each(
+    [
+      [{}, {}, "a>b"],
+      [{ "a>b": "blocked" }, {}, "b"],
+      [{ a: "closed" }, {}, "a is closed"],
+      [{ a: "closed" }, { hasToken: false }, "b"],
+      [{ a: "closed" }, { hasToken: false, hasTimeline: false }, "a is closed"]
+    ] as const
+  )("is direct only as a last resort: %j", ([blocked, client, expected]) =>
+    Effect.gen(function*() {
+      const { tried, wayTo } = yield* network(["a"], blocked, { ...client, isInside: false })
+      assert.deepStrictEqual([yield* wayTo("b"), tried.includes("b")], [expected, expected === "b"])
+    }))
+
+  it.effect("reports a refusal to forward, while the direct way is silent", () =>
+    Effect.gen(function*() {
+      const { wayTo } = yield* network(["a"], { "a>b": "blocked", b: "dropped" }, { isInside: false })
+      const way = yield* Effect.forkChild(wayTo("b"))
+      yield* Effect.replicateEffect(TestClock.adjust(100), 9)
+      assert.match(String(yield* Fiber.join(way)), /^a does not forward.*404/)
     }))
 })

@@ -80,7 +80,7 @@ describe("a forwarded connection", () => {
         [upgradeTo(stranger.url), upgradeTo(""), { ...upgradeTo(hidden.n1), origin: url }, upgradeTo(hidden.n1)],
         (headers) => Effect.map(send(`${url}/rpc/member`, "GET", undefined, headers), ({ status }) => status)
       )
-      assert.deepStrictEqual(statuses, [404, 404, 403, 502])
+      assert.deepStrictEqual(statuses, [502, 502, 403, 502])
     }))
 
   for (const [closing, other] of [["client", "member"], ["member", "client"]] as const) {

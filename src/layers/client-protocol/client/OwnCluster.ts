@@ -1,0 +1,80 @@
+/**
+ * Keeps a client to the cluster at its endpoints. That cluster names its members by URLs of their
+ * own network. Behind a tunnel or a proxy, the same URLs may lead to another cluster.
+ */
+import * as Effect from "effect/Effect"
+import { explainFailure } from "../../../services/client/ClientRoute.ts"
+import { type Connect, type Connection, Unreachable } from "../../../services/RaftClient.ts"
+import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
+
+const originOf = (url: string): string => URL.parse(url.replace(/^ws/, "http"))?.origin ?? url
+
+const placeOf = (url: string): string => originOf(url).replace(/\/\/localhost(?=:|$)/, "//127.0.0.1")
+
+/** Returns true if a server has answered at the URL that its cluster has for it. */
+export const isAtOwnUrl = (url: string, { id, members }: ServerStatus): boolean =>
+  members.some((member) => member.id === id && member.url !== null && placeOf(member.url) === placeOf(url))
+
+const statusOf = ({ status }: Connection): Effect.Effect<ServerStatus, Unreachable> =>
+  Effect.mapError(status, (failure) => new Unreachable(explainFailure(failure)))
+
+export class OwnCluster {
+  readonly #endpoints: ReadonlyArray<string>
+  readonly #connect: Connect
+  /** The latest status from an endpoint. */
+  #status: ServerStatus | undefined
+  /** True once an endpoint has answered at its own URL, as in the servers' network. */
+  isInside = false
+
+  /** Without endpoints, the client runs in a server, and trusts every URL. */
+  constructor(endpoints: ReadonlyArray<string>, connect: Connect) {
+    this.#endpoints = endpoints
+    this.#connect = connect
+  }
+
+  /** Clusters that begin with the same servers have the same id, and differ only in this. */
+  get hasTimeline(): boolean {
+    return this.#status?.timeline !== undefined
+  }
+
+  /** Returns true if the user has chosen this URL. */
+  isGiven(url: string): boolean {
+    return this.#endpoints.length === 0 || this.#endpoints.some((one) => originOf(one) === originOf(url))
+  }
+
+  #ask(): Effect.Effect<void, Unreachable> {
+    return Effect.asVoid(Effect.raceAll(this.#endpoints.map((url) => Effect.flatMap(this.#connect(url), statusOf))))
+  }
+
+  /** Waits until an endpoint has described its cluster. */
+  readonly known: Effect.Effect<void, Unreachable> = Effect.suspend(() => this.#status ? Effect.void : this.#ask())
+
+  #has({ clusterId, term, timeline }: ServerStatus): boolean {
+    const own = this.#status
+    if (clusterId !== own?.clusterId) return false
+    if (timeline !== undefined && own.timeline !== undefined) return timeline === own.timeline
+    // Terms count from the time at which a cluster was created (`domain/Numbering.ts`).
+    return this.isInside || (timeline === own.timeline && term === own.term)
+  }
+
+  #observed(url: string, connection: Connection): Connection {
+    const note = (status: ServerStatus): ServerStatus => {
+      this.isInside ||= isAtOwnUrl(url, status)
+      return this.#status = status
+    }
+    return { ...connection, status: Effect.map(connection.status, note) }
+  }
+
+  /** Checks a new connection, before it carries any request of the caller. */
+  admit(url: string, connection: Connection): Effect.Effect<Connection, Unreachable> {
+    return Effect.gen({ self: this }, function*() {
+      if (this.isGiven(url)) return this.#observed(url, connection)
+      const status = yield* statusOf(connection)
+      // The cluster at the endpoints may have been restored meanwhile.
+      if (!this.#has(status)) yield* Effect.ignore(this.#ask())
+      if (this.#has(status)) return connection
+      const reason = "not asked, because the server there is not of the cluster at this client's endpoints"
+      return yield* new Unreachable({ reason, obstacle: "NotAsked" })
+    })
+  }
+}
