@@ -136,7 +136,7 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
   ) => CircuitBreakerPromises.CircuitBreaker
   /**
    * Returns access to a state machine that the servers have beside the store, such as
-   * `titan.machine("orders").propose({ item: "tea" })`. After an `upgrade`, pass its result too.
+   * `titan.machine("orders").propose({ item: "tea" })`. With `connect`, pass its definition too.
    * Without it, the servers take the requests for those of their oldest version.
    */
   readonly machine: <M extends PlainMachine = PlainMachine>(name: string, machine?: M) => StateMachines.MachineClient<M>

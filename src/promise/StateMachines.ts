@@ -68,10 +68,9 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
 /** The machines that this program serves itself, if it has a server. */
 export type Served = Readonly<Record<string, PlainMachine.PlainMachine>> | undefined
 
-const problemWithoutVersion = (name: string, served: Served): string | undefined =>
-  PlainMachine.convertsCommands(served?.[name])
-    ? `its upgrade converts commands, so pass the version whose commands you send: titan.machine("${name}", upgraded)`
-    : undefined
+/** A server also takes Layers and the results of `StateMachine.make`. */
+const findPlain = (served: Served, name: string): PlainMachine.PlainMachine | undefined =>
+  served !== undefined && Object.hasOwn(served, name) && "apply" in Object(served[name]) ? served[name] : undefined
 
 /** Returns a function that makes clients of machines. `run` must use the same `runtime`. */
 export const make = (
@@ -89,15 +88,16 @@ export const make = (
     if (!isNodeId(name)) {
       throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
     }
-    const problem = definition === undefined ? problemWithoutVersion(name, served) : PlainMachine.problem(definition)
+    const problem = definition === undefined ? undefined : PlainMachine.problem(definition)
     if (problem !== undefined) throw forCaller(new SettingsError({ message: `machine ${name}: ${problem}` }))
+    const used = definition ?? findPlain(served, name) as M | undefined
     const starts = barriers.get(name) ?? new StartBarrier()
     barriers.set(name, starts)
     const machine = Effect.map(
       Effect.promise(() => runtime.context()),
       (context) =>
         withStarts<M>(
-          PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name, definition),
+          PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name, used),
           starts
         )
     )

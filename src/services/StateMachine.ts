@@ -630,7 +630,7 @@ export const make = <
  *
  * **Gotchas**
  *
- * Leave `previous` unchanged until `titan status` says that it can leave the program. Then give
+ * Leave `previous` unchanged until `titan status` says that it can leave the program. Give
  * `next` its number, such as `version: 2`.
  *
  * **Example** (A balance that can no longer become negative, with a new name)
@@ -647,6 +647,7 @@ export const make = <
  * })
  *
  * const Second = StateMachine.reducer({
+ *   version: 2,
  *   command: Schema.Int,
  *   state: Schema.Struct({ balance: Schema.Int }),
  *   initial: { balance: 0 },

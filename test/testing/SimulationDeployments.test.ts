@@ -141,6 +141,63 @@ const mistakes: Record<string, Mistake> = {
       return Simulation.check(next, { ...clients, isRefusal: () => isRight }, { ...options, previous })
     }
   },
+  "a new command that counts as known": {
+    message: /knows the commands that it gets\nversion 1 ignores/,
+    check: (isRight, options) => {
+      const from = (lowest: number) => ({
+        ...plain(1),
+        apply(state: { total: number }, { amount }: typeof Book.Type) {
+          if (amount >= lowest) state.total += amount
+        }
+      })
+      const next = upgrade(from(0), from(-9), { isKnown: ({ amount }) => !isRight || amount >= 0 })
+      return Simulation.check(next, clients, { ...options, previous: { ...clients, machine: from(0) } })
+    }
+  },
+  "events without a conversion": {
+    message: /a switch keeps the events\n/,
+    check: (isRight, options) => {
+      const emitting = (event: Schema.Codec<unknown, unknown>, one: unknown) =>
+        StateMachine.make({
+          ...withBalance,
+          event,
+          apply: (state) => ({ state, result: true, events: [one] }),
+          respond: () => 0
+        })
+      const machine = emitting(Schema.Int, 1)
+      const next = StateMachine.upgrade(machine, emitting(Schema.String, "1"), isRight ? { event: String } : {})
+      return Simulation.check(next, clients, { ...options, previous: { ...clients, machine } })
+    }
+  },
+  "a timer that throws": {
+    message: /a timer at entry \d+ throws Error: too much/,
+    check: (isRight, options) => {
+      const machine = StateMachine.make({
+        ...withBalance,
+        usesTime: true,
+        apply: (state, { amount }, { timeMs }) => {
+          if (amount === 100) throw new Error("too much")
+          return { state, result: true, timers: { fee: { atMs: timeMs, command: Book.make({ amount: 100 }) } } }
+        },
+        respond: () => 0
+      })
+      return Simulation.check(machine, { ...clients, isRefusal: () => isRight }, options)
+    }
+  },
+  "swapped values, unlike reordered fields": {
+    message: /a changed rule is an upgrade\n/,
+    check: (isRight, options) => {
+      const keeping = (seat: object) => ({
+        initial: { seat: {} },
+        apply: (state: { seat: object }, { amount }: typeof Book.Type) => void (state.seat = { ...seat, amount }),
+        query: () => 0
+      })
+      return Simulation.check(keeping(isRight ? { b: 2, a: 1 } : { b: 1, a: 2 }), clients, {
+        ...options,
+        previous: { ...clients, machine: keeping({ a: 1, b: 2 }) }
+      })
+    }
+  },
   "a changed rule of a plain object": {
     message: /a changed rule is an upgrade\n/,
     check: (isRight, options) =>

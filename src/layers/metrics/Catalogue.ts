@@ -15,6 +15,7 @@ import { failuresTolerated } from "./FailuresTolerated.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
 import * as ProcessMetrics from "./ProcessMetrics.ts"
 import type { Family } from "./PrometheusText.ts"
+import * as StateMetrics from "./StateMetrics.ts"
 import * as WorkloadMetrics from "./WorkloadMetrics.ts"
 
 type Read = Metric["read"]
@@ -31,9 +32,6 @@ const ofPeers = (value: (traffic: Traffic) => number): Read => ({ measures }) =>
 
 const ofSending = (value: (sending: Status["sending"][number]) => number): Read => ({ status }) =>
   status.sending.map((sending) => ({ labels: { peer: sending.to }, value: value(sending) }))
-
-const ofDifferences = (kind: "diverged" | "disputed"): Read => ({ status }) =>
-  (status.comparison?.[kind] ?? []).map(({ index, machine }) => ({ labels: { machine }, value: index }))
 
 const seconds = (ms: number | undefined): number | undefined => ms === undefined ? undefined : ms / 1000
 
@@ -121,28 +119,7 @@ const raft: ReadonlyArray<Metric> = [
     "How long the state machine has been stalled at the same commands or query; 0 if it is not stalled",
     ({ status }) => seconds(status.stalled?.ms) ?? 0
   ),
-  gauge(
-    "titan_state_compared_index",
-    "The log index at which this server last compared its state with the others; 0 if it has not yet",
-    ({ status }) => status.comparison?.index ?? 0
-  ),
-  gauge(
-    "titan_state_diverged_index",
-    "The log index at which a machine was found to differ from the majority; absent unless it differs",
-    ofDifferences("diverged"),
-    "machine"
-  ),
-  gauge(
-    "titan_state_disputed_index",
-    "The log index at which a machine differs from other servers while no majority agrees; absent otherwise",
-    ofDifferences("disputed"),
-    "machine"
-  ),
-  counter(
-    "titan_state_hashing_seconds_total",
-    "Time spent on hashing the state for comparisons",
-    ({ measures }) => measures.hashingSeconds ?? 0
-  ),
+  ...StateMetrics.all,
   gauge(
     "titan_raft_commit_stalled_seconds",
     "How long the leader has committed nothing although entries wait; 0 until that counts as a stall",

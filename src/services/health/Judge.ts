@@ -12,7 +12,7 @@ import type { ServerStatus } from "../status/ServerStatus.ts"
 import { describeDifference } from "../status/StateComparison.ts"
 import { counted, duration, listed } from "../text/Wording.ts"
 import * as Availability from "./Availability.ts"
-import { pendingSwitches } from "./PendingSwitches.ts"
+import { pendingSwitches, unnumberedVersions } from "./PendingSwitches.ts"
 import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
 import { unfitStates } from "./UnfitStates.ts"
 
@@ -207,7 +207,10 @@ const archiveGaps = (statuses: Statuses): Findings => {
   return [...new Set(gaps.map(({ afterIndex }) => afterIndex))].map((index) => {
     const same = gaps.filter(({ afterIndex }) => afterIndex === index)
     const time = duration(Math.max(...same.map(({ ageMs }) => ageMs)))
-    return finding("archiveGap", idsOf(same), { detail: ` after revision ${index}`, time })
+    return finding("archiveGap", idsOf(same), {
+      detail: index === 0 ? " at its beginning" : ` after revision ${index}`,
+      time
+    })
   })
 }
 
@@ -341,6 +344,7 @@ export const judge = (answers: Answers): Findings => {
     ...differingStates("disputed", statuses),
     ...unfitStates(statuses),
     ...pendingSwitches(statuses, leader?.id),
+    ...unnumberedVersions(statuses),
     ...statuses.flatMap(stuckDatabases),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...missingDatabases(statuses),

@@ -1,4 +1,4 @@
-/** Finds the machines that don't run their newest version. */
+/** Finds the machines that don't run their newest version, or don't state its number. */
 import type { ServerStatus } from "../status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 
@@ -15,4 +15,10 @@ export const pendingSwitches = (statuses: ReadonlyArray<ServerStatus>, leaderId?
     if (waitsFor.length > 0) findings.push(finding("switchWaits", waitsFor, { machine, value }))
   }
   return findings
+}
+
+export const unnumberedVersions = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Finding> => {
+  const all = statuses.flatMap(({ machineVersions = [] }) => machineVersions)
+    .flatMap(({ machine = "the state machine", unnumbered }) => unnumbered ? [[machine, unnumbered] as const] : [])
+  return Array.from(new Map(all), ([machine, value]) => finding("versionUnnumbered", [], { machine, value }))
 }

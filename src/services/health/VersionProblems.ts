@@ -15,6 +15,14 @@ export const problems = {
     text: "the switch of {machine} to version {value} waits for {servers}",
     advice: "the old version runs meanwhile: start {servers} with the new program, or roll the others back"
   },
+  versionUnnumbered: {
+    severity: "warn",
+    check: "versions",
+    topic: "versions",
+    text: "version {value} of {machine} does not state its number",
+    advice:
+      "add \"version: {value}\" to its definition. Otherwise the numbers shift when an earlier version leaves the program, and a conversion is skipped"
+  },
   switchFailed: {
     severity: "warn",
     check: "versions",

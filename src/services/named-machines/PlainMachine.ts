@@ -76,7 +76,7 @@ export interface PlainMachine<
 > {
   /** The state before the first command: an object or an array. */
   readonly initial: S
-  /** The number of this version. State it when the earlier versions leave the program. */
+  /** The number of this version. State it from version 2 on. */
   readonly version?: number
   /** Gives `apply` the leader's time, and lets it set timers. */
   readonly usesTime?: boolean
@@ -148,10 +148,10 @@ interface Mode {
 
 type JsonMachine = StateMachine.Machine<object, unknown, unknown, unknown, unknown>
 
-const oneVersionOf = (given: PlainMachine, mode: Mode): JsonMachine =>
+const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mode): JsonMachine =>
   StateMachine.make({
     ...schemas,
-    version: given.version,
+    version,
     // Below the strict level, a state with a draft in it has no snapshot, as in earlier versions.
     // A server that started from one would answer later commands differently than the others.
     state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)).annotate(asJsonText) as Schema.Codec<
@@ -188,11 +188,16 @@ const origin = Symbol.for("titan/PlainUpgrade")
 
 interface Origin {
   readonly previous: PlainMachine
+  /** The number that the program has stated for the next version. */
+  readonly version: number | undefined
   readonly conversions: Definition.Conversions
 }
 
 /** Refuses results that JSON would change. */
-const inJson = ({ command, event, state }: Definition.Conversions): Definition.Conversions<object, object> => ({
+const inJson = (
+  { command, event, isKnown, state }: Definition.Conversions
+): Definition.Conversions<object, object> => ({
+  isKnown,
   command: command && ((old) => JsonDraft.finish(command(old), "command")),
   event: event && ((old) => JsonDraft.finish(event(old), "event")),
   state: state && function*(old) {
@@ -206,15 +211,9 @@ const inJson = ({ command, event, state }: Definition.Conversions): Definition.C
 /** Returns a plain object as a reducer, which reads and updates `mode` at each command. */
 export const reducerOf = (given: PlainMachine, mode: Mode = { isLegacy: false, hasApplied: false }): JsonMachine => {
   const from: Origin | undefined = Reflect.get(given, origin)
-  const newest = oneVersionOf(given, mode)
+  const newest = oneVersionOf(given, (from ?? given).version, mode)
   if (from === undefined) return newest
   return StateMachine.upgrade(reducerOf(from.previous, mode), newest, inJson(from.conversions))
-}
-
-/** Returns true if the same command may mean different things in two versions of a machine. */
-export const convertsCommands = (machine: PlainMachine | undefined): boolean => {
-  const from: Origin | undefined = machine && Reflect.get(machine, origin)
-  return from !== undefined && (from.conversions.command !== undefined || convertsCommands(from.previous))
 }
 
 const protocols = new WeakMap<PlainMachine, JsonMachine>()
@@ -234,7 +233,10 @@ type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ..
  *
  * Servers run `previous` until all members have `next`, and then convert their states at the same
  * entry of the log. Leave `previous` unchanged until `titan status` says that it can leave the
- * program. Then give `next` its number, such as `version: 2`.
+ * program. Give `next` its number, such as `version: 2`.
+ *
+ * Until the switch, the commands of new clients fail as not applied, because `previous` might
+ * ignore them. `isKnown` names those that it may apply.
  *
  * **Example** (A field with a new name)
  *
@@ -242,9 +244,9 @@ type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ..
  * import { upgrade } from "titan-raft/promise"
  *
  * const first = { initial: { n: 0 }, apply: (state: { n: number }) => ++state.n }
- * const second = { initial: { visits: 0 }, apply: (state: { visits: number }) => ++state.visits }
+ * const second = { version: 2, initial: { visits: 0 }, apply: (state: { visits: number }) => ++state.visits }
  *
- * export const counter = upgrade(first, second, { state: ({ n }) => ({ visits: n }) })
+ * export const counter = upgrade(first, second, { state: ({ n }) => ({ visits: n }), isKnown: () => true })
  * ```
  *
  * @category constructors
@@ -261,7 +263,11 @@ export const upgrade = <P extends PlainMachine, N extends PlainMachine>(
   }
   const conversions = (given ?? {}) as Definition.Conversions
   const chain = Definition.joined(reducerOf(previous), reducerOf(next), conversions)
-  return { ...next, version: chain.at(-1)?.version, [origin]: { previous, conversions } satisfies Origin }
+  return {
+    ...next,
+    version: chain.at(-1)?.version,
+    [origin]: { previous, version: next.version, conversions } satisfies Origin
+  }
 }
 
 const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> => {

@@ -8,6 +8,8 @@ export const VersionStatus = Schema.Struct({
   /** The oldest and the newest version in this server's program. */
   oldest: Schema.Int,
   newest: Schema.Int,
+  /** The first version whose definition doesn't state its number. */
+  unnumbered: Schema.optionalKey(Schema.Int),
   /** The oldest version that this server may need at its next start. */
   needed: Schema.Int,
   /** The members that lack the next version, or that this server can't reach. */

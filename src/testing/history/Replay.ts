@@ -39,7 +39,7 @@ export const replay = <S, C, R, Q, A>(
   reducer: Reducer<S, C, R, Q, A>,
   log: ReadonlyArray<Applied>,
   commands: ReadonlyMap<number, C>,
-  onError?: (error: unknown, index: LogIndex, state: S, command: C) => void
+  onError?: (error: unknown, index: LogIndex, state: S, command: C, isTimer: boolean) => void
 ): ReadonlyArray<Replayed<S, R>> => {
   let { initial: state } = reducer
   let timeMs: number | undefined
@@ -48,7 +48,7 @@ export const replay = <S, C, R, Q, A>(
   const apply = (command: C, { index, term }: Applied, id?: number): void => {
     const next = attempted(
       () => reducer.apply(state, command, timeMs === undefined ? { index, term } : { index, term, timeMs }),
-      (error) => onError?.(error, index, state, command)
+      (error) => onError?.(error, index, state, command, id === undefined)
     )
     if (next === undefined) return
     state = next.state

@@ -13,18 +13,20 @@ export const ifOnPurpose = "If it refuses the command on purpose, give the workl
 export const isBug = (isRefusal: IsRefusal, error: unknown): error is Error =>
   (error instanceof TypeError || error instanceof ReferenceError) && !isRefusal?.(error)
 
-/** Returns a finding if `apply` has thrown `error` by mistake. */
+/** Returns a finding if `apply` has thrown `error` by mistake. A timer has no caller to refuse. */
 export const bugIn = (
   isRefusal: IsRefusal,
   error: unknown,
   index: LogIndex,
   state: unknown,
-  command: unknown
+  command: unknown,
+  isTimer: boolean
 ): Violation | undefined => {
-  if (!isBug(isRefusal, error)) return undefined
-  const place = /^ +(at .+)$/m.exec(error.stack ?? "")?.[1]
+  const isOnPurpose = isTimer ? error instanceof Error && isRefusal?.(error) : !isBug(isRefusal, error)
+  if (isOnPurpose) return undefined
+  const place = /^ +(at .+)$/m.exec(Object(error).stack ?? "")?.[1]
   const lines = [
-    `entry ${index} throws ${String(error)}`,
+    `${isTimer ? "a timer at " : ""}entry ${index} throws ${String(error)}`,
     ...place === undefined ? [] : [place],
     `command: ${lineOf(command)}`,
     `state before: ${lineOf(state)}`,

@@ -1,4 +1,5 @@
 /** The rules that two programs must keep to share a log. Each check throws a `Violation`. */
+import * as Equal from "effect/Equal"
 import { identity } from "effect/Function"
 import * as Result from "effect/Result"
 import type { EntryId } from "../../domain/Entry.ts"
@@ -7,6 +8,8 @@ import { elsewheres } from "../../services/machine/audit/StateAudit.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
 import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
 import { type Codec, codec } from "../../services/machine/encoding/ValueCodec.ts"
+import { isJsonText, unorderedJson } from "../../services/machine/state/StateContent.ts"
+import { encodingOf, eventConverter } from "../../services/machine/subscriptions/EventHistory.ts"
 import { commandConverter, type Definition } from "../../services/machine/typed/Definition.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import { calling } from "../../services/machine/typed/VersionConversion.ts"
@@ -21,6 +24,8 @@ export const properties = {
   declared: "a new command is declared",
   pure: "a conversion is pure",
   converts: "a conversion throws only to refuse a command",
+  known: "the previous version knows the commands that it gets",
+  events: "a switch keeps the events",
   switches: "the cluster switches to the new version"
 } as const
 
@@ -79,26 +84,29 @@ export const checkCommand = ({ next, previous }: Twins, bytes: Uint8Array): void
   )
 }
 
-const stateText = ({ content }: Definition, state: unknown): string => hexadecimal(content.encode(state, "Sorted"))
+const stateText = ({ content }: Definition, state: unknown): string => hexadecimal(content.encode(state, "Unordered"))
 
 /** Returns equal texts for outcomes that are equal to the next program. */
 const textOf = (twins: Twins, side: keyof Twins, outcome: Outcome): string => {
   const { codecs, schemas } = twins[side]
   const { event } = twins.previous.schemas
+  const text = (value: unknown, bytes: Uint8Array): string =>
+    hexadecimal(isJsonText(schemas.state) ? unorderedJson(value) : bytes)
   const timers = Array.from(
     entriesOf(outcome.timers ?? {}),
     (
       [name, timer]
     ) => [
       name,
-      timer && [timer.atMs, hexadecimal(rewritten(twins.next.codecs.command, codecs.command.encode(timer.command)))]
+      timer &&
+      [timer.atMs, text(timer.command, rewritten(twins.next.codecs.command, codecs.command.encode(timer.command)))]
     ]
   )
   const encodeEvent = event && schemas.event && codec(schemas.event).encode
   return JSON.stringify([
     stateText(twins.next, restored({ ...twins, previous: twins[side] }, outcome.state)),
     hexadecimal(codecs.result.encode(outcome.result)),
-    encodeEvent && (outcome.events ?? []).map((one) => hexadecimal(encodeEvent(one))),
+    encodeEvent && (outcome.events ?? []).map((one) => text(one, encodeEvent(one))),
     timers.filter(([, timer]) => timer !== undefined)
   ])
 }
@@ -145,7 +153,7 @@ export const converted = (from: Definition, to: Definition, state: unknown): unk
     while (step.done !== true) step = steps.next()
     return to.content.decode(to.content.encode(step.value, "Ordered"))
   }
-  checkPure("state", to, state, () => stateText(to, convert()))
+  checkPure("state", to, state, () => hexadecimal(to.content.encode(convert(), "Sorted")))
   try {
     return convert()
   } catch (error) {
@@ -174,4 +182,53 @@ export const checkCommandConversion = (
         `command: ${lineOf(old)}`,
         `Fix the function. ${ifOnPurpose}`
       ].join("\n")))
+}
+
+export const checkEvents = (from: Definition, to: Definition, events: ReadonlyArray<unknown>): void => {
+  const old = events.length === 0 ? undefined : encodingOf(from.schemas.event)
+  if (old === undefined) return
+  const convert = eventConverter(old, encodingOf(to.schemas.event), to.conversions?.event)
+  demand(
+    convert !== undefined,
+    properties.events,
+    () => `version ${to.version} has no events; keep event or usesEvents`
+  )
+  for (const event of events) {
+    const bytes = old.codec.encode(event)
+    attempted(() => convert?.(bytes), (error) => {
+      throw new Violation(
+        properties.events,
+        `the event ${lineOf(event)} cannot be converted to version ${to.version}: ${describe(error)}\n`
+          + "Give upgrade a function event that converts every event of the previous version"
+      )
+    })
+  }
+}
+
+const hasEffect = (definition: Definition, before: unknown, bytes: Uint8Array, at: EntryId): boolean => {
+  const { events = [], state, timers = {} } = applied(definition, before, bytes, at)
+  return [...events, ...entriesOf(timers)].length > 0 || stateText(definition, state) !== stateText(definition, before)
+}
+
+/** Returns true if a command changes nothing, and has no result or that of an empty command. */
+const ignores = (definition: Definition, before: unknown, bytes: Uint8Array, at: EntryId): boolean => {
+  const { result } = applied(definition, before, bytes, at)
+  const ofEmpty = attempted(() => applied(definition, before, definition.codecs.command.encode({}), at).result)
+  return (result === undefined || Equal.equals(result, ofEmpty)) && !hasEffect(definition, before, bytes, at)
+}
+
+/** Finds a command that `isKnown` lets through, although only the next version acts on it. */
+export const checkKnown = (from: Definition, to: Definition, state: unknown, bytes: Uint8Array, at: EntryId): void => {
+  const isLost = attempted(() => {
+    const next = commandConverter(from, to)(bytes)
+    return to.conversions?.isKnown?.(to.codecs.command.decode(next)) === true && ignores(from, state, bytes, at)
+      && hasEffect(to, converted(from, to, state), next, at)
+  })
+  demand(
+    isLost !== true,
+    properties.known,
+    () =>
+      `version ${from.version} ignores ${lineOf(from.codecs.command.decode(bytes))}, and its caller sees a success\n`
+      + "Let the function isKnown of the upgrade return false for it"
+  )
 }

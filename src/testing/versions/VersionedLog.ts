@@ -79,16 +79,23 @@ class Fold {
     Rules.checkCommandConversion(definition, following, bytes, this.#programs.isRefusal)
   }
 
-  #executed({ definition, state: before }: Held, bytes: Uint8Array, at: EntryId): Applied<Held, Command, void> {
+  #executed(
+    { definition, state: before }: Held,
+    bytes: Uint8Array,
+    at: EntryId,
+    isTimer: boolean
+  ): Applied<Held, Command, void> {
     const { invariant, isRefusal, next } = this.#programs
     const { codecs, version } = definition
     const command = codecs.command.decode(bytes)
     // The deployment may be the fix for a bug of an earlier version.
     const isNewest = definition === Arr.lastNonEmpty(next)
-    const { result, state, timers = {} } = Result.getOrThrowWith(
+    const { events = [], result, state, timers = {} } = Result.getOrThrowWith(
       Result.try(() => Rules.applied(definition, before, bytes, at)),
-      (error) => (isNewest ? bugIn(isRefusal, error, at.index, before, command) : undefined) ?? error
+      (error) => (isNewest ? bugIn(isRefusal, error, at.index, before, command, isTimer) : undefined) ?? error
     )
+    const following = find(next, version + 1)
+    if (following !== undefined) Rules.checkEvents(definition, following, events)
     if (isNewest && invariant !== undefined) {
       observerOf(invariant)(state, { before, command, result, index: at.index }, (problem, name) => {
         throw new Violation(name, problem)
@@ -116,7 +123,13 @@ class Fold {
       Rules.checkCommand(twins, bytes)
       Rules.checkSameRules(twins, held.state, bytes, at)
     }
-    const outcome = this.#executed(held, bytes, at)
+    const isTimer = command.version !== undefined
+    const outcome = this.#executed(held, bytes, at, isTimer)
+    const following = find(this.#programs.next, version + 1)
+    if (following?.conversions?.isKnown !== undefined && !isTimer) {
+      const { definition, state } = this.#inNextProgram(held)
+      Rules.checkKnown(definition, following, state, bytes, at)
+    }
     this.#tryConversions(outcome.state, bytes)
     return outcome
   }

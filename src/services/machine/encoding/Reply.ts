@@ -78,7 +78,8 @@ export const unreadableBecause = (reason: string): Uint8Array => new TextEncoder
 
 /** Clients don't resend a command after this reply, because it has a reason. */
 export const refusedBySchema: Uint8Array = unreadableBecause(
-  "the servers cannot read this request. They may run another version of the state machine: "
+  "the servers cannot read this request. Check the machine's name: one in the option machines needs it, and "
+    + "servers with the option stateMachine have no names and no store. Or they run another version of the state machine: "
     + "upgrade all servers before you send new kinds of requests"
 )
 

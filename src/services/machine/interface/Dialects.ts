@@ -13,6 +13,7 @@ export interface Dialect {
     readonly event?: AnySchema | undefined
   }
   readonly codecs: { readonly command: Codec<unknown> }
+  readonly conversions?: { readonly isKnown?: ((command: unknown) => boolean) | undefined }
   readonly declared?: () => { readonly roleFor?: (kind: RequestKind, request: Uint8Array) => Role | undefined }
 }
 

@@ -11,6 +11,8 @@ export interface MachineVersions {
   /** The program has all versions from `oldest` to `newest`. */
   readonly oldest: number
   readonly newest: number
+  /** The first version that doesn't state its number. */
+  readonly unnumbered?: number | undefined
   /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
   readonly running: () => number
   /** Returns the schemas of a version. Commands must not go to the `apply` of the result. */

@@ -68,6 +68,15 @@ const replyCheck = (replies: Direction): Check | undefined => {
   }
 }
 
+/** Without a word from `upgrade`, only a schema that refuses some values shows what is known. */
+const wasKnownBefore = (dialects: Terms.Dialects, next: Terms.Dialect, command: Uint8Array): boolean => {
+  const isKnown = next.conversions?.isKnown
+  if (isKnown !== undefined) return isKnown(next.codecs.command.decode(command)) === true
+  const { ast } = Terms.nearest(dialects, next.version - 1).schemas.command
+  return ast._tag !== "Unknown" && ast._tag !== "Any" &&
+    ![Schema.Json, Schema.MutableJson].some((json) => json.ast === ast)
+}
+
 /** An earlier version means the same by a command if its conversion gives that command again. */
 const meansTheSame = (dialects: Terms.Dialects, client: Terms.Dialect, version: number, bytes: Uint8Array): boolean => {
   if (version < dialects.all[0].version) return false
@@ -75,7 +84,10 @@ const meansTheSame = (dialects: Terms.Dialects, client: Terms.Dialect, version: 
   const earlier = Terms.nearest(dialects, version).codecs.command
   try {
     const understood = earlier.encode(earlier.decode(bytes))
-    return Equal.equals(decode(dialects.convert(understood, version, client.version)), decode(bytes))
+    return Equal.equals(decode(dialects.convert(understood, version, client.version)), decode(bytes)) &&
+      dialects.all.every((next) =>
+        next.version <= version || wasKnownBefore(dialects, next, dialects.convert(understood, version, next.version))
+      )
   } catch {
     return false
   }
@@ -89,7 +101,9 @@ const requestCheck = (dialects: Terms.Dialects, client: Terms.Dialect, kind: Ter
   const conflict = version === client.version ? misread : misreadOrLost
   const check = checkOf({ name: kind, from: describe(schema), to, schema }, conflict, true)
   return (bytes) => {
-    if (isEarly && !meansTheSame(dialects, client, version, bytes)) return "the server may not know this command"
+    if (isEarly && !meansTheSame(dialects, client, version, bytes)) {
+      return "the server may not know this command (see the option isKnown of upgrade)"
+    }
     const problem = check?.(bytes)
     return problem && `the server would misread this ${kind} (from client to server, ${problem})`
   }

@@ -35,8 +35,9 @@ import * as TreeWriter from "./TreeWriter.ts"
  * - `Marked` is `Exact` for snapshots: it marks fields that have their defaults (`Defaults.ts`).
  * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`. An
  *   optional field that is `undefined` counts as absent.
+ * - `Unordered` is `Sorted`, but also sorts the keys of a plain object's JSON.
  */
-export type Form = "Whole" | "Ordered" | "Exact" | "Marked" | "Sorted"
+export type Form = "Whole" | "Ordered" | "Exact" | "Marked" | "Sorted" | "Unordered"
 
 /** Learns whether a state that was written or read as a tree fits its schema. */
 export type Observer = (found: UnfitState | undefined) => Effect.Effect<void>
@@ -71,13 +72,19 @@ const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), l
 
 const beginWriting = (form: Form): Run => form === "Marked" ? { ...begin(), defaults: 0 } : begin()
 
+const jsonSorter: Compiler = { ...ExactState.sorter }
+
 /** Each `yield` ends a slice, and may give bytes. */
 function* writing(schema: Schema.Constraint, state: unknown, writer: Compiler, run: Run): Generator<unknown, void> {
   const isJson = isJsonText(schema)
   const tree = isJson ? new Box(jsonType, state) : yield* complete(writer.of(schema.ast), state, run)
   if (!writer.isSorted) yield markFor(run).slice()
-  yield* TreeWriter.pieces(tree, run.lists, writer.isSorted && !isJson)
+  yield* TreeWriter.pieces(tree, run.lists, writer.isSorted && (!isJson || writer === jsonSorter))
 }
+
+/** Returns equal bytes for JSON values that differ only in the order of their keys. */
+export const unorderedJson = (value: unknown): Uint8Array =>
+  TreeWriter.gathered(TreeWriter.pieces(new Box(jsonType, value), new KeyLists(), true))
 
 const inOneLine = (text: string): string => text.slice(0, 1000).replace(/\s+/g, " ").toWellFormed()
 
@@ -157,7 +164,8 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
     Ordered: SchemaCompiler.strict.Ordered,
     Exact: exact,
     Marked: exact,
-    Sorted: ExactState.sorter
+    Sorted: ExactState.sorter,
+    Unordered: jsonSorter
   }
   const reader = ExactState.reader(schema.ast)
   return {

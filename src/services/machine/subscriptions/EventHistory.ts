@@ -39,9 +39,20 @@ function* encoded(head: Head, all: ReadonlyArray<Emitted>): Generator<Uint8Array
 
 type EventSchema = Schema.Codec<unknown, unknown> | undefined
 
-type Encoding = { readonly codec: Codec<unknown>; readonly layout: SchemaLayout } | undefined
+export type Encoding = { readonly codec: Codec<unknown>; readonly layout: SchemaLayout } | undefined
 
-const encodingOf = (event: EventSchema): Encoding => event && { codec: codec(event), layout: describe(event) }
+export const encodingOf = (event: EventSchema): Encoding => event && { codec: codec(event), layout: describe(event) }
+
+type Convert = ((old: unknown) => unknown) | undefined
+
+/** Returns a function that gives an event the encoding of the next version, or throws. */
+export const eventConverter = (
+  from: Encoding,
+  to: Encoding,
+  convert: Convert
+): ((old: Uint8Array) => Uint8Array) | undefined =>
+  from && to &&
+  (convert ? overBytes(from.codec, to.codec, convert) : rewriter(from.layout, to.layout, to.codec, "an event"))
 
 export class EventHistory implements Part {
   readonly name = "events"
@@ -174,15 +185,23 @@ export class EventHistory implements Part {
     this.generation++
   }
 
+  /** Throws if the program's function fails for an event. Changes nothing. */
+  *tryConvert(schema: EventSchema, convert: Convert): Steps<void> {
+    const rewrite = convert && eventConverter(this.#event, encodingOf(schema), convert)
+    if (rewrite === undefined) return
+    for (const group of inGroups([...this.#all], sizeOf)) {
+      for (const { events } of group) events.forEach(rewrite)
+      yield
+    }
+  }
+
   /**
    * Encodes the history for the next version. It then begins after the last event that can't be
    * converted. That must not fail the switch, because servers keep different events.
    */
-  *convert(schema: EventSchema, convert: ((old: unknown) => unknown) | undefined): Steps<void> {
-    const from = this.#event
+  *convert(schema: EventSchema, convert: Convert): Steps<void> {
     const to = encodingOf(schema)
-    const rewrite = from && to &&
-      (convert ? overBytes(from.codec, to.codec, convert) : rewriter(from.layout, to.layout, to.codec, "an event"))
+    const rewrite = eventConverter(this.#event, to, convert)
     let all: Array<Emitted> = []
     let floor = this.#floor
     for (const group of inGroups(this.#all, sizeOf)) {

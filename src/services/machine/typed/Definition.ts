@@ -26,6 +26,11 @@ export interface Conversions<S1 = unknown, S2 = unknown, C1 = unknown, C2 = unkn
   readonly command?: ((old: C1) => C2) | undefined
   /** Converts the events that the servers keep for subscribers. */
   readonly event?: ((old: E1) => E2) | undefined
+  /**
+   * Returns true for the commands of new clients that the previous version may apply before the
+   * switch. By default its schema decides, and a plain object knows none.
+   */
+  readonly isKnown?: ((command: C2) => boolean) | undefined
 }
 
 /** Requires `state` unless every old state is also a new one. */
@@ -35,8 +40,8 @@ export type ConversionsArgument<S1, S2, C1, C2, E1, E2> = [S1] extends [S2]
 
 export interface Numbered {
   /**
-   * The number of this version: 1 for the first, and one more for each `upgrade`. State it when the
-   * earlier versions leave the program.
+   * The number of this version: 1 for the first, and one more for each `upgrade`. State it from
+   * version 2 on, because it must stay when the earlier versions leave the program.
    */
   readonly version?: number | undefined
 }
@@ -59,6 +64,8 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
   readonly declared: () => Pick<Service, "levels" | "roleFor" | "shrinks">
   /** Leads from the version before to this one. */
   readonly conversions?: Conversions
+  /** True if the number follows only from the place in the chain. */
+  readonly isUnnumbered?: boolean
 }
 
 /** Consecutive versions, the oldest first. */
@@ -88,10 +95,11 @@ export const joined = (first: object, second: object, conversions: Conversions):
   if (earlier === undefined || later === undefined) {
     throw new TypeError("upgrade needs two results of StateMachine.make: the previous version, and then the next one")
   }
-  KnownOptions.check(conversions, { state: true, command: true, event: true }, "upgrade")
+  KnownOptions.check(conversions, { state: true, command: true, event: true, isKnown: true }, "upgrade")
   for (const [name, convert] of Object.entries(conversions)) {
     if (convert === undefined || typeof convert === "function") continue
-    throw new TypeError(`${name} must be a function that returns the new ${name} for an old one`)
+    const result = name === "isKnown" ? "true for a command of the previous version" : `the new ${name} for an old one`
+    throw new TypeError(`${name} must be a function that returns ${result}`)
   }
   if (later.length > 1) throw new TypeError("the next version is an upgrade itself; write upgrade(upgrade(v1, v2), v3)")
   const previous = Arr.lastNonEmpty(earlier)
@@ -111,7 +119,7 @@ export const joined = (first: object, second: object, conversions: Conversions):
   if (lost !== undefined && conversions.state === undefined) {
     throw new TypeError(`version ${version} would lose a part of the state (${lost}); give upgrade the function state`)
   }
-  return [...earlier, { ...next, version, conversions }]
+  return [...earlier, { ...next, version, conversions, isUnnumbered: next.version !== version }]
 }
 
 /** Returns a function that converts an encoded command to the next version, or throws. */

@@ -10,7 +10,7 @@ import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
-import { type Form, make as makeContent, type StateContent } from "../state/StateContent.ts"
+import { type Form, isJsonText, make as makeContent, type StateContent, unorderedJson } from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import type { Definition } from "./Definition.ts"
@@ -51,10 +51,15 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
 
 /** A restarted server has only what a snapshot keeps, which must not raise an alarm. */
 const sortedCopy = <S>({ read, write }: StateContent<S>, state: S, form: Form): Stream.Stream<Uint8Array> =>
-  Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Sorted")))
+  Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Unordered")))
 
 /** A command's bytes tell an absent field from an `undefined` one, which must raise no alarm. */
-const sortedTimers = <C>(timers: Timers<C>, schema: Schema.Codec<C, unknown>): Pick<Timers<C>, "name" | "capture"> => {
+const sortedTimers = <C>(
+  timers: Timers<C>,
+  schema: Schema.Codec<C, unknown>,
+  isPlain: boolean
+): Pick<Timers<C>, "name" | "capture"> => {
+  if (isPlain) return { name: timers.name, capture: () => timers.captureAs(unorderedJson) }
   if (!hasOptionalParts(schema)) return timers
   const { encode } = makeContent(schema)
   return { name: timers.name, capture: () => timers.captureAs((command) => encode(command, "Sorted")) }
@@ -62,10 +67,10 @@ const sortedTimers = <C>(timers: Timers<C>, schema: Schema.Codec<C, unknown>): P
 
 /**
  * Raise the numbers when the bytes of an equal state change. Format 2 differs only in optional
- * fields, so other machines are still compared with servers of 0.3.0.
+ * fields, so other machines are still compared with servers of 0.3.0. Plain objects have 3.
  */
 const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Schema.Constraint>>): number =>
-  hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
+  isJsonText(state) ? 3 : hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
 
 /** Events are left out: they follow from the states, and servers may keep different ones. */
 const hashingOf = <S, C, R, Q, A>(
@@ -79,11 +84,18 @@ const hashingOf = <S, C, R, Q, A>(
       results: held.results,
       resultLayout: JSON.stringify([describe(schemas.result), usesTime]),
       capture: Effect.sync(() => sortedCopy(content, held.state, held.form)),
-      stateLayout: JSON.stringify([describe(schemas.state), usesTime])
+      stateLayout: JSON.stringify([
+        describe(schemas.state),
+        usesTime,
+        ...isJsonText(schemas.state) ? ["unordered"] : []
+      ])
     },
   capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, held.form, held.unfit.observe))),
   captureSorted: Effect.sync(() =>
-    ReducerContent.write([sortedTimers(timers, schemas.command)], sortedCopy(content, held.state, held.form))
+    ReducerContent.write(
+      [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],
+      sortedCopy(content, held.state, held.form)
+    )
   )
 })
 

@@ -97,6 +97,7 @@ export class RunningVersion {
     }
     this.discard()
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
+    yield* VersionConversion.tryEvents(next, this.history)
     const after = yield* VersionConversion.state(from.definition, next, before)
     const hash = yield* VersionConversion.hashOf(from.definition, next, after, timers)
     this.#tried = { from, before, after }

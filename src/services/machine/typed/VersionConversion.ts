@@ -6,6 +6,7 @@ import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { timerBytesMax } from "../Limits.ts"
 import * as StateContent from "../state/StateContent.ts"
+import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { commandConverter, type Definition } from "./Definition.ts"
 import * as StateSize from "./StateSize.ts"
 import { bytesOf, type Timer } from "./Timers.ts"
@@ -91,6 +92,9 @@ export const timers = (
   old: ReadonlyArray<Timer>
 ): Effect.Effect<ReadonlyArray<Timer>, string> =>
   explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
+
+export const tryEvents = ({ conversions, schemas }: Definition, history: EventHistory): Effect.Effect<void, string> =>
+  explained("the function event failed", SlicedWork.run(history.tryConvert(schemas.event, conversions?.event)))
 
 /** Uses the sorted form, because healthy servers may differ in order and in `undefined` fields. */
 export const hashOf = (

@@ -34,6 +34,7 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
 const versionsOf = (running: RunningVersion): MachineVersions => ({
   oldest: running.all[0].definition.version,
   newest: Arr.lastNonEmpty(running.all).definition.version,
+  unnumbered: running.all.find(({ definition }) => definition.isUnnumbered)?.definition.version,
   running: () => running.number,
   formatOf: (version) => running.find(version)?.format,
   hasCommands: () => running.hasCommands,

@@ -61,6 +61,12 @@ export class MachineSwitch implements Source {
     this.#parts = parts
     this.#needed = needed
     this.#round = { term: 0, version: needed, phase: SwitchStep.idle, isNew: false }
+    const { unnumbered } = machine.versions
+    if (unnumbered === undefined) return
+    const text =
+      `add "version: ${unnumbered}" to version ${unnumbered} of the state machine, and number later ones too. ` +
+      "Otherwise the numbers shift when an earlier version leaves the program, and a conversion is skipped"
+    this.#log(Effect.logWarning(text), {})
   }
 
   get #isCurrent(): boolean {
@@ -239,13 +245,14 @@ export class MachineSwitch implements Source {
   }
 
   status(state: NodeState): VersionStatus {
-    const { name, versions: { newest, oldest } } = this.machine
+    const { name, versions: { newest, oldest, unnumbered } } = this.machine
     const { phase, version } = this.#round
     return {
       ...(name !== "" && { machine: name }),
       running: version,
       oldest,
       newest,
+      ...(unnumbered !== undefined && { unnumbered }),
       needed: this.#needed,
       waitsFor: this.#isCurrent ? [] : this.#lacking(state, version + 1),
       ...(phase._tag === "Failed" && { failure: phase.problem })

@@ -7,6 +7,7 @@ import * as GuardedNode from "../../../../src/services/client/GuardedNode.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { warnings } from "../../../layers/warnings.ts"
 import { refusalOf, run, serving, take } from "./programs.ts"
 
 const shared = {
@@ -115,6 +116,14 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
       assert.strictEqual(yield* run(propose({ add: 5 })), 6)
     }))
 
+  it.effect("refuses a command that the old schema reads, if isKnown does", () =>
+    Effect.gen(function*() {
+      const { client } = yield* begun
+      const { propose } = StateMachine.upgrade(First, First, { isKnown: ({ add }) => add > 0 }).on(client, name)
+      assert.deepInclude(yield* refusalOf(propose({ add: -1 })), { reason: "TooNew" })
+      assert.strictEqual(yield* run(propose({ add: 2 })), 3)
+    }))
+
   it.effect("lets a test read a node's own machine", () =>
     Effect.gen(function*() {
       const program = name === undefined ? { stateMachine: Second.layer } : { machines: { [name]: Second } }
@@ -173,6 +182,35 @@ describe("a switch under open subscriptions", () => {
 })
 
 describe("an upgrade of a plain object", () => {
+  const sum = { initial: { sum: 0 }, apply: (state: { sum: number }, add: number) => state.sum += add }
+
+  it.effect("gives the old version only the commands that all later upgrades call known", () =>
+    Effect.gen(function*() {
+      const { client } = yield* serving(PlainMachine.make(sum), "till")
+      const send = (machine: typeof sum, add: number) => PlainMachine.on(client, "till", machine).propose(add)
+      const second = PlainMachine.upgrade(sum, sum, { isKnown: (add) => add > 0 })
+      const third = PlainMachine.upgrade(second, sum, { isKnown: (add) => add < 10 })
+      for (
+        const sent of [send(PlainMachine.upgrade(sum, sum), 1), send(second, -1), send(third, -1), send(third, 10)]
+      ) {
+        assert.deepInclude(yield* refusalOf(sent), { reason: "TooNew", outcome: "not-applied" })
+      }
+      assert.strictEqual(yield* run(send(third, 5)), 5)
+    }))
+
+  it.effect.each([[{}, 2], [{ version: 2 }, undefined]] as const)(
+    "warns unless it has a number: %j",
+    ([stated, found]) =>
+      Effect.gen(function*() {
+        const { lines, logged } = warnings()
+        const { node } = yield* logged(
+          serving(PlainMachine.make(PlainMachine.upgrade(sum, { ...sum, ...stated })), "till")
+        )
+        assert.strictEqual((yield* node().status).machineVersions?.[0]?.unnumbered, found)
+        assert.strictEqual(lines.join().includes("version: 2"), found !== undefined)
+      })
+  )
+
   it.effect("tells equal commands of two versions apart", () =>
     Effect.gen(function*() {
       const euros = { initial: { sum: 0 }, apply: (state: { sum: number }, add: number) => state.sum += add }

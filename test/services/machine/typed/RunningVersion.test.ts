@@ -175,6 +175,16 @@ it.effect.each([
     assert.deepStrictEqual(yield* snapshot, before)
   }))
 
+it.effect.each([spoiling, () => 0.5])(
+  "a faulty conversion of events fails the trial: case %#",
+  (event) =>
+    Effect.gen(function*() {
+      const { apply, versions } = yield* built(upgraded({ event }))
+      yield* apply(add(1, 5))
+      assert.include(JSON.stringify(yield* versions.tryNext), "the function event failed")
+    })
+)
+
 it.effect("the hashes of trials differ only for an impure conversion", () =>
   Effect.gen(function*() {
     let calls = 0
