@@ -421,7 +421,7 @@ groups:
           severity: warning
         annotations:
           summary: "The archive has a gap, which {{ $labels.instance }} found {{ $value | humanizeDuration }} ago"
-          action: "The moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status LOCATION to see the times and histories, and update scripts that name an old history. Check that the archive is mounted, and look for failed or slow uploads in the logs. The alert ends after a day."
+          action: "The moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status LOCATION to see the times and histories, and check which history your scripts name. Check that the archive is mounted, and look for failed or slow uploads in the logs. The alert ends after a day."
 
   # Only the leader reports these metrics. The rules name the cluster instead of the server, so that an alert outlasts a change of leader.
   # They look back for a minute, because no server has the series between the scrapes of the old leader and the new one.

@@ -47,11 +47,11 @@ export const withAllHistories: typeof BackupSource.withArchive = (given, use) =>
 
 /** With earlier versions, a cluster without a timeline continues the folder of its predecessor. */
 const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], history: string) {
-  const previous = Periods.of(yield* Histories.list(archive, history)).at(-2)
-  if (previous === undefined) return
+  const earlier = Periods.of(yield* Histories.list(archive, history)).slice(0, -1)
+  if (earlier.length === 0) return
   yield* StandardError.warn(
     "this history has a gap, so its end may belong to a cluster that began again with empty disks. " +
-      `The state before the gap needs --at-revision ${previous.last}`
+      `The state before a gap needs --at-revision ${listed(earlier.map(({ last }) => String(last)), "or")}`
   )
 })
 
@@ -62,11 +62,13 @@ export const warnOfForks = Effect.fnUntraced(function*(
   opened: Opened
 ): Effect.fn.Return<void> {
   const whole = archiveOf(location, opened)
-  if (whole === undefined || moment.index !== undefined || moment.timeMs !== undefined) return
+  if (moment.index !== undefined || moment.timeMs !== undefined) return
   const own = Forks.parse(opened.folder).location
-  if (own === ObjectNames.history(opened.head.clusterId, undefined)) {
+  // A timeline in the name of the folder rules that out.
+  if (!/\.[0-9a-f]{16}/.test(own)) {
     yield* Effect.ignore(BackupSource.withArchive(location, (archive) => warnOfTakeover(archive, opened.history)))
   }
+  if (whole === undefined) return
   const first = ObjectNames.forkedFrom(own) ?? own
   // A key may be limited to one history.
   const folders = yield* Effect.orElseSucceed(BackupSource.withArchive(whole, Histories.foldersIn), () => [])

@@ -40,7 +40,7 @@ export const problems = {
     threshold: 86_400_000,
     text: "the archive has a gap{detail}, which {servers} found {time} ago",
     advice:
-      "the moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status LOCATION to see the times and histories, and update scripts that name an old history. Check that the archive is mounted, and look for failed or slow uploads in the logs",
+      "the moments within the gap can't be restored; later ones can, once a new snapshot is uploaded. Run titan snapshot status LOCATION to see the times and histories, and check which history your scripts name. Check that the archive is mounted, and look for failed or slow uploads in the logs",
     alerts: ["TitanArchiveGap"]
   },
   archiveUnshared: {

@@ -210,7 +210,7 @@ const hasEffect = (definition: Definition, before: unknown, bytes: Uint8Array, a
   return [...events, ...entriesOf(timers)].length > 0 || stateText(definition, state) !== stateText(definition, before)
 }
 
-/** Returns true if a command changes nothing, and has no result or that of an empty command. */
+/** Returns true if a command changes nothing, and its result shows no sign of it. */
 const ignores = (definition: Definition, before: unknown, bytes: Uint8Array, at: EntryId): boolean => {
   const { result } = applied(definition, before, bytes, at)
   const ofEmpty = attempted(() => applied(definition, before, definition.codecs.command.encode({}), at).result)

@@ -239,9 +239,10 @@ class Archiver {
   }
 
   readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
-    const { clocks } = this.#parts
+    const { clocks, watching } = this.#parts
     const isUrgent = this.#needsBase?.isUrgent === true
-    yield* uploads.expire()
+    // Without a timeline, the latest base before a gap may be that of another cluster.
+    if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
     const gap = isUrgent ? undefined : yield* uploads.findGap()
     const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
     if (!isUrgent && this.#needsBase?.isUrgent !== true) yield* this.#noteGap(gap)

@@ -22,6 +22,8 @@ export class GapSearch {
   #stored: ReadonlyArray<Range> = [{ first: 0, last: Infinity }]
   /** The index at which the next search goes on. */
   #next: LogIndex = 0
+  /** Entries without a gap that led to the latest base. */
+  #own: Range | undefined
 
   constructor(list: List) {
     this.#list = list
@@ -57,6 +59,24 @@ export class GapSearch {
       // A follower may have filled it, or a merged log beyond the examined part may cover it.
       if (gap !== undefined) yield* this.#examine(gap.afterIndex + 1, latest.index)
       return known()
+    })
+  }
+
+  /**
+   * Returns the first index that is certainly of the cluster of the base at `index`. Clusters
+   * without a timeline share a folder if they have the same id, and only a gap separates them.
+   * Only the first call lists the whole history.
+   */
+  findOwnBeginning(index: LogIndex): Effect.Effect<LogIndex, ArchiveError> {
+    return Effect.gen({ self: this }, function*() {
+      let ranges: ReadonlyArray<Range> = this.#own === undefined ? [] : [this.#own]
+      yield* Stream.runForEachArray(
+        this.#list(this.#own?.last ?? 0),
+        (logs) => Effect.sync(() => ranges = covered([...ranges, ...logs]))
+      )
+      const own = ranges.find(({ first, last }) => first <= index && index <= last)
+      this.#own = own ?? ranges.findLast(({ last }) => last < index)
+      return own === undefined ? index : own.first - 1
     })
   }
 }

@@ -5,7 +5,7 @@
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Entry } from "../../../domain/Entry.ts"
+import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import type { Archive, ArchiveError } from "../../../services/Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
@@ -116,12 +116,14 @@ export const findOldestNeeded = (bases: ReadonlyArray<Base>, { keepMs, knownMs, 
 
 export interface Expiring extends Pick<Deleting, "removeAll"> {
   readonly history: string
+  /** Returns the index before which objects may be those of another cluster. */
+  readonly beginning: Effect.Effect<LogIndex, ArchiveError>
 }
 
 /** Deletes what no restore within `keepMs` needs. Returns the names of `bases` that are gone. */
 export const expire = Effect.fnUntraced(function*(
   archive: Archive["Service"],
-  { history, removeAll }: Expiring,
+  { beginning, history, removeAll }: Expiring,
   bases: ReadonlyArray<Base>,
   expiry: Expiry
 ): Effect.fn.Return<ReadonlySet<string>, ArchiveError> {
@@ -130,8 +132,9 @@ export const expire = Effect.fnUntraced(function*(
   // Earlier bases are needed if an operator has deleted this one since it was listed.
   const [found] = yield* Stream.runCollect(Stream.take(ObjectNames.bases(archive, history, oldest.index), 1))
   if (found?.index !== oldest.index) return new Set([oldest.name])
-  const expired = bases.filter(({ index }) => index < oldest.index)
-  const isRefused = yield* ObjectNames.bases(archive, history).pipe(
+  const from = yield* beginning
+  const expired = bases.filter(({ index }) => index >= from && index < oldest.index)
+  const isRefused = yield* ObjectNames.bases(archive, history, from).pipe(
     Stream.takeWhile(({ index }) => index < oldest.index),
     Stream.chunks,
     Stream.mapEffect(removeAll),
@@ -139,7 +142,7 @@ export const expire = Effect.fnUntraced(function*(
     Stream.runFold(() => false, (_, isRemoved) => !isRemoved)
   )
   if (isRefused) return new Set()
-  const logs = Stream.takeWhile(ObjectNames.logs(archive, history), ({ last }) => last <= oldest.index)
+  const logs = Stream.takeWhile(ObjectNames.logs(archive, history, from), ({ last }) => last <= oldest.index)
   yield* Stream.runForEachWhile(Stream.chunks(logs), removeAll)
   return new Set(expired.map(({ name }) => name))
 })

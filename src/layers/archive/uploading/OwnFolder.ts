@@ -81,7 +81,8 @@ export class OwnFolder {
       const isOwn = (yield* uploads.list(this.#lastIndex)) === "Own"
       // `check` reports a contradiction. A copy whose log begins after the archive would meet none.
       if (forks.length === 0) return isOwn && uploads.isOutOfReach ? undefined : uploads
-      if (isOwn && uploads.ownIndex > (best?.ownIndex ?? 0)) best = uploads
+      if (isOwn && uploads.chain.provenIndex > (best?.chain.provenIndex ?? 0)) best = uploads
+      if (isOwn && uploads.mayBeOwn) best ??= uploads
     }
     return best
   })
@@ -120,7 +121,7 @@ export class OwnFolder {
       const first = ObjectNames.forkedFrom(uploads.history) ?? uploads.history
       const forks = yield* this.#forksOf(first)
       const found = forks.length === 0 ? undefined : yield* this.#find(first, forks)
-      if (found === undefined || found.history === uploads.history || found.ownIndex <= reached) return uploads
+      if (found === undefined || found.history === uploads.history || found.chain.provenIndex <= reached) return uploads
       yield* Effect.logInfo(`the archive of this cluster goes on in ${found.location}`)
       return found
     })

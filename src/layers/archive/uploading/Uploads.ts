@@ -148,13 +148,12 @@ export class Uploads implements Holdings.Holdings {
     return end > 0 && this.chain.provenIndex === 0 && end + 1 < this.#parts.committed.unbrokenFrom
   }
 
-  /** The latest index that links the history to this server's log. A base may have no hash. */
-  get ownIndex(): LogIndex {
-    const { index = 0, proof } = this.bases.at(-1) ?? {}
+  /** True if the latest base has no hash, but this server's log continues it. */
+  get mayBeOwn(): boolean {
+    const base = this.bases.at(-1)
     const { committed, hasTimeline } = this.#parts
-    const isLinked = proof === undefined && !hasTimeline &&
-      committed.ranges.some(({ first, last }) => first - 1 <= index && index <= last)
-    return Math.max(this.chain.provenIndex, isLinked ? index : 0)
+    return base !== undefined && base.proof === undefined && !hasTimeline &&
+      committed.ranges.some(({ first, last }) => first - 1 <= base.index && base.index <= last)
   }
 
   get history(): string {
@@ -235,10 +234,11 @@ export class Uploads implements Holdings.Holdings {
 
   expire(): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
-      const { archive, clocks, history, keepMs } = this.#parts
+      const { archive, clocks, hasTimeline, history, keepMs } = this.#parts
       const expiry = { keepMs, timeMs: clocks.timeMs(), knownMs: clocks.now() - this.#latestBase.sinceMs }
+      const beginning = hasTimeline ? Effect.succeed(0) : this.#gaps.findOwnBeginning(this.bases.at(-1)?.index ?? 0)
       const { removeAll } = this.#deleting.expired
-      const expired = yield* Housekeeping.expire(archive, { history, removeAll }, this.bases, expiry)
+      const expired = yield* Housekeeping.expire(archive, { history, beginning, removeAll }, this.bases, expiry)
       this.#useBases(this.bases.filter(({ name }) => !expired.has(name)))
     })
   }

@@ -33,4 +33,12 @@ describe("the search for gaps", () => {
 
   it.effect("finds a gap before the latest base at once", () =>
     Effect.map(make(99_500).find, (afterIndex) => assert.strictEqual(afterIndex, 99_499)))
+
+  it.effect("lists the history only once for the beginning of a cluster", () =>
+    Effect.gen(function*() {
+      const { search, state } = make(7)
+      assert.strictEqual(yield* search.findOwnBeginning(99_000), 7)
+      state.listed = 0
+      assert.deepStrictEqual([yield* search.findOwnBeginning(100_000), state.listed], [7, 1])
+    }))
 })

@@ -6,6 +6,7 @@ import * as LogObject from "../../../../src/layers/archive/formats/LogObject.ts"
 import * as ObjectNames from "../../../../src/layers/archive/formats/ObjectNames.ts"
 import * as ArchiveMemory from "../../../../src/layers/archive/places/ArchiveMemory.ts"
 import { Deleting } from "../../../../src/layers/archive/uploading/Deleting.ts"
+import { GapSearch } from "../../../../src/layers/archive/uploading/GapSearch.ts"
 import * as Housekeeping from "../../../../src/layers/archive/uploading/Housekeeping.ts"
 import type { Archive } from "../../../../src/services/Archive.ts"
 
@@ -63,20 +64,25 @@ describe("expiry", () => {
     assert.strictEqual(Housekeeping.findOldestNeeded(bases, { keepMs: 4, timeMs, knownMs })?.index, index)
   })
 
-  it.effect("crosses a gap", () =>
-    Effect.gen(function*() {
-      const archive = ArchiveMemory.make()
-      const all = [base(5, 1), base(20, 2), base(30, 3), base(40, 4)]
-      for (const { name } of all) yield* archive.put(name, 0, Stream.empty)
-      for (const [first, last] of [[6, 9], [21, 28], [29, 35], [36, 40]] as const) yield* putLog(archive, first, last)
-      const { removeAll } = new Deleting(archive, () => 0, "objects")
-      yield* Housekeeping.expire(archive, { history: "h", removeAll }, all, {
-        keepMs: 2,
-        timeMs: 5,
-        knownMs: 0
+  it.effect.each([[true, [30, 40], [35, 40]], [false, [5, 30, 40], [9, 35, 40]]] as const)(
+    "crosses a gap only in a cluster with a timeline: %s",
+    ([hasTimeline, keptBases, keptLogs]) =>
+      Effect.gen(function*() {
+        const archive = ArchiveMemory.make()
+        const all = [base(5, 1), base(20, 2), base(30, 3), base(40, 4)]
+        for (const { name } of all) yield* archive.put(name, 0, Stream.empty)
+        for (const [first, last] of [[6, 9], [21, 28], [29, 35], [36, 40]] as const) yield* putLog(archive, first, last)
+        const search = new GapSearch((from) => ObjectNames.logs(archive, "h", from))
+        const beginning = hasTimeline ? Effect.succeed(0) : search.findOwnBeginning(40)
+        const { removeAll } = new Deleting(archive, () => 0, "objects")
+        yield* Housekeeping.expire(archive, { history: "h", beginning, removeAll }, all, {
+          keepMs: 2,
+          timeMs: 5,
+          knownMs: 0
+        })
+        const left = yield* Stream.runCollect(ObjectNames.bases(archive, "h"))
+        const logs = yield* Stream.runCollect(ObjectNames.logs(archive, "h"))
+        assert.deepStrictEqual([left.map(({ index }) => index), logs.map(({ last }) => last)], [keptBases, keptLogs])
       })
-      const left = yield* Stream.runCollect(ObjectNames.bases(archive, "h"))
-      const logs = yield* Stream.runCollect(ObjectNames.logs(archive, "h"))
-      assert.deepStrictEqual([left.map(({ index }) => index), logs.map(({ last }) => last)], [[30, 40], [35, 40]])
-    }))
+  )
 })
