@@ -68,9 +68,9 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
 /** The machines that this program serves itself, if it has a server. */
 export type Served = Readonly<Record<string, PlainMachine.PlainMachine>> | undefined
 
-/** A server also takes Layers and the results of `StateMachine.make`. */
-const findPlain = (served: Served, name: string): PlainMachine.PlainMachine | undefined =>
-  served !== undefined && Object.hasOwn(served, name) && "apply" in Object(served[name]) ? served[name] : undefined
+/** Returns the served definition from version 2 on. A client without one has version 1. */
+const findUpgraded = (served: Served, name: string): PlainMachine.PlainMachine | undefined =>
+  (served?.[name]?.version ?? 1) > 1 ? served?.[name] : undefined
 
 /** Returns a function that makes clients of machines. `run` must use the same `runtime`. */
 export const make = (
@@ -90,7 +90,7 @@ export const make = (
     }
     const problem = definition === undefined ? undefined : PlainMachine.problem(definition)
     if (problem !== undefined) throw forCaller(new SettingsError({ message: `machine ${name}: ${problem}` }))
-    const used = definition ?? findPlain(served, name) as M | undefined
+    const used = definition ?? findUpgraded(served, name) as M | undefined
     const starts = barriers.get(name) ?? new StartBarrier()
     barriers.set(name, starts)
     const machine = Effect.map(

@@ -181,7 +181,9 @@ const eventsOf = <Q, A, E, X>(
   if (problem !== undefined) {
     return Stream.fail(new Reply.Malformed({ reason: "Unencodable", message: `not applied: ${problem}` }))
   }
-  if (parts.event === undefined) return unsupported("this state machine has no events; give it the schema event")
+  if (parts.event === undefined) {
+    return unsupported("this state machine has no events; give it the schema event, or usesEvents")
+  }
   const { decode } = parts.event
   const decoded = ({ events, index }: Emitted<Uint8Array>): Effect.Effect<Emitted<E>, Reply.Malformed> =>
     Effect.try({ try: () => ({ index, events: events.map((one) => decode(new Uint8Array(one))) }), catch: unreadable })
