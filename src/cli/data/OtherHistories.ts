@@ -18,6 +18,9 @@ export const archiveOf = (location: string, { folder, head, history }: Opened): 
   return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
 }
 
+const unchecked = (what: string) => ({ message }: { readonly message: string }): Effect.Effect<void> =>
+  StandardError.warn(`could not look for ${what}, so check the restored data: ${message}`)
+
 /** Servers of earlier versions accept the folder of a history as their archive. */
 const findNested = Effect.fnUntraced(function*(archive: Archive["Service"]) {
   const folders = yield* Histories.foldersIn(archive)
@@ -30,9 +33,9 @@ const findNested = Effect.fnUntraced(function*(archive: Archive["Service"]) {
 const refuseNested = Effect.fnUntraced(function*(archive: Archive["Service"]) {
   const folders = yield* Histories.foldersIn(archive)
   for (const name of folders.includes("base") ? [] : folders) {
-    const found = yield* Effect.orElseSucceed(
+    const found = yield* Effect.catch(
       BackupSource.withArchive(locationOf(archive.location, name), findNested),
-      () => []
+      (error) => Effect.as(unchecked(`histories inside of ${name}`)(error), [])
     )
     if (found.length === 0) continue
     const message = `the history ${name} contains the history of another cluster, which may have later writes. ` +
@@ -66,7 +69,10 @@ export const warnOfForks = Effect.fnUntraced(function*(
   const own = Forks.parse(opened.folder).location
   // A timeline in the name of the folder rules that out.
   if (!/\.[0-9a-f]{16}/.test(own)) {
-    yield* Effect.ignore(BackupSource.withArchive(location, (archive) => warnOfTakeover(archive, opened.history)))
+    yield* Effect.catch(
+      BackupSource.withArchive(location, (archive) => warnOfTakeover(archive, opened.history)),
+      unchecked("gaps in this history")
+    )
   }
   if (whole === undefined) return
   const first = ObjectNames.forkedFrom(own) ?? own

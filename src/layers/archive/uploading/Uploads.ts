@@ -98,7 +98,7 @@ export class Uploads implements Holdings.Holdings {
       const logs = from === Infinity ? [] : yield* Runs.collect(this.#intactLogs(from), bases)
       const end = Math.max(bases.at(-1)?.index ?? 0, logs.at(-1)?.last ?? 0)
       const isAhead = end > lastIndex()
-      if (!(yield* this.chain.agrees([...bases, ...logs]))) return "Forked"
+      if (this.#isReplaced(bases, logs) || !(yield* this.chain.agrees([...bases, ...logs]))) return "Forked"
       if (isAhead) return "Ahead"
       // A base or a merge of this server may have ended while the lists were on their way.
       const added = <A extends { readonly name: string }>(known: ReadonlyArray<A>, listed: ReadonlyArray<A>) =>
@@ -111,6 +111,14 @@ export class Uploads implements Holdings.Holdings {
       this.logs = [...logs, ...added(this.logs, logs)].filter(({ name }) => !this.#damaged.has(name))
       return "Own"
     })
+  }
+
+  /** Without a timeline, a late mount can put a predecessor's folder in the place of this one. */
+  #isReplaced(bases: ReadonlyArray<ObjectNames.Base>, logs: ReadonlyArray<ObjectNames.Range>): boolean {
+    const { committed, hasTimeline } = this.#parts
+    const index = bases.at(-1)?.index ?? Infinity
+    return !hasTimeline && index < (this.bases[0]?.index ?? 0) &&
+      ObjectNames.reach(logs, index) + 1 < committed.unbrokenFrom
   }
 
   noteEmpty(): Effect.Effect<void> {
