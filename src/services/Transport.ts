@@ -133,6 +133,8 @@ export interface Contact {
   readonly clockAheadMs?: number | undefined
   /** The version of the server's program, if it is connected and has told it. */
   readonly version?: string | undefined
+  /** The disk with which this server knows it. */
+  readonly diskId?: string | undefined
   /** The URL at which the server serves clients of etcd, if it has told one. */
   readonly etcdUrl?: string | undefined
   /**

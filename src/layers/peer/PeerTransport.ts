@@ -84,8 +84,9 @@ export interface Options extends Partial<PeerLimits> {
   readonly etcdUrl?: string | undefined
 }
 
-const contactOf = ({ addresses, contacts, processes }: TransportState, peer: NodeId): Contact => ({
+const contactOf = ({ addresses, contacts, processes, reportedDisks }: TransportState, peer: NodeId): Contact => ({
   ...contacts.of(peer, addresses.of(peer) !== undefined),
+  diskId: reportedDisks().find(([id]) => id === peer)?.[1],
   ...processes.recentCopy(peer)
 })
 

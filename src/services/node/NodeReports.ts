@@ -51,6 +51,11 @@ export interface Reports {
   readonly status: Effect.Effect<Status>
 }
 
+const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks"> => {
+  const others = peers.flatMap(({ diskId }) => diskId ?? [])
+  return others.length === 0 ? {} : { diskMarks: [own, ...others].map((id) => id.slice(-12)) }
+}
+
 export const make = ({
   applier,
   comparisons,
@@ -66,7 +71,7 @@ export const make = ({
   requests,
   snapshots: { compactor, disk, receiver, sender },
   state,
-  storage: { hasRoom, identity: { clusterId }, writes },
+  storage: { hasRoom, identity: { clusterId, diskId }, writes },
   subscriptions,
   switches,
   transport,
@@ -102,6 +107,7 @@ export const make = ({
       timeMs,
       isStopped: isStopped(),
       timeline: machine.timelines?.idIn(clusterId),
+      ...(machine.timelines === undefined && diskMarks(diskId, peers)),
       machines: machine.machines?.statuses?.(),
       machineVersions: switches.statuses(),
       unfitStates: machine.unfitStates?.(),

@@ -137,6 +137,8 @@ export interface Status {
   readonly limits?: ReadonlyArray<Limit>
   /** The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. */
   readonly timeline?: string | undefined
+  /** The ends of the members' disk ids, by which clients know a cluster without timelines. */
+  readonly diskMarks?: ReadonlyArray<string>
   /** The certificates with which this server works, if it uses TLS. */
   readonly certificates?: ReadonlyArray<Certificate> | undefined
   /** The state machines beside the store that report their status, such as SQL databases. */
@@ -228,6 +230,7 @@ type Around =
   | "archive"
   | "limits"
   | "timeline"
+  | "diskMarks"
   | "certificates"
   | "machines"
   | "comparison"

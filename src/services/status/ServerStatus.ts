@@ -174,6 +174,8 @@ const addedFields = {
    * one.
    */
   timeline: Schema.optionalKey(Schema.String),
+  /** The ends of the members' disk ids, by which clients know a cluster without timelines. */
+  diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The certificates in use and when they expire, in milliseconds since 1970. */
   certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite }))),
   /** The state machines beside the store that report their status, such as SQL databases. */
@@ -320,6 +322,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.upgradesHeldBy === undefined ? {} : { upgradesHeldBy: status.upgradesHeldBy }),
   ...(status.limits === undefined ? {} : { limits: status.limits }),
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
+  ...(status.diskMarks === undefined ? {} : { diskMarks: status.diskMarks }),
   ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
   ...(status.comparison === undefined ? {} : { comparison: status.comparison }),
   ...(status.machineVersions?.length ? { machineVersions: status.machineVersions } : {}),

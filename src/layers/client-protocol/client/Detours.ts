@@ -32,7 +32,7 @@ const directAgainMs = 10_000
 export interface Options {
   readonly direct: Links.Links
   readonly gateways: ReadonlyArray<string>
-  readonly cluster: Pick<OwnCluster, "hasTimeline" | "isGiven" | "isInside" | "known">
+  readonly cluster: Pick<OwnCluster, "findsAlias" | "hasIdentity" | "isGiven" | "isInside" | "known">
   readonly hasToken: boolean
   readonly attemptMs: number
   readonly open: Links.Open<Target>
@@ -91,7 +91,7 @@ const firstOf = (
 
 /** `direct` refuses a URL that would expose the token, and says why. */
 const mayGoStraight = ({ cluster, gateways }: Options, url: string): boolean =>
-  cluster.isInside || cluster.isGiven(url) || (usesTls(url) && cluster.hasTimeline) || exposesToken(gateways, url)
+  cluster.isInside || cluster.isGiven(url) || (usesTls(url) && cluster.hasIdentity) || exposesToken(gateways, url)
 
 /** Tries a member's URL only if no gateway can forward, or if a stranger there gains nothing. */
 const fromOutside = (
@@ -99,16 +99,18 @@ const fromOutside = (
   url: string,
   detour: Effect.Effect<Connection, Unreachable>
 ): Effect.Effect<Connection, Unreachable> => {
-  const isHarmless = !hasToken && cluster.hasTimeline
+  const isHarmless = !hasToken && cluster.hasIdentity ? Effect.succeed(true) : cluster.findsAlias
   const straight = direct.connect(url)
-  const inTurn = Effect.catchIf(
+  const inTurn = Effect.catch(
     detour,
-    ({ obstacle }) => obstacle === "Proxy" || isHarmless,
-    (error) => afterDetour(error, straight, attemptMs)
+    Effect.fnUntraced(function*(error) {
+      const mayTry = error.obstacle === "Proxy" || (yield* isHarmless)
+      return yield* mayTry ? afterDetour(error, straight, attemptMs) : Effect.fail(error)
+    })
   )
   // The gateway may hang.
-  const late = Effect.catch(Effect.delay(straight, attemptMs / 2), () => Effect.never)
-  return isHarmless ? Effect.raceFirst(inTurn, late) : inTurn
+  const late = Effect.flatMap(Effect.delay(isHarmless, attemptMs / 2), (mayTry) => mayTry ? straight : Effect.never)
+  return Effect.raceFirst(inTurn, Effect.catch(late, () => Effect.never))
 }
 
 export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Connect, never, Scope.Scope> {

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import { explainFailure } from "../../../services/client/ClientRoute.ts"
 import { type Connect, type Connection, Unreachable } from "../../../services/RaftClient.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
+import { isAlias } from "./Aliases.ts"
 
 const originOf = (url: string): string => URL.parse(url.replace(/^ws/, "http"))?.origin ?? url
 
@@ -23,6 +24,8 @@ export class OwnCluster {
   readonly #connect: Connect
   /** The latest status from an endpoint. */
   #status: ServerStatus | undefined
+  /** The URL that the cluster has for the server behind each endpoint. */
+  readonly #ownUrls = new Map<string, string>()
   /** True once an endpoint has answered at its own URL, as in the servers' network. */
   isInside = false
 
@@ -33,8 +36,8 @@ export class OwnCluster {
   }
 
   /** Clusters that begin with the same servers have the same id, and differ only in this. */
-  get hasTimeline(): boolean {
-    return this.#status?.timeline !== undefined
+  get hasIdentity(): boolean {
+    return (this.#status?.timeline ?? this.#status?.diskMarks) !== undefined
   }
 
   /** Returns true if the user has chosen this URL. */
@@ -49,20 +52,32 @@ export class OwnCluster {
   /** Waits until an endpoint has described its cluster. */
   readonly known: Effect.Effect<void, Unreachable> = Effect.suspend(() => this.#status ? Effect.void : this.#ask())
 
-  #has({ clusterId, term, timeline }: ServerStatus): boolean {
+  #has({ clusterId, diskMarks, term, timeline }: ServerStatus): boolean {
     const own = this.#status
     if (clusterId !== own?.clusterId) return false
     if (timeline !== undefined && own.timeline !== undefined) return timeline === own.timeline
-    // Terms count from the time at which a cluster was created (`domain/Numbering.ts`).
+    if (diskMarks && own.diskMarks) return diskMarks.some((mark) => own.diskMarks?.includes(mark))
+    // Earlier servers tell neither. Terms count from the creation of a cluster (`Numbering.ts`).
     return this.isInside || (timeline === own.timeline && term === own.term)
   }
 
+  #note(url: string, status: ServerStatus): ServerStatus {
+    this.isInside ||= isAtOwnUrl(url, status)
+    const own = status.members.find(({ id }) => id === status.id)?.url
+    if (own) this.#ownUrls.set(url, own)
+    return this.#status = status
+  }
+
+  /** Returns `isInside`, after resolving names. That can be slow, so it is a last resort. */
+  readonly findsAlias: Effect.Effect<boolean> = Effect.suspend(() =>
+    Effect.map(
+      Effect.forEach(this.#ownUrls, ([url, own]) => isAlias(url, own)),
+      (answers) => this.isInside ||= answers.includes(true)
+    )
+  )
+
   #observed(url: string, connection: Connection): Connection {
-    const note = (status: ServerStatus): ServerStatus => {
-      this.isInside ||= isAtOwnUrl(url, status)
-      return this.#status = status
-    }
-    return { ...connection, status: Effect.map(connection.status, note) }
+    return { ...connection, status: Effect.map(connection.status, (status) => this.#note(url, status)) }
   }
 
   /** Checks a new connection, before it carries any request of the caller. */

@@ -32,6 +32,7 @@ export interface PeerRegistry {
   readonly addresses: Addresses
   readonly levels: PeerLevels
   readonly processes: PeerProcesses
+  readonly reportedDisks: Known["reportedDisks"]
   /** Returns true if messages to and from `peer` may be sent and delivered. */
   readonly isAdmitted: (peer: NodeId) => boolean
   /** Returns true if this server does not know yet which cluster it belongs to. */
@@ -384,6 +385,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     addresses,
     levels,
     processes: known.processes,
+    reportedDisks: known.reportedDisks,
     isAdmitted: (peer) => known.discovery.mayTalkTo(peer) ?? known.admission.isOpen,
     isNew: () => known.discovery.standing !== undefined,
     isWaiting: () => known.discovery.standing === "Waiting",

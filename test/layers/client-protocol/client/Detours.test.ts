@@ -20,7 +20,7 @@ const network = Effect.fnUntraced(
   function*(
     gateways: Array<string>,
     blocked: Record<string, keyof typeof failures>,
-    { hasTimeline = true, hasToken = true, isInside = true } = {}
+    { hasIdentity = true, hasToken = true, isAlias = false, isInside = true } = {}
   ) {
     const tried: Array<string> = []
     const ways = new Map<Connection, string>()
@@ -40,7 +40,13 @@ const network = Effect.fnUntraced(
     const connect = yield* Detours.make({
       direct: yield* Links.make(open),
       gateways,
-      cluster: { isInside, hasTimeline, isGiven: (url) => gateways.includes(url), known: Effect.void },
+      cluster: {
+        isInside,
+        hasIdentity,
+        isGiven: (url) => gateways.includes(url),
+        known: Effect.void,
+        findsAlias: Effect.succeed(isAlias)
+      },
       hasToken,
       attemptMs: 1000,
       open: ({ gateway, url }, scope, broken) => open(`${gateway}>${url}`, scope, broken)
@@ -131,14 +137,26 @@ describe("outside of the servers' network, the way to a member", () => {
       [{}, {}, "a>b"],
       [{ "a>b": "blocked" }, {}, "b"],
       [{ a: "closed" }, {}, "a is closed"],
+      [{ a: "closed" }, { isAlias: true }, "b"],
       [{ a: "closed" }, { hasToken: false }, "b"],
-      [{ a: "closed" }, { hasToken: false, hasTimeline: false }, "a is closed"]
+      [{ a: "closed" }, { hasToken: false, hasIdentity: false }, "a is closed"]
     ] as const
   )("is direct only as a last resort: %j", ([blocked, client, expected]) =>
     Effect.gen(function*() {
       const { tried, wayTo } = yield* network(["a"], blocked, { ...client, isInside: false })
       assert.deepStrictEqual([yield* wayTo("b"), tried.includes("b")], [expected, expected === "b"])
     }))
+
+  it.effect.each([true, false])(
+    "leads past a silent gateway only if that is an alias: %s",
+    (isAlias) =>
+      Effect.gen(function*() {
+        const { tried, wayTo } = yield* network(["a"], { "a>b": "dropped" }, { isAlias, isInside: false })
+        yield* Effect.forkChild(wayTo("b"))
+        yield* Effect.replicateEffect(TestClock.adjust(100), 9)
+        assert.strictEqual(tried.includes("b"), isAlias)
+      })
+  )
 
   it.effect("reports a refusal to forward, while the direct way is silent", () =>
     Effect.gen(function*() {

@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { createServer } from "node:http"
 import { connect as dial } from "node:net"
+import { isAlias } from "../../../../src/layers/client-protocol/client/Aliases.ts"
 import { OwnCluster } from "../../../../src/layers/client-protocol/client/OwnCluster.ts"
 import * as RaftClientHttp from "../../../../src/layers/client-protocol/RaftClientHttp.ts"
 import { connect } from "../../../../src/promise.ts"
@@ -31,7 +32,19 @@ describe("a client", () => {
       assert.isTrue(yield* admits({}))
       Object.assign(own, { timeline: undefined, term: 7 })
       assert.deepStrictEqual(yield* Effect.forEach([{}, { term: 8 }], admits), [true, isInside])
+      Object.assign(own, { diskMarks: ["1", "2"] })
+      assert.isFalse(yield* admits({ clusterId: "shop" }))
+      const disks = [{ diskMarks: ["3", "2"], term: 8 }, { diskMarks: ["3", "4"] }]
+      assert.deepStrictEqual(yield* Effect.forEach(disks, admits), [true, false])
     }))
+
+  it.live.each(
+    [["localhost:7101", true], ["localhost:7102", false], ["127.0.0.2:7101", false]] as const
+  )(
+    "knows an alias of a member by its address: %j",
+    ([host, expected]) =>
+      Effect.map(isAlias(`http://${host}`, "http://127.0.0.1:7101"), (found) => assert.strictEqual(found, expected))
+  )
 
   it.live.each(["/staging/", "/?cluster=staging"])("refuses an endpoint with %s", (rest) =>
     Effect.gen(function*() {

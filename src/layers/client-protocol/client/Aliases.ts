@@ -1,0 +1,26 @@
+/** Finds out whether two URLs are names of one port. */
+import * as Effect from "effect/Effect"
+import { isLoopbackAddress } from "../../http/LoopbackAddress.ts"
+
+const isLocal = (address: string): boolean =>
+  isLoopbackAddress(address) ||
+  Object.values(process.getBuiltinModule("node:os").networkInterfaces()).flat().some((one) => one?.address === address)
+
+const addressesOf = async ({ hostname }: URL): Promise<ReadonlyArray<string>> => {
+  const found = await process.getBuiltinModule("node:dns").promises.lookup(hostname.replace(/^\[|]$/g, ""), {
+    all: true
+  })
+  return found.map(({ address }) => address)
+}
+
+const compare = async (endpoint: URL, member: URL): Promise<boolean> => {
+  if (endpoint.port !== member.port) return false
+  const [given, own] = await Promise.all([addressesOf(endpoint), addressesOf(member)])
+  // A server with an address of this machine's network usually listens on loopback, too.
+  const isOnThisMachine = own.some((address) => !isLoopbackAddress(address) && isLocal(address))
+  return given.some((address) => own.includes(address) || (isOnThisMachine && isLocal(address)))
+}
+
+/** Returns false if a name is unknown. */
+export const isAlias = (endpoint: string, member: string): Effect.Effect<boolean> =>
+  Effect.orElseSucceed(Effect.tryPromise(() => compare(new URL(endpoint), new URL(member))), () => false)
