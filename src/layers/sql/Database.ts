@@ -84,7 +84,7 @@ const create = (client: Access.Client, name: string): Database => {
     name,
     ...single(access, write),
     ...watches,
-    ...Transactions.make(access),
+    ...Transactions.make(access, name),
     batch: (given) => Effect.flatMap(checkAll(given), (all) => all.length === 0 ? Effect.succeed([]) : batch(all)),
     migrate: (sql, first = []) =>
       Effect.flatMap(

@@ -6,7 +6,7 @@ import type { Reading } from "../../layers/kv/Arguments.ts"
 import { malformed, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
 import { checkOf } from "../../layers/kv/client/StoreArguments.ts"
 import type * as Txn from "../../layers/kv/client/Txn.ts"
-import { beginDeferred } from "../../layers/sql/client/Transactions.ts"
+import { beginAs } from "../../layers/sql/client/Transactions.ts"
 import * as Sql from "../../layers/sql/Database.ts"
 import { nameProblem } from "../../layers/sql/model/Limits.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
@@ -14,6 +14,8 @@ import { RaftClient } from "../../services/RaftClient.ts"
 import * as RealTime from "../../services/time/RealTime.ts"
 import { forCaller, fromProgram } from "../Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "../Runner.ts"
+import { type BeginOptions, encloseKey, modeKey } from "./DriverHooks.ts"
+import * as NestedCalls from "./NestedCalls.ts"
 import * as OutsideWrites from "./OutsideWrites.ts"
 
 /**
@@ -223,7 +225,8 @@ export const make =
     const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
     const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) => {
       OutsideWrites.note(name)
-      return run(onlySignal(() => Effect.flatMap(database, use), `this method of the database "${name}"`), options)
+      const used = NestedCalls.provide(Effect.flatMap(database, use))
+      return run(onlySignal(() => used, `this method of the database "${name}"`), options)
     }
     return {
       name,
@@ -237,16 +240,23 @@ export const make =
       },
       watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
         followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),
-      begin: async (options) => {
+      begin: async (options?: BeginOptions & Abortable) => {
         OutsideWrites.note(name)
-        const begun = Effect.flatMap(database, (on) => options?.deferred === true ? beginDeferred(on) : on.begin)
+        const mode = options?.[modeKey] ?? (options?.deferred === true ? "Snapshot" : "Locked")
+        const begun = NestedCalls.provide(Effect.flatMap(database, (on) => beginAs(on, mode)))
         const tx = await run((_, others) => Effect.andThen(refuseIf(checkBegin(others ?? {})), begun), options)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
         // Programs expect a failed commit to free the lock.
         const abandon = (error: unknown): Promise<never> => rollback().then(() => Promise.reject(error))
         const commit = (): Promise<void> => settled().then(() => run(() => tx.commit, undefined), abandon)
-        return { ...transaction, commit, rollback, [Symbol.asyncDispose]: rollback }
+        return {
+          ...transaction,
+          commit,
+          rollback,
+          [Symbol.asyncDispose]: rollback,
+          [encloseKey]: NestedCalls.enclose(tx)
+        }
       }
     }
   }

@@ -18,18 +18,14 @@ import {
 } from "drizzle-orm"
 import type { BatchItem, BatchResponse } from "drizzle-orm/batch"
 import { type MigrationConfig, readMigrationFiles } from "drizzle-orm/migrator"
-import {
-  BaseSQLiteDatabase,
-  SQLiteAsyncDialect,
-  SQLiteTransaction,
-  type SQLiteTransactionConfig
-} from "drizzle-orm/sqlite-core"
+import { BaseSQLiteDatabase, SQLiteAsyncDialect, SQLiteTransaction } from "drizzle-orm/sqlite-core"
 import { SQLiteRemoteSession } from "drizzle-orm/sqlite-proxy"
 import type { Changed, Result } from "../../layers/sql/client/Service.ts"
 import { toRow } from "../../layers/sql/model/Rows.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
-import type { Database, Transaction } from "./Database.ts"
+import type { Database, OpenTransaction, Transaction } from "./Database.ts"
 import { checkDatabase } from "./DriverChecks.ts"
+import { type BeginOptions, encloseKey, type Encloser, modeKey } from "./DriverHooks.ts"
 import { transactKey } from "./StepDatabase.ts"
 
 type Schema = Record<string, unknown>
@@ -62,12 +58,17 @@ export interface TitanDatabase<S extends Schema = Record<string, never>>
   /** Runs queries as one transaction, in one command. */
   batch<U extends BatchItem<"sqlite">, T extends Readonly<[U, ...Array<U>]>>(batch: T): Promise<BatchResponse<T>>
   /**
-   * Waits for the write lock, and runs `body` once, as a serializable transaction. With the
-   * `behavior` "deferred", it reads a snapshot, and its first write can fail with a conflict.
+   * Waits for the write lock, and runs `body` once, as a serializable transaction. A separate
+   * transaction inside `body` can read the committed rows, but its writes are refused.
    */
   transaction<A>(
     body: (tx: TitanTransaction<S>) => Promise<A>,
-    config?: { readonly behavior?: "deferred" | "immediate" | "exclusive" }
+    config?: {
+      /** With "read only", it reads a snapshot without the lock, and delays no write. */
+      readonly accessMode?: "read only" | "read write"
+      /** With "deferred", it frees the lock after a second, unless it has written by then. */
+      readonly behavior?: "deferred" | "immediate" | "exclusive"
+    }
   ): Promise<A>
 }
 
@@ -176,11 +177,19 @@ class Level extends SQLiteTransaction<"async", unknown, Schema, TablesRelational
   }
 }
 
+type Config = Parameters<TitanDatabase["transaction"]>[1]
+
+const beginOptionsOf = (config: Config): BeginOptions => {
+  if (config?.accessMode === "read only") return { deferred: true }
+  return config?.behavior === "deferred" ? { [modeKey]: "Reserved" } : {}
+}
+
 /** Programs for Drizzle expect one run of `body`, which may use up a stream or send an email. */
-const runOnce = async <A>(database: Database, deferred: boolean, body: (tx: Transaction) => Promise<A>): Promise<A> => {
-  const { commit, rollback, [Symbol.asyncDispose]: _dispose, ...tx } = await database.begin({ deferred })
+const runOnce = async <A>(database: Database, config: Config, body: (tx: Transaction) => Promise<A>): Promise<A> => {
+  const open: OpenTransaction & Encloser = await database.begin(beginOptionsOf(config))
+  const { commit, [encloseKey]: enclose, rollback, [Symbol.asyncDispose]: _dispose, ...tx } = open
   try {
-    const result = await body(tx)
+    const result = await (enclose === undefined ? body(tx) : enclose(() => body(tx)))
     await commit()
     return result
   } catch (error) {
@@ -243,8 +252,8 @@ export const drizzle = <S extends Schema = Record<string, never>>(
   return Object.assign(new BaseSQLiteDatabase("async", setup.dialect, session, setup.schema), {
     $client: database,
     batch: (queries: Array<BatchItem<"sqlite">>) => session.batch(queries),
-    transaction: <A>(body: (tx: Level) => Promise<A>, options?: SQLiteTransactionConfig) =>
-      runOnce(database, options?.behavior === "deferred", (tx) => body(new Level(tx, setup))),
+    transaction: <A>(body: (tx: Level) => Promise<A>, options?: Config) =>
+      runOnce(database, options, (tx) => body(new Level(tx, setup))),
     [transactKey]: (_: unknown, body: (own: Level, tx: Transaction) => Promise<void>) =>
       database.transaction((tx) => body(new Level(tx, setup), tx).catch(throwUnwrapped))
   }) as never

@@ -15,7 +15,8 @@ import { type Failure, reasons } from "../model/Messages.ts"
  *
  * - `Statement`: SQLite can't run it, for example because a table is missing.
  * - `Constraint`: a row would violate a constraint, such as `unique`.
- * - `Refused`: it needs another file, or a connection of its own, such as `attach`.
+ * - `Refused`: it needs another file, or a connection of its own, such as `attach`. Or it needs the
+ *   write lock of an enclosing transaction.
  * - `Limit`, `TimeLimit`: it returns too much, or takes too long.
  * - `Full`: the database (`bytesMax`) or the leader's disk has no room for it.
  * - `Migration`: a migration of the server has failed, or is not applied yet.
@@ -110,6 +111,13 @@ export const lostLock = (): DatabaseError =>
     message: "not applied: this transaction lost the write lock, and other writes changed what it had read. "
       + "It was idle for longer than transactionIdleMs (--transaction-idle-ms), or lost its leader; "
       + "run it again, and await no other write to this database within it"
+  })
+
+export const nestedWrite = (): DatabaseError =>
+  new DatabaseError({
+    reason: "Refused",
+    message: "not applied: this transaction needs the write lock, but it began inside another transaction, "
+      + "which has that lock; write with the outer transaction, or begin this one after the outer one has ended"
   })
 
 export const outdated = (): DatabaseError =>

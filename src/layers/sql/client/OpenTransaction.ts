@@ -9,11 +9,11 @@
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import { firstLockHoldMs, keptBytesMax } from "../model/Limits.ts"
+import { firstLockHoldMs, keptBytesMax, longHoldMs } from "../model/Limits.ts"
 import { encodeWork, type Outcome, type Run, type Statement, type Work } from "../model/Messages.ts"
 import { changesRows } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
-import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
+import { DatabaseError, nestedWrite, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
 import { SnapshotReads } from "./SnapshotReads.ts"
 import { initial, isRepeatable, type RequestKind, type State, step } from "./TransactionStep.ts"
@@ -29,6 +29,8 @@ export interface Options {
   readonly onFirst?: ((statement: Statement) => number | undefined) | undefined
   /** Reads one snapshot until the first write. */
   readonly usesSnapshot?: boolean
+  /** Returns true while an enclosing transaction has the lock, so that a wait would deadlock. */
+  readonly isLockedOut?: () => boolean
   /** Lets the leader free the lock when this client disconnects. */
   readonly isTiedToConnection?: boolean
   /**
@@ -104,6 +106,13 @@ export class OpenTransaction {
 
   get isReading(): boolean {
     return this.#state.phase._tag === "Reading"
+  }
+
+  /** The lock that the leader has granted. The client doesn't learn of its expiry. */
+  get lockState(): "None" | "Reserved" | "Held" {
+    const { phase } = this.#state
+    if (phase._tag === "Reading" && phase.reserved !== undefined) return "Reserved"
+    return phase._tag === "Holding" ? "Held" : "None"
   }
 
   get isWrite(): boolean {
@@ -275,6 +284,9 @@ export class OpenTransaction {
 
   /** Ends the phase `Reading`, and sends `end`. */
   #toWriter(end: End): Effect.Effect<Outcome, SqlFailure> {
+    if (this.#options.isLockedOut?.() === true) {
+      return Effect.andThen(end._tag === "Commit" ? this.release : Effect.void, Effect.fail(nestedWrite()))
+    }
     const { phase } = this.#state
     const reads = phase._tag === "Reading" ? phase.reads : undefined
     if (reads !== undefined) this.#state = step(this.#state, { _tag: "LeftReaders" })
@@ -314,6 +326,17 @@ export class OpenTransaction {
     return this.confirm()
   })
 
+  /**
+   * Waits for the write lock before the first read. Reads of a snapshot don't renew the lock, so
+   * the leader frees it after `longHoldMs` unless the transaction writes.
+   */
+  readonly reserve: Effect.Effect<void, SqlFailure> = Effect.suspend(() => {
+    const empty = new OpenTransaction(this.#access, this.#circumstances, { holdMs: longHoldMs })
+    return Effect.map(empty.confirm(), (outcome) => {
+      if (outcome._tag === "Open") this.#state = step(this.#state, { _tag: "Reserved", turn: outcome.turn })
+    })
+  })
+
   /** Turns the transaction into a migration. Its steps then run again, without foreign keys. */
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#circumstances.isMigration === true) return Effect.void
@@ -332,7 +355,9 @@ export class OpenTransaction {
   /** Gives up the turn, without waiting for the leader. */
   readonly release: Effect.Effect<void> = Effect.suspend(() => {
     const { phase } = this.#state
-    if (phase._tag === "Reading") return phase.reads.closeBefore(Effect.void)
+    if (phase._tag === "Reading") {
+      return phase.reads.closeBefore(phase.reserved === undefined ? Effect.void : release(this.#access, phase.reserved))
+    }
     this.#connection?.close()
     this.#state = step(this.#state, { _tag: "Released" })
     return phase._tag === "Holding" ? release(this.#access, phase.turn) : Effect.void

@@ -7,8 +7,11 @@ import type { Outcome, Version } from "../model/Messages.ts"
 import type { SnapshotReads } from "./SnapshotReads.ts"
 
 export type Phase =
-  /** Readers answer the statements, and the writer knows nothing of them. */
-  | { readonly _tag: "Reading"; readonly reads: SnapshotReads; readonly turn?: undefined }
+  /**
+   * Readers answer the statements, and the writer knows nothing of them. The first write uses the
+   * `reserved` turn, which may have expired by then.
+   */
+  | { readonly _tag: "Reading"; readonly reads: SnapshotReads; readonly turn?: undefined; readonly reserved?: Version }
   /** The writer has none of the statements, so the next request begins with the first one. */
   | { readonly _tag: "Replaying"; readonly turn?: undefined }
   /** The writer has run `ran` statements in `turn`, but takes them back for any other request. */
@@ -37,6 +40,7 @@ export type RequestKind = "Partial" | "Tentative" | "Final" | "Commit"
 
 export type Event =
   | { readonly _tag: "Read"; readonly revision: number }
+  | { readonly _tag: "Reserved"; readonly turn: Version }
   /** A statement needs the writer. */
   | { readonly _tag: "LeftReaders" }
   /** The servers have refused that statement without running it, and the turn is released. */
@@ -66,6 +70,9 @@ export const initial = (holdMs: number, reads: SnapshotReads | undefined): State
 export const isRepeatable = (phase: Phase): boolean =>
   phase._tag === "Holding" ? phase.isRepeatable : phase._tag !== "Ended"
 
+const afterReading = (turn: Version | undefined): Phase =>
+  turn === undefined ? replaying : { _tag: "Holding", turn, ran: 0, isRepeatable: true }
+
 const withoutTurn = (state: State): State =>
   state.phase.turn === undefined
     ? state
@@ -91,8 +98,10 @@ export const step = (state: State, event: Event): State => {
   switch (event._tag) {
     case "Read":
       return { ...state, revision: event.revision }
+    case "Reserved":
+      return phase._tag === "Reading" ? { ...state, phase: { ...phase, reserved: event.turn } } : state
     case "LeftReaders":
-      return phase._tag === "Reading" ? { ...state, phase: replaying } : state
+      return phase._tag === "Reading" ? { ...state, phase: afterReading(phase.reserved) } : state
     case "Refused":
       return phase._tag === "Replaying" ? { ...state, phase: { _tag: "Reading", reads: event.reads } } : state
     case "NeedsTurn":

@@ -26,10 +26,12 @@ import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { Contention } from "./Contention.ts"
 import { conflict, type DatabaseError, fromFailure, lostLock, outdated, type SqlFailure } from "./DatabaseError.ts"
+import * as Nesting from "./Nesting.ts"
 import { OpenTransaction, type Options } from "./OpenTransaction.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
 import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
+import * as UnusedLockWarning from "./UnusedLockWarning.ts"
 
 const ended = "this transaction has ended with a commit or a rollback; "
   + "begin another one, or await all its statements before it ends"
@@ -63,9 +65,14 @@ class Attempt {
     this.#toConflict = toConflict
   }
 
+  readonly state: Nesting.Outer["state"] = () => this.#isOver ? "Over" : this.#steps.lockState
+
+  readonly hasUnusedLock = (): boolean =>
+    !this.#isOver && this.#steps.lockState !== "None" && !this.#steps.isWrite && this.#store.mark() === 0
+
   /** Waits for the write lock. Returns false if the token has no right to it. */
-  lock(): Effect.Effect<boolean> {
-    return Effect.match(this.#steps.lock, {
+  lock(mode: "Locked" | "Reserved"): Effect.Effect<boolean> {
+    return Effect.match(mode === "Locked" ? Effect.asVoid(this.#steps.lock) : this.#steps.reserve, {
       onSuccess: () => true,
       onFailure: (error) => {
         this.#lockFailure = error
@@ -262,26 +269,44 @@ const readingAttemptsMax = 5
 /** So many attempts ask for no tentative results after a leader of level 4 has refused them. */
 const plainAttemptsMax = 1000
 
-const IsDeferred = Context.Reference<boolean>("titan/sql/IsDeferred", { defaultValue: () => false })
+/**
+ * - `Locked` has the write lock until its end.
+ * - `Snapshot` reads a snapshot, and takes the lock at its first write, like SQLite's `begin`.
+ * - `Reserved` is a `Snapshot` that has the lock for its first second. Programs call both updates
+ *   and reports "deferred". An update must not conflict, and a report must not keep the lock.
+ */
+export type Mode = "Locked" | "Reserved" | "Snapshot"
 
-/** Like SQLite's plain `begin`, it reads a snapshot, and takes the lock at its first write. */
-export const beginDeferred = ({ begin }: Service.Database): Service.Database["begin"] =>
-  Effect.provideService(begin, IsDeferred, true)
+const BeginMode = Context.Reference<Mode>("titan/sql/BeginMode", { defaultValue: () => "Locked" })
+
+type Begin = Service.Database["begin"]
+
+export const beginAs = ({ begin }: Service.Database, mode: Mode): Begin => Effect.provideService(begin, BeginMode, mode)
+
+export const beginDeferred = (database: Service.Database): Begin => beginAs(database, "Snapshot")
 
 /** A token for reading gets a snapshot, because libraries begin all their transactions alike. */
-const beginOnce = (access: Access, isDeferred: boolean): Service.Database["begin"] =>
-  Effect.flatMap(access.circumstances, (given) => {
-    const options: Options = { holdMs: lockHoldMs, usesSnapshot: isDeferred, isTiedToConnection: true }
-    const attempt = new Attempt(new OpenTransaction(access, given, options), isDeferred ? outdated : lostLock)
-    const begun = Effect.succeed(toTransaction(attempt))
-    if (isDeferred) return begun
-    return Effect.flatMap(attempt.lock(), (mayWrite) => mayWrite ? begun : beginOnce(access, true))
-  })
+const beginOnce: (access: Access, wanted: Mode, observe: UnusedLockWarning.Observe) => Begin = Effect.fnUntraced(
+  function*(access, wanted, observe) {
+    const { isLockedOut, isNested } = yield* Nesting.of(access)
+    const mode = isNested ? "Snapshot" : wanted
+    const usesSnapshot = mode !== "Locked"
+    const options: Options = { holdMs: lockHoldMs, usesSnapshot, isTiedToConnection: true, isLockedOut }
+    const steps = new OpenTransaction(access, yield* access.circumstances, options)
+    const attempt = new Attempt(steps, usesSnapshot ? outdated : lostLock)
+    const tx = Nesting.mark(toTransaction(attempt), { access, state: attempt.state })
+    if (mode === "Snapshot") return tx
+    const mayWrite = yield* attempt.lock(mode)
+    return yield* mayWrite ? observe(tx, attempt.hasUnusedLock) : beginOnce(access, "Snapshot", observe)
+  }
+)
 
-export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
+export const make = (access: Access, name: string): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
+  const observe = UnusedLockWarning.make(name)
   let plainAttempts = 0
   const contentions = new TextCache<Contention>()
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
+    const { isLockedOut, isNested } = yield* Nesting.of(access)
     // A replay may never have the same results, and must not hide the error of the function.
     let hasFailedToConfirm = false
     // A function that meets a conflict before its first write may never need the lock.
@@ -293,13 +318,13 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
       let contention: Contention | undefined
       const onFirst = ({ sql }: Statement): number | undefined => {
         contention = contentions.get(sql) ?? contentions.set(sql, new Contention())
-        takesNoLock = !contention.needsLock()
+        takesNoLock = isNested || !contention.needsLock()
         return takesNoLock ? undefined : holdMs
       }
       const acceptsTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
       const options: Options = takesNoLock
-        ? { holdMs: 0, onFirst, usesSnapshot: count > 1, acceptsTentative }
-        : { holdMs, acceptsTentative }
+        ? { holdMs: 0, onFirst, usesSnapshot: count > 1, acceptsTentative, isLockedOut }
+        : { holdMs, acceptsTentative, isLockedOut }
       const steps = new OpenTransaction(access, yield* access.circumstances, options)
       const attempt = new Attempt(steps, () => conflict(1))
       const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
@@ -318,6 +343,6 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   return {
     attempts,
     transaction: (body) => attempts((open) => Effect.tap(body(Struct.omit(open, ["commit", "rollback"])), open.commit)),
-    begin: Effect.flatMap(IsDeferred, (isDeferred) => beginOnce(access, isDeferred))
+    begin: Effect.flatMap(BeginMode, (mode) => beginOnce(access, mode, observe))
   }
 }

@@ -18,8 +18,9 @@ import { SettingsError } from "../../../services/errors/RaftErrors.ts"
 import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import { RaftClient } from "../../../services/RaftClient.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
+import * as Nesting from "../client/Nesting.ts"
 import * as StatementSpans from "../client/StatementSpans.ts"
-import { beginDeferred } from "../client/Transactions.ts"
+import { beginAs, type Mode } from "../client/Transactions.ts"
 import * as Database from "../Database.ts"
 import { nameProblem } from "../model/Limits.ts"
 import { toRow } from "../model/Rows.ts"
@@ -111,6 +112,9 @@ interface InTransaction extends Connection {
 /** Matches the values of `SqlClient.BeginTransaction` with which SQLite takes no lock. */
 const deferredBegin = /^\s*begin(?:\s+deferred)?(?:\s+transaction)?[\s;]*$/i
 
+const modeOf = (begin: string = ""): Mode =>
+  /\bread\s*only\b/i.test(begin) ? "Snapshot" : deferredBegin.test(begin) ? "Reserved" : "Locked"
+
 type Key = SqlClient.SqlClient["transactionService"]
 
 /** The key under which the innermost `withTransaction` of this driver keeps its connection. */
@@ -127,8 +131,7 @@ const withTransactionOf = (
     spanAttributes,
     // Only this part may be interrupted, so it waits for the lock. Its scope rolls back.
     acquireConnection: Effect.fnUntraced(function*(restore) {
-      const isDeferred = deferredBegin.test((yield* SqlClient.BeginTransaction) ?? "")
-      const titan = yield* restore(isDeferred ? beginDeferred(database) : database.begin)
+      const titan = yield* restore(beginAs(database, modeOf(yield* SqlClient.BeginTransaction)))
       yield* Effect.addFinalizer(() => titan.rollback)
       return { ...connectionOf(titan), titan, savepoints: new Map() }
     }),
@@ -147,7 +150,12 @@ const withTransactionOf = (
         Effect.mapError(toSqlError("rollback"))
       )
   })
-  return (effect) => Effect.provideService(withTransaction(effect), Innermost, transactionService)
+  const enclose = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+    Effect.withFiber((fiber) => {
+      const { titan } = Context.getUnsafe(fiber.context, transactionService)[0] as InTransaction
+      return Effect.provideService(effect, Nesting.Enclosing, Nesting.inside(fiber.getRef(Nesting.Enclosing), titan))
+    })
+  return (effect) => Effect.provideService(withTransaction(enclose(effect)), Innermost, transactionService)
 }
 
 const make = Effect.fnUntraced(function*(options: Options) {
@@ -175,7 +183,9 @@ const make = Effect.fnUntraced(function*(options: Options) {
  * **Details**
  *
  * `withTransaction` waits for the write lock, and runs its effect once. Other writes wait for its
- * end. The `reason.cause` of a `SqlError` is the error of Titan.
+ * end, so provide `SqlClient.BeginTransaction` as `"BEGIN READ ONLY"` if it only reads.
+ *
+ * The `reason.cause` of a `SqlError` is the error of Titan.
  *
  * The client obeys `SqlClient.SafeIntegers`. Several programs may run the `Migrator` at once.
  *

@@ -1,0 +1,41 @@
+/**
+ * Records the transactions whose callbacks enclose the running code. A transaction must not wait
+ * for their lock, because they may be waiting for it, and all other writes would stall.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type { Access } from "./Access.ts"
+import type { OpenTransaction } from "./Service.ts"
+
+export interface Outer {
+  /** Identifies the client and the database. */
+  readonly access: Access
+  readonly state: () => "None" | "Reserved" | "Held" | "Over"
+}
+
+export const Enclosing = Context.Reference<ReadonlyArray<Outer>>("titan/sql/Enclosing", { defaultValue: () => [] })
+
+const outerKey: unique symbol = Symbol("outer")
+
+type Marked = OpenTransaction & { readonly [outerKey]?: Outer }
+
+/** Prepares a transaction for `inside`. */
+export const mark = (tx: OpenTransaction, outer: Outer): Marked => ({ ...tx, [outerKey]: outer })
+
+/** Returns the value of `Enclosing` for the callback of `tx`. */
+export const inside = (enclosing: ReadonlyArray<Outer>, tx: Marked): ReadonlyArray<Outer> =>
+  enclosing.concat(tx[outerKey] ?? []).filter(({ state }) => state() !== "Over")
+
+export interface Nesting {
+  /** True if an enclosing transaction has taken the lock. A new one then begins without it. */
+  readonly isNested: boolean
+  /** Ignores a reserved lock, because that expires soon. */
+  readonly isLockedOut: () => boolean
+}
+
+export const of = (access: Access): Effect.Effect<Nesting> =>
+  Effect.map(Enclosing, (enclosing) => {
+    const has = (state: "Reserved" | "Held"): boolean =>
+      enclosing.some((outer) => outer.access === access && outer.state() === state)
+    return { isNested: has("Held") || has("Reserved"), isLockedOut: () => has("Held") }
+  })
