@@ -263,7 +263,6 @@ export class OpenTransaction {
    * still valid if nobody has written since.
    */
   readonly #sendIfCurrent = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
-    yield* this.release
     if (!(yield* reads.isCurrent)) return conflict
     this.transcript.forgetReads()
     this.#state = step(this.#state, { _tag: "NeedsTurn" })
@@ -273,12 +272,18 @@ export class OpenTransaction {
   })
 
   readonly #sendAfterSnapshot = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
+    // A replay with other results would cost a reserved lock.
+    if (this.lockState === "Held" && !this.transcript.isDeterministic && (yield* reads.isCurrent)) {
+      return yield* this.#sendIfCurrent(end, reads)
+    }
     // The conflict of a commit enters the log, and would then look like another's write.
     const first = end._tag === "Commit" && this.#state.holdMs > 0 && this.transcript.steps.length > 0
       ? noStatements
       : end
     const outcome = yield* this.#send(first)
-    if (outcome._tag === "Conflict" && first._tag !== "Commit") return yield* this.#sendIfCurrent(end, reads)
+    if (outcome._tag === "Conflict" && first._tag !== "Commit") {
+      return yield* Effect.andThen(this.release, this.#sendIfCurrent(end, reads))
+    }
     return first !== end && outcome._tag === "Open" ? yield* this.#send(end) : outcome
   })
 

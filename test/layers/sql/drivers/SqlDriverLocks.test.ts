@@ -68,6 +68,15 @@ describe("a deferred transaction", () => {
   )
 
   test(
+    "commits each of several updates whose reads differ in every run",
+    Effect.fn(function*(sql) {
+      const update = sql.withTransaction(Effect.andThen(sql`select count(*), random() from users`, sql.unsafe(insert)))
+      yield* Effect.replicateEffect(deferred(update), 3, { concurrency: "unbounded" })
+      assert.strictEqual(yield* count(sql), 3)
+    })
+  )
+
+  test(
     "frees the lock when it ends without a write",
     Effect.fn(function*(sql, shop) {
       yield* deferred(sql.withTransaction(count(sql)))
