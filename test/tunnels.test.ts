@@ -3,7 +3,6 @@
  *
  * @module-tag slow
  */
-import type { ServerStatus } from "../src/services/status/ServerStatus.ts"
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -14,6 +13,7 @@ import { createServer } from "node:http"
 import { connect as dial } from "node:net"
 import { KeyValueProtocol, RaftClient, RaftClientHttp, Server, StateMachine } from "../src/index.ts"
 import { connect } from "../src/promise.ts"
+import type { ServerStatus } from "../src/services/status/ServerStatus.ts"
 import { directory } from "./cli/titan.ts"
 import { listen } from "./layers/httpRequests.ts"
 import { freePorts } from "./processes/LocalCluster.ts"

@@ -64,7 +64,7 @@ type Json = any
  *
  * **Locks**
  *
- * A call that begins under a lock or lease throws `Unrecoverable`. A lock that the handler holds
+ * A call that begins under a lock or lease fails the job. A lock that the handler holds
  * keeps a waiting job in its worker.
  *
  * A wait can leave a lock without code to release it: a step has kept it from `acquire`, or its
@@ -170,13 +170,13 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
         })
       const problem = functionProblem(work, `job.step("charge", () => charge(id))`)
       return call(
-        checked(options, retryNames, () => step(steps(), name, plainJson, options, whole), problem),
+        checked(steps, options, retryNames, () => step(steps(), name, plainJson, options, whole), problem),
         "step"
       ) as never
     },
     transaction: (name, database, body, options = {}) => {
       const transact = transactOf(database)
-      if (transact === undefined) return call(Effect.fail(new Unrecoverable(unknownDatabase)))
+      if (transact === undefined) return call(steps().refuse(unknownDatabase))
       const here = contextOfStep(attempt)
       const begin = () =>
         transaction(steps(), name, plainJson, options, (seal, within) => {
@@ -188,15 +188,15 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
           return unlessAborted(attempt, () => here(within, () => transact(database, sealed)))
         })
       const problem = functionProblem(body, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
-      return call(checked(options, retryNames, begin, problem), "step") as never
+      return call(checked(steps, options, retryNames, begin, problem), "step") as never
     },
     patched: (name) => call(patched(steps(), name)),
     sleep: (name, until) => call(sleep(steps(), name, until)),
     waitFor: (name, options = {}) => {
       const begin = () => Effect.map(waitFor(steps(), name, plainJson, options.timeout), Option.getOrUndefined)
-      return call(checked(options, ["timeout"], begin)) as never
+      return call(checked(steps, options, ["timeout"], begin)) as never
     },
     waitForChildren: (name, children, options: object = {}) =>
-      call(checked(options, [], () => waitForChildren(steps(), name, children)))
+      call(checked(steps, options, [], () => waitForChildren(steps(), name, children)))
   }
 }

@@ -16,6 +16,7 @@ import { makeKeys } from "../layers/queue/client/QueueClient.ts"
 import { Within } from "../layers/queue/client/steps/calls/CallScope.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
+import { unwatched } from "../services/time/WatchedClock.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
 import { currentPart, JobLocks } from "./JobLocks.ts"
@@ -342,7 +343,7 @@ const attempting = <A, B>(
     }
     const work = () => locks.enter(() => noticingEnd(running, begin, finish))
     return untilSettled(work, controller, ending)
-  })
+  }).pipe(unwatched)
 
 /** Returns a function that makes queues. */
 export const make =

@@ -6,7 +6,8 @@ import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
 import { Unrecoverable } from "../layers/queue/client/JobErrors.ts"
 import { Within } from "../layers/queue/client/steps/calls/CallScope.ts"
-import type { Host, JobSteps } from "../layers/queue/client/steps/calls/JobSteps.ts"
+import type { JobSteps } from "../layers/queue/client/steps/calls/JobSteps.ts"
+import type { Host } from "../layers/queue/client/steps/order/Run.ts"
 import { isCopy } from "../layers/queue/client/steps/records/ErrorCopy.ts"
 import { stepsMax } from "../layers/queue/model/Limits.ts"
 import { forCaller } from "./Errors.ts"
@@ -134,7 +135,10 @@ export class StepHost implements Host {
       }
       if (signal.aborted && !steps.hasFailed && !this.#isCutOff) return reject(readReason())
       if (caller?.run === locks && caller.held.size > 0) {
-        return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`))
+        // The rejection releases the lock. A workflow has failed by then, so its `catch` runs no step.
+        const problem = `a job can't begin a step or a wait while it ${lockAdvice}`
+        const refusing = fork(Effect.provideService(steps.refuse(problem), Within, caller.within))
+        return void refusing.addObserver(() => reject(new Unrecoverable(problem)))
       }
       locks.beginStep(caller)
       const isInCleanUp = caller?.within?.path === ""

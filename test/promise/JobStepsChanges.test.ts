@@ -1,7 +1,7 @@
 /** Deployments that change the code of a job while it waits. */
 import { assert, describe, it } from "vitest"
 import type { WorkflowJob } from "../../src/promise.ts"
-import { failure, start } from "./jobCluster.ts"
+import { start } from "./jobCluster.ts"
 
 type Handler = (job: WorkflowJob, step: (name: string) => Promise<unknown>) => unknown
 
@@ -64,16 +64,6 @@ describe("a workflow that leaves its history", () => {
     await deploy(inTurn("cancel"))
     assert.deepStrictEqual([await stuck(), seen], [{ expected: `step "ship"`, actual: `step "cancel"` }, []])
   })
-
-  it("is not one that has caught the refusal of a wait", async () => {
-    const { deploy, finish } = await startJob()
-    await deploy(async (job) => {
-      await failure(job.sleep("invalid", new Date(Number.NaN)))
-      await failure(job.waitForChildren("wrong", 5 as never))
-      await job.waitFor("go")
-    })
-    await finish()
-  })
 })
 
 describe("a step that is added to the winner of a race", () => {
@@ -131,12 +121,16 @@ describe("job.patched", () => {
     assert.include(new TextDecoder().decode(note?.value), `"patches":[["first",true]]`)
   })
 
-  it("needs a name, and is refused inside a step", async () => {
-    const { deploy, seen } = await startJob()
-    await deploy(async (job) =>
-      seen.push(await failure(job.patched("")), await job.step("a", () => failure(job.patched("x"))))
-    )
-    assert.match(seen.join(), /^Unrecoverable: .*a patch.*,Unrecoverable: a step or clean-up can't call/)
+  it.each([["go", "ship"], ["go"]])("stops old code at a job that has taken it: %s %s", async (...old) => {
+    const { deploy, jobs, seen, stuck } = await startJob()
+    const changed: Handler = async (job, step) =>
+      inTurn("go", await job.patched("later") ? "capture" : "ship")(job, step)
+    await deploy(changed)
+    await deploy(inTurn(...old))
+    await jobs.send("a", "go", 1)
+    assert.strictEqual((await stuck())?.expected, `patched "later"`)
+    await deploy(changed)
+    assert.deepStrictEqual(seen, ["capture"])
   })
 })
 

@@ -1,7 +1,7 @@
 /** The outcomes that a handler gets from its calls, and those that it must never get. */
 import { setImmediate } from "node:timers/promises"
 import { assert, describe, it, onTestFinished } from "vitest"
-import { RetryLater } from "../../src/promise.ts"
+import { RetryLater, type WorkflowJob } from "../../src/promise.ts"
 import { failure, inTurns, start, startWithWarnings } from "./jobCluster.ts"
 
 class CardError extends Error {
@@ -193,5 +193,54 @@ describe("a step of a workflow", () => {
     stop.abort()
     void begin()
     assert.strictEqual(await jobs.result("a"), "try 2")
+  })
+})
+
+describe("a workflow", () => {
+  const charge = (job: WorkflowJob) => job.step("charge", () => job.step("debit", decline([])), { attempts: 1 })
+
+  it.each<[string, (job: WorkflowJob) => Promise<unknown>]>([
+    ["two steps with the name", (job) => job.step("a", () => 1).then(() => job.step("a", () => 1))],
+    ["an invalid Date", (job) => job.sleep("invalid", new Date(Number.NaN))],
+    ["\"wrong\"", (job) => job.waitForChildren("wrong", 5 as never)],
+    ["attempts", (job) => job.step("a", () => 1, { attempts: 0 })],
+    ["a patch", (job) => job.patched("")],
+    ["a step or clean-up can't call", (job) => job.step("a", () => job.patched("x"))],
+    ["inner steps would not run again", (job) => charge(job).catch(() => charge(job))]
+  ])("fails past its `catch` with: %s", async (message, mistake) => {
+    const { jobs, seen } = await start()
+    void jobs.workflow((_, job) => mistake(job).catch(() => seen.push("catch")))
+    assert.include(await failure(jobs.run(1)), message)
+    assert.isEmpty(seen)
+  })
+
+  it("begins no step of a limiter after it has failed, so that a retry goes on", async () => {
+    const { jobs, seen } = await start()
+    void jobs.workflow((_, job) => {
+      const limit = inTurns()
+      const pay = (name: string) => seen.push(name) === 2 ? Promise.reject(new Error("503")) : 1
+      return Promise.all(["a", "b", "c"].map((name) => limit(() => job.step(name, () => pay(name)))))
+    })
+    assert.include(await failure(jobs.run(1, { id: "a", attempts: 1 })), "503")
+    await jobs.retry("a")
+    await jobs.result("a")
+    assert.deepStrictEqual(seen, ["a", "b", "b", "c"])
+  })
+
+  it.each([3, 4])("gets all of %i stored payments, although it races them against its own timers", async (count) => {
+    const { advance, jobs, seen, titan: { clock } } = await start()
+    void jobs.workflow(async (_, job) => {
+      const within = (name: string, ms: number, limitMs: number) =>
+        Promise.race([job.step(name, () => clock.sleep(ms).then(() => 1)), clock.sleep(limitMs).then(() => 0)])
+      const report = within("report", 30_000, 10_000).then(() => job.step("cache", () => 1))
+      let paid = 0
+      for (let i = 0; i < count; i++) paid += await within(`pay ${i}`, 4000, 5000)
+      await report
+      await job.sleep("settle", "1 minute")
+      await job.step("ship", () => seen.push(paid))
+    })
+    await jobs.add(1)
+    await advance("3 minutes")
+    assert.deepStrictEqual(seen, [count])
   })
 })

@@ -5,6 +5,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { featuresOf } from "./generate.ts"
+import { checkOperators } from "./operators.ts"
 import { report, search, shrink } from "./search.ts"
 import type { Subject } from "./Workflow.ts"
 
@@ -36,4 +37,10 @@ describe.each(["promise", "effect"] as const)("a job of the %s API behaves like 
     "in a workflow, with %s (seed %i)",
     (_, seed) => check({ entry: "workflow", api }, seed)
   )
+})
+
+describe("a workflow with Effect's operators takes one path", () => {
+  for (let seed = 1; seed <= 60; seed++) {
+    it(`seed ${seed}`, { tags: seed <= 6 ? [] : ["long/seeds"] }, () => checkOperators(seed))
+  }
 })

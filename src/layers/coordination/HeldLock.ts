@@ -13,6 +13,7 @@ import * as Scope from "effect/Scope"
 import { untilAnswered } from "../../services/retries/Retry.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import * as TestHooks from "../../services/time/TestHooks.ts"
+import { unwatched } from "../../services/time/WatchedClock.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import { type Lease, type LeaseLost, LockLost, type Service } from "../kv/KeyValueClient.ts"
@@ -146,7 +147,7 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     isDeleted = reason === "Deleted"
     Effect.runForkWith(context)(fail("unknown")).addObserver((exit) => lost.fire(exit))
   }
-  const guard = yield* Effect.forkIn(Effect.map(untilLost(options, keys), announce), scope)
+  const guard = yield* Effect.forkIn(Effect.map(unwatched(untilLost(options, keys)), announce), scope)
   // A lost lock needs no watch.
   lost.addObserver(() => guard.interruptUnsafe())
   yield* Effect.acquireRelease(

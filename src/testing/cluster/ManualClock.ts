@@ -5,6 +5,7 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import * as RealTime from "../../services/time/RealTime.ts"
+import { baseOf } from "../../services/time/WatchedClock.ts"
 import { aroundCalls } from "./Calls.ts"
 import { type Claim, claimWhile } from "./real-work/RealOperations.ts"
 import { type AnyFiber, manualClocks, RealWork, unseen } from "./real-work/RealWork.ts"
@@ -14,7 +15,7 @@ import * as Stalls from "./Stalls.ts"
 export const ownClocks = new WeakSet<Clock.Clock>()
 
 /** Returns whether only the test moves the clock. */
-export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && !ownClocks.has(clock)
+export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && !ownClocks.has(baseOf(clock))
 
 /** All clusters on one clock share this, because each detector slows every promise and fiber. */
 class ClockWatch {
@@ -35,7 +36,7 @@ class ClockWatch {
 
   #onBegun(type: string): boolean {
     const fiber = type === "PROMISE" || type === "Timeout" ? Fiber.getCurrent() : undefined
-    if (fiber?.getRef(Clock.Clock) === this.#clock) {
+    if (fiber !== undefined && baseOf(fiber.getRef(Clock.Clock)) === this.#clock) {
       const waiter = this.#waiter
       if (waiter === undefined || waiter.id < fiber.id || waiter.pollUnsafe() !== undefined) this.#waiter = fiber
     }
@@ -45,7 +46,7 @@ class ClockWatch {
 
   #claim(): Claim | undefined {
     const fiber = Fiber.getCurrent() ?? this.#waiter
-    if (fiber?.getRef(Clock.Clock) !== this.#clock) return undefined
+    if (fiber === undefined || baseOf(fiber.getRef(Clock.Clock)) !== this.#clock) return undefined
     return claimWhile(() => fiber.id >= this.passingId && fiber.pollUnsafe() === undefined)
   }
 
@@ -75,7 +76,7 @@ class ClockWatch {
 
 const watches = new WeakMap<Clock.Clock, ClockWatch>()
 
-export const workOf = (clock: Clock.Clock): RealWork | undefined => watches.get(clock)?.work
+export const workOf = (clock: Clock.Clock): RealWork | undefined => watches.get(baseOf(clock))?.work
 
 /** Pauses for `ms` of real time if real work is under way, for which `fiber` may wait. */
 export const keepPace = (ms: number, fiber: AnyFiber): Effect.Effect<void> =>

@@ -19,6 +19,7 @@ import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/time/TestHooks.ts"
+import { unwatched } from "../../../services/time/WatchedClock.ts"
 import { toMs } from "../Arguments.ts"
 import type { StoreResult } from "../v2/Messages.ts"
 import { decodeKey, type Key } from "./KeyRange.ts"
@@ -292,6 +293,6 @@ export const scoped = (store: StoreAccess, hooks: TestHooks.TestHooks = TestHook
     }
     restingOf.set(lease, (isResting) => renewals.setResting(kept, isResting))
     return lease
-  })
+  }, unwatched)
   return open
 }

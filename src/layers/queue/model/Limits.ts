@@ -62,6 +62,16 @@ export const loggedLinesMax = 30_000
 export const unfinishedMs = 30_000
 /** The longest name of a step or a schedule, in characters. */
 export const nameMax = 200
+/** Fibers beside each other can need so many turns to decide a race. */
+export const settleTurns = 3
+/** An outcome waits for so many reports in a row, because a loop can report for ever. */
+export const reportsMax = 16
+/** A waiting job stays in its worker for a timer that is due so soon after its latest call. */
+export const timerStayMs = 10_000
+/** The history notes so many timers that fire between two calls. Further ones are a heartbeat's. */
+export const notedFiringsMax = 1000
+/** Timers wake a waiting job so often in a row on time. Then each pause doubles. */
+export const timelyWakesMax = 16
 /** A job stays in its worker for a shorter wait. */
 export const briefWaitMs = 100
 /** A wait beside other steps checks so often whether it has ended, or whether the job is idle. */

@@ -4,7 +4,7 @@ import type { AttemptEnd, Outcome } from "./JobCommands.ts"
 import { shortTextMax, unmarkedStuckMs } from "./Limits.ts"
 import { parsePath } from "./StepRecords.ts"
 
-const methods: Readonly<Record<string, string>> = { wait: "waitFor", children: "waitForChildren" }
+const methods: Readonly<Record<string, string>> = { patch: "patched", wait: "waitFor", children: "waitForChildren" }
 
 const callInWords = (call: string): string => {
   const { kind, name, occurrence } = parsePath(call)

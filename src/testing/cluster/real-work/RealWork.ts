@@ -9,6 +9,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import type { Socket } from "node:net"
 import * as Handoffs from "../../../services/scheduling/Handoffs.ts"
 import * as RealTime from "../../../services/time/RealTime.ts"
+import { baseOf } from "../../../services/time/WatchedClock.ts"
 import * as RealOperations from "./RealOperations.ts"
 import { RealReaders } from "./RealReaders.ts"
 import { RealServers } from "./RealServers.ts"
@@ -53,7 +54,7 @@ export const manualClocks: Shared["manualClocks"] = shared.manualClocks
 /** A cluster of `make` has Effect's default scheduler, which calls `setImmediate` all the time. */
 const isClusterTask = (type: string): boolean => {
   const clock = type === "Immediate" ? Fiber.getCurrent()?.getRef(Clock.Clock) : undefined
-  return clock !== undefined && manualClocks.has(clock)
+  return clock !== undefined && manualClocks.has(baseOf(clock))
 }
 
 /** Such a resource only carries an async context. */

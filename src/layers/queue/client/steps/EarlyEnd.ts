@@ -1,7 +1,9 @@
 /** Keeps a workflow on its path when its handler ends early. */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as WatchedClock from "../../../../services/time/WatchedClock.ts"
 import { released } from "../HeldJobs.ts"
 import { Declined, RetryLater } from "../JobErrors.ts"
 import { find } from "../RetryBackoff.ts"
@@ -13,27 +15,38 @@ import * as History from "./records/History.ts"
  * Runs a handler whose finalizers begin no step if its time limit or its worker interrupts it. The
  * next run goes on before those finalizers.
  */
-export const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.acquireUseRelease(Effect.forkChild(handler), Fiber.join, (fiber) => {
     run.isInterrupted = fiber.pollUnsafe() === undefined
+    run.root.sequencer.timers.close()
     return Fiber.interrupt(fiber)
   })
+
+/** Reads the history before the handler begins, so that a slow read loses no race. */
+export const runHandler = Effect.fnUntraced(
+  function*<A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.fn.Return<A, E, R> {
+    // The first call reports this failure. A job without calls needs no history.
+    yield* Effect.ignore(run.journal.load)
+    const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), (ms) => run.root.sequencer.sleep(ms))
+    return yield* guardFinalizers(run, Effect.provideService(handler, Clock.Clock, clock))
+  }
+)
 
 /** Hands the job back if its handler has returned or thrown before all recorded calls. */
 export const stopIfEarly = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) {
     const { journal, root: { sequencer } } = run
-    sequencer.close()
+    sequencer.close(Exit.isFailure(exit))
     // These errors hand the job back themselves.
     const isPostponed = Exit.isFailure(exit) && (find(exit.cause, RetryLater) ?? find(exit.cause, Declined))
     if (isPostponed || run.suspension !== undefined) return
     if (sequencer.timeline === undefined) {
       // The read outlasts outages. It fails if the job is lost, or can't have steps.
-      const read = yield* Effect.exit(restore(Effect.ignore(journal.refresh())))
+      const read = yield* Effect.exit(restore(Effect.ignore(journal.load)))
       if (Exit.isFailure(read)) run.suspension = released
     }
     const timeline = sequencer.timeline ?? History.read(journal.records).get("")
-    const expected = [...timeline?.required ?? []].find((call) => !sequencer.hasBegun(call))
+    const expected = [...timeline?.required ?? []].find((call) => !sequencer.hasBegun(call)) ?? sequencer.skipped
     if (expected !== undefined) yield* run.markStuck(expected, undefined)
   }
 )

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { backoffDefault } from "../../model/Limits.ts"
 import { policyOf } from "../RetryBackoff.ts"
 import type { RunRules } from "./calls/JobSteps.ts"
-import { guardFinalizers, stopIfEarly } from "./EarlyEnd.ts"
+import { runHandler, stopIfEarly } from "./EarlyEnd.ts"
 import { strictCourse } from "./order/Course.ts"
 import { FinalFailures } from "./order/Failures.ts"
 
@@ -14,7 +14,8 @@ export type { RunRules } from "./calls/JobSteps.ts"
 
 export const strictRules: RunRules = {
   courseOf: (run) => strictCourse((expected, actual) => run.stopAt(expected, actual)),
-  around: guardFinalizers,
+  around: runHandler,
+  hidesOwnErrors: true,
   checkEnd: stopIfEarly,
   retriesOf: policyOf,
   pauseInWorkerMs: backoffDefault.longestMs,

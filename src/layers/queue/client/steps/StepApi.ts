@@ -88,8 +88,9 @@ type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
  * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
  * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
  *
- * A wait interrupts all effects outside of steps, even `Effect.timeout`. It releases a lock, and
- * the next run takes it again. Without `Effect.scoped`, a lock from `Lock.acquire` belongs to the
+ * A wait interrupts all effects outside of steps, but a workflow keeps their timers. It releases a
+ * lock, and the next run takes it again.
+ * Without `Effect.scoped`, a lock from `Lock.acquire` belongs to the
  * scope around the worker.
  *
  * @category models
@@ -143,6 +144,7 @@ const formatIn = <A>({ schema }: StepOptions<A>): Format<A, A> => schema === und
 
 /** Runs a step unless its options are wrong, or `problem` is set. No attempt would differ. */
 export const checked = <A, E, R>(
+  steps: () => JobSteps,
   options: object,
   names: ReadonlyArray<string>,
   run: () => Effect.Effect<A, E, R>,
@@ -152,7 +154,7 @@ export const checked = <A, E, R>(
     const known = Object.fromEntries(names.map((name) => [name, true as const]))
     const found = problem ?? Arguments.options(options) ?? KnownOptions.problem(options, known, "this step") ??
       retriesProblem(options)
-    return found === undefined ? run() : Effect.fail(new Unrecoverable(found))
+    return found === undefined ? run() : steps().refuse(found)
   })
 
 /** Effect would end the fiber of the worker at any other value, past all handlers. */
@@ -173,7 +175,7 @@ const transactionEffect = (result: unknown): Effect.Effect<void, Unrecoverable> 
 }
 
 const interruptsOthers = Effect.logWarning(
-  "a job has left to wait, which interrupts all effects beside the wait, even Effect.timeout; put them into steps, or use the option timeout"
+  "a job has left to wait, which interrupts all effects beside the wait, in work even Effect.timeout; put them into steps, or use the option timeout"
 )
 
 /** A wait in another fiber than the work has something beside it. Warns unless that is a step. */
@@ -190,6 +192,7 @@ const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>
 export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent()): Steps => ({
   step: (name, work, options: object = {}) =>
     checked(
+      steps,
       options,
       ["schema", ...retryNames],
       () =>
@@ -198,6 +201,7 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
     ) as never,
   transaction: (name, database, body, options: object = {}) =>
     checked(
+      steps,
       options,
       ["schema", ...retryNames],
       () =>
@@ -213,10 +217,11 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
   sleep: (name, until) => Effect.suspend(() => waiting(steps(), fiber, sleep(steps(), name, until))),
   waitFor: (name, options = {}) =>
     checked(
+      steps,
       options,
       ["schema", "timeout"],
       () => waiting(steps(), fiber, waitFor(steps(), name, formatIn(options), options.timeout))
     ),
   waitForChildren: (name, children, options: object = {}) =>
-    checked(options, [], () => waiting(steps(), fiber, waitForChildren(steps(), name, children)))
+    checked(steps, options, [], () => waiting(steps(), fiber, waitForChildren(steps(), name, children)))
 })

@@ -1,6 +1,7 @@
 /** The progress and the log lines of one run. */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
+import { unwatched } from "../../../../services/time/WatchedClock.ts"
 import * as Json from "../../../kv/client/Json.ts"
 import { malformed } from "../../../kv/client/StoreAccess.ts"
 import * as Txn from "../../../kv/client/Txn.ts"
@@ -49,7 +50,10 @@ export class Reports {
     return pending ? Effect.flatMap(pending, () => this.#writer?.stored ?? Effect.void) : this.#writer?.stored
   }
 
-  /** A report for which there is no room must not fail the job, whose end may make room. */
+  /**
+   * A report for which there is no room must not fail the job, whose end may make room. In a
+   * workflow, no report may fail, because the next run would take another path.
+   */
   #send<E extends RequestError>(report: (isInStep: boolean) => Effect.Effect<unknown, E>): Effect.Effect<void, E> {
     const tracked = Effect.withFiber((fiber) => {
       if (fiber.getRef(Within) !== undefined) return report(true)
@@ -62,7 +66,13 @@ export class Reports {
       )
     })
     const dropped = (error: RequestError) => this.#worker.warnOfRoom("progress and logs are dropped", error)
-    return Effect.asVoid(Effect.catchIf(tracked, isFull, dropped))
+    const sent = Effect.asVoid(Effect.catchIf(tracked, isFull, dropped))
+    if (!this.#worker.rules.hidesOwnErrors) return sent
+    return Effect.catch(
+      unwatched(sent),
+      ({ _tag, message }) =>
+        this.#worker.steps.warnOnce(`drops its progress or a line of its log: ${_tag === "Malformed" ? message : _tag}`)
+    )
   }
 
   progress(isHeld: Txn.Condition, value: unknown): Effect.Effect<void, WriteError> {

@@ -90,13 +90,17 @@ describe("a step", () => {
       const working = jobs.workflow((kind, job) => {
         const wait = Effect.annotateLogs(job.waitFor("go"), { kind })
         if (kind === "alone") return wait
-        return kind === "steps" ? Effect.race(wait, job.sleep("limit", "1 day")) : Effect.timeout(wait, "1 day")
+        return kind === "steps"
+          ? Effect.race(wait, job.sleep("limit", "1 day"))
+          : Effect.race(wait, kind === "timeout" ? Effect.sleep("1 day") : Effect.never)
       })
       const logger = Logger.map(Logger.formatStructured, ({ annotations }) => void seen.push(annotations.kind))
       yield* inBackground(Effect.provide(working, Logger.layer([logger])))
-      yield* run(jobs.addMany(["alone", "steps", "timeout"].map((payload) => ({ payload, timeLimit: "1 minute" }))))
+      yield* run(
+        jobs.addMany(["alone", "steps", "timeout", "other"].map((payload) => ({ payload, timeLimit: "1 minute" })))
+      )
       yield* TestClock.adjust("10 seconds")
-      assert.deepStrictEqual(seen, ["timeout"])
+      assert.deepStrictEqual(seen, ["other"])
     }))
 
   it.effect("is part of the span of its run, which a wait ends without an error", () =>

@@ -1,12 +1,12 @@
 /** The calls that the work of a job makes, or the work of one of its steps. */
-import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { type CallKind, endedPath, parsePath, pathOf } from "../../../model/StepRecords.ts"
 import type { RetryPolicy } from "../../RetryBackoff.ts"
 import type { Course } from "../order/Course.ts"
 import type { Failures, RunOfFailures } from "../order/Failures.ts"
-import { type Call, type Run, Sequencer } from "../order/Sequencer.ts"
+import type { Run } from "../order/Run.ts"
+import { type Call, Sequencer } from "../order/Sequencer.ts"
 import type { Timeline } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
 import type { WorkerSteps } from "../records/WorkerSteps.ts"
@@ -32,7 +32,6 @@ export class CallScope {
   readonly run: Run
   readonly sequencer: Sequencer
   readonly failures: Failures
-  readonly #course: Course
   /** The number of calls with each kind and name. */
   readonly #counts = new Map<string, number>()
   /** The names that the calls have taken, also those in their own work. */
@@ -41,12 +40,11 @@ export class CallScope {
   /** `step` is the path of the step whose work this is, and empty for the work of the job. */
   constructor(run: RunOfScopes, step: string) {
     this.run = run
-    this.#course = run.rules.courseOf(run, this)
     this.sequencer = new Sequencer(
       run,
       step,
       Effect.tap(run.timelineOf(step), () => run.rules.onSteps(run.worker.steps)),
-      this.#course
+      run.rules.courseOf(run, this)
     )
     this.failures = run.rules.failuresOf(run, this.sequencer, step)
   }
@@ -57,12 +55,6 @@ export class CallScope {
     const occurrence = (this.#counts.get(first) ?? 0) + 1
     this.#counts.set(first, occurrence)
     return pathOf(kind, name, occurrence)
-  }
-
-  /** Begins a wait. A workflow stores the refusal of its arguments, as the work may catch it. */
-  opening<A>(call: Call, open: Effect.Effect<A, StepError>): Effect.Effect<A, StepError> {
-    if (!this.#course.recordsAll) return open
-    return Effect.catchTag(open, "Unrecoverable", (refusal) => this.failures.store(call, Cause.fail(refusal)))
   }
 
   /** Stores the success of a call whose result is in the record `path`, or belongs to it. */

@@ -119,7 +119,7 @@ export const waitForChildren = (
     Effect.fnUntraced(function*(scope, call, isReplayed) {
       const known = journal.known(path)
       if (isReplayed && known !== undefined) return yield* resultsOf(run, name, rangeOf(known))
-      const range = yield* scope.opening(call, add(run, name, children))
+      const range = yield* add(run, name, children)
       yield* awaitEnd(run, scope, call, range)
       const results = yield* resultsOf(run, name, range)
       yield* scope.commitEnd(call, path)

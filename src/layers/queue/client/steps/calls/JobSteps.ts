@@ -8,6 +8,7 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import { Buffer } from "node:buffer"
+import { unwatched } from "../../../../../services/time/WatchedClock.ts"
 import type { StoredOptions } from "../../../model/Job.ts"
 import { overlapMs, roomMs, timeMax } from "../../../model/Limits.ts"
 import { seriesOf } from "../../../model/QueueKeys.ts"
@@ -22,6 +23,7 @@ import { afterFailure, type RetryPolicy, type StepRetries } from "../../RetryBac
 import { CallNames } from "../CallNames.ts"
 import type { Failures, Restore } from "../order/Failures.ts"
 import type { Wait } from "../order/OpenWaits.ts"
+import type { Host } from "../order/Run.ts"
 import type { Call } from "../order/Sequencer.ts"
 import * as History from "../records/History.ts"
 import { type StepError, StepJournal } from "../records/StepJournal.ts"
@@ -39,6 +41,8 @@ export interface RunRules extends ScopeRules {
   readonly retriesOf: (own: StepRetries, around: StoredOptions | undefined) => RetryPolicy | undefined
   /** With promises, a job stays in its worker for a step's pause of up to this length. */
   readonly pauseInWorkerMs: number
+  /** True if only stored outcomes reach the work. Any other error of a call ends the run. */
+  readonly hidesOwnErrors: boolean
   /** Runs when a wait begins behind an open one, which may have lost. `refuse` fails the job. */
   readonly onLostWait: (refuse: Effect.Effect<never>) => Effect.Effect<void>
 }
@@ -61,18 +65,8 @@ interface Reports {
   readonly pending: Effect.Effect<void> | undefined
 }
 
-/** The parts of a run in which promises differ from effects. */
-export interface Host {
-  /** The signal of work with promises. Such work runs no `finally` when its job leaves. */
-  readonly signal?: AbortSignal
-  readonly settle: Effect.Effect<void>
-  /** Called when the job would leave to wait. Returns true if it must stay in its worker. */
-  readonly mustStay: () => boolean
-  /** Asks the running steps of a failed attempt to stop. */
-  readonly abort: () => void
-  /** Returns the errors of steps that the work has never awaited. */
-  readonly ignored: () => ReadonlySet<unknown>
-}
+const lateTimers =
+  "has a timer that fires again and again beside a wait, and now fires less often; put it into a step, or use job.sleep"
 
 export class JobSteps implements RunOfScopes {
   readonly worker: StepWorker
@@ -113,7 +107,7 @@ export class JobSteps implements RunOfScopes {
   isPostponed = false
   /** True if `evict` has ended the run. */
   isEvicted = false
-  /** True once two steps were under way together. */
+  /** True once two calls were under way together, or the job has left with a timer. */
   hasOverlap = false
   host: Host = {
     settle: Effect.yieldNow,
@@ -185,6 +179,28 @@ export class JobSteps implements RunOfScopes {
     return this.#names.take(kind, name, mayPause || this.rules.retriesOf({}, undefined) !== undefined)
   }
 
+  /** Refuses a call. The error of a clean-up, or of a step that has failed, can't change the path. */
+  refuse(problem: string): Effect.Effect<never, Unrecoverable> {
+    const cause = Cause.fail(new Unrecoverable(problem))
+    return Effect.flatMap(
+      Within,
+      (within) =>
+        this.rules.hidesOwnErrors && within?.path !== "" && within?.hasFailed !== true
+          ? this.fail(cause)
+          : Effect.failCause(cause)
+    )
+  }
+
+  #onlyOutcomes<A, E, R>({ failures }: CallScope, name: string, call: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    const isOwn = (cause: Cause.Cause<E>): boolean =>
+      !Cause.hasInterruptsOnly(cause) && failures.isStored?.(cause) === false
+    return Effect.catchCauseIf(
+      call,
+      isOwn,
+      (cause) => this.job.isLost === true ? Effect.interrupt : this.fail(cause, name)
+    )
+  }
+
   /** Makes a call. `run` gets its first turn, unless the history has a failure for it. */
   call<A, E, R>(
     calling: Calling,
@@ -199,7 +215,7 @@ export class JobSteps implements RunOfScopes {
         const hasLeft = this.job.isLost === true || this.isInterrupted || this.suspension !== undefined
         if (within?.path !== "" && (hasLeft || (this.#isOver && !isInStep))) return Effect.interrupt
         const problem = this.#problemOf(calling, within)
-        if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
+        if (problem !== undefined) return this.refuse(problem)
         const scope = isInStep ? within.scope ??= new CallScope(this, within.path) : this.root
         const call: Call = {
           id: scope.nextId(kind, name),
@@ -217,7 +233,7 @@ export class JobSteps implements RunOfScopes {
           typeof turn === "object" && turn.failure !== undefined
             ? scope.failures.replay(turn, turn.failure)
             : run(scope, call, turn !== "New"))
-        return Effect.onExit(restore(running), (exit) => {
+        return Effect.onExit(restore(unwatched(this.#onlyOutcomes(scope, name, running))), (exit) => {
           const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
           if (Exit.isFailure(exit)) {
             this.#names.free(name)
@@ -249,7 +265,7 @@ export class JobSteps implements RunOfScopes {
         if (scope === undefined || Cause.hasInterruptsOnly(cause)) return Effect.void
         within.hasFailed = true
         scope.failures.noteThrown?.(cause)
-        scope.sequencer.close()
+        scope.sequencer.close(true)
         const reopen = () => scope.failures.reopen?.(cause) ?? Effect.void
         return scope.sequencer.isDrained.await.pipe(Effect.flatMap(() => checkMisread(cause)), Effect.flatMap(reopen))
       }
@@ -277,8 +293,8 @@ export class JobSteps implements RunOfScopes {
    * Ends the attempt as if the work had failed with `cause`. The work stops as at a wait, because
    * its `catch` would take the error for the outcome of a call.
    */
-  fail(cause: Cause.Cause<unknown>, step: string): Effect.Effect<never> {
-    return Effect.flatMap(afterFailure(this.queue, this.job.header, this.options, cause, step), (ending) => {
+  fail(cause: Cause.Cause<unknown>, step?: string): Effect.Effect<never> {
+    return Effect.flatMap(unwatched(afterFailure(this.queue, this.job.header, this.options, cause, step)), (ending) => {
       if (this.#isOver) return Effect.interrupt
       this.suspension = ending
       this.hasFailed = true
@@ -288,7 +304,7 @@ export class JobSteps implements RunOfScopes {
 
   #interrupt(): Effect.Effect<never> {
     this.job.onLost?.()
-    this.root.sequencer.close()
+    this.root.sequencer.close(this.hasFailed)
     return Effect.interrupt
   }
 
@@ -311,6 +327,13 @@ export class JobSteps implements RunOfScopes {
     return this.suspend(waits)
   }
 
+  runAgain(): Effect.Effect<never> {
+    return Effect.flatMap(
+      this.clock.nowMs,
+      (ms) => this.evict([{ dueMs: Math.ceil(ms), isForChildren: false, isBackoff: true }])
+    )
+  }
+
   /** Hands the job back without using an attempt, because this run has left its history. */
   markStuck(expected: string, actual: string | undefined): Effect.Effect<void> {
     const outcome = stuck(expected, actual)
@@ -325,14 +348,17 @@ export class JobSteps implements RunOfScopes {
   }
 
   leave(waits: ReadonlyArray<Wait>): Effect.Effect<boolean, StepError> {
-    const isIdle = this.#open.size === waits.length
+    const isIdle = this.#open.size === waits.filter(({ timer }) => timer === undefined).length
     const isPausing = waits.some((wait) => wait.isInWorker)
     if (isPausing && this.host.signal?.aborted === true) return Effect.interrupt
     const stays = !isIdle || (isPausing ? this.#staysForPause() : this.#staysForWait())
     if (stays) return Effect.succeed(false)
     const lines = this.journal.takeLines()
     if (lines !== undefined) return Effect.as(this.journal.write(lines), true)
-    return isPausing ? this.evict(waits) : this.suspend(waits)
+    const timer = waits.at(-1)?.timer
+    this.hasOverlap ||= timer !== undefined
+    const warning = timer === "Late" ? this.worker.steps.warnOnce(lateTimers) : Effect.void
+    return Effect.flatMap(warning, () => isPausing ? this.evict(waits) : this.suspend(waits))
   }
 
   #staysForPause(): boolean {

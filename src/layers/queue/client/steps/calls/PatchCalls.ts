@@ -1,6 +1,5 @@
 /** The call that tells changed code whether a job may take its new steps. */
 import * as Effect from "effect/Effect"
-import { Unrecoverable } from "../../JobErrors.ts"
 import { nameProblem } from "../../OptionChecks.ts"
 import type { StepError } from "../records/StepJournal.ts"
 import { Within } from "./CallScope.ts"
@@ -11,5 +10,5 @@ export const patched = (run: JobSteps, name: string): Effect.Effect<boolean, Ste
     const problem = fiber.getRef(Within)?.run === run
       ? "a step or clean-up can't call job.patched; call it before, in the handler"
       : nameProblem("a patch", name)
-    return problem === undefined ? run.root.sequencer.patched(name) : Effect.fail(new Unrecoverable(problem))
+    return problem === undefined ? run.root.sequencer.patched(name) : run.refuse(problem)
   })

@@ -3,10 +3,11 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { slotWaitMs, timeMax } from "../../../model/Limits.ts"
+import { type CallKind, parsePath, pathOf } from "../../../model/StepRecords.ts"
 import { RetryLater, Unrecoverable } from "../../JobErrors.ts"
 import { find, jittered, type RetryPolicy, stepPauseMs, type StepRetries } from "../../RetryBackoff.ts"
 import type { Call } from "../order/Sequencer.ts"
-import { attemptsPath, type Failure, failureIn } from "../records/History.ts"
+import { attemptsPath, type Failure, failureIn, read } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
 import * as StoredErrors from "../records/StoredErrors.ts"
 import { type CallScope, type StepWork, Within } from "./CallScope.ts"
@@ -48,8 +49,23 @@ const staysFor = (run: JobSteps, { jitterMs = 0 }: RetryPolicy, ms: number): boo
 /** Ends a long wait for a slot, because the step in it may need something that this run holds. */
 const evictLater = Effect.fnUntraced(function*(run: JobSteps): Effect.fn.Return<never> {
   yield* Effect.sleep(Math.max(0, Math.min(slotWaitMs, spareMs(run))))
-  const dueMs = Math.ceil(yield* run.clock.nowMs)
-  return yield* run.evict([{ dueMs, isForChildren: false, isBackoff: true }])
+  return yield* run.runAgain()
+})
+
+/** The steps inside of a failed step keep their outcomes, so its repetition could not run them. */
+const refuseRepeatedParts = Effect.fnUntraced(function*(run: JobSteps, call: Call, path: string) {
+  const { kind, name, occurrence } = parsePath(call.id)
+  if (occurrence === 1) return
+  yield* run.journal.refresh()
+  const timelines = read(run.journal.records)
+  const earlier = pathOf(kind as CallKind, name, occurrence - 1)
+  const [failed] = [...timelines.values()].flatMap(({ entryOf }) => entryOf.get(earlier) ?? [])
+  if ((timelines.get(path)?.entries[0]?.gate.revision ?? Infinity) > (failed?.gate.revision ?? 0)) return
+  return yield* run.refuse(
+    `the job repeats the failed step ${
+      JSON.stringify(name)
+    }, whose inner steps would not run again; number its name and theirs`
+  )
 })
 
 /** Repeats `work` until it succeeds, or stores the failure that ends it. */
@@ -66,6 +82,7 @@ export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
   // A job can't leave inside of a step, so the attempts of an inner step need no records.
   const isInner = scope !== run.root
   const policy = rules.retriesOf(retries, isInner ? (yield* Within)?.policy : run.options)
+  if (rules.hidesOwnErrors) yield* refuseRepeatedParts(run, call, path)
   let { count, dueMs } = storedAttempts(run, attemptsPath(call.id))
   for (;;) {
     if (policy !== undefined && dueMs >= 0) {

@@ -38,14 +38,14 @@ const deadlineOf = Effect.fnUntraced(function*({ clock, journal }: JobSteps, pat
 
 export const sleep = (run: JobSteps, name: string, until: Until): Effect.Effect<void, StepError> => {
   if (until === undefined) {
-    return Effect.fail(new Unrecoverable(`sleep takes a name and a time, as in job.sleep("settle", "3 days")`))
+    return run.refuse(`sleep takes a name and a time, as in job.sleep("settle", "3 days")`)
   }
   const endedBefore = ({ atMs, revision }: Gate, id: string): Effect.Effect<boolean> => {
     const known = run.journal.known(id)
     return Effect.succeed((known?.revision ?? Infinity) < revision && Number(known?.text) <= atMs)
   }
   const wait = Effect.fnUntraced(function*(scope: CallScope, call: Call) {
-    const dueMs = yield* scope.opening(call, deadlineOf(run, call.id, "the time to sleep", until))
+    const dueMs = yield* deadlineOf(run, call.id, "the time to sleep", until)
     yield* scope.sequencer.wait(call, { dueMs, isForChildren: false })
     yield* scope.commitEnd(call, call.id)
   })
@@ -138,13 +138,16 @@ class MessageWait {
 
   receive<A>(scope: CallScope, call: Call, format: Format<A, A>, timeout: Until | undefined, isReplayed: boolean) {
     return isReplayed ? this.#result(format) : Effect.gen({ self: this }, function*() {
-      yield* scope.sequencer.wait(call, yield* scope.opening(call, this.#open(call.id, timeout)))
+      yield* scope.sequencer.wait(call, yield* this.#open(call.id, timeout))
       const { text } = yield* this.#close(this.#place)
       if (this.#wait.isReplaced && text !== timedOut) return yield* this.#refuse()
       const refused = pathOf("refused", this.#name, this.#place)
       const result = yield* Effect.catchCause(
         this.#result(format),
-        (cause) => scope.failures.store(call, cause, { refused })
+        (cause) =>
+          this.#run.rules.hidesOwnErrors
+            ? Effect.andThen(this.#run.journal.replace([], new Map([[refused, ""]])), Effect.failCause(cause))
+            : scope.failures.store(call, cause, { refused })
       )
       yield* scope.commitEnd(call, pathOf("wait", this.#name, this.#place))
       return result

@@ -8,6 +8,7 @@ import { ReopenedFailures } from "./ReopenedFailures.ts"
 export const releasedRules: RunRules = {
   courseOf: (run, scope) => new GuessedCourse(run, scope),
   retriesOf: (own) => hasRetries(own) ? policyOf(own) : undefined,
+  hidesOwnErrors: false,
   pauseInWorkerMs: 0,
   failuresOf: (run, sequencer, scope) => new ReopenedFailures(run, sequencer, scope),
   // The job is right until the loser gets a message, and fails only then.

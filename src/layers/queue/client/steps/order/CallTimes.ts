@@ -14,6 +14,10 @@ export class CallTimes {
     this.#startMs = clock.elapsedMs
   }
 
+  get runMs(): number {
+    return Math.ceil(this.#clock.elapsedMs - this.#startMs) + 1
+  }
+
   /** Returns the time that a later run may need to begin this call, or 0 if the usual one does. */
   begin(id: string, isWait: boolean, isReaction: boolean): number {
     const nowMs = this.#clock.elapsedMs
@@ -21,7 +25,7 @@ export class CallTimes {
     const ageMs = Math.ceil(Math.max(nowMs - oldestMs, this.#interruptedAgeMs))
     if (this.#rivals.size === 0) this.#interruptedAgeMs = 0
     if (!isWait) this.#rivals.set(id, nowMs)
-    if (!isReaction) return Math.ceil(nowMs - this.#startMs) + 1
+    if (!isReaction) return this.runMs
     return ageMs > missingCallMs / 2 ? Math.min(ageMs, rivalMsMax) : 0
   }
 

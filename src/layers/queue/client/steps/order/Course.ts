@@ -28,7 +28,7 @@ export const strictCourse = (stop: Stop): Course => ({
   next: (replay) => {
     const next = replay.next()
     const isBehind = replay.missing !== undefined
-    if (next._tag === "Live" && isBehind) return replay.blockedAt(undefined)
+    if (next._tag === "Live" && (isBehind || replay.skipped !== undefined)) return replay.blockedAt(undefined)
     if (next._tag !== "Entry" || replay.firstNew === undefined) return next
     // A new call holds up its branch, so this outcome could win a race that it had lost. Only the
     // results of steps on which no call depends may pass, because a limiter varies their overlap.
@@ -37,7 +37,8 @@ export const strictCourse = (stop: Stop): Course => ({
   patienceMs: (replay, { gate }) => missingCallMs + (replay.firstNew === undefined ? 2 * gate.slowMs : 0),
   giveUp: (replay, { gate, position }) =>
     Effect.suspend(() => {
-      const expected = replay.missingAt(gate) ?? replay.missing ?? replay.timeline.entries[position]?.call
+      const expected = replay.passedOver ?? replay.missingAt(gate) ?? replay.missing ??
+        replay.timeline.entries[position]?.call ?? replay.skipped
       return stop(expected ?? "", replay.firstNew ?? replay.asking.at(-1)?.id)
     })
 })

@@ -23,7 +23,7 @@ export interface RunOfFailures {
   suspension: Ending | undefined
 }
 
-/** Only `legacy/ReopenedFailures.ts` has the optional methods. */
+/** Only `legacy/ReopenedFailures.ts` has the optional methods, apart from `isStored`. */
 export interface Failures {
   /** Stores the failure of a call, and then fails. */
   store<E>(call: Call, cause: Cause.Cause<E>, more?: Partial<Failure>): Effect.Effect<never, E | StepError>
@@ -33,6 +33,8 @@ export interface Failures {
   isExhausted(cause: Cause.Cause<unknown>): boolean
   /** Returns the end of a failed attempt of the job. The job's options ask for `ending`. */
   afterAttempt(cause: Cause.Cause<unknown>, ending: Effect.Effect<Ending>, restore: Restore): Effect.Effect<Ending>
+  /** Returns false for an error of Titan that is no outcome, and so must not reach the work. */
+  isStored?(cause: Cause.Cause<unknown>): boolean
   noteCall?(id: string): void
   noteThrown?(cause: Cause.Cause<unknown>): void
   restartIfMisread?(cause?: Cause.Cause<unknown>): Effect.Effect<boolean, StepError>
@@ -90,12 +92,17 @@ export class FinalFailures implements Failures {
     return Effect.andThen(warning, Effect.failCause(cause as Cause.Cause<never>))
   }
 
+  isStored(cause: Cause.Cause<unknown>): boolean {
+    const thrown = Cause.squash(cause)
+    return this.#given.findLast(({ error }) => Object.is(error, thrown)) !== undefined
+  }
+
   isExhausted(cause: Cause.Cause<unknown>): boolean {
     const thrown = StoredErrors.thrownBy(cause)
     return this.#given.some(({ error }) => thrown.has(error))
   }
 
-  /** Leaves a message that the schema has refused to other workers, unless a call has followed. */
+  /** Reopens the refusal of a message, which earlier workers store, unless a call has followed. */
   afterAttempt(_: Cause.Cause<unknown>, ending: Effect.Effect<Ending>, restore: Restore): Effect.Effect<Ending> {
     const refusals = this.#given.filter(({ failure, isFollowed }) => failure.refused !== undefined && !isFollowed())
     if (refusals.length === 0) return ending

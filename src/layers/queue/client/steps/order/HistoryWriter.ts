@@ -1,9 +1,10 @@
 /** Appends outcomes to one timeline, with the notes that a replay needs to repeat their order. */
 import * as Effect from "effect/Effect"
 import { noteCallsMax } from "../../../model/Limits.ts"
-import { callOf, type Note } from "../records/History.ts"
+import { callOf, type Note, type TimerFact } from "../records/History.ts"
 import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.ts"
 import type { Replay } from "./Replay.ts"
+import type { Timers } from "./Timers.ts"
 
 /** Timers of the work can begin calls faster than notes are stored. */
 const amendmentsMax = 3
@@ -12,6 +13,8 @@ const unlessEmpty = <A>(all: ReadonlyArray<A>): ReadonlyArray<A> | undefined => 
 
 export class HistoryWriter {
   readonly #journal: StepJournal
+  readonly #timers: Timers
+  readonly #facts: Array<TimerFact> = []
   readonly #scope: string | undefined
   readonly #isWorkflow: true | undefined
   /** The calls of this run that no note lists yet, each with its `slowMs`. */
@@ -24,8 +27,11 @@ export class HistoryWriter {
   /** True once this run has got a new outcome. */
   hasAppended = false
   hasSlowCalls = false
+  /** The time that a later run may need until a timer ends the same calls. */
+  droppedAfterMs = 0
 
-  constructor(journal: StepJournal, scope: string, isWorkflow: boolean) {
+  constructor(journal: StepJournal, scope: string, isWorkflow: boolean, timers: Timers) {
+    this.#timers = timers
     this.#journal = journal
     this.#scope = scope === "" ? undefined : scope
     this.#isWorkflow = isWorkflow || undefined
@@ -33,6 +39,11 @@ export class HistoryWriter {
 
   begin(call: string, slowMs: number): void {
     this.#unlisted.set(call, slowMs)
+  }
+
+  /** Keeps the calls that have not started out of the history. */
+  withdraw(): void {
+    this.#unlisted.clear()
   }
 
   /** Notes that the work has got the outcome of a call. */
@@ -46,6 +57,7 @@ export class HistoryWriter {
    * run that stops before leaves the job to old and new code alike.
    */
   patched(replay: Replay, name: string): boolean {
+    replay.unaskedPatches.delete(name)
     const known = replay.timeline.patches.get(name) ?? this.#patches.get(name)
     if (known !== undefined) return known
     const isPatched = replay.isAtEnd
@@ -73,20 +85,26 @@ export class HistoryWriter {
   /** Stores calls and jumps in as many notes as they need. The last one goes with the `outcome`. */
   readonly #write = Effect.fnUntraced(
     function*(this: HistoryWriter, replay: Replay, calls: ReadonlyArray<string>, own: Note, outcome?: NewRecord) {
+      this.#facts.push(...this.#timers.takeFacts())
       for (let from = 0, isLast = false; !isLast; from += noteCallsMax) {
         const begun = calls.slice(from, from + noteCallsMax)
         const jumps = replay.jumps.splice(0, noteCallsMax)
-        isLast = from + noteCallsMax >= calls.length && replay.jumps.length === 0
-        const slowMs = Math.max(0, ...begun.map((call) => this.#unlisted.get(call) ?? 0)) || undefined
+        const timers = unlessEmpty(this.#facts.splice(0, noteCallsMax))
+        isLast = from + noteCallsMax >= calls.length && replay.jumps.length + this.#facts.length === 0
+        const slowMs = Math.max(
+          timers ? this.droppedAfterMs : 0,
+          ...begun.map((call) => this.#unlisted.get(call) ?? 0)
+        ) || undefined
         const note: Note = { ...own, scope: this.#scope, begun: unlessEmpty(begun), jumps: unlessEmpty(jumps), slowMs }
         const patches = unlessEmpty(this.#newPatches.slice())
-        const text = JSON.stringify({ ...note, patches, isWorkflow: this.#isWorkflow } satisfies Note)
+        const text = JSON.stringify({ ...note, patches, timers, isWorkflow: this.#isWorkflow } satisfies Note)
         const record = { path: this.#journal.newPath("note"), text }
         yield* isLast && outcome !== undefined ? this.#journal.write(outcome, record) : this.#journal.write(record)
         this.#newPatches.splice(0, patches?.length ?? 0)
         this.hasSlowCalls ||= slowMs !== undefined
         for (const call of begun) this.#unlisted.delete(call)
       }
+      this.droppedAfterMs = 0
     }
   )
 
@@ -96,9 +114,15 @@ export class HistoryWriter {
    */
   noteCalls(replay: Replay, isRequired: (call: string) => boolean): Effect.Effect<void, StepError> | undefined {
     const calls = this.#newCalls(replay)
-    const isDue = this.#newPatches.length > 0 ||
+    const isDue = this.#newPatches.length > 0 || this.#timers.hasNews ||
       calls.some((call) => isRequired(call) || this.#unlisted.get(call) !== 0)
     return isDue ? this.#write(replay, calls, { before: this.#unseen }) : undefined
+  }
+
+  /** Stores only this period, because the run may have left its path. */
+  notePace(paced: Note["paced"]): Effect.Effect<unknown, StepError> {
+    const note: Note = { scope: this.#scope, paced, isWorkflow: this.#isWorkflow }
+    return this.#journal.write({ path: this.#journal.newPath("note"), text: JSON.stringify(note) })
   }
 
   readonly append = Effect.fnUntraced(function*(this: HistoryWriter, replay: Replay, call: string, outcome: NewRecord) {
@@ -109,7 +133,8 @@ export class HistoryWriter {
     this.#unseen = call
     this.hasAppended = true
     const calls = this.#newCalls(replay)
-    const hasNews = calls.length + replay.jumps.length + this.#newPatches.length > 0
+    this.#facts.push(...this.#timers.takeFacts())
+    const hasNews = calls.length + this.#facts.length + replay.jumps.length + this.#newPatches.length > 0
     if (namesCall && !hasNews) yield* this.#journal.write(outcome)
     else yield* this.#write(replay, calls, { call }, outcome)
     // A rival can win a race while this outcome is being stored.

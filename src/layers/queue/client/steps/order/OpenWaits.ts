@@ -16,6 +16,8 @@ export interface Wait {
   readonly isBackoff?: boolean
   /** True if the job stays in its worker for this pause. */
   readonly isInWorker?: boolean
+  /** Present if it stands for the timers of the handler, and for no call. */
+  readonly timer?: "OnTime" | "Late"
   /** Looks for a message or the end of children, and sets `event`. */
   readonly check?: Effect.Effect<void, StepError>
   event?: Moment | undefined

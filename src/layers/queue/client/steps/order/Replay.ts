@@ -4,6 +4,7 @@
  */
 import type { Entry, Gate, Jump, Timeline } from "../records/History.ts"
 import type { Call, CallStates } from "./CallStates.ts"
+import { Pacing } from "./Pacing.ts"
 
 export interface Blocked {
   readonly _tag: "Blocked"
@@ -36,16 +37,41 @@ export class Replay {
   #hasJumpedToEnd = false
   /** The jumps that are not stored yet. Later runs take them without waiting. */
   readonly jumps: Array<Jump> = []
+  readonly pacing: Pacing
+  /** The patches that the job has taken, and for which this run has not asked. */
+  readonly unaskedPatches: Set<string>
+  /** The first call whose stored outcome a timer has overtaken in this run. */
+  passedOver: string | undefined
 
-  constructor(timeline: Timeline, calls: CallStates) {
+  constructor(timeline: Timeline, calls: CallStates, nowMs: number) {
+    this.pacing = new Pacing(timeline)
+    this.unaskedPatches = new Set([...timeline.patches].flatMap(([name, isTaken]) => isTaken ? name : []))
     this.timeline = timeline
     this.#calls = calls
     this.#awaited = [...timeline.required].toReversed()
-    for (const { id } of this.asking) this.begin(id)
+    for (const { id } of this.asking) this.begin(id, nowMs)
   }
 
-  begin(call: string): void {
+  begin(call: string, nowMs: number): void {
+    const { begunAt, entries, unseen } = this.timeline
     if (!this.timeline.knows(call)) this.#new.add(call)
+    this.pacing.begin(call, nowMs)
+    // The call was the reaction to an outcome that this run is still holding back.
+    const position = begunAt.get(call) ?? 0
+    const cause = entries[position - 1]?.call ?? ""
+    const isEarly = this.#calls.in("Asking").has(cause) && this.blockedAt(entries[position]).gate.slowMs === 0
+    if (isEarly && this.pacing.isBlocked && !unseen.has(cause)) this.passedOver ??= cause
+  }
+
+  /** Notes that a timer has ended a call before its first turn. */
+  drop(call: string): void {
+    if (this.timeline.entryOf.has(call) && !this.timeline.unseen.has(call)) this.passedOver ??= call
+  }
+
+  /** The outcome or patch without which the work has gone on. */
+  get skipped(): string | undefined {
+    const [patch] = this.unaskedPatches
+    return this.passedOver ?? (patch === undefined ? undefined : `patch/${patch}`)
   }
 
   get asking(): ReadonlyArray<Call> {
@@ -104,7 +130,7 @@ export class Replay {
     let passed = this.#passed.get(gate) ?? 0
     while (this.#calls.hasBegun(gate.begun[passed] ?? "")) passed++
     if (passed > 1) this.#passed.set(gate, passed)
-    return gate.begun[passed]
+    return gate.begun[passed] ?? gate.dropped.find((call) => !this.isGone(call))
   }
 
   #isReady(entry: Entry | undefined): entry is Entry {
@@ -139,6 +165,7 @@ export class Replay {
   /** Notes that the work gets a stored outcome. */
   give(entry: Entry): void {
     this.#given.add(entry)
+    this.pacing.give(entry)
     this.#cursor = entry.position + 1
     this.#latest = entry.call
     this.#hasPassedTail = false

@@ -3,42 +3,25 @@
  * order, and then new ones in the order in which they have happened. The work runs in between.
  * The steps inside of a step have a sequencer of their own.
  */
+import type * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
-import { briefWaitMs, overlapMs } from "../../../model/Limits.ts"
-import type { LeaderClock } from "../../LeaderClock.ts"
+import { unwatched } from "../../../../../services/time/WatchedClock.ts"
+import { briefWaitMs, overlapMs, reportsMax, settleTurns } from "../../../model/Limits.ts"
 import type { Entry, Gate, Timeline } from "../records/History.ts"
-import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.ts"
+import type { NewRecord, StepError } from "../records/StepJournal.ts"
 import { type Call, type CallState, CallStates, type NextTurn, type Turn } from "./CallStates.ts"
 import { CallTimes } from "./CallTimes.ts"
 import type { Course } from "./Course.ts"
 import { HistoryWriter } from "./HistoryWriter.ts"
 import { OpenWaits, type Wait } from "./OpenWaits.ts"
-import { type Blocked, Replay } from "./Replay.ts"
+import { type Blocked, type Next, Replay } from "./Replay.ts"
+import type { Run } from "./Run.ts"
+import { type Timer, Timers } from "./Timers.ts"
 
 export type { Call } from "./CallStates.ts"
-
-/** The run of a job, as its sequencers see it. */
-export interface Run {
-  readonly journal: StepJournal
-  readonly clock: LeaderClock
-  /** The time of this machine at which the run reaches its time limit. */
-  readonly limitAtMs: number
-  /** Lets the work go on until it awaits something. */
-  readonly settle: Effect.Effect<void>
-  /** Waits for the logs and progress that the work may await, or is nothing without any. */
-  readonly reports: Effect.Effect<void> | undefined
-  /** Lets the job leave its worker, unless it must stay. Returns true to be asked again at once. */
-  readonly leave: (waits: ReadonlyArray<Wait>) => Effect.Effect<boolean, StepError>
-}
-
-/** Fibers beside each other can need so many turns to decide a race. */
-const settleTurns = 3
-
-/** An outcome waits for so many reports in a row, because a loop can report for ever. */
-const reportsMax = 16
 
 export class Sequencer {
   readonly #run: Run
@@ -46,6 +29,7 @@ export class Sequencer {
   readonly #course: Course
   readonly #times: CallTimes
   readonly writer: HistoryWriter
+  readonly timers: Timers
   #replay: Replay | undefined
 
   readonly #calls = new CallStates()
@@ -75,13 +59,18 @@ export class Sequencer {
     this.#timeline = timeline
     this.#course = course
     this.#times = new CallTimes(run.clock)
-    this.writer = new HistoryWriter(run.journal, scope, course.recordsAll)
+    this.timers = new Timers(run.clock)
+    this.writer = new HistoryWriter(run.journal, scope, course.recordsAll, this.timers)
     this.#waits = new OpenWaits(run.journal, this.#calls.in("Waiting"))
   }
 
   /** The history before this run. It is known from the first turn on. */
   get timeline(): Timeline | undefined {
     return this.#replay?.timeline
+  }
+
+  get skipped(): string | undefined {
+    return this.#replay?.skipped
   }
 
   hasBegun(id: string): boolean {
@@ -108,12 +97,23 @@ export class Sequencer {
   /** Opens a call, and waits for its first turn. Call `exit` when it has ended in any way. */
   begin(call: Call): Effect.Effect<Turn, StepError> {
     this.callCount++
-    this.#replay?.begin(call.id)
+    this.#replay?.begin(call.id, this.#run.clock.elapsedMs)
+    this.timers.noteCall(`begin ${call.id}`)
     this.writer.begin(call.id, this.#times.begin(call.id, call.isWait, this.#isReacting))
     this.isDrained.closeUnsafe()
     this.#needsSettling = true
     if (call.isWait) this.#stayUntilMs = 0
     return this.#nextTurn((turn) => ({ _tag: "Asking", call, turn }))
+  }
+
+  /** Waits for the turn of a timer of the handler. */
+  sleep(ms: number): Effect.Effect<number> {
+    return Effect.withFiber(({ context }) =>
+      this.timers.watch(ms, () => {
+        this.#needsSettling = true
+        this.#wake(context)
+      })
+    )
   }
 
   /** Answers `job.patched` before the next outcome, so that the question decides no race. */
@@ -153,6 +153,7 @@ export class Sequencer {
   }
 
   exit(call: Call, isInterrupted: boolean): void {
+    if (!call.id.startsWith("patch/")) this.#tellTimers(call, isInterrupted)
     this.#calls.set({ _tag: "Gone", call })
     this.#blockedSinceMs = undefined
     if (!isInterrupted) {
@@ -167,9 +168,26 @@ export class Sequencer {
     this.#hasChanged.openUnsafe()
   }
 
-  /** Interrupts the waits, because the work has ended. Steps that have begun go on. */
-  close(): void {
+  #tellTimers({ id }: Call, isInterrupted: boolean): void {
+    this.timers.noteCall(`end ${id}`)
+    this.timers.hasFired &&= isInterrupted
+    if (!this.timers.hasFired) return
+    if (this.#asking.has(id)) this.#replay?.drop(id)
+    this.timers.noteDropped(id)
+    this.writer.droppedAfterMs = this.#times.runMs
+  }
+
+  /**
+   * Interrupts the waits, because the work has ended. Steps that have begun go on. After a failure,
+   * a workflow starts no further step, which would keep an operator from retrying the failed one.
+   */
+  close(hasFailed: boolean = false): void {
     this.#isClosed = true
+    this.timers.close()
+    if (hasFailed && this.#course.recordsAll) {
+      this.writer.withdraw()
+      for (const { call } of this.#asking.values()) this.#resume(call, Effect.interrupt)
+    }
     const waiting = this.#calls.open.filter(({ _tag, call }) => call.isWait || _tag === "Waiting")
     for (const { call } of waiting) this.#resume(call, Effect.interrupt)
     this.#hasChanged.openUnsafe()
@@ -178,19 +196,42 @@ export class Sequencer {
   #nextTurn(stateWith: (turn: NextTurn) => CallState): Effect.Effect<Turn, StepError> {
     const turn = Deferred.makeUnsafe<Turn, StepError>()
     this.#calls.set(stateWith(turn))
-    this.#hasChanged.openUnsafe()
-    return Effect.withFiber((fiber) => {
-      // The loop serves all calls, so the interruption of this one must not end it.
-      if (!this.#isRunning) {
-        this.#isRunning = true
-        Effect.runForkWith(fiber.context)(Effect.onError(this.#loop(), (cause) => this.#fail(Exit.failCause(cause))))
-      }
+    return Effect.withFiber(({ context }) => {
+      this.#wake(context)
       return Deferred.await(turn)
     })
   }
 
+  #wake(context: Context.Context<never>): void {
+    this.#hasChanged.openUnsafe()
+    if (this.#isRunning) return
+    this.#isRunning = true
+    // The loop serves all calls, so the interruption of one must not end it.
+    Effect.runForkWith(context)(unwatched(Effect.onError(this.#loop(), (cause) => this.#fail(Exit.failCause(cause)))))
+  }
+
+  /** Waits for a change, at most until this time of the machine. */
+  #until(dueMs: number): Effect.Effect<unknown> {
+    if (dueMs === Infinity) return this.#hasChanged.await
+    return Effect.timeoutOption(this.#hasChanged.await, Math.max(1, dueMs - this.#run.clock.elapsedMs))
+  }
+
+  #fire(timer: Timer, isNew: boolean): Effect.Effect<void> {
+    this.#needsSettling = true
+    this.#isReacting = false
+    return Effect.sync(() => this.timers.fire(timer, isNew))
+  }
+
+  /** Fires a timer if it is due. Otherwise waits for it, at most until `limitMs`. */
+  #await(timer: Timer | undefined, isNew: boolean, limitMs: number = Infinity): Effect.Effect<unknown> {
+    const dueMs = this.timers.dueMs(timer)
+    const isDue = timer !== undefined && dueMs <= this.#run.clock.elapsedMs
+    return isDue ? this.#fire(timer, isNew) : this.#until(Math.min(dueMs, limitMs))
+  }
+
   #fail(failure: Effect.Effect<never, StepError>): Effect.Effect<void> {
     this.#isRunning = false
+    this.timers.close()
     // The work can begin further calls at once, which start another loop.
     for (const { call } of this.#calls.open) this.#resume(call, failure)
     return Effect.void
@@ -204,9 +245,9 @@ export class Sequencer {
   }
 
   readonly #loop = Effect.fnUntraced(function*(this: Sequencer) {
-    const loading = this.#timeline
-    const replay = this.#replay ??= new Replay(yield* loading, this.#calls)
-    while (this.#calls.openCount > 0) {
+    const loading = Effect.tap(this.#timeline, (timeline) => this.timers.load(timeline))
+    const replay = this.#replay ??= new Replay(yield* loading, this.#calls, this.#run.clock.elapsedMs)
+    while (this.#calls.openCount + this.timers.size > 0) {
       this.#hasChanged.closeUnsafe()
       yield* this.#advance(replay)
     }
@@ -214,10 +255,12 @@ export class Sequencer {
   })
 
   #advance(replay: Replay): Effect.Effect<unknown, StepError> {
-    if (this.#calls.in("Active").size > 0) return this.#hasChanged.await
+    if (this.#calls.in("Active").size > 0) return this.timers.pausedFor(this.#hasChanged.await)
     if (this.#needsSettling) return this.#settle()
-    if (this.#calls.in("Working").size === this.#calls.openCount) return this.#hasChanged.await
+    if (this.#calls.in("Working").size === this.#calls.openCount + this.timers.size) return this.#hasChanged.await
     const next = this.#course.next(replay)
+    const paced = next._tag === "Blocked" ? undefined : replay.pacing.unblock(this.#run.clock.elapsedMs)
+    if (paced !== undefined) return Effect.flatMap(this.writer.notePace(paced), () => this.#run.runAgain())
     const starting = next._tag === "Live" ? replay.asking.filter(({ id }) => next.only?.includes(id) ?? true) : []
     const mayStart = starting.length > 0
     // A replay skips lines of the log, so they must not decide a race, or restart its loser.
@@ -231,23 +274,43 @@ export class Sequencer {
     }
     const [probing] = this.#calls.in("Probing").values()
     if (probing !== undefined) return this.#start([probing.call])
-    // A wait stores its own beginning.
-    const needsNote = (id: string): boolean => this.#course.recordsAll && this.#asking.get(id)?.call.isWait === false
-    if (mayStart) return this.writer.noteCalls(replay, needsNote) ?? this.#start(starting)
-    if (next._tag === "Entry") {
-      const { entry } = next
-      if (this.#asking.size === 1) return this.#give(replay, entry)
-      const implied = this.#giveImplied(replay, entry.gate, entry.gate.begun)
-      return Effect.flatMap(implied, (isGiven) => isGiven ? Effect.void : this.#give(replay, entry))
-    }
+    const firing = this.#repeatFiring(replay, next)
+    if (firing !== undefined) return firing
+    if (next._tag === "Live") return this.#goOn(replay, starting)
     if (next._tag === "Blocked") return this.#whileBlocked(replay, next)
-    if (this.#calls.in("Waiting").size > 0) return this.#endFirst()
+    const { entry } = next
+    if (replay.pacing.dueMs(entry) > this.#run.clock.elapsedMs) return this.#until(replay.pacing.dueMs(entry))
+    if (this.#asking.size === 1) return this.#give(replay, entry)
+    const implied = this.#giveImplied(replay, entry.gate, entry.gate.begun)
+    return Effect.flatMap(implied, (isGiven) => isGiven ? Effect.void : this.#give(replay, entry))
+  }
+
+  /** A pause that delays no call takes its time again, because schedules read the clock. */
+  #repeatFiring({ timeline }: Replay, next: Next): Effect.Effect<unknown> | undefined {
+    const gate = next._tag === "Live" ? timeline.tail : next._tag === "Entry" ? next.entry.gate : next.gate
+    const timer = this.timers.firedBefore(gate)
+    if (timer === undefined) return undefined
+    const dueMs = this.#calls.openCount > 0 ? -Infinity : this.timers.dueMs(this.timers.first())
+    return dueMs <= this.#run.clock.elapsedMs ? this.#fire(timer, false) : this.#until(dueMs)
+  }
+
+  /** Starts calls, or hands over a new outcome. A finished step never loses against a timer. */
+  #goOn(replay: Replay, starting: ReadonlyArray<Call>): Effect.Effect<unknown, StepError> {
+    this.timers.endReplay()
+    if (starting.some(({ isWait }) => isWait) || (starting.length > 0 && !this.timers.isOverdue)) {
+      // A wait stores its own beginning.
+      const needsNote = (id: string): boolean => this.#course.recordsAll && this.#asking.get(id)?.call.isWait === false
+      const noting = this.writer.noteCalls(replay, needsNote)
+      return noting === undefined ? this.#start(starting) : this.timers.pausedFor(noting)
+    }
+    if (this.#calls.in("Waiting").size > 0) return this.#endFirst(replay)
     const [finished] = this.#calls.in("Finished").values()
-    return finished === undefined ? this.#hasChanged.await : this.#start([finished.call])
+    return finished === undefined ? this.#await(this.timers.first(), true) : this.#start([finished.call])
   }
 
   readonly #settle = Effect.fnUntraced(function*(this: Sequencer) {
-    const turns = this.#stayUntilMs > this.#run.clock.elapsedMs || this.#calls.openCount > 1 ? settleTurns : 1
+    const hasRivals = this.#calls.openCount > 1 || this.timers.hasFired || this.timers.size > 0
+    const turns = hasRivals || this.#stayUntilMs > this.#run.clock.elapsedMs ? settleTurns : 1
     for (let turn = 0; turn < turns; turn++) yield* this.#run.settle
     this.#needsSettling = false
     this.#isReacting = false
@@ -288,17 +351,21 @@ export class Sequencer {
       return
     }
     const nowMs = this.#run.clock.elapsedMs
+    if (this.#calls.openCount === 0) {
+      return yield* Effect.asVoid(this.#await(this.timers.first("Unknown") ?? this.timers.first(), false))
+    }
+    if (this.#course.recordsAll) replay.pacing.block(blocked.gate, nowMs)
     const sinceMs = this.#blockedSinceMs ??= nowMs
     const leftMs = sinceMs + this.#course.patienceMs(replay, blocked, sinceMs) - nowMs
-    if (leftMs > 0) return yield* Effect.asVoid(Effect.timeoutOption(this.#hasChanged.await, leftMs))
+    if (leftMs > 0) return yield* Effect.asVoid(this.#await(this.timers.first("Unknown"), false, nowMs + leftMs))
     const entry = yield* this.#course.giveUp(replay, blocked)
     this.#blockedSinceMs = undefined
     if (entry !== undefined) yield* this.#give(replay, entry)
   })
 
-  /** Gives the turn to the step or wait that has ended first. Without one, the job may leave. */
-  readonly #endFirst = Effect.fnUntraced(function*(this: Sequencer) {
-    const { clock } = this.#run
+  /** Gives the turn to the step, wait or timer that has ended first. Otherwise the job may leave. */
+  readonly #endFirst = Effect.fnUntraced(function*(this: Sequencer, replay: Replay) {
+    const { clock, limitAtMs } = this.#run
     const nowMs = yield* clock.nowMs
     const offsetMs = nowMs - clock.elapsedMs
     const [finishedBefore] = this.#calls.in("Finished").values()
@@ -307,15 +374,25 @@ export class Sequencer {
     if (this.#needsSettling || finished !== finishedBefore) return
     const step = finished && { call: finished.call, atMs: offsetMs + finished.atMs }
     const first = ended !== undefined && ended.atMs <= (step?.atMs ?? Infinity) ? ended : step
+    const timer = step === undefined ? this.timers.first() : undefined
+    const timerMs = offsetMs + this.timers.dueMs(timer)
+    if (timer !== undefined && timerMs <= Math.min(nowMs, first?.atMs ?? Infinity)) {
+      return yield* this.#fire(timer, true)
+    }
     if (first !== undefined) {
       first.call.endedAtMs = first.atMs
       return this.#resume(first.call, Exit.succeed("New"))
     }
     const waits = this.#waits.all
-    const leftMs = Math.min(...waits.map(({ dueMs }) => dueMs)) - offsetMs - clock.elapsedMs
+    const leftMs = Math.min(timerMs, ...waits.map(({ dueMs }) => dueMs)) - offsetMs - clock.elapsedMs
     const isIdle = waits.length === this.#calls.openCount && clock.elapsedMs >= this.#stayUntilMs
+    const wakes = this.writer.hasAppended ? [] : replay.timeline.wakes
     // The servers would wake the job at once if any of its waits is about to end.
-    if (isIdle && leftMs > briefWaitMs && (yield* this.#run.leave(waits))) return
+    if (isIdle && leftMs > briefWaitMs && !this.timers.keepsJob(wakes, limitAtMs)) {
+      const all = [...waits, ...this.timers.asWaits(wakes, offsetMs)]
+      if (this.timers.hasNews) return yield* this.writer.noteCalls(replay, () => false) ?? Effect.void
+      if (yield* this.#run.leave(all)) return
+    }
     yield* Effect.timeoutOption(this.#hasChanged.await, Math.max(1, Math.min(leftMs, overlapMs)))
   })
 }

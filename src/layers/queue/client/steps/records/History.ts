@@ -16,6 +16,14 @@ export type Records = ReadonlyMap<string, StoredRecord>
 /** A replay has left the stored order: the outcome of `to` has followed the outcome of `from`. */
 export type Jump = readonly [from: string, to: string]
 
+/** A fact about the timers of a handler with Effect. `Timers.ts` names them. */
+export type TimerFact =
+  | readonly [kind: "pending" | "fired", timer: string]
+  /** The job has left its worker while the timer was pending. */
+  | readonly [kind: "due", timer: string, dueMs: number]
+  /** The handler has interrupted a call after a timer had fired. */
+  | readonly [kind: "dropped", call: string]
+
 /** Adds to the history what other records don't show. In `work`, a lone step needs none. */
 export interface Note {
   /** The step in whose work the calls were made. The work of the job has none. */
@@ -30,6 +38,9 @@ export interface Note {
   readonly jumps?: ReadonlyArray<Jump> | undefined
   /** The answers that `job.patched` has given since the last note. */
   readonly patches?: ReadonlyArray<readonly [name: string, isPatched: boolean]> | undefined
+  readonly timers?: ReadonlyArray<TimerFact> | undefined
+  /** A period whose outcomes a replay hands over at their original pace (`Pacing.ts`). */
+  readonly paced?: readonly [fromMs: number, toMs: number] | undefined
   /** True if a workflow has stored it, so that retries by an operator follow its rules. */
   readonly isWorkflow?: true | undefined
 }
@@ -55,6 +66,12 @@ export interface Failure {
 /** The calls that must begin before a replay passes a point, and the last record up to there. */
 export interface Gate {
   readonly begun: Array<string>
+  /** The timers that have fired before this point, in their order. */
+  readonly fired: Array<string>
+  /** The calls that these timers have ended. */
+  readonly dropped: Array<string>
+  /** The time of the latest note with `slowMs`. */
+  slowAtMs?: number
   /** True with records of format 1, whose calls may be inside of a step or behind an error. */
   isGuessed?: boolean
   slowMs: number
@@ -72,7 +89,7 @@ export interface Entry {
   readonly failure: Failure | undefined
 }
 
-const newGate = (): Gate => ({ begun: [], slowMs: 0, atMs: 0, revision: 0 })
+const newGate = (): Gate => ({ begun: [], fired: [], dropped: [], slowMs: 0, atMs: 0, revision: 0 })
 
 /** Returns the prefix of the failed attempts of a call. */
 export const attemptsPath = (call: string): string => `attempt/${escape(call)}/`
@@ -90,6 +107,15 @@ export class Timeline {
   readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
   readonly patches = new Map<string, boolean>()
+  /** The timers that notes list, each with its end if the job has left before that. */
+  readonly timers = new Map<string, number | undefined>()
+  /** The timers for which the job has left since its last outcome, one list for each time. */
+  wakes: Array<ReadonlyArray<string>> = []
+  /** The calls that the work may have interrupted, although they have an entry. */
+  readonly unseen = new Set<string>()
+  readonly paced: Array<NonNullable<Note["paced"]>> = []
+  /** The time at which a call began, by the leader's clock. */
+  readonly begunAtMs = new Map<string, number>()
   /** The calls that a workflow must make again, in their order: all since the last jump. */
   readonly required = new Set<string>()
   /** The transactions that have committed. In `work`, a lone one has no other record. */
@@ -113,13 +139,14 @@ export class Timeline {
     gate.begun.push(call)
     this.required.add(call)
     this.begunAt.set(call, position)
+    this.begunAtMs.set(call, this.tail.atMs)
     this.lastBegunAt = Math.max(this.lastBegunAt, position)
   }
 
   /** Adds a record that proves that its call has begun. */
   addCall(call: string, record: StoredRecord): void {
-    this.begin(call)
     this.reach(record)
+    this.begin(call)
   }
 
   reach({ atMs, isOrdered, revision }: StoredRecord): void {
@@ -132,6 +159,8 @@ export class Timeline {
     const entry = this.entryOf.get(before)
     const gate = entry?.gate ?? this.tail
     if (slowMs > 0) gate.isLifted = isLifted
+    if (slowMs > 0) gate.slowAtMs = this.tail.atMs
+    if (entry !== undefined) this.unseen.add(before)
     gate.slowMs = Math.max(gate.slowMs, slowMs)
     this.hasSlowCalls ||= slowMs > 0
     if (jumps.length > 0) this.required.clear()
@@ -141,6 +170,17 @@ export class Timeline {
       this.noted.add(call)
     }
     for (const [from, to] of jumps) this.jumps.set(from, to)
+  }
+
+  addTimers({ paced, timers = [] }: Note): void {
+    if (paced !== undefined) this.paced.push(paced)
+    for (const [kind, name, dueMs] of timers) {
+      if (kind === "dropped") this.unseen.add(name)
+      else this.timers.set(name, dueMs ?? this.timers.get(name))
+      if (kind === "fired" || kind === "dropped") this.tail[kind].push(name)
+    }
+    const due = timers.flatMap(([kind, name]) => kind === "due" ? name : [])
+    if (due.length > 0) this.wakes.push(due)
   }
 
   addReopened(call: string): void {
@@ -154,6 +194,7 @@ export class Timeline {
     this.entries.push(entry)
     this.entryOf.set(call, entry)
     this.tail = newGate()
+    this.wakes = []
   }
 }
 
@@ -176,6 +217,7 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
         latest = { note: stored, revision: record.revision }
         of(stored.scope).reach(record)
         of(stored.scope).addNote(stored, record.revision < failedAt)
+        of(stored.scope).addTimers(stored)
         break
       }
       case "sleep":

@@ -1,0 +1,62 @@
+/**
+ * Protects stored outcomes from timers that the history doesn't know, such as `setTimeout`.
+ *
+ * A replay hands over outcomes at once, and then waits for the call that such a timer begins. The
+ * outcomes behind that point wait as long, and may lose against timers of their own. So such a run
+ * only measures the wait. Later runs spend it on the outcomes before, as the first run did.
+ */
+import { briefWaitMs } from "../../../model/Limits.ts"
+import type { Entry, Gate, Note, Timeline } from "../records/History.ts"
+
+export class Pacing {
+  readonly #timeline: Timeline
+  /** The times of this machine at which the calls with a stored outcome began, until they get it. */
+  readonly #askedMs = new Map<Entry, number>()
+  #blocked: { readonly gate: Gate; readonly sinceMs: number } | undefined
+
+  constructor(timeline: Timeline) {
+    this.#timeline = timeline
+  }
+
+  begin(call: string, nowMs: number): void {
+    const entry = this.#timeline.entryOf.get(call)
+    if (entry !== undefined && !this.#timeline.unseen.has(call)) this.#askedMs.set(entry, nowMs)
+  }
+
+  give(entry: Entry): void {
+    this.#askedMs.delete(entry)
+  }
+
+  block(gate: Gate, nowMs: number): void {
+    if (gate.slowMs > 0 && this.#timeline.timers.size === 0) this.#blocked ??= { gate, sinceMs: nowMs }
+  }
+
+  /** True while the replay waits for a call that such a timer begins. */
+  get isBlocked(): boolean {
+    return this.#blocked !== undefined
+  }
+
+  #tookMs({ call, gate }: Entry): number {
+    return gate.atMs - (this.#timeline.begunAtMs.get(call) ?? 0)
+  }
+
+  /** Returns the period that later runs must pace, if the wait has made an outcome late. */
+  unblock(nowMs: number): Note["paced"] {
+    if (this.#blocked === undefined) return undefined
+    const { gate: { slowAtMs = 0 }, sinceMs } = this.#blocked
+    this.#blocked = undefined
+    if (this.#timeline.paced.some(([, toMs]) => toMs === slowAtMs)) return undefined
+    const isLate = [...this.#askedMs].some(([entry, askedMs]) =>
+      nowMs - Math.max(askedMs, sinceMs) > this.#tookMs(entry) + briefWaitMs
+    )
+    return isLate ? [Math.floor(slowAtMs - (nowMs - sinceMs)), slowAtMs] : undefined
+  }
+
+  /** Returns the time of this machine before which the work must not get an outcome. */
+  dueMs(entry: Entry): number {
+    const { atMs } = entry.gate
+    const period = this.#timeline.paced.find(([fromMs, toMs]) => fromMs < atMs && atMs <= toMs)
+    if (period === undefined) return -Infinity
+    return (this.#askedMs.get(entry) ?? -Infinity) + Math.min(this.#tookMs(entry), atMs - period[0])
+  }
+}

@@ -1,0 +1,33 @@
+/** The run of a job, as its sequencers see it. */
+import type * as Effect from "effect/Effect"
+import type { LeaderClock } from "../../LeaderClock.ts"
+import type { StepError, StepJournal } from "../records/StepJournal.ts"
+import type { Wait } from "./OpenWaits.ts"
+
+export interface Run {
+  readonly journal: StepJournal
+  readonly clock: LeaderClock
+  /** The time of this machine at which the run reaches its time limit. */
+  readonly limitAtMs: number
+  /** Lets the work go on until it awaits something. */
+  readonly settle: Effect.Effect<void>
+  /** Waits for the logs and progress that the work may await, or is nothing without any. */
+  readonly reports: Effect.Effect<void> | undefined
+  /** Lets the job leave its worker, unless it must stay. Returns true to be asked again at once. */
+  readonly leave: (waits: ReadonlyArray<Wait>) => Effect.Effect<boolean, StepError>
+  /** Ends this run, and lets the next one begin at once. */
+  readonly runAgain: () => Effect.Effect<never>
+}
+
+/** The parts of a run in which promises differ from effects. */
+export interface Host {
+  /** The signal of work with promises. Such work runs no `finally` when its job leaves. */
+  readonly signal?: AbortSignal
+  readonly settle: Effect.Effect<void>
+  /** Called when the job would leave to wait. Returns true if it must stay in its worker. */
+  readonly mustStay: () => boolean
+  /** Asks the running steps of a failed attempt to stop. */
+  readonly abort: () => void
+  /** Returns the errors of steps that the work has never awaited. */
+  readonly ignored: () => ReadonlySet<unknown>
+}

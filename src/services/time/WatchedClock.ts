@@ -1,0 +1,35 @@
+/** A clock that hands its timers to an owner, such as a workflow, which may hold them back. */
+import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+
+const base = Symbol.for("titan/WatchedClock/base")
+
+type Watched = Clock.Clock & { readonly [base]?: Clock.Clock }
+
+/** Returns the clock behind a watched one, and any other clock as it is. */
+export const baseOf = (clock: Watched): Clock.Clock => clock[base] ?? clock
+
+/** Runs an effect whose timers must fire on time, such as those that guard a lease. */
+export const unwatched = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Clock.clockWith((clock) =>
+    baseOf(clock) !== clock ? Effect.provideService(effect, Clock.Clock, baseOf(clock)) : effect
+  )
+
+/** `watch` waits for a timer, and returns the milliseconds that are left if it hands that back. */
+export const make = (clock: Clock.Clock, watch: (ms: number) => Effect.Effect<number>): Watched => ({
+  // A `TestClock` has further members.
+  ...clock,
+  [base]: clock,
+  currentTimeMillis: clock.currentTimeMillis,
+  currentTimeNanos: clock.currentTimeNanos,
+  monotonicTimeNanos: clock.monotonicTimeNanos,
+  currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe(),
+  currentTimeNanosUnsafe: () => clock.currentTimeNanosUnsafe(),
+  monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
+  sleep: (duration) => {
+    const ms = Duration.toMillis(duration)
+    if (ms <= 0 || ms === Infinity) return clock.sleep(duration)
+    return Effect.flatMap(watch(ms), (leftMs) => leftMs > 0 ? clock.sleep(Duration.millis(leftMs)) : Effect.void)
+  }
+})
