@@ -135,7 +135,8 @@ export class StepHost implements Host {
       }
       if (signal.aborted && !steps.hasFailed && !this.#isCutOff) return reject(readReason())
       if (caller?.run === locks && caller.held.size > 0) {
-        // The rejection releases the lock. A workflow has failed by then, so its `catch` runs no step.
+        // The rejection releases the lock. A workflow has failed by then, so its `catch` runs no
+        // step.
         const problem = `a job can't begin a step or a wait while it ${lockAdvice}`
         const refusing = fork(Effect.provideService(steps.refuse(problem), Within, caller.within))
         return void refusing.addObserver(() => reject(new Unrecoverable(problem)))

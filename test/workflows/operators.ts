@@ -1,5 +1,6 @@
 /**
- * Generates workflows from Effect's own operators, and compares their runs on Titan with a plain one.
+ * Generates workflows from Effect's own operators, and compares their runs on Titan with a plain
+ * one.
  *
  * Faults may change which side of a race wins, so two rules apply. Without faults, the same steps
  * run as in the plain program. With them, all runs of the job agree on the result of each part.
@@ -72,10 +73,8 @@ const plainRun = Effect.fnUntraced(function*(program: Part) {
   const clock = yield* Clock.Clock
   const ends: Array<number> = []
   const done: Array<string> = []
-  const noting = WatchedClock.make(
-    clock,
-    (ms) => Effect.as(Effect.sync(() => ends.push(clock.currentTimeMillisUnsafe() + ms)), ms)
-  )
+  const watch = (ms: number) => Effect.as(Effect.sync(() => ends.push(clock.currentTimeMillisUnsafe() + ms)), ms)
+  const noting = WatchedClock.make(clock, { watch, behindMs: () => 0 })
   const task = interpret(program, { done, see: () => {}, step: (_, work) => work, wait: (_, ms) => Effect.sleep(ms) })
   const running = yield* Effect.forkChild(Effect.provideService(task, Clock.Clock, noting))
   while (running.pollUnsafe() === undefined) yield* TestClock.adjust(1000)

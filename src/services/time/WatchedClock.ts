@@ -16,20 +16,26 @@ export const unwatched = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effec
     baseOf(clock) !== clock ? Effect.provideService(effect, Clock.Clock, baseOf(clock)) : effect
   )
 
-/** `watch` waits for a timer, and returns the milliseconds that are left if it hands that back. */
-export const make = (clock: Clock.Clock, watch: (ms: number) => Effect.Effect<number>): Watched => ({
+interface Owner {
+  /** Waits for a timer. Returns the milliseconds that are left if it hands the timer back. */
+  readonly watch: (ms: number) => Effect.Effect<number>
+  /** Sets the time of day back. Spans use nanoseconds, which stay as they are. */
+  readonly behindMs: () => number
+}
+
+export const make = (clock: Clock.Clock, { behindMs, watch }: Owner): Watched => ({
   // A `TestClock` has further members.
   ...clock,
   [base]: clock,
-  currentTimeMillis: clock.currentTimeMillis,
+  currentTimeMillis: Effect.map(clock.currentTimeMillis, (ms) => ms - behindMs()),
   currentTimeNanos: clock.currentTimeNanos,
   monotonicTimeNanos: clock.monotonicTimeNanos,
-  currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe(),
+  currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe() - behindMs(),
   currentTimeNanosUnsafe: () => clock.currentTimeNanosUnsafe(),
   monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
   sleep: (duration) => {
-    const ms = Duration.toMillis(duration)
-    if (ms <= 0 || ms === Infinity) return clock.sleep(duration)
+    const ms = Math.max(0, Duration.toMillis(duration))
+    if (ms === Infinity) return clock.sleep(duration)
     return Effect.flatMap(watch(ms), (leftMs) => leftMs > 0 ? clock.sleep(Duration.millis(leftMs)) : Effect.void)
   }
 })

@@ -25,9 +25,11 @@ const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>
 /** Reads the history before the handler begins, so that a slow read loses no race. */
 export const runHandler = Effect.fnUntraced(
   function*<A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.fn.Return<A, E, R> {
+    const { sequencer } = run.root
     // The first call reports this failure. A job without calls needs no history.
-    yield* Effect.ignore(run.journal.load)
-    const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), (ms) => run.root.sequencer.sleep(ms))
+    yield* Effect.ignore(sequencer.load())
+    const owner = { watch: (ms: number) => sequencer.sleep(ms), behindMs: () => sequencer.timers.behindMs }
+    const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), owner)
     return yield* guardFinalizers(run, Effect.provideService(handler, Clock.Clock, clock))
   }
 )

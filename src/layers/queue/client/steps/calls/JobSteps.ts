@@ -179,7 +179,9 @@ export class JobSteps implements RunOfScopes {
     return this.#names.take(kind, name, mayPause || this.rules.retriesOf({}, undefined) !== undefined)
   }
 
-  /** Refuses a call. The error of a clean-up, or of a step that has failed, can't change the path. */
+  /**
+   * Refuses a call. The error of a clean-up, or of a step that has failed, can't change the path.
+   */
   refuse(problem: string): Effect.Effect<never, Unrecoverable> {
     const cause = Cause.fail(new Unrecoverable(problem))
     return Effect.flatMap(

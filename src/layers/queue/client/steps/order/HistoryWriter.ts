@@ -97,7 +97,16 @@ export class HistoryWriter {
         ) || undefined
         const note: Note = { ...own, scope: this.#scope, begun: unlessEmpty(begun), jumps: unlessEmpty(jumps), slowMs }
         const patches = unlessEmpty(this.#newPatches.slice())
-        const text = JSON.stringify({ ...note, patches, timers, isWorkflow: this.#isWorkflow } satisfies Note)
+        const text = JSON.stringify(
+          {
+            ...note,
+            patches,
+            requiresPatches: patches && true,
+            timers,
+            isContinued: this.#facts.length > 0 || undefined,
+            isWorkflow: this.#isWorkflow
+          } satisfies Note
+        )
         const record = { path: this.#journal.newPath("note"), text }
         yield* isLast && outcome !== undefined ? this.#journal.write(outcome, record) : this.#journal.write(record)
         this.#newPatches.splice(0, patches?.length ?? 0)

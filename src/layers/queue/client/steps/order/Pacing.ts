@@ -10,7 +10,9 @@ import type { Entry, Gate, Note, Timeline } from "../records/History.ts"
 
 export class Pacing {
   readonly #timeline: Timeline
-  /** The times of this machine at which the calls with a stored outcome began, until they get it. */
+  /**
+   * The times of this machine at which the calls with a stored outcome began, until they get it.
+   */
   readonly #askedMs = new Map<Entry, number>()
   #blocked: { readonly gate: Gate; readonly sinceMs: number } | undefined
 

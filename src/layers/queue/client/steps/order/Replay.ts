@@ -45,7 +45,7 @@ export class Replay {
 
   constructor(timeline: Timeline, calls: CallStates, nowMs: number) {
     this.pacing = new Pacing(timeline)
-    this.unaskedPatches = new Set([...timeline.patches].flatMap(([name, isTaken]) => isTaken ? name : []))
+    this.unaskedPatches = new Set(timeline.requiredPatches)
     this.timeline = timeline
     this.#calls = calls
     this.#awaited = [...timeline.required].toReversed()

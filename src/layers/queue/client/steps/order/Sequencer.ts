@@ -17,7 +17,7 @@ import { CallTimes } from "./CallTimes.ts"
 import type { Course } from "./Course.ts"
 import { HistoryWriter } from "./HistoryWriter.ts"
 import { OpenWaits, type Wait } from "./OpenWaits.ts"
-import { type Blocked, type Next, Replay } from "./Replay.ts"
+import { type Blocked, Replay } from "./Replay.ts"
 import type { Run } from "./Run.ts"
 import { type Timer, Timers } from "./Timers.ts"
 
@@ -244,9 +244,14 @@ export class Sequencer {
     Deferred.doneUnsafe(state.turn, turn)
   }
 
+  readonly load = Effect.fnUntraced(function*(this: Sequencer) {
+    const timeline = yield* this.#timeline
+    if (this.#course.recordsAll) yield* this.timers.load(timeline)
+    return this.#replay = new Replay(timeline, this.#calls, this.#run.clock.elapsedMs)
+  })
+
   readonly #loop = Effect.fnUntraced(function*(this: Sequencer) {
-    const loading = Effect.tap(this.#timeline, (timeline) => this.timers.load(timeline))
-    const replay = this.#replay ??= new Replay(yield* loading, this.#calls, this.#run.clock.elapsedMs)
+    const replay = this.#replay ?? (yield* this.load())
     while (this.#calls.openCount + this.timers.size > 0) {
       this.#hasChanged.closeUnsafe()
       yield* this.#advance(replay)
@@ -274,8 +279,9 @@ export class Sequencer {
     }
     const [probing] = this.#calls.in("Probing").values()
     if (probing !== undefined) return this.#start([probing.call])
-    const firing = this.#repeatFiring(replay, next)
-    if (firing !== undefined) return firing
+    const gate = next._tag === "Live" ? replay.timeline.tail : next._tag === "Entry" ? next.entry.gate : next.gate
+    const fired = this.timers.firedBefore(gate)
+    if (fired !== undefined) return this.#fire(fired, false)
     if (next._tag === "Live") return this.#goOn(replay, starting)
     if (next._tag === "Blocked") return this.#whileBlocked(replay, next)
     const { entry } = next
@@ -283,15 +289,6 @@ export class Sequencer {
     if (this.#asking.size === 1) return this.#give(replay, entry)
     const implied = this.#giveImplied(replay, entry.gate, entry.gate.begun)
     return Effect.flatMap(implied, (isGiven) => isGiven ? Effect.void : this.#give(replay, entry))
-  }
-
-  /** A pause that delays no call takes its time again, because schedules read the clock. */
-  #repeatFiring({ timeline }: Replay, next: Next): Effect.Effect<unknown> | undefined {
-    const gate = next._tag === "Live" ? timeline.tail : next._tag === "Entry" ? next.entry.gate : next.gate
-    const timer = this.timers.firedBefore(gate)
-    if (timer === undefined) return undefined
-    const dueMs = this.#calls.openCount > 0 ? -Infinity : this.timers.dueMs(this.timers.first())
-    return dueMs <= this.#run.clock.elapsedMs ? this.#fire(timer, false) : this.#until(dueMs)
   }
 
   /** Starts calls, or hands over a new outcome. A finished step never loses against a timer. */
@@ -325,6 +322,7 @@ export class Sequencer {
   #give(replay: Replay, entry: Entry): Effect.Effect<void> {
     const call = this.#asking.get(entry.call)?.call
     replay.give(entry)
+    this.timers.noteReplayed(entry)
     if (call !== undefined) this.#resume(call, Exit.succeed(entry))
     return Effect.void
   }
@@ -363,7 +361,7 @@ export class Sequencer {
     if (entry !== undefined) yield* this.#give(replay, entry)
   })
 
-  /** Gives the turn to the step, wait or timer that has ended first. Otherwise the job may leave. */
+  /** Gives the turn to the step, wait or timer that has ended first, or lets the job leave. */
   readonly #endFirst = Effect.fnUntraced(function*(this: Sequencer, replay: Replay) {
     const { clock, limitAtMs } = this.#run
     const nowMs = yield* clock.nowMs

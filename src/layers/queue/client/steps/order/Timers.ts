@@ -1,20 +1,24 @@
 /**
- * The timers of a handler with Effect, outside of its steps. They fire only when the sequencer gives
- * them the turn, and the history notes their place among the outcomes.
+ * The timers of a handler with Effect, outside of its steps. They fire only when the sequencer
+ * gives them the turn, and the history notes their place among the outcomes.
  *
  * A timer has no name of its own, so its name follows from its duration and from the call that has
- * begun or ended last. Jitter or changed code gives it another name, so a replay never requires a
- * timer. It waits for an unknown one in real time, and checks the calls that this ends.
+ * begun or ended last. With jitter, its place among the timers since that call identifies it.
+ * Requests outside of steps have other timers in each run, so a replay never requires a timer. It
+ * waits for an unknown one in real time, and checks the calls that this ends.
+ *
+ * A replay skips the pauses, so the handler's clock then shows the time of the history.
  */
 import * as Effect from "effect/Effect"
 import { createHash } from "node:crypto"
-import { notedFiringsMax, overlapMs, timelyWakesMax, timeMax, timerStayMs } from "../../../model/Limits.ts"
+import { briefWaitMs, notedFiringsMax, overlapMs, timelyWakesMax, timeMax, timerStayMs } from "../../../model/Limits.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
-import { type Gate, Timeline, type TimerFact } from "../records/History.ts"
+import { type Entry, type Gate, Timeline, type TimerFact } from "../records/History.ts"
 import type { Wait } from "./OpenWaits.ts"
 
 export interface Timer {
   readonly name: string
+  readonly place: string
   readonly ms: number
   /** The time of this machine from which it counts. */
   sinceMs: number
@@ -23,15 +27,20 @@ export interface Timer {
   readonly resume: (leftMs: Effect.Effect<number>) => void
 }
 
+const hashOf = (text: string): string => createHash("sha256").update(text).digest("base64url").slice(0, 12)
+
+/** Effect's jitter is up to a fifth either way. A pause that follows from the clock varies too. */
+const isSimilar = (a: number, b: number): boolean => Math.max(a, b) <= 1.5 * Math.min(a, b) + briefWaitMs
+
 export class Timers {
   readonly #clock: LeaderClock
   readonly #pending = new Map<string, Timer>()
-  readonly #unnoted = new Set<string>()
+  readonly #unnoted = new Set<Timer>()
   readonly #facts: Array<TimerFact> = []
   #timeline = new Timeline()
   /** The latest beginning or end of a call, and the timers since then by their durations. */
-  #anchor = { event: "", atMs: 0, firings: 0, counts: new Map<number, number>() }
-  /** The names of the timers with a stored end that this run has begun. */
+  #anchor = { event: "", atMs: 0, timers: 0, counts: new Map<number, number>() }
+  /** The names of the timers of the history that this run has begun. */
   readonly #resumed = new Set<string>()
   #offsetMs = 0
   #hasNewFiring = false
@@ -39,6 +48,9 @@ export class Timers {
   #isClosed = false
   /** True if a timer has fired since the latest outcome. */
   hasFired = false
+  /** The age of the latest event that the replay has repeated. */
+  behindMs = 0
+  #startMs: number | undefined
 
   constructor(clock: LeaderClock) {
     this.#clock = clock
@@ -55,12 +67,29 @@ export class Timers {
 
   load(timeline: Timeline): Effect.Effect<unknown> {
     this.#timeline = timeline
-    if (timeline.timers.size === 0) return Effect.void
-    return Effect.map(this.#clock.nowMs, (nowMs) => this.#offsetMs = nowMs - this.#clock.elapsedMs)
+    return Effect.map(this.#clock.nowMs, (nowMs) => {
+      this.#offsetMs = nowMs - this.#clock.elapsedMs
+      if (timeline.timers.size === 0) this.#startMs = nowMs
+      else this.#showTime(timeline.startMs)
+    })
+  }
+
+  get #nowMs(): number {
+    return Math.round(this.#offsetMs + this.#clock.elapsedMs)
+  }
+
+  #showTime(atMs: number = Infinity): void {
+    this.behindMs = this.#isLive || this.#isClosed ? 0 : Math.max(0, this.#nowMs - atMs)
+  }
+
+  /** Code behind the end of the history sees the present time. */
+  noteReplayed({ gate, position }: Entry): void {
+    const { lastBegunAt, lastTimerAt, timers } = this.#timeline
+    this.#showTime(timers.size > 0 && position < Math.max(lastBegunAt, lastTimerAt) ? gate.atMs : undefined)
   }
 
   noteCall(event: string): void {
-    this.#anchor = { event, atMs: this.#clock.elapsedMs, firings: 0, counts: new Map() }
+    this.#anchor = { event, atMs: this.#clock.elapsedMs, timers: 0, counts: new Map() }
   }
 
   noteDropped(call: string): void {
@@ -71,29 +100,44 @@ export class Timers {
   watch(ms: number, onChange: () => void): Effect.Effect<number> {
     return Effect.callback((resume) => {
       if (this.#isClosed) return resume(Effect.succeed(ms))
-      const { counts, event } = this.#anchor
-      counts.set(ms, (counts.get(ms) ?? 0) + 1)
-      const name = createHash("sha256").update(`${ms} ${counts.get(ms)} ${event}`).digest("base64url").slice(0, 12)
-      this.#pending.set(name, { name, ms, sinceMs: this.#clock.elapsedMs, resume })
-      this.#unnoted.add(name)
+      const timer: Timer = { ...this.#identify(ms), ms, sinceMs: this.#clock.elapsedMs, resume }
+      this.#pending.set(timer.name, timer)
+      if (this.#timeline.timers.has(timer.name)) this.#resumed.add(timer.name)
+      else this.#unnoted.add(timer)
       onChange()
       return Effect.sync(() => {
-        this.#remove(name)
+        this.#remove(timer)
         onChange()
       })
     })
   }
 
-  #remove(name: string): void {
-    this.#pending.delete(name)
-    this.#unnoted.delete(name)
-    if (this.#timeline.timers.has(name)) this.#resumed.add(name)
+  #identify(ms: number): Pick<Timer, "name" | "place"> {
+    const { counts, event } = this.#anchor
+    counts.set(ms, (counts.get(ms) ?? 0) + 1)
+    const name = hashOf(`${ms} ${counts.get(ms)} ${event}`)
+    const place = hashOf(`place ${++this.#anchor.timers} ${event}`)
+    const stored = [name, place].flatMap((key) => this.#timeline.timers.get(key) ?? [])
+      .find((one) => isSimilar(one.ms, ms) && !this.#resumed.has(one.name))
+    return { name: stored?.name ?? (this.#resumed.has(name) ? name + place : name), place }
+  }
+
+  #note(timer: Timer): void {
+    if (!this.#unnoted.delete(timer)) return
+    if (this.#startMs !== undefined) this.#facts.push(["start", "", this.#startMs])
+    this.#startMs = undefined
+    this.#facts.push(["begun", timer.name, timer.ms, timer.place])
+  }
+
+  #remove(timer: Timer): void {
+    this.#pending.delete(timer.name)
+    this.#unnoted.delete(timer)
   }
 
   /** Returns the time of this machine at which a timer is due. */
   dueMs(timer: Timer | undefined): number {
     if (timer === undefined) return Infinity
-    const storedMs = this.#timeline.timers.get(timer.name)
+    const storedMs = this.#timeline.timers.get(timer.name)?.due
     return storedMs === undefined ? timer.sinceMs + timer.ms : storedMs - this.#offsetMs
   }
 
@@ -117,18 +161,22 @@ export class Timers {
     return this.#pending.get(fired.find((name) => this.#pending.has(name)) ?? "")
   }
 
-  fire({ name, resume }: Timer, isNew: boolean): void {
-    this.#remove(name)
+  fire(timer: Timer, isNew: boolean): void {
+    if (isNew && this.#anchor.timers - this.size < notedFiringsMax) this.#note(timer)
+    if (isNew && !this.#unnoted.has(timer)) this.#facts.push(["fired", timer.name, this.#nowMs])
+    const firedMs = this.#timeline.timers.get(timer.name)?.fired
+    if (firedMs !== undefined) this.#showTime(firedMs)
+    this.#remove(timer)
     this.hasFired = true
     this.#hasNewFiring ||= isNew
-    if (isNew && ++this.#anchor.firings <= notedFiringsMax) this.#facts.push(["fired", name])
-    resume(Effect.succeed(0))
+    timer.resume(Effect.succeed(0))
   }
 
   /** Restarts the timers that the replay has held back, as the open steps start again. */
   endReplay(): void {
     if (this.#isLive) return
     this.#isLive = true
+    this.behindMs = 0
     for (const timer of this.#pending.values()) {
       if (this.#timeline.timers.has(timer.name)) timer.sinceMs = this.#clock.elapsedMs
     }
@@ -147,8 +195,7 @@ export class Timers {
 
   /** Returns the facts that the history lacks. */
   takeFacts(): ReadonlyArray<TimerFact> {
-    for (const name of this.#unnoted) if (!this.#timeline.timers.has(name)) this.#facts.push(["pending", name])
-    this.#unnoted.clear()
+    for (const timer of this.#unnoted) this.#note(timer)
     return this.#facts.splice(0)
   }
 
@@ -159,38 +206,47 @@ export class Timers {
       const { atMs } = this.#anchor
       return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, (atMs + limitAtMs) / 2)
     }
-    // A timer with jitter has another name in each run, and would begin again for ever.
-    const isRenamed = last.some((name) => !this.#pending.has(name) && !this.#resumed.has(name))
+    // A timer with another duration in each run would begin again for ever.
+    const isRenamed = last.some((name) => !this.#resumed.has(name))
     return isRenamed && !this.#hasNewFiring && this.first("Unknown") !== undefined
+  }
+
+  /** Slows a heartbeat down, which would otherwise wake its job for as long as that waits. */
+  #pauseMs({ ms }: Timer, wakes: Timeline["wakes"]): number {
+    const isLikeIt = (name: string): boolean => isSimilar(this.#timeline.timers.get(name)?.ms ?? 0, ms)
+    const count = wakes.filter((names) => names.some(isLikeIt)).length
+    return count < timelyWakesMax ? 0 : timerStayMs * 2 ** (count - timelyWakesMax)
   }
 
   /** Notes the ends of all timers, and returns the wait for the first one. */
   asWaits(wakes: Timeline["wakes"], offsetMs: number): ReadonlyArray<Wait> {
-    // A heartbeat would otherwise wake its job for as long as that waits.
-    const pauseMs = wakes.length < timelyWakesMax ? 0 : timerStayMs * 2 ** (wakes.length - timelyWakesMax)
+    let isLate = false
     let dueMs = timeMax
     for (const timer of this.#pending.values()) {
-      let storedMs = timer.storedMs ?? this.#timeline.timers.get(timer.name)
+      const pauseMs = this.#pauseMs(timer, wakes)
+      isLate ||= pauseMs > timer.ms
+      let storedMs = timer.storedMs ?? this.#timeline.timers.get(timer.name)?.due
       if (storedMs === undefined) {
         storedMs = timer.storedMs = Math.min(timeMax, Math.ceil(offsetMs + timer.sinceMs + Math.max(timer.ms, pauseMs)))
-        this.#unnoted.delete(timer.name)
+        this.#note(timer)
         this.#facts.push(["due", timer.name, storedMs])
       }
       dueMs = Math.min(dueMs, storedMs)
     }
     return this.size === 0
       ? []
-      : [{ dueMs, isForChildren: false, isBackoff: true, timer: pauseMs > 0 ? "Late" : "OnTime" }]
+      : [{ dueMs, isForChildren: false, isBackoff: true, timer: isLate ? "Late" : "OnTime" }]
   }
 
   /** Hands all timers back to the clock, because finalizers and detached fibers outlive the run. */
   close(): void {
     this.#isClosed = true
+    this.behindMs = 0
     this.hasFired = false
     this.#facts.length = 0
-    for (const { ms, name, resume, sinceMs } of this.#pending.values()) {
-      this.#remove(name)
-      resume(Effect.succeed(Math.max(1, sinceMs + ms - this.#clock.elapsedMs)))
+    for (const timer of this.#pending.values()) {
+      this.#remove(timer)
+      timer.resume(Effect.succeed(Math.max(1, timer.sinceMs + timer.ms - this.#clock.elapsedMs)))
     }
   }
 }

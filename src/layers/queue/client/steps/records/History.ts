@@ -18,11 +18,22 @@ export type Jump = readonly [from: string, to: string]
 
 /** A fact about the timers of a handler with Effect. `Timers.ts` names them. */
 export type TimerFact =
-  | readonly [kind: "pending" | "fired", timer: string]
+  | readonly [kind: "begun", timer: string, ms: number, place: string]
+  | readonly [kind: "fired", timer: string, atMs: number]
+  /** The first run with timers has begun. */
+  | readonly [kind: "start", unused: "", atMs: number]
   /** The job has left its worker while the timer was pending. */
   | readonly [kind: "due", timer: string, dueMs: number]
   /** The handler has interrupted a call after a timer had fired. */
   | readonly [kind: "dropped", call: string]
+
+/** Its times are those of the leader. */
+export interface StoredTimer {
+  readonly name: string
+  readonly ms: number
+  due?: number
+  fired?: number
+}
 
 /** Adds to the history what other records don't show. In `work`, a lone step needs none. */
 export interface Note {
@@ -38,7 +49,11 @@ export interface Note {
   readonly jumps?: ReadonlyArray<Jump> | undefined
   /** The answers that `job.patched` has given since the last note. */
   readonly patches?: ReadonlyArray<readonly [name: string, isPatched: boolean]> | undefined
+  /** True if each run must ask for the patches that are taken. 0.4.0 lets programs remove them. */
+  readonly requiresPatches?: true | undefined
   readonly timers?: ReadonlyArray<TimerFact> | undefined
+  /** True if the next note has further facts of the same moment. */
+  readonly isContinued?: true | undefined
   /** A period whose outcomes a replay hands over at their original pace (`Pacing.ts`). */
   readonly paced?: readonly [fromMs: number, toMs: number] | undefined
   /** True if a workflow has stored it, so that retries by an operator follow its rules. */
@@ -107,8 +122,14 @@ export class Timeline {
   readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
   readonly patches = new Map<string, boolean>()
-  /** The timers that notes list, each with its end if the job has left before that. */
-  readonly timers = new Map<string, number | undefined>()
+  /** The timers that notes list, by their names and by their places. */
+  readonly timers = new Map<string, StoredTimer>()
+  /** The time at which the first run began. */
+  startMs = Infinity
+  /** The number of entries that there were when the last timer was noted. */
+  lastTimerAt = 0
+  /** The patches for which each run must ask. */
+  readonly requiredPatches = new Set<string>()
   /** The timers for which the job has left since its last outcome, one list for each time. */
   wakes: Array<ReadonlyArray<string>> = []
   /** The calls that the work may have interrupted, although they have an entry. */
@@ -152,10 +173,14 @@ export class Timeline {
   reach({ atMs, isOrdered, revision }: StoredRecord): void {
     if (isOrdered !== true) this.tail.isGuessed = true
     this.tail.atMs = Math.max(this.tail.atMs, atMs)
+    this.startMs = Math.min(this.startMs, atMs)
     this.tail.revision = revision
   }
 
-  addNote({ before = "", begun = [], jumps = [], patches = [], slowMs = 0 }: Note, isLifted: boolean): void {
+  addNote(
+    { before = "", begun = [], jumps = [], patches = [], requiresPatches, slowMs = 0 }: Note,
+    isLifted: boolean
+  ): void {
     const entry = this.entryOf.get(before)
     const gate = entry?.gate ?? this.tail
     if (slowMs > 0) gate.isLifted = isLifted
@@ -164,7 +189,10 @@ export class Timeline {
     gate.slowMs = Math.max(gate.slowMs, slowMs)
     this.hasSlowCalls ||= slowMs > 0
     if (jumps.length > 0) this.required.clear()
-    for (const [name, isPatched] of patches) this.patches.set(name, isPatched)
+    for (const [name, isPatched] of patches) {
+      this.patches.set(name, isPatched)
+      if (isPatched && requiresPatches) this.requiredPatches.add(name)
+    }
     for (const call of begun) {
       this.begin(call, entry)
       this.noted.add(call)
@@ -172,15 +200,19 @@ export class Timeline {
     for (const [from, to] of jumps) this.jumps.set(from, to)
   }
 
-  addTimers({ paced, timers = [] }: Note): void {
+  addTimers({ isContinued, paced, timers = [] }: Note): void {
     if (paced !== undefined) this.paced.push(paced)
-    for (const [kind, name, dueMs] of timers) {
+    for (const [kind, name, ms, place] of timers) {
+      const timer = this.timers.get(name)
       if (kind === "dropped") this.unseen.add(name)
-      else this.timers.set(name, dueMs ?? this.timers.get(name))
+      else if (kind === "start") this.startMs = Math.min(this.startMs, ms)
+      else if (kind === "begun") this.timers.set(name, { name, ms }).set(place, { name, ms })
+      else if (timer !== undefined) timer[kind] = ms
+      this.lastTimerAt = this.entries.length
       if (kind === "fired" || kind === "dropped") this.tail[kind].push(name)
     }
     const due = timers.flatMap(([kind, name]) => kind === "due" ? name : [])
-    if (due.length > 0) this.wakes.push(due)
+    if (due.length > 0 && !isContinued) this.wakes.push(due)
   }
 
   addReopened(call: string): void {

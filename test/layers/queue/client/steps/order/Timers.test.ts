@@ -60,7 +60,10 @@ it.effect.each([[5000, false], [600_000, false], [5000, true], [60_000, true]] a
           attempts: 1
         })
         const pauses = hasJitter ? Schedule.jittered(Schedule.spaced(ms)) : Schedule.spaced(ms)
-        return Effect.raceFirst(Effect.retry(ship, pauses), Effect.andThen(job.sleep("deadline", hour), step("refund")))
+        return Effect.raceFirst(
+          Effect.retry(ship, pauses),
+          Effect.andThen(job.sleep("deadline", 2.6 * ms), step("refund"))
+        )
       })
       assert.deepStrictEqual([yield* stateAfter(hour / 2), tries, done], ["completed", 3, []])
     }))
@@ -78,7 +81,7 @@ it.effect("a long timeout holds no worker, and keeps its time through later runs
     assert.deepStrictEqual(done, ["late"])
     const { items } = yield* (yield* KeyValueClient).range({ prefix: "_titan/" })
     // Later versions must give the timer the same name.
-    assert.include(items.map(({ value }) => new TextDecoder().decode(value)).join(), `["fired","ZvHs6XGWRS05"]`)
+    assert.include(items.map(({ value }) => new TextDecoder().decode(value)).join(), `["fired","ZvHs6XGWRS05",`)
   })))
 
 it.effect("a heartbeat wakes its waiting job less and less often", () =>
@@ -126,3 +129,28 @@ it.effect("a refused message reaches no `catch`", () =>
     yield* Effect.all([jobs.send("a", "go", "one"), stateAfter(5000), jobs.send("a", "go", 1)])
     assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", []])
   })))
+
+it.effect("a replay skips a pause, so that the timeout around it has not run out", () =>
+  simulated(Effect.gen(function*() {
+    const { done, stateAfter } = yield* start((job, step) =>
+      Effect.timeoutOption(
+        Effect.all([step("pay"), Effect.sleep(40_000), job.sleep("nap", 5000), step("ship")]),
+        60_000
+      )
+    )
+    assert.deepStrictEqual([yield* stateAfter(50_000), done], ["completed", ["pay", "ship"]])
+  })))
+
+it.effect.each([Schedule.spaced, Schedule.fixed])(
+  "a schedule sees the time of the history: case %#",
+  (every) =>
+    simulated(Effect.gen(function*() {
+      let tries = 0
+      const { stateAfter } = yield* start((job) => {
+        const ship = job.step("ship", Effect.delay(Effect.failSync(() => ++tries), 300), { attempts: 1 })
+        const pauses = every(20_000).pipe(Schedule.upTo({ duration: 50_000 }))
+        return Effect.raceFirst(Effect.ignore(Effect.retry(ship, pauses)), job.sleep("deadline", hour))
+      })
+      assert.deepStrictEqual([yield* stateAfter(70_000), tries], ["completed", 4])
+    }))
+)
