@@ -131,6 +131,10 @@ export class OwnFolder {
   check(uploads: Uploads, onLeft: () => void): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const verdict = yield* uploads.list(this.#lastIndex)
+      if (uploads.isReplaced) {
+        onLeft()
+        return yield* failed(`${uploads.location} now has another history, probably after a late mount`)
+      }
       if (verdict === "Own") return this.#doubt = undefined
       const problem = `${uploads.location} has entries that this server lacks`
       // A replaced leader steps down within this time.

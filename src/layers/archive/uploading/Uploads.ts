@@ -61,6 +61,8 @@ export class Uploads implements Holdings.Holdings {
   #latestBase = { name: "", sinceMs: 0 }
   bases: ReadonlyArray<ObjectNames.Base> = []
   logs: ReadonlyArray<ObjectNames.LogPart> = []
+  /** True if the latest list has found only bases that this server's log does not continue. */
+  isReplaced = false
   /** Objects that somebody else has deleted. */
   loss: Holdings.Gap | undefined
 
@@ -98,7 +100,8 @@ export class Uploads implements Holdings.Holdings {
       const logs = from === Infinity ? [] : yield* Runs.collect(this.#intactLogs(from), bases)
       const end = Math.max(bases.at(-1)?.index ?? 0, logs.at(-1)?.last ?? 0)
       const isAhead = end > lastIndex()
-      if (this.#isReplaced(bases, logs) || !(yield* this.chain.agrees([...bases, ...logs]))) return "Forked"
+      this.isReplaced = this.#areForeign(bases, logs)
+      if (!(yield* this.chain.agrees([...bases, ...logs]))) return "Forked"
       if (isAhead) return "Ahead"
       // A base or a merge of this server may have ended while the lists were on their way.
       const added = <A extends { readonly name: string }>(known: ReadonlyArray<A>, listed: ReadonlyArray<A>) =>
@@ -114,10 +117,10 @@ export class Uploads implements Holdings.Holdings {
   }
 
   /** Without a timeline, a late mount can put a predecessor's folder in the place of this one. */
-  #isReplaced(bases: ReadonlyArray<ObjectNames.Base>, logs: ReadonlyArray<ObjectNames.Range>): boolean {
+  #areForeign(bases: ReadonlyArray<ObjectNames.Base>, logs: ReadonlyArray<ObjectNames.Range>): boolean {
     const { committed, hasTimeline } = this.#parts
     const index = bases.at(-1)?.index ?? Infinity
-    return !hasTimeline && index < (this.bases[0]?.index ?? 0) &&
+    return !hasTimeline && index < (this.bases[0]?.index ?? Infinity) &&
       ObjectNames.reach(logs, index) + 1 < committed.unbrokenFrom
   }
 
@@ -153,7 +156,7 @@ export class Uploads implements Holdings.Holdings {
   /** True if the history ends before this server's entries begin, so that nothing links them. */
   get isOutOfReach(): boolean {
     const end = Math.max(this.bases.at(-1)?.index ?? 0, this.logs.at(-1)?.last ?? 0)
-    return end > 0 && this.chain.provenIndex === 0 && end + 1 < this.#parts.committed.unbrokenFrom
+    return this.isReplaced || (end > 0 && this.chain.provenIndex === 0 && end + 1 < this.#parts.committed.unbrokenFrom)
   }
 
   /** True if the latest base has no hash, but this server's log continues it. */

@@ -14,7 +14,7 @@ const addressesOf = async ({ hostname }: URL): Promise<ReadonlyArray<string>> =>
 }
 
 const compare = async (endpoint: URL, member: URL): Promise<boolean> => {
-  if (endpoint.port !== member.port) return false
+  if (endpoint.port !== member.port || endpoint.protocol !== member.protocol) return false
   const [given, own] = await Promise.all([addressesOf(endpoint), addressesOf(member)])
   // A server with an address of this machine's network usually listens on loopback, too.
   const isOnThisMachine = own.some((address) => !isLoopbackAddress(address) && isLocal(address))

@@ -124,27 +124,32 @@ describe("a cluster that has begun a new history", { tags: "slow", timeout: 120_
 describe("a cluster with an own machine that begins again", { tags: "slow", timeout: 120_000 }, () => {
   const Sum = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (a, b) => a + b })
 
-  it.effect("leaves the history of its predecessor if that is mounted late", () =>
-    Effect.gen(function*() {
-      const live = Effect.gen(function*() {
-        const numbering = Numbering.at(yield* Clock.currentTimeMillis)
-        const options = { size: 1, numbering, seed: 1, skipIdleTime: true, stateMachine: Sum.layer }
-        const { archive, cluster } = yield* Archived.start(options)
-        const write = Effect.andThen(
-          TestCluster.whileTimePasses(Sum.on(cluster.client).propose(1)),
-          TestClock.adjust("5 minutes")
-        )
+  it.effect.each([false, true])(
+    "leaves a predecessor that is mounted late; earlier uploads failed: %s",
+    (hasFailed) =>
+      Effect.gen(function*() {
+        const live = Effect.fnUntraced(function*(isFull: boolean) {
+          const numbering = Numbering.at(yield* Clock.currentTimeMillis)
+          const options = { size: 1, numbering, seed: 1, skipIdleTime: true, stateMachine: Sum.layer }
+          const { archive, cluster, faults } = yield* Archived.start(options)
+          faults.isFull = isFull
+          const write = Effect.andThen(
+            TestCluster.whileTimePasses(Sum.on(cluster.client).propose(1)),
+            TestClock.adjust("5 minutes")
+          )
+          yield* write
+          return { archive, faults, write }
+        })
+        yield* TestClock.setTime(Date.UTC(2027, 0, 1))
+        const lost = yield* Effect.scoped(live(false))
+        const { archive, faults, write } = yield* live(hasFailed)
+        faults.isFull = false
+        archive.objects.clear()
+        for (const [name, bytes] of lost.archive.objects) archive.objects.set(name, bytes)
         yield* write
-        return { archive, write }
-      })
-      yield* TestClock.setTime(Date.UTC(2027, 0, 1))
-      const lost = yield* Effect.scoped(live)
-      const { archive, write } = yield* live
-      archive.objects.clear()
-      for (const [name, bytes] of lost.archive.objects) archive.objects.set(name, bytes)
-      yield* write
-      assert.lengthOf(yield* archive.folders, 2)
-    }).pipe(silently))
+        assert.lengthOf(yield* archive.folders, 2)
+      }).pipe(silently)
+  )
 
   it.effect.each([1, 3])("leaves the history of its predecessor: %i servers", (size) =>
     Effect.gen(function*() {
