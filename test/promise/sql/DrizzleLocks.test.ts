@@ -45,6 +45,28 @@ describe("the write lock of Drizzle's transactions", { concurrent: false }, () =
     for (const name of ["shop", "other"]) assert.lengthOf(await titan.database(name).all(select), 1)
   })
 
+  it("lets an inner transaction write if the outer one ends without awaiting it", async () => {
+    await using titan = await start()
+    const db = drizzle(titan.database("shop"))
+    const { inner } = await db.transaction(async () => {
+      const inner = db.transaction(async (tx) => tx.run(insert))
+      await db.transaction(async (tx) => tx.all(select))
+      return { inner }
+    })
+    await inner
+    assert.lengthOf(await db.all(select), 1)
+  })
+
+  it("is kept while a deferred report gives up its wait, and reads", async () => {
+    await using titan = await start()
+    const writer = await titan.database("shop").begin()
+    await writer.run(insert)
+    assert.isEmpty(
+      await drizzle(titan.database("shop")).transaction(async (tx) => tx.all(select), { behavior: "deferred" })
+    )
+    await writer.commit()
+  })
+
   it("commits each of ten deferred updates, and runs each once", async () => {
     await using titan = await start()
     const seen: Array<number> = []

@@ -39,3 +39,7 @@ export const of = (access: Access): Effect.Effect<Nesting> =>
       enclosing.some((outer) => outer.access === access && outer.state() === state)
     return { isNested: has("Held") || has("Reserved"), isLockedOut: () => has("Held") }
   })
+
+/** Waits half a second at most. An outer transaction that doesn't await the inner one ends soon. */
+export const staysLockedOut = (isLockedOut: () => boolean): Effect.Effect<boolean> =>
+  Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), { times: 24, while: (stays): boolean => stays })

@@ -15,6 +15,7 @@ import { changesRows } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
 import { DatabaseError, nestedWrite, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
+import { staysLockedOut } from "./Nesting.ts"
 import { SnapshotReads } from "./SnapshotReads.ts"
 import { initial, isRepeatable, type RequestKind, type State, step } from "./TransactionStep.ts"
 import { repeatedBytes, sizeOf, type Step, Transcript, unrepeatable } from "./Transcript.ts"
@@ -290,7 +291,8 @@ export class OpenTransaction {
   /** Ends the phase `Reading`, and sends `end`. */
   #toWriter(end: End): Effect.Effect<Outcome, SqlFailure> {
     if (this.#options.isLockedOut?.() === true) {
-      return Effect.andThen(end._tag === "Commit" ? this.release : Effect.void, Effect.fail(nestedWrite()))
+      const refuse = Effect.andThen(end._tag === "Commit" ? this.release : Effect.void, Effect.failSync(nestedWrite))
+      return Effect.flatMap(staysLockedOut(this.#options.isLockedOut), (stays) => stays ? refuse : this.#toWriter(end))
     }
     const { phase } = this.#state
     const reads = phase._tag === "Reading" ? phase.reads : undefined
@@ -333,13 +335,14 @@ export class OpenTransaction {
 
   /**
    * Waits for the write lock before the first read. Reads of a snapshot don't renew the lock, so
-   * the leader frees it after `longHoldMs` unless the transaction writes.
+   * the leader frees it after `longHoldMs` unless the transaction writes. The wait is bounded,
+   * because reports would otherwise queue up without end.
    */
   readonly reserve: Effect.Effect<void, SqlFailure> = Effect.suspend(() => {
     const empty = new OpenTransaction(this.#access, this.#circumstances, { holdMs: longHoldMs })
     return Effect.map(empty.confirm(), (outcome) => {
       if (outcome._tag === "Open") this.#state = step(this.#state, { _tag: "Reserved", turn: outcome.turn })
-    })
+    }).pipe(Effect.timeoutOption(2 * longHoldMs), Effect.asVoid)
   })
 
   /** Turns the transaction into a migration. Its steps then run again, without foreign keys. */
