@@ -91,7 +91,6 @@ const rows = {
   keys,
   // Node chooses this heap in a container of 2 GiB.
   jobs: jobsWith(1024),
-  "million-jobs": jobsWith(3072),
   database
 }
 

@@ -13,9 +13,9 @@
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { getHeapStatistics } from "node:v8"
 import { combine } from "../services/named-machines/Combined.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
+import { defaultOf } from "../services/options/MemoryLimits.ts"
 import { StateMachine, type Typed } from "../services/StateMachine.ts"
 import * as ByteSize from "../support/ByteSize.ts"
 import type * as Protocol from "./KeyValueProtocol.ts"
@@ -77,7 +77,8 @@ export const make = (): Typed<Protocol.Command, Protocol.Result, Protocol.Query,
  */
 export interface Limits {
   /**
-   * Keys, values and history together, in bytes. Default: a quarter of the limit on Node's heap.
+   * Keys, values and history together, in bytes. Default: 5/8 of the heap, or less in a small
+   * container.
    */
   readonly storeBytesMax?: number | string | undefined
   /** History alone, in bytes. Default: 64 MiB, but at most a quarter of `storeBytesMax`. */
@@ -92,9 +93,9 @@ export interface Limits {
 const makeStore = (limits: Limits, context: Context.Context<never>): StateMachine["Service"] => {
   KnownOptions.check(limits, { storeBytesMax: true, historyBytesMax: true, quotas: true }, "the store")
   const storeBytesMax = ByteSize.ofOption("storeBytesMax", limits.storeBytesMax)
-    ?? Math.floor(getHeapStatistics().heap_size_limit / 4)
+    ?? defaultOf("storeBytes")
   const historyBytesMax = ByteSize.ofOption("historyBytesMax", limits.historyBytesMax)
-    ?? Math.min(historyBytesMaxDefault, Math.floor(storeBytesMax / 4))
+    ?? Math.min(defaultOf("keyHistoryBytes"), Math.floor(storeBytesMax / 4))
   const parsed = Quota.parseAll([limits.quotas ?? []].flat().map(String))
   if ("problem" in parsed) throw new RangeError(`quotas ${parsed.problem}`)
   const quotas = parsed.length === 0 ? undefined : new Quotas(parsed, queues)

@@ -123,9 +123,12 @@ const fillAndFree = Effect.fnUntraced(function*(cluster: LocalCluster.LocalClust
   yield* caughtUp(cluster)
 })
 
+const program = join(import.meta.dirname, "server.ts")
+
+const start = Effect.flatMap(temporaryDirectory, (root) => LocalCluster.make({ size: 3, root, nodeOptions, program }))
+
 const check = Effect.fnUntraced(function*(chosen: ReadonlyArray<Way>) {
-  const program = join(import.meta.dirname, "server.ts")
-  const cluster = yield* LocalCluster.make({ size: 3, root: yield* temporaryDirectory, nodeOptions, program })
+  const cluster = yield* start
   const bystander = yield* connected(cluster)
   yield* Effect.gen(function*() {
     yield* takeLock(bystander)
@@ -146,4 +149,42 @@ describe("servers grant locks, restart, catch up and become free again", { timeo
   for (const [name, way] of Object.entries(ways)) it.live(`with a heap full of ${name}`, () => check([way]))
 
   it.live("with a heap full of a mixture", () => check(Object.values(ways)))
+})
+
+describe("servers keep running", { timeout: 240_000 }, () => {
+  it.live("with more watches than their heaps could hold", () =>
+    Effect.gen(function*() {
+      const cluster = yield* start
+      const watcher = yield* connected(cluster)
+      for (let i = 0; i < 9000; i++) void watcher.watch(`users/${i}/`).next().catch(() => {})
+      const isFull = Effect.promise(() => fetch(`${cluster.urls[0]}/v1/status`).then((answer) => answer.text())).pipe(
+        Effect.map((text) => /"subscriptions","used":(\d+),"max":\1\b/.test(text))
+      )
+      assert.isTrue(yield* Effect.repeat(isFull, { ...patiently, until: Boolean }))
+      yield* takeLock(yield* connected(cluster))
+      yield* Effect.forEach(cluster.nodes, kill)
+    }))
+
+  it.live.each([1, 3])(
+    "if the program leaks on %i of them, and refuse writes only without a majority",
+    (count) =>
+      Effect.gen(function*() {
+        const cluster = yield* start
+        const titan = yield* connected(cluster)
+        const put = (key: string) =>
+          Effect.promise(() => titan.put(key, "x".repeat(500_000)).then(() => "ok", ({ _tag }) => _tag))
+        yield* Effect.forEach("abcde", put)
+        const leak = Effect.fnUntraced(function*(node: LocalCluster.LocalNode) {
+          process.kill(node.pid() ?? assert.fail("no process"), "SIGUSR2")
+          yield* Effect.sleep(50)
+          return Object(yield* LocalCluster.status(node.url)).withoutMemory?.includes(node.id) === true
+        })
+        const leaking = count === 1 ? [yield* cluster.leader] : cluster.nodes
+        yield* Effect.forEach(leaking, (node) => Effect.repeat(leak(node), { times: 200, until: Boolean }), {
+          concurrency: 3
+        })
+        assert.strictEqual(yield* put("f"), count === 1 ? "ok" : "DiskFull")
+        yield* takeLock(titan)
+      })
+  )
 })

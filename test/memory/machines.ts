@@ -53,3 +53,30 @@ export const timers = {
   query: ({ count }: { count: number }): number => count,
   shrinks
 }
+
+/** Returns a plain machine that keeps one item for each text. */
+const keeping = (itemsOf: (texts: ReadonlyArray<string>) => ReadonlyArray<unknown>) => ({
+  ...plain,
+  apply: (state: Rows, texts: Command): void => {
+    if (texts === null) state.batches = []
+    else state.batches.push(itemsOf(texts) as never)
+  }
+})
+
+/** V8 gives each of its objects room for all lower numbers. */
+export const sparse = keeping((texts) => texts.map((_, i) => Object.assign({}, { [500 + i]: 1 })))
+
+/** Each slice keeps its whole text alive, until a restart. */
+export const slices = keeping((texts) => texts.map((text) => text.slice(0, 40)))
+
+export const files = StateMachine.make({
+  command: Schema.NullOr(Schema.Uint8Array),
+  result: Schema.Void,
+  query: Schema.Void,
+  answer: Schema.Int,
+  state: Schema.Array(Schema.Uint8Array),
+  initial: [],
+  apply: (all, file) => ({ state: file === null ? [] : [...all, file], result: undefined }),
+  respond: (all) => all.length,
+  shrinks: (file) => file === null
+})

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import { parseArgs } from "node:util"
 import * as Server from "titan-raft/Server"
 import { patientTimeoutMs } from "../processes/LocalCluster.ts"
-import { plain, timers, typed } from "./machines.ts"
+import * as machines from "./machines.ts"
 
 const { values } = parseArgs({
   args: process.argv.slice(3),
@@ -15,11 +15,17 @@ const { values } = parseArgs({
   }
 })
 
+// Stands in for a container.
+process.constrainedMemory = () => 384 << 20
+
+const leak: Array<unknown> = []
+process.on("SIGUSR2", () => leak.push(Array.from({ length: 50 }, () => Array<number>(2500).fill(1))))
+
 const server = Server.layer({
   id: values.id,
   directory: values["data-dir"],
   peers: Object.fromEntries(values.peer.map((peer) => peer.split("="))),
-  machines: { plain, timers, typed },
+  machines: { ...machines },
   electionTimeoutMs: patientTimeoutMs,
   // A server that has missed a few entries then needs a snapshot.
   logTailEntries: 2

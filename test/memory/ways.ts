@@ -91,6 +91,15 @@ const typed: Way = ({ raft }) => {
   }
 }
 
+const files: Way = ({ raft }) => {
+  const machine = Machines.files.on(raft, "files")
+  return {
+    grow: () => Effect.runPromise(Effect.as(machine.propose(new Uint8Array(1 << 18).fill(1)), 1)),
+    count: () => Effect.runPromise(machine.read()),
+    free: () => Effect.runPromise(machine.propose(null))
+  }
+}
+
 const plain = (machineName: string, count: number, length: number): Way => ({ titan }) => {
   const machine = titan.machine(machineName)
   return {
@@ -107,5 +116,8 @@ export const ways: Readonly<Record<string, Way>> = {
   caches,
   "a typed machine": typed,
   "a plain machine": plain("plain", 1000, 20),
+  "sparse objects": plain("sparse", 30, 10),
+  "slices of long texts": plain("slices", 50, 5000),
+  "byte arrays": files,
   timers: plain("timers", 200, 1000)
 }

@@ -27,6 +27,7 @@ import type { IncomingMessage, Server, ServerOptions } from "node:http"
 import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
+import { defaultOf } from "../../services/options/MemoryLimits.ts"
 import { heaviestFirst, Shares, type Team } from "../../services/scheduling/Teams.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
@@ -62,8 +63,8 @@ export const defaults: Limits = {
   requestsMax: 16,
   surplusMs: 2000,
   stalledMs: 30_000,
-  unreadBytesMax: 512 << 20,
-  incompleteBytesMax: 512 << 20
+  unreadBytesMax: defaultOf("connectionBytes"),
+  incompleteBytesMax: defaultOf("connectionBytes")
 }
 
 /**

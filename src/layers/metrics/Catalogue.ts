@@ -265,7 +265,7 @@ const disk: ReadonlyArray<Metric> = [
 const limits: ReadonlyArray<Metric> = [
   gauge(
     "titan_state_memory_bytes",
-    "The estimated size in the heap of the store and of each state machine",
+    "The size of the store, and of each state machine in its latest snapshot",
     ({ status }) =>
       (status.limits?.find(({ name }) => name === statesLimitName)?.parts ?? []).map(({ bytes, name }) => ({
         labels: { state: name },

@@ -10,6 +10,9 @@ export const failuresTolerated = ({ status }: { readonly status: Status }): numb
   const { configuration: { learners, voters }, followers, id, role } = status
   if (role !== "Leader") return undefined
   const heard = new Set(followers.flatMap(({ contactAgeMs = Infinity, id }) => contactAgeMs <= silentMs ? [id] : []))
-  const active = voters.filter((voter) => (voter === id || heard.has(voter)) && isStoring(status, voter)).length
+  const active =
+    voters.filter((voter) =>
+      (voter === id || heard.has(voter)) && isStoring(status, voter) && !status.withoutMemory?.includes(voter)
+    ).length
   return Math.max(0, active - faultTolerance(voters, learners).quorum)
 }

@@ -16,6 +16,7 @@ export interface Options {
   /** The longest command of another state machine. */
   readonly commandBytesMax?: number | undefined
   readonly holdUpgrades?: boolean | undefined
+  readonly ignoreMemory?: boolean | undefined
   readonly limits: Pick<Complete, "waitingBytesMax" | "waitingRequestsMax">
 }
 
@@ -37,6 +38,7 @@ export const nodeOptions = (options: Options): NodeOptions => ({
   settings: options.settings,
   holdUpgrades: options.holdUpgrades ?? false,
   commandBytesMax: longestCommand(options),
+  ignoreMemory: options.ignoreMemory ?? false,
   waitingRequestsMax: options.limits.waitingRequestsMax,
   waitingBytesMax: options.limits.waitingBytesMax
 })

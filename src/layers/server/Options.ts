@@ -115,7 +115,9 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
 export interface StoreLimits {
   /** The longest value, in bytes. Default 1 MiB. */
   readonly valueBytesMax?: number | string | undefined
-  /** The most memory for keys, values and history. Default: a quarter of the heap's limit. */
+  /** Turns off the refusals for lack of memory, so that a large state can end the process. */
+  readonly ignoreMemory?: boolean | undefined
+  /** The most memory for keys, values and history. Default: 5/8 of the heap's limit. */
   readonly storeBytesMax?: number | string | undefined
   /** The most memory for the history alone. */
   readonly historyBytesMax?: number | string | undefined

@@ -1,4 +1,5 @@
 /** The limits of users' machines. They decide what servers compute from the log. */
+import { defaultOf } from "../options/MemoryLimits.ts"
 
 /** The most timers of a machine. */
 export const timersMax = 500_000
@@ -16,7 +17,7 @@ export const commandEventBytesMax = 1 << 20
 export const historyBytesMax = 8 << 20
 
 /** A server keeps so many bytes of older events that a connected subscriber has not read. */
-export const unreadBytesMax = 64 << 20
+export const unreadBytesMax: number = defaultOf("unreadEventBytes")
 
 /** Each event counts for so many further bytes, because it takes memory besides its own. */
 export const eventOverheadBytes = 100

@@ -87,13 +87,14 @@ export class NamedMachine {
   /** The last command that the log had at the start. */
   #storedIndex = 0
   #snapshotBytes = 0
+  #hasChanged = false
 
   constructor(name: string, machine: StateMachine["Service"]) {
     this.name = name
     const plain = adopted(machine)
     this.#format = findFormat(plain)
     this.machine = this.#format === undefined ? owning(plain) : plain
-    this.memory = userOf(this.machine, () => this.#snapshotBytes)
+    this.memory = userOf(this.machine, () => this.#snapshotBytes, () => this.#hasChanged)
     this.#reader = this.#format === undefined ? undefined : new CommandGuard.Reader(this.#format, this.machine)
     const wrapper = this.#format?.wrapper
     if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
@@ -230,6 +231,7 @@ export class NamedMachine {
       const opened = this.#opened
       if (opened === undefined) return Effect.succeed(commands.map(() => Reply.unreadable))
       if (this.#format?.wrapper === undefined) this.#check(commands)
+      this.#hasChanged = true
       const isRefused = isTooNew(this.machine, opened)
       const executed = commands.filter(({ command }) => !isRefused(command))
       if (executed.length === commands.length) return this.machine.apply(commands, store)
@@ -257,9 +259,10 @@ export class NamedMachine {
     }
   }
 
-  /** Notes the size of a snapshot, if the node knows the size of the state only from that. */
+  /** Notes the size of a snapshot. */
   #counted<E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> {
-    if (this.memory?.weigh !== "BySnapshot") return content
+    if (this.memory === undefined) return content
+    this.#hasChanged = false
     return Stream.suspend(() => {
       let bytes = 0
       return content.pipe(

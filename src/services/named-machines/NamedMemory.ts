@@ -1,14 +1,15 @@
 /** Tells the node the states of the store and of the machines beside it. */
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import type { Service } from "../machine/interface/Machine.ts"
-import type { Claim, MemoryUse, MemoryUser } from "../machine/interface/MemoryUse.ts"
+import { type Claim, type MemoryUse, type MemoryUser, userOf } from "../machine/interface/MemoryUse.ts"
 import type { NamedMachine } from "./NamedMachine.ts"
 
 export const memoryOf = (store: Service, parts: ReadonlyMap<string, NamedMachine>): MemoryUse => {
-  const users = new Map<MemoryUser, string>(store.stateInHeap && [[store.stateInHeap, "store"]])
+  const inStore = store.stateInHeap && userOf(store, () => 0, () => false)
+  const users = new Map<MemoryUser, string>(inStore && [[inStore, "store"]])
   for (const { memory, name } of parts.values()) if (memory !== undefined) users.set(memory, `machine:${name}`)
   const ofStore = (command: Uint8Array | undefined): Claim | undefined =>
-    command && store.stateInHeap && { user: store.stateInHeap, command, shrinks: store.shrinks }
+    command && inStore && { user: inStore, command, shrinks: store.shrinks }
   return {
     users,
     withShrinks: new Set([...parts.values()].flatMap(({ machine, memory }) => (machine.shrinks && memory) ?? [])),

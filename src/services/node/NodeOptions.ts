@@ -6,6 +6,7 @@ import * as Settings from "../../domain/Settings.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import { SettingsError } from "../errors/RaftErrors.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
+import { defaultOf } from "../options/MemoryLimits.ts"
 
 /**
  * Options of a node.
@@ -45,6 +46,8 @@ export interface Options {
    * Default 50,000.
    */
   readonly subscriptionsMax?: number
+  /** Turns off the refusals for lack of memory, so that a large state can end the process. */
+  readonly ignoreMemory?: boolean
   /**
    * Keeps the cluster at its feature levels and versions of machines, so that the previous program
    * can come back. One member with this option is enough. Default false.
@@ -63,7 +66,8 @@ export interface Checked extends Required<Options> {
 }
 
 /**
- * Default options, in milliseconds, requests, bytes and subscriptions.
+ * Default options, in milliseconds, requests, bytes and subscriptions. With little memory, a node
+ * lowers the limits of waiting requests and subscriptions.
  *
  * @category constants
  * @since 0.1.0
@@ -80,7 +84,7 @@ export const defaults = {
 const numbers = Object.keys(defaults) as ReadonlyArray<keyof typeof defaults>
 
 const findProblems = (options: Options & typeof defaults): ReadonlyArray<string> => {
-  const known = { ...defaults, configuration: true, settings: true, holdUpgrades: true }
+  const known = { ...defaults, configuration: true, settings: true, holdUpgrades: true, ignoreMemory: true }
   const unknown = KnownOptions.problem<object>(options, known, "a node")
   const { membersMax = Settings.defaults.membersMax } = options.settings ?? {}
   const members = Configuration.members(options.configuration).length
@@ -90,6 +94,7 @@ const findProblems = (options: Options & typeof defaults): ReadonlyArray<string>
   return [
     ...(unknown === undefined ? [] : [unknown]),
     ...(typeof options.holdUpgrades === "boolean" ? [] : ["holdUpgrades must be true or false"]),
+    ...(typeof options.ignoreMemory === "boolean" ? [] : ["ignoreMemory must be true or false"]),
     ...numbers
       .filter((name) => !(Number.isSafeInteger(options[name]) && options[name] > 0))
       .map((name) => `${name} must be a whole number above 0, but is ${options[name]}`),
@@ -101,20 +106,28 @@ const findProblems = (options: Options & typeof defaults): ReadonlyArray<string>
   ]
 }
 
-/** The heap limit of this process in bytes, or Infinity if it is unknown. */
-const heapBytesMax = (): number =>
-  globalThis.process?.getBuiltinModule?.("node:v8").getHeapStatistics().heap_size_limit ?? Infinity
-
 /**
  * The default limit of the log in bytes. In a small heap it is a fifth of the heap, but at least
  * twice `snapshotBytes`.
  */
 const logBytesMax = ({ snapshotBytes = 0 }: Partial<Settings.Settings>): number =>
-  Math.max(2 * snapshotBytes, Math.min(Settings.defaults.logBytesMax, Math.floor(heapBytesMax() / 5)))
+  Math.max(2 * snapshotBytes, defaultOf("logBytes"))
+
+const byMemory = (): Pick<typeof defaults, "subscriptionsMax" | "waitingBytesMax" | "waitingRequestsMax"> => ({
+  subscriptionsMax: defaultOf("subscriptions"),
+  waitingBytesMax: defaultOf("waitingBytes"),
+  waitingRequestsMax: defaultOf("waitingRequests")
+})
 
 export const check = (given: WithUnits): Effect.Effect<Checked, SettingsError> => {
   const settings = ByteSize.allNormalized<Partial<Settings.Settings>>(given.settings ?? {})
-  const options = { ...defaults, holdUpgrades: false, ...ByteSize.allNormalized<Options>({ ...given, settings }) }
+  const options = {
+    ...defaults,
+    ...byMemory(),
+    holdUpgrades: false,
+    ignoreMemory: false,
+    ...ByteSize.allNormalized<Options>({ ...given, settings })
+  }
   const isSmall = logBytesMax(settings) < Settings.defaults.logBytesMax
   const made = Settings.make(isSmall ? { logBytesMax: logBytesMax(settings), ...settings } : settings)
   const problems = [...("problems" in made ? made.problems : []), ...findProblems(options)]

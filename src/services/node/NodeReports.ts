@@ -56,6 +56,11 @@ const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks
   return others.length === 0 ? {} : { diskMarks: [own, ...others].map((id) => id.slice(-12)) }
 }
 
+const withoutMemory = ({ configuration }: NodeState, memory: Parts["memory"]): Pick<Status, "withoutMemory"> => {
+  const full = configuration.latest.voters.filter((id) => memory?.rooms.hasRoom(id) === false)
+  return full.length === 0 ? {} : { withoutMemory: full }
+}
+
 export const make = ({
   applier,
   comparisons,
@@ -113,6 +118,7 @@ export const make = ({
       unfitStates: machine.unfitStates?.(),
       ...(compactor.isLogStuck() && { isLogStuck: true as const }),
       comparison: comparisons.status,
+      ...withoutMemory(state(), memory),
       limits: NodeLimits.of(state(), options, { requests, applier, subscriptions, machine, memory })
     }
     // A stopped server leads nobody, whatever its last role was.

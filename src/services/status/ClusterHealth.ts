@@ -143,7 +143,12 @@ export const countUp = (answers: ClusterAnswers): number => {
 export const failuresTolerated = (survey: ClusterAnswers): number => {
   const { configuration: { outgoing, voters } } = findConfiguration(survey)
   const up = new Set(survey.servers.filter((one) => takesPart(survey, one)).map(({ id }) => id))
-  const left = (ids: ReadonlyArray<string>) => ids.filter((id) => up.has(id)).length - majority(ids.length)
+  const left = (ids: ReadonlyArray<string>): number => {
+    const spare = ids.filter((id) => up.has(id)).length - majority(ids.length)
+    // A server without room in its memory can't stand in for another, but it still votes.
+    const full = survey.leader?.withoutMemory?.filter((id) => ids.includes(id) && up.has(id)).length ?? 0
+    return Math.min(spare, Math.max(0, spare - full))
+  }
   return outgoing.length === 0 ? left(voters) : Math.min(left(voters), left(outgoing))
 }
 

@@ -25,14 +25,18 @@ export interface Limit {
   readonly parts?: ReadonlyArray<LimitPart>
   /** The server whose memory sets `max`. */
   readonly server?: string
+  /** True if its container or machine does so, and not its heap. */
+  readonly isOfContainer?: boolean
 }
 
-/** The limit for the store and all state machines in the heap. */
+/** The limit for the live memory of a server, with room for the copies of its states. */
 export const statesLimitName = "state-memory-bytes"
 
 /** Returns the way out for the largest state. */
-export const statesAdvice = ({ parts: [largest] = [] }: Limit): string => {
-  const restart = "restart the servers one by one with a higher --max-old-space-size"
+export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): string => {
+  const restart = `restart the servers one by one with ${
+    isOfContainer ? "more memory" : "a higher --max-old-space-size"
+  }`
   if (largest === undefined) return `remove data, or ${restart}`
   if (largest.hasShrinks === undefined) return `delete keys or jobs, or ${restart}`
   return largest.hasShrinks
@@ -154,7 +158,8 @@ const kinds: Readonly<Record<string, Kind>> = {
 const states = (limit: Limit): Kind => ({
   of: "the memory for replicated state",
   warnFrom: usual,
-  advice: () => `at the limit, the leader refuses growth, and later holds back timers: ${statesAdvice(limit)}`
+  advice: () =>
+    `once no majority has room, the leader refuses growth, and later holds back timers: ${statesAdvice(limit)}`
 })
 
 const database = (name: string): Kind => ({
@@ -225,7 +230,9 @@ export const withParts = (advice: string, parts: ReadonlyArray<LimitPart> = []):
 export const describe = (limit: Limit): string => {
   const full = isReached(limit) ? "full" : `${Math.floor(100 * usedShare(limit))} % full`
   const { max, server, used } = limit
-  const source = server === undefined ? "" : `, set by the heap of ${server}`
+  const source = server === undefined
+    ? ""
+    : `, with the program's own objects, in the ${limit.isOfContainer ? "container" : "heap"} of ${server}`
   return `${findKind(limit).of} is ${full} (${amount(limit, used)} of ${amount(limit, max)}${source})`
 }
 

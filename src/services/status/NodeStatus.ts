@@ -133,6 +133,8 @@ export interface Status {
   readonly backups?: Backups
   /** This server's uploads, if it has an archive. A limited token doesn't see `location`. */
   readonly archive?: Omit<Archiving, "location"> & { readonly location?: string }
+  /** The voters whose memory has no room for growth, if there are any. */
+  readonly withoutMemory?: ReadonlyArray<NodeId>
   /** The limits of this server, and how much of each is in use. */
   readonly limits?: ReadonlyArray<Limit>
   /** The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. */
@@ -229,6 +231,7 @@ type Around =
   | "backups"
   | "archive"
   | "limits"
+  | "withoutMemory"
   | "timeline"
   | "diskMarks"
   | "certificates"

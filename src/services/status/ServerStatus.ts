@@ -166,7 +166,8 @@ const addedFields = {
           })
         )
       ),
-      server: Schema.optionalKey(Schema.String)
+      server: Schema.optionalKey(Schema.String),
+      isOfContainer: Schema.optionalKey(Schema.Boolean)
     }))
   ),
   /**
@@ -176,6 +177,8 @@ const addedFields = {
   timeline: Schema.optionalKey(Schema.String),
   /** The ends of the members' disk ids, by which clients know a cluster without timelines. */
   diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** The voters whose memory has no room for growth, if there are any. */
+  withoutMemory: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The certificates in use and when they expire, in milliseconds since 1970. */
   certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite }))),
   /** The state machines beside the store that report their status, such as SQL databases. */
@@ -323,6 +326,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.limits === undefined ? {} : { limits: status.limits }),
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
   ...(status.diskMarks === undefined ? {} : { diskMarks: status.diskMarks }),
+  ...(status.withoutMemory === undefined ? {} : { withoutMemory: status.withoutMemory }),
   ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
   ...(status.comparison === undefined ? {} : { comparison: status.comparison }),
   ...(status.machineVersions?.length ? { machineVersions: status.machineVersions } : {}),

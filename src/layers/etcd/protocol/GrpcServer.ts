@@ -9,6 +9,7 @@ import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import type { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
+import { defaultOf } from "../../../services/options/MemoryLimits.ts"
 import type { Team } from "../../../services/scheduling/Teams.ts"
 import * as Http2 from "../../http2/Connection.ts"
 import * as Hpack from "../../http2/Hpack.ts"
@@ -261,7 +262,7 @@ export const make = (
     return nobody
   }
   const connections = new Set<Http2.Connection>()
-  const held = new MemoryBudget(heldBytesMax, teams?.teamOf)
+  const held = new MemoryBudget(Math.min(heldBytesMax, defaultOf("connectionBytes")), teams?.teamOf)
   let isLeaving = false
   return {
     connect: (socket, cut) => {

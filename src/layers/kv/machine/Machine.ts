@@ -234,15 +234,13 @@ const inHeap = (
   onDisk: StoreOnDisk,
   grows: (command: Uint8Array) => boolean
 ): MemoryUser => ({
-  bytes: () => store.state.heapBytes,
+  bytes: () => store.state.bytes,
+  copies: 0,
+  drop: () => store.state.dropKeys(),
   demandOf: (command, bytesMax) => usage.demandInHeap(command, grows, bytesMax),
   parts: usage.parts,
-  release: (historyBytes) => {
-    const { history, historyHeapBytes } = store.state
-    const share = historyBytes / historyHeapBytes
-    // Keeps only half of the allowed history, so that compactions are rare.
-    return share >= 1 ? Effect.void : onDisk.release(history.bytes * share / 2)
-  }
+  // Keeps only half of the allowed history, so that compactions are rare.
+  release: (historyBytes) => store.state.history.bytes <= historyBytes ? Effect.void : onDisk.release(historyBytes / 2)
 })
 
 /**

@@ -3,7 +3,7 @@
  * settings files, the checks of `Server.layer` and docs/reference/settings.md come from this table.
  */
 import * as Raft from "../../../domain/Settings.ts"
-import * as RaftNode from "../../../services/RaftNode.ts"
+import { defaultOf } from "../../../services/options/MemoryLimits.ts"
 import * as ConnectionLimits from "../../http/ConnectionLimits.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../../kv/model/Limits.ts"
 import { databaseDefaults, statementBytes, statementMsLongest } from "../../sql/model/Limits.ts"
@@ -215,21 +215,27 @@ const limits = {
   waitingRequestsMax: {
     flag: "waiting-requests-max",
     type: "number",
-    default: RaftNode.defaults.waitingRequestsMax,
+    default: defaultOf("waitingRequests"),
     min: 1,
     meaning: "Maximum number of unanswered requests, for all clients together"
   },
   waitingBytesMax: {
     flag: "waiting-bytes-max",
     type: "size",
-    default: RaftNode.defaults.waitingBytesMax,
+    default: defaultOf("waitingBytes"),
     min: 1,
     meaning: "Maximum bytes of unanswered commands and queries, for all clients together"
+  },
+  ignoreMemory: {
+    flag: "ignore-memory",
+    type: "switch",
+    default: false,
+    meaning: "Refuse no command because the heap or the container is full; give it to every server"
   },
   storeBytesMax: {
     flag: "store-bytes-max",
     type: "size",
-    otherwise: "a quarter of the limit on Node's heap",
+    otherwise: "5/8 of the heap, or less in a small container",
     min: 1,
     meaning:
       "Maximum memory for keys, values and history together; the leader refuses writes that need more room than is left"

@@ -22,8 +22,8 @@ export interface MachineVersions {
    * switch uses the result if the state is still the same.
    */
   readonly tryNext: Effect.Effect<Trial>
-  /** Estimates the memory that `tryNext` needs. */
-  readonly trialBytes: Effect.Effect<number>
+  /** Returns the number of copies of the state that `tryNext` needs. */
+  readonly trialCopies: () => number
   /** Returns true if this process has applied a command. The machine then refuses `beginning`. */
   readonly hasCommands: () => boolean
   /** Releases the result of `tryNext`. */

@@ -5,15 +5,19 @@ import type { Demand } from "./DiskUse.ts"
 
 /** A state in the heap. */
 export interface MemoryUser {
-  /** Returns the latest known size, without any work. */
+  /** Returns the size of the store, or of a machine's latest snapshot. */
   readonly bytes: () => number
-  /** Updates `bytes`, or is `BySnapshot` if a snapshot does. Absent if it is always current. */
-  readonly weigh?: Effect.Effect<void> | "BySnapshot"
+  /** Returns true if the machine has had commands since that snapshot. */
+  readonly hasChanged?: () => boolean
+  /** The number of further copies of the state that writing or reading a snapshot may take. */
+  readonly copies: number
+  /** Frees the state. Nothing reads the machine until its next `restore` has ended. */
+  readonly drop?: () => void
   /** Called only when room is short. `bytesMax` is the limit for all states together. */
   readonly demandOf?: (command: Uint8Array, bytesMax: number) => Demand
   /** Returns the largest parts of the store. */
   readonly parts?: () => ReadonlyArray<LimitPart>
-  /** Shortens a history that takes more than `historyBytes` of the heap. */
+  /** Shortens a history that takes more than `historyBytes`. */
   readonly release?: (historyBytes: number) => Effect.Effect<void>
 }
 
@@ -34,22 +38,20 @@ export interface MemoryUse {
 }
 
 interface Machine {
-  readonly stateInHeap?: MemoryUser
+  readonly stateInHeap?: Partial<MemoryUser>
   readonly isFullFor?: unknown
   readonly reopen?: unknown
 }
 
-/** The least ratio of objects in the heap to their bytes in a snapshot that the node assumes. */
-const snapshotExpansion = 2
-
 /**
- * Returns the state of a machine. The node knows a hand-written machine only by its snapshots, and
- * leaves it alone if it has its own limit or its own files.
+ * Returns the state of a machine. A hand-written one can't drop its state, and is left alone if it
+ * has its own limit or its own files.
  */
 export const userOf = (
   { isFullFor, reopen, stateInHeap }: Machine,
-  snapshotBytes: () => number
-): MemoryUser | undefined =>
-  stateInHeap !== undefined || isFullFor !== undefined || reopen !== undefined
-    ? stateInHeap
-    : { bytes: () => snapshotExpansion * snapshotBytes(), weigh: "BySnapshot" }
+  snapshotBytes: () => number,
+  hasChanged: () => boolean
+): MemoryUser | undefined => {
+  if (stateInHeap === undefined && (isFullFor ?? reopen) !== undefined) return undefined
+  return { bytes: snapshotBytes, copies: 2, ...(stateInHeap?.bytes === undefined && { hasChanged }), ...stateInHeap }
+}

@@ -82,11 +82,10 @@ export class RunningVersion {
     this.#tried = undefined
   }
 
-  readonly trialBytes: Effect.Effect<number> = Effect.suspend(() => {
-    const { definition, held } = this.current
+  readonly trialCopies = (): number => {
     const next = this.find(this.number + 1)?.definition
-    return next === undefined ? Effect.succeed(0) : VersionConversion.heapBytes(definition, next, held.state)
-  })
+    return next === undefined ? 0 : VersionConversion.copies(this.current.definition, next)
+  }
 
   readonly tryNext: Effect.Effect<Trial> = Effect.gen({ self: this }, function*() {
     const from = this.current

@@ -23,9 +23,6 @@ const Head = Schema.Struct({ timeMs: Schema.Int, command: SchemaLayout })
 
 const sizeOf = (timer: Timer | undefined): number => timer === undefined ? 0 : timer.name.length + timer.command.length
 
-/** The memory of a timer besides its name and its command. */
-const overheadBytes = 320
-
 export const bytesOf = (timers: ReadonlyArray<Timer>): number => timers.reduce((sum, timer) => sum + sizeOf(timer), 0)
 
 const isBefore = (a: Waiting, b: Waiting): boolean => a.atMs === b.atMs ? a.serial < b.serial : a.atMs < b.atMs
@@ -72,10 +69,6 @@ export class Timers<C> implements Part {
 
   get size(): number {
     return this.#byName.size
-  }
-
-  get heapBytes(): number {
-    return this.#bytes + this.size * overheadBytes
   }
 
   get dueMs(): number {

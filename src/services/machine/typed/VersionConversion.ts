@@ -8,7 +8,6 @@ import { timerBytesMax } from "../Limits.ts"
 import * as StateContent from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { commandConverter, type Definition } from "./Definition.ts"
-import * as StateSize from "./StateSize.ts"
 import { bytesOf, type Timer } from "./Timers.ts"
 
 /** Turns an exception into the text of a problem. */
@@ -45,15 +44,7 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
 
 /** The function's result, its decoded tree and the new state, and one more for growth. */
-const copies = 4
-
-/** Estimates the memory that `state` needs beside the old state. */
-export const heapBytes = (previous: Definition, next: Definition, old: unknown): Effect.Effect<number> =>
-  keepsState(previous, next) ? Effect.succeed(0) : SlicedWork.run(StateSize.bytesOf(old)).pipe(
-    Effect.map((bytes) => copies * bytes),
-    // The conversion reports a state that can't be read.
-    Effect.catchDefect(() => Effect.succeed(0))
-  )
+export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 4
 
 /** Returns the new state as a snapshot restores it, without any field of the old schema. */
 export const state = (previous: Definition, next: Definition, old: unknown): Effect.Effect<unknown, string> => {

@@ -7,7 +7,7 @@ import type { LogProgress } from "../../status/LogProgress.ts"
 import type * as NewServer from "../cluster/NewServer.ts"
 import { type Comparisons, topic as hashes } from "../comparisons/Comparisons.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
-import { topic as memoryLimits } from "../memory/ServerLimits.ts"
+import { topic as memoryLimits } from "../memory/PeerRooms.ts"
 import * as PageQuestions from "../snapshots/PageQuestions.ts"
 import type * as SnapshotReceiver from "../snapshots/SnapshotReceiver.ts"
 import type { Parts } from "./Interpreter.ts"
@@ -31,7 +31,7 @@ export const delivery = (
   if (event._tag === "Note") {
     const { from, note } = event
     if (note.topic === hashes.name) comparisons.receive(from, note)
-    else if (note.topic === memoryLimits.name) memory?.servers.receive(from, note)
+    else if (note.topic === memoryLimits.name) memory?.rooms.receive(from, note)
     else if (note.topic === PageQuestions.questions.name) receiver.onPageQuestion(from, note)
     else if (note.topic === PageQuestions.answers.name) sender.onPageAnswer(from, note)
     else switches.receive(from, note)

@@ -51,6 +51,7 @@ export class Subscriptions {
   #messages = 0
   #isClosed = false
   #isEnding = false
+  #pause: string | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -76,6 +77,12 @@ export class Subscriptions {
     this.#isClosed = true
     return this.#end("this server is stopping")
   })
+
+  /** Runs work during which the state must not be read. */
+  pausedFor<A, E>(work: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    const ended = Effect.suspend(() => this.#end(this.#pause = "this server reads a snapshot"))
+    return Effect.ensuring(Effect.andThen(ended, work), Effect.sync(() => this.#pause = undefined))
+  }
 
   #end(problem: string): Effect.Effect<void> {
     const message = `${problem}${phrases.subscribe}at another server, from the last position that you received`
@@ -113,7 +120,7 @@ export class Subscriptions {
   }
 
   #refusal(team: Team): SubscriptionFailed | undefined {
-    const outage = this.#isClosed ? "this server is stopping" : this.#parts.outage()
+    const outage = this.#isClosed ? "this server is stopping" : this.#pause ?? this.#parts.outage()
     if (outage !== undefined) {
       return new SubscriptionFailed({ reason: "Unavailable", message: `${outage}; ask another one` })
     }

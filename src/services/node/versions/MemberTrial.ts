@@ -13,8 +13,8 @@ export interface Parts {
   /** Runs work until the node stops. */
   readonly fork: (work: Effect.Effect<void>) => Fiber.Fiber<void>
   readonly send: (to: NodeId, note: TrialNote) => void
-  /** Returns the room in the heap for copies of states. */
-  readonly spareBytes: () => number
+  /** Returns the bytes that the heap lacks for copies of states. */
+  readonly lackingBytes: (copies: number) => number
   /** Starts a turn. */
   readonly wake: () => void
 }
@@ -87,8 +87,8 @@ export class MemberTrial {
 
   /** All members convert together, so a lack of memory would end them all, at every start. */
   #tryIfRoom(): Effect.Effect<Trial> {
-    return Effect.flatMap(this.#versions.trialBytes, (bytes): Effect.Effect<Trial> => {
-      const lackingMiB = Math.ceil((bytes - this.#parts.spareBytes()) / 2 ** 20)
+    return Effect.suspend((): Effect.Effect<Trial> => {
+      const lackingMiB = Math.ceil(this.#parts.lackingBytes(this.#versions.trialCopies()) / 2 ** 20)
       if (lackingMiB <= 0) return this.#versions.tryNext
       const problem = `the heap lacks at least ${lackingMiB} MiB for the conversion: raise --max-old-space-size`
       return Effect.succeed({ _tag: "Failed", problem })

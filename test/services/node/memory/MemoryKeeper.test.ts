@@ -1,35 +1,22 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
+import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueProtocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
+import { failuresTolerated } from "../../../../src/layers/metrics/FailuresTolerated.ts"
 import { visibleStatus } from "../../../../src/services/client/VisibleStatus.ts"
 import type { CommandContext } from "../../../../src/services/named-machines/PlainContext.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
-import { type Heap, HeapSource } from "../../../../src/services/node/memory/Heap.ts"
+import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { CurrentTeam } from "../../../../src/services/scheduling/Teams.ts"
-import { requestTo, StateMachine } from "../../../../src/services/StateMachine.ts"
+import { requestTo } from "../../../../src/services/StateMachine.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others, settled } from "../../cluster.ts"
 import { bytes, journal } from "../../journal.ts"
-
-/** Leaves 1 MB for the states. */
-class FakeHeap implements Heap {
-  bytesMax = 3_750_000
-  used = 3_700_000
-  live = 0
-  #collected: number | undefined
-  readonly usedBytes = () => this.used
-  readonly collect = () => void (this.#collected = this.live)
-  readonly takeCollected = () => {
-    const collected = this.#collected
-    this.#collected = undefined
-    return collected
-  }
-}
+import { FakeHeap } from "./fakeHeap.ts"
 
 /** Adds a text of the given length. 0 deletes all. */
 const texts: PlainMachine.PlainMachine<{ all: Array<string> }, number> = {
@@ -41,11 +28,11 @@ const texts: PlainMachine.PlainMachine<{ all: Array<string> }, number> = {
 }
 
 const setup = Effect.fnUntraced(
-  function*(stateMachine = KeyValueStore.layerWithMachines({ orders: texts, small: texts })) {
+  function*(stateMachine = KeyValueStore.layerWithMachines({ orders: texts, small: texts }), options = {}) {
     const heaps = new Map(["n1", "n2", "n3"].map((id) => [id, new FakeHeap()]))
     const heapOf = (id: string) => heaps.get(id) ?? assert.fail(id)
     const cluster = yield* Effect.provideService(
-      settled({ stateMachine }),
+      settled({ stateMachine, ...options }),
       HeapSource,
       (id) => Effect.succeed(heapOf(id))
     )
@@ -53,91 +40,127 @@ const setup = Effect.fnUntraced(
     const node = cluster.node(leader)
     const add = (length: number, name = "orders") => PlainMachine.on(node, name).propose(length)
     const limit = Effect.map(node.status, ({ limits }) => limits?.find(({ name }) => name === "state-memory-bytes"))
-    return { add, cluster, heapOf, leader, limit, node }
+    /** Lets the servers take a snapshot, and then find these live bytes. */
+    const collect = Effect.fnUntraced(function*(live: number, ids = cluster.ids, outside = 0) {
+      for (const id of ids) yield* whileTimePasses(cluster.node(id).takeSnapshot)
+      for (const id of ids) heapOf(id).collect(live, outside)
+      yield* TestClock.adjust(300)
+    })
+    return { add, cluster, collect, leader, limit, node }
   }
 )
 
-/** Returns the number of accepted commands, and the message of the refusal. */
-const fill = Effect.fnUntraced(function*<E extends Error>(send: (count: number) => Effect.Effect<unknown, E>) {
-  for (let count = 0; count < 30; count++) {
-    yield* TestClock.adjust(300)
-    const result = yield* whileTimePasses(Effect.result(send(count)))
-    if (result._tag === "Success") continue
-    assert.deepInclude<unknown>(result.failure, { _tag: "DiskFull", isStoreFull: true, outcome: "not-applied" })
-    return { count, message: result.failure.message }
-  }
-  return assert.fail("no refusal")
-})
+/** Returns the message of the refusal. */
+const refusal = <E extends Error>(command: Effect.Effect<unknown, E>) =>
+  Effect.map(whileTimePasses(Effect.flip(command)), (error) => {
+    assert.deepInclude<unknown>(error, { _tag: "DiskFull", isStoreFull: true, outcome: "not-applied" })
+    return error.message
+  })
 
-it.effect("a full machine is named and refused until it shrinks, whatever garbage the heap has", () =>
+it.effect("a machine in a full heap is named, and refused until it shrinks, even without a collection", () =>
   Effect.gen(function*() {
-    const { add, limit, node } = yield* setup()
-    const { count, message } = yield* fill(() => add(200_000))
-    assert.strictEqual(count, 5)
-    assert.match(message, /In use: 97[\d.]+ KiB for machine:orders/)
-    assert.deepInclude(yield* limit, { max: 1_000_000, isReached: true })
-    const ofTeam = yield* Effect.flip(Effect.provideService(add(1), CurrentTeam, "shop"))
-    assert.notInclude(ofTeam.message, "orders")
+    const { add, collect, limit, node } = yield* setup()
+    yield* whileTimePasses(add(10_000))
+    yield* collect(740_000)
+    yield* whileTimePasses(add(1))
+    yield* collect(760_000)
+    assert.match(yield* refusal(add(1)), /heap of n.*In use: [\d.]+ KiB for machine:orders/)
+    assert.deepInclude(yield* limit, { max: 750_000, isReached: true })
+    assert.notInclude(yield* refusal(Effect.provideService(add(1), CurrentTeam, "shop")), "orders")
     assert.notInclude(JSON.stringify(visibleStatus(yield* node.status, { name: "shop", rights: [] }).limits), "orders")
-    yield* whileTimePasses(add(10, "small"))
-    yield* whileTimePasses(add(0))
-    yield* TestClock.adjust(300)
+    yield* whileTimePasses(Effect.andThen(add(10, "small"), add(0)))
+    yield* TestClock.adjust(1000)
     assert.notProperty(yield* limit, "isReached")
-    assert.strictEqual((yield* fill(() => add(200_000))).count, 5)
+    yield* whileTimePasses(add(10_000))
   }))
 
-it.effect("the follower with the smallest heap sets the limit, also while it is down", () =>
+it.effect.each(["full", "healthy"])(
+  "a full follower has no veto; then the %s one dies",
+  (victim) =>
+    Effect.gen(function*() {
+      const { add, cluster, collect, leader, node } = yield* setup()
+      const [full = "", healthy = ""] = others(cluster, leader)
+      yield* collect(950_000, [full])
+      yield* whileTimePasses(add(1))
+      const status = yield* node.status
+      assert.deepStrictEqual([status.withoutMemory, failuresTolerated({ status })], [[full], 0])
+      yield* Effect.andThen(cluster.crash(victim === "full" ? full : healthy), TestClock.adjust(3000))
+      if (victim === "full") yield* whileTimePasses(add(1))
+      else assert.include(yield* refusal(add(1)), `heap of ${full}`)
+    })
+)
+
+it.effect("bytes outside of the heap count only for the container", () =>
   Effect.gen(function*() {
-    const { add, cluster, heapOf, leader } = yield* setup()
-    const [follower = ""] = others(cluster, leader)
-    heapOf(follower).bytesMax /= 2
-    yield* TestClock.adjust(500)
-    yield* cluster.crash(follower)
-    const { count, message } = yield* fill(() => add(200_000))
-    assert.strictEqual(count, 3)
-    assert.include(message, `set by the heap of ${follower}`)
+    const { add, cluster, collect } = yield* setup()
+    yield* whileTimePasses(add(900_000))
+    yield* collect(0, cluster.ids, 2_000_000)
+    yield* whileTimePasses(add(1))
+    yield* collect(0, cluster.ids, 3_100_000)
+    assert.match(yield* refusal(add(1)), /container of .* more memory/)
   }))
 
-it.effect("a program that fills the heap leaves room for a small state, and more once it frees it", () =>
+it.effect("a state that would grow at a restart counts as its snapshot", () =>
   Effect.gen(function*() {
-    const { add, heapOf, leader } = yield* setup()
-    const heap = heapOf(leader)
-    heap.live = 3_500_000
-    heap.collect()
-    assert.strictEqual((yield* fill(() => add(100_000))).count, 3)
-    heap.live = 300_000
-    yield* TestClock.adjust("6 seconds")
-    assert.strictEqual((yield* fill(() => add(100_000))).count, 7)
+    const { add, collect } = yield* setup()
+    yield* Effect.andThen(whileTimePasses(add(900_000)), collect(1000))
+    assert.include(yield* refusal(add(1)), "machine:orders")
   }))
 
-it.effect("the program's own memory counts even if V8 has collected nothing since the start", () =>
+it.effect("ignoreMemory turns the refusals off", () =>
   Effect.gen(function*() {
-    const { add, heapOf, leader } = yield* setup()
-    heapOf(leader).live = 3_500_000
-    assert.strictEqual((yield* fill(() => add(100_000))).count, 3)
+    const { add, collect } = yield* setup(undefined, { ignoreMemory: true })
+    yield* collect(950_000)
+    assert.isTrue(yield* whileTimePasses(Effect.isSuccess(add(1))))
   }))
 
 it.effect("keys that fill the heap are refused before locks", () =>
   Effect.gen(function*() {
-    const { heapOf, leader, node } = yield* setup(KeyValueStore.layer)
-    heapOf(leader).bytesMax = 37_500
-    const put = (key: string) => KeyValueProtocol.wire.on(node).propose({ _tag: "Put", key, value: bytes("v") })
-    const { count, message } = yield* fill((i) => put(`${i}`.padEnd(1000)))
-    assert.strictEqual(count, 9)
-    assert.include(message, "for store (mostly plain keys)")
+    const { collect, node } = yield* setup(KeyValueStore.layer)
+    const put = (key: string, size = 1) =>
+      KeyValueProtocol.wire.on(node).propose({ _tag: "Put", key, value: new Uint8Array(size) })
+    yield* Effect.andThen(whileTimePasses(put("a", 20_000)), collect(800_000))
+    yield* collect(800_000)
+    assert.include(yield* refusal(put("b")), "for store (mostly plain keys)")
     yield* whileTimePasses(put("_titan/locks/report/1"))
   }))
 
-it.effect.each(["alone", "beside the store"])(
-  "a hand-written machine %s is weighed by its snapshots",
-  (place) =>
+it.effect.each([true, false])(
+  "a hand-written machine needs room for two copies; alone: %s",
+  (isAlone) =>
     Effect.gen(function*() {
-      const isAlone = place === "alone"
-      const { node } = yield* setup(isAlone ? journal() : KeyValueStore.layerWithMachines({ lines: journal() }))
+      const { collect, node } = yield* setup(
+        isAlone ? journal() : KeyValueStore.layerWithMachines({ lines: journal() })
+      )
       const line = bytes("x".repeat(100_000))
-      assert.strictEqual((yield* fill(() => node.propose(isAlone ? line : requestTo("lines", line)))).count, 5)
+      const add = node.propose(isAlone ? line : requestTo("lines", line))
+      for (const live of [240_000, 260_000]) yield* Effect.andThen(whileTimePasses(add), collect(live))
+      yield* collect(260_000)
+      assert.include(yield* refusal(add), "has the option shrinks")
     })
 )
+
+it.effect("a follower ends its subscriptions before it drops its state for a snapshot", () =>
+  Effect.gen(function*() {
+    const orders = { ...texts, query: ({ all }: { all: Array<string> }) => all.length }
+    const { add, cluster, collect, leader } = yield* setup(KeyValueStore.layerWithMachines({ orders }), {
+      settings: { logTailEntries: 0 }
+    })
+    const [id = ""] = others(cluster, leader)
+    yield* whileTimePasses(add(1))
+    const follower = PlainMachine.on(cluster.node(id), "orders")
+    const seen = yield* Effect.forkChild(
+      Stream.runCollect(Stream.takeUntil(follower.watch(null), (count) => count === 2))
+    )
+    yield* Effect.all([
+      TestClock.adjust(100),
+      cluster.isolate(id),
+      whileTimePasses(add(1)),
+      collect(0, [leader]),
+      cluster.heal
+    ])
+    assert.deepStrictEqual(yield* whileTimePasses(Fiber.join(seen)), [1, 2])
+  }))
 
 it.effect("isFullFor of a plain object sees the state, can't change it, and may throw", () =>
   Effect.gen(function*() {
@@ -146,84 +169,10 @@ it.effect("isFullFor of a plain object sees the state, can't change it, and may 
       isFullFor: (length, { all }) => length === 0 ? assert.fail("a bug") : all.push("") > 2
     }
     const { add } = yield* setup(KeyValueStore.layerWithMachines({ orders }))
-    assert.strictEqual((yield* fill(() => add(1))).count, 2)
+    yield* Effect.replicateEffect(whileTimePasses(add(1)), 2)
+    yield* refusal(add(1))
     yield* whileTimePasses(add(0))
     assert.include(PlainMachine.problem({ ...texts, shrinks: true }), "shrinks must be a function")
-  }))
-
-/** A hand-written machine that grows by each command. A command of one byte empties it. */
-const pile = (members: (size: () => number) => object = () => ({})) =>
-  Layer.sync(StateMachine, () => {
-    let size = 0
-    return StateMachine.of({
-      apply: (commands) =>
-        Effect.sync(() =>
-          commands.map(({ command: { length } }) => {
-            size = length === 1 ? 0 : size + length
-            return bytes("ok")
-          })
-        ),
-      query: Effect.succeed,
-      snapshot: Effect.sync(() => Stream.succeed(new Uint8Array(size))),
-      restore: (content) => Effect.map(Stream.mkUint8Array(content), ({ length }) => void (size = length)),
-      shrinks: ({ length }) => length === 1,
-      ...members(() => size)
-    })
-  })
-
-const ofLength = (length: number) => bytes("x".repeat(length))
-
-it.effect("a hand-written machine may have its own member named memory", () =>
-  Effect.gen(function*() {
-    const { node } = yield* setup(pile(() => ({ memory: new Map() })))
-    assert.strictEqual((yield* fill(() => node.propose(ofLength(100_000)))).count, 5)
-  }))
-
-it.effect("a new leader doesn't refuse by a snapshot from before the state shrank", () =>
-  Effect.gen(function*() {
-    const { cluster, leader, node } = yield* setup(pile())
-    const [next = ""] = others(cluster, leader)
-    yield* fill(() => node.propose(ofLength(100_000)))
-    yield* whileTimePasses(cluster.node(next).takeSnapshot)
-    yield* whileTimePasses(node.propose(ofLength(1)))
-    yield* whileTimePasses(node.transferLeadership(next))
-    assert.strictEqual((yield* fill(() => cluster.node(next).propose(ofLength(100_000)))).count, 5)
-  }))
-
-it.effect("garbage doesn't bring back the refusals of a hand-written machine that has shrunk", () =>
-  Effect.gen(function*() {
-    const { heapOf, leader, node } = yield* setup(pile())
-    yield* fill(() => node.propose(ofLength(100_000)))
-    heapOf(leader).used = 800_000
-    yield* whileTimePasses(node.propose(ofLength(1)))
-    yield* TestClock.adjust(300)
-    heapOf(leader).used = 3_700_000
-    assert.strictEqual((yield* fill(() => node.propose(ofLength(100_000)))).count, 5)
-  }))
-
-it.effect("a new leader accepts little growth until it has weighed the state", () =>
-  Effect.gen(function*() {
-    const { node } = yield* setup(pile(() => ({ stateInHeap: { bytes: () => 0, weigh: Effect.never } })))
-    const send = whileTimePasses(node.propose(ofLength(40_000)))
-    yield* send
-    assert.strictEqual((yield* Effect.flip(send))._tag, "Overloaded")
-  }))
-
-it.effect("a new leader doesn't blame its first command for the growth under the previous one", () =>
-  Effect.gen(function*() {
-    const { cluster, leader, node } = yield* setup(pile((size) => {
-      let weighed = 0
-      const weigh = Effect.delay(Effect.sync(() => void (weighed = size())), 100)
-      return { stateInHeap: { bytes: () => weighed, weigh } }
-    }))
-    const [next = ""] = others(cluster, leader)
-    yield* TestClock.adjust(1000)
-    yield* whileTimePasses(node.propose(ofLength(300_000)))
-    yield* whileTimePasses(node.transferLeadership(next))
-    const send = whileTimePasses(cluster.node(next).propose(ofLength(10)))
-    yield* send
-    yield* TestClock.adjust(500)
-    yield* Effect.replicateEffect(send, 20)
   }))
 
 const loggingTo = (lines: Array<string>) =>
@@ -251,15 +200,16 @@ it.effect.each(["client", "timer"])("a growing timer waits until a %s shrinks th
     shrinks: (length) => length === 0
   }
   return Effect.gen(function*() {
-    const { add, limit, node } = yield* setup(KeyValueStore.layerWithMachines({ orders }))
-    const wait = Effect.replicateEffect(TestClock.adjust(50), 60)
-    const fired = Effect.andThen(wait, whileTimePasses(PlainMachine.on(node, "orders").read(null)))
-    yield* whileTimePasses(add(200_000))
-    assert.strictEqual(yield* fired, 7)
-    assert.deepInclude(yield* limit, { isReached: true })
+    const { add, collect, node } = yield* setup(KeyValueStore.layerWithMachines({ orders }))
+    const wait = Effect.replicateEffect(TestClock.adjust(50), 30)
+    const fired = Effect.map(Effect.andThen(wait, whileTimePasses(PlainMachine.on(node, "orders").read(null))), Number)
+    yield* Effect.andThen(whileTimePasses(add(2000)), wait)
+    yield* collect(900_000)
+    const before = yield* fired
+    assert.isBelow(before, 20)
     assert.lengthOf(lines.filter((line) => /timers .* wait.*machine:orders/.test(line)), 1)
     if (by === "client") yield* whileTimePasses(add(0))
-    assert.strictEqual(yield* fired, 15)
+    assert.isAbove(yield* fired, before)
   }).pipe(loggingTo(lines))
 })
 
@@ -273,27 +223,3 @@ it.effect("shrinks can't be async, and a rejected promise is logged once", () =>
     assert.lengthOf(lines.filter((line) => line.includes("isFullFor of a state machine has failed")), 1)
   }).pipe(loggingTo(lines))
 })
-
-it.effect("the advice for a machine without shrinks is to add it", () =>
-  Effect.gen(function*() {
-    const { node } = yield* setup(journal())
-    const { message } = yield* fill(() => node.propose(ofLength(100_000)))
-    assert.include(message, "has the option shrinks")
-    assert.notMatch(message, /delete keys|send commands/)
-  }))
-
-it.effect("a follower near its limit forces a collection only after a refusal", () =>
-  Effect.gen(function*() {
-    const { add, cluster, heapOf, leader, limit } = yield* setup()
-    const heap = heapOf(others(cluster, leader)[0] ?? "")
-    heap.live = 3_500_000
-    heap.collect()
-    yield* whileTimePasses(add(225_000))
-    yield* TestClock.adjust(500)
-    heap.live = 0
-    yield* TestClock.adjust("6 seconds")
-    assert.deepInclude(yield* limit, { max: 234_375 })
-    yield* Effect.flip(PlainMachine.on(cluster.node(leader), "orders").propose("x".repeat(20_000)))
-    yield* TestClock.adjust("6 seconds")
-    assert.deepInclude(yield* limit, { max: 1_000_000 })
-  }))

@@ -1,18 +1,18 @@
 import { assert, it } from "@effect/vitest"
-import { decide } from "../../../../src/services/node/memory/MemoryPlan.ts"
+import { begin, measure } from "../../../../src/services/node/memory/MemoryPlan.ts"
+
+const quiet = { used: 900, collected: undefined, stored: 10, copied: 0 }
 
 it.for(
   [
-    ["accepts everything up to the limit", 1590, 1590, 0, "Fits Fits Fits"],
-    ["refuses bulk data first", 1591, 1591, 0, "Full Fits Fits"],
-    ["bounds the reserve", 1991, 1991, 0, "Full Full Fits"],
-    ["spares a small state beside a huge one", 9000, 90, 0, "Fits Fits Fits"],
-    ["keeps the reserve beside a huge state", 9000, 91, 0, "Full Fits Fits"],
-    ["delays growth until earlier growth is weighed", 800, 800, 401, "Later Fits Fits"]
+    ["ignores garbage", {}, 500],
+    ["follows a state that grows", { stored: 15 }, 700],
+    ["never exceeds the used memory", { stored: 99 }, 900],
+    ["follows a state that shrinks", { stored: 5 }, 300],
+    ["believes a collection", { collected: 800, stored: 1 }, 800],
+    ["does not count the copy for a snapshot twice", { collected: 800, copied: 400 }, 500]
   ] as const
-)("the plan %s", ([, used, stateBytes, unweighedBytes, expected]) => {
-  const verdicts = (["Growth", "Reserve", "None"] as const).map((demand) =>
-    decide({ max: 1600, used, states: 2 }, { stateBytes, unweighedBytes, commandBytes: 10, demand: () => demand })
-  )
-  assert.strictEqual(verdicts.join(" "), expected)
+)("the live memory %s", ([, sample, live]) => {
+  const gauge = measure(begin(1000, 100), { ...quiet, collected: 500 })
+  assert.strictEqual(measure(gauge, { ...quiet, ...sample }).live, live)
 })

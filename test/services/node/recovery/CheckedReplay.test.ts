@@ -10,12 +10,13 @@ import { join } from "node:path"
 import { KeyValueStore, StateMachine, StorageFile, StorageMemory } from "../../../../src/index.ts"
 import type { OwnStorage } from "../../../../src/services/adapters/OwnLayers.ts"
 import { engine, type Note, notes } from "../../../../src/services/node/checksums/Checksums.ts"
-import { type Heap, HeapSource } from "../../../../src/services/node/memory/Heap.ts"
+import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
 import { Storage, StorageError } from "../../../../src/services/Storage.ts"
 import { counter, original } from "../../../fixtures/machine.ts"
 import { inCluster } from "../comparedCluster.ts"
 import { ledger, type Rules, serving, widerState } from "../ledger.ts"
+import { FakeHeap } from "../memory/fakeHeap.ts"
 
 const decorating = (change: (storage: Storage["Service"]) => Partial<Storage["Service"]>) =>
   Layer.effect(Storage, Effect.map(Storage, (storage) => ({ ...storage, ...change(storage) })))
@@ -202,7 +203,7 @@ describe("the checksums of an unchanged program", () => {
         initial: "",
         apply: (_, length) => "x".repeat(length)
       })
-      const heap: Heap = { bytesMax: 1_000_000, usedBytes: () => 0, takeCollected: () => undefined, collect: () => {} }
+      const heap = new FakeHeap()
       const files = new Map<string, Uint8Array>()
       const hashed = yield* serving(
         storageWith(files),
@@ -210,8 +211,12 @@ describe("the checksums of an unchanged program", () => {
         (client) =>
           Effect.forEach([10, 180_000, 20], (length) =>
             Effect.gen(function*() {
-              // The state is weighed after the first command.
-              for (let i = 0; i < 2; i++) yield* Effect.andThen(texts.on(client).propose(length), Effect.sleep(10_000))
+              // The state is measured after the first command.
+              for (let i = 0; i < 3; i++) {
+                yield* texts.on(client).propose(length)
+                heap.collect(length)
+                yield* Effect.sleep(10_000)
+              }
               const { last, states } = notes.decode(files.get("n1") ?? assert.fail("no note"))
               return states.index === last.index
             }))

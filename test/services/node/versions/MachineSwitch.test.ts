@@ -10,6 +10,7 @@ import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import * as Archived from "../../../simulation/archivedCluster.ts"
 import { leaderOf, others } from "../../cluster.ts"
 import * as Versions from "../../machine/typed/versions.ts"
+import { FakeHeap } from "../memory/fakeHeap.ts"
 
 const { whileTimePasses } = TestCluster
 
@@ -99,21 +100,22 @@ describe("the switch of a plain object", { tags: "slow" }, () => {
     }))
 
   it.effect("waits for a heap with room for the copies, unless only rules change", () => {
-    const heap = { bytesMax: 400_000, usedBytes: () => 0, takeCollected: () => undefined, collect: () => {} }
+    const heap = new FakeHeap()
     return Effect.gen(function*() {
       const cluster = yield* TestCluster.make({ size: 1, seed: 1, ...program(first) })
       yield* add(cluster, first, 90_000)
       const third = PlainMachine.upgrade(PlainMachine.upgrade(first, first), second, {
         state: ({ text }) => ({ size: text.length })
       })
+      yield* TestCluster.whileTimePasses(cluster.node("n1").takeSnapshot)
       yield* deploy(cluster, third)
       const status = (yield* cluster.node("n1").status).machineVersions?.[0]
       assert.strictEqual(status?.running, 2)
       assert.include(status?.failure, "--max-old-space-size")
-      heap.bytesMax *= 2
+      heap.max.heap *= 2
       yield* deploy(cluster, third)
       assert.strictEqual(yield* add(cluster, third), 90_010)
-    }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
+    }).pipe(Effect.provideService(HeapSource, () => Effect.as(Effect.sync(() => heap.collect(200_000)), heap)))
   })
 })
 
