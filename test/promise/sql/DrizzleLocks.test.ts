@@ -57,16 +57,6 @@ describe("the write lock of Drizzle's transactions", { concurrent: false }, () =
     assert.lengthOf(await db.all(select), 1)
   })
 
-  it("is kept while a deferred report gives up its wait, and reads", async () => {
-    await using titan = await start()
-    const writer = await titan.database("shop").begin()
-    await writer.run(insert)
-    assert.isEmpty(
-      await drizzle(titan.database("shop")).transaction(async (tx) => tx.all(select), { behavior: "deferred" })
-    )
-    await writer.commit()
-  })
-
   it("commits each of ten deferred updates, and runs each once", async () => {
     await using titan = await start()
     const seen: Array<number> = []

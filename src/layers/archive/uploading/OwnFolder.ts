@@ -131,7 +131,7 @@ export class OwnFolder {
   check(uploads: Uploads, onLeft: () => void): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const verdict = yield* uploads.list(this.#lastIndex)
-      if (uploads.isReplaced) {
+      if (verdict === "Own" && uploads.isReplaced) {
         onLeft()
         return yield* failed(`${uploads.location} now has another history, probably after a late mount`)
       }

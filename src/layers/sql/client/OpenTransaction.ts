@@ -335,14 +335,13 @@ export class OpenTransaction {
 
   /**
    * Waits for the write lock before the first read. Reads of a snapshot don't renew the lock, so
-   * the leader frees it after `longHoldMs` unless the transaction writes. The wait is bounded,
-   * because reports would otherwise queue up without end.
+   * the leader frees it after `longHoldMs` unless the transaction writes.
    */
   readonly reserve: Effect.Effect<void, SqlFailure> = Effect.suspend(() => {
     const empty = new OpenTransaction(this.#access, this.#circumstances, { holdMs: longHoldMs })
     return Effect.map(empty.confirm(), (outcome) => {
       if (outcome._tag === "Open") this.#state = step(this.#state, { _tag: "Reserved", turn: outcome.turn })
-    }).pipe(Effect.timeoutOption(2 * longHoldMs), Effect.asVoid)
+    })
   })
 
   /** Turns the transaction into a migration. Its steps then run again, without foreign keys. */

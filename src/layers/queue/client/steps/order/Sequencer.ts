@@ -169,8 +169,7 @@ export class Sequencer {
   }
 
   #tellTimers({ id }: Call, isInterrupted: boolean): void {
-    this.timers.noteCall(`end ${id}`)
-    this.timers.hasFired &&= isInterrupted
+    this.timers.noteEnd(id, isInterrupted)
     if (!this.timers.hasFired) return
     if (this.#asking.has(id)) this.#replay?.drop(id)
     this.timers.noteDropped(id)
@@ -322,7 +321,6 @@ export class Sequencer {
   #give(replay: Replay, entry: Entry): Effect.Effect<void> {
     const call = this.#asking.get(entry.call)?.call
     replay.give(entry)
-    this.timers.noteReplayed(entry)
     if (call !== undefined) this.#resume(call, Exit.succeed(entry))
     return Effect.void
   }

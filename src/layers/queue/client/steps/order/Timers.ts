@@ -29,8 +29,12 @@ export interface Timer {
 
 const hashOf = (text: string): string => createHash("sha256").update(text).digest("base64url").slice(0, 12)
 
-/** Effect's jitter is up to a fifth either way. A pause that follows from the clock varies too. */
-const isSimilar = (a: number, b: number): boolean => Math.max(a, b) <= 1.5 * Math.min(a, b) + briefWaitMs
+/**
+ * Effect's jitter is up to a fifth either way. A pause that follows from the clock varies too. Two
+ * round durations are constants of the program.
+ */
+const isSimilar = (a: number, b: number): boolean =>
+  a % 100 === 0 && b % 100 === 0 ? a === b : Math.max(a, b) <= 1.5 * Math.min(a, b) + briefWaitMs
 
 export class Timers {
   readonly #clock: LeaderClock
@@ -50,7 +54,8 @@ export class Timers {
   hasFired = false
   /** The age of the latest event that the replay has repeated. */
   behindMs = 0
-  #startMs: number | undefined
+  #unnotedMs: number | undefined
+  #hasTimers = false
 
   constructor(clock: LeaderClock) {
     this.#clock = clock
@@ -60,17 +65,17 @@ export class Timers {
     return this.#pending.size
   }
 
-  /** True if a timer has fired, so that the history must have it before the next call starts. */
+  /** True if the history must get facts before the next call starts. */
   get hasNews(): boolean {
-    return this.#facts.length > 0
+    return this.#facts.length > 0 || (this.#hasTimers && this.#unnotedMs !== undefined)
   }
 
   load(timeline: Timeline): Effect.Effect<unknown> {
     this.#timeline = timeline
     return Effect.map(this.#clock.nowMs, (nowMs) => {
       this.#offsetMs = nowMs - this.#clock.elapsedMs
-      if (timeline.timers.size === 0) this.#startMs = nowMs
-      else this.#showTime(timeline.startMs)
+      this.#hasTimers = timeline.timers.size > 0
+      this.noteOutcome({ position: -1 })
     })
   }
 
@@ -82,10 +87,18 @@ export class Timers {
     this.behindMs = this.#isLive || this.#isClosed ? 0 : Math.max(0, this.#nowMs - atMs)
   }
 
-  /** Code behind the end of the history sees the present time. */
-  noteReplayed({ gate, position }: Entry): void {
-    const { lastBegunAt, lastTimerAt, timers } = this.#timeline
-    this.#showTime(timers.size > 0 && position < Math.max(lastBegunAt, lastTimerAt) ? gate.atMs : undefined)
+  /** Shows the recorded time of a stored outcome. Without one, it records the present time. */
+  noteOutcome(stored?: Pick<Entry, "position">): void {
+    const { entries, tail } = this.#timeline
+    const timeMs = stored && (entries[stored.position + 1]?.gate ?? tail).timeMs
+    this.#showTime(timeMs)
+    this.#unnotedMs = timeMs === undefined ? this.#nowMs : undefined
+  }
+
+  noteEnd(call: string, isInterrupted: boolean): void {
+    this.noteCall(`end ${call}`)
+    this.hasFired &&= isInterrupted
+    if (!isInterrupted) this.noteOutcome(this.#timeline.entryOf.get(call))
   }
 
   noteCall(event: string): void {
@@ -124,8 +137,7 @@ export class Timers {
 
   #note(timer: Timer): void {
     if (!this.#unnoted.delete(timer)) return
-    if (this.#startMs !== undefined) this.#facts.push(["start", "", this.#startMs])
-    this.#startMs = undefined
+    this.#hasTimers = true
     this.#facts.push(["begun", timer.name, timer.ms, timer.place])
   }
 
@@ -196,6 +208,10 @@ export class Timers {
   /** Returns the facts that the history lacks. */
   takeFacts(): ReadonlyArray<TimerFact> {
     for (const timer of this.#unnoted) this.#note(timer)
+    if (this.#hasTimers && this.#unnotedMs !== undefined) {
+      this.#facts.push(["time", "", this.#unnotedMs])
+      this.#unnotedMs = undefined
+    }
     return this.#facts.splice(0)
   }
 
@@ -243,6 +259,7 @@ export class Timers {
     this.#isClosed = true
     this.behindMs = 0
     this.hasFired = false
+    this.#hasTimers = false
     this.#facts.length = 0
     for (const timer of this.#pending.values()) {
       this.#remove(timer)

@@ -20,8 +20,8 @@ export type Jump = readonly [from: string, to: string]
 export type TimerFact =
   | readonly [kind: "begun", timer: string, ms: number, place: string]
   | readonly [kind: "fired", timer: string, atMs: number]
-  /** The first run with timers has begun. */
-  | readonly [kind: "start", unused: "", atMs: number]
+  /** The handler has begun, or has got the latest outcome. */
+  | readonly [kind: "time", unused: "", atMs: number]
   /** The job has left its worker while the timer was pending. */
   | readonly [kind: "due", timer: string, dueMs: number]
   /** The handler has interrupted a call after a timer had fired. */
@@ -87,6 +87,8 @@ export interface Gate {
   readonly dropped: Array<string>
   /** The time of the latest note with `slowMs`. */
   slowAtMs?: number
+  /** The time at which a handler with timers got the previous outcome. */
+  timeMs?: number
   /** True with records of format 1, whose calls may be inside of a step or behind an error. */
   isGuessed?: boolean
   slowMs: number
@@ -124,10 +126,6 @@ export class Timeline {
   readonly patches = new Map<string, boolean>()
   /** The timers that notes list, by their names and by their places. */
   readonly timers = new Map<string, StoredTimer>()
-  /** The time at which the first run began. */
-  startMs = Infinity
-  /** The number of entries that there were when the last timer was noted. */
-  lastTimerAt = 0
   /** The patches for which each run must ask. */
   readonly requiredPatches = new Set<string>()
   /** The timers for which the job has left since its last outcome, one list for each time. */
@@ -173,7 +171,6 @@ export class Timeline {
   reach({ atMs, isOrdered, revision }: StoredRecord): void {
     if (isOrdered !== true) this.tail.isGuessed = true
     this.tail.atMs = Math.max(this.tail.atMs, atMs)
-    this.startMs = Math.min(this.startMs, atMs)
     this.tail.revision = revision
   }
 
@@ -205,10 +202,9 @@ export class Timeline {
     for (const [kind, name, ms, place] of timers) {
       const timer = this.timers.get(name)
       if (kind === "dropped") this.unseen.add(name)
-      else if (kind === "start") this.startMs = Math.min(this.startMs, ms)
+      else if (kind === "time") this.tail.timeMs ??= ms
       else if (kind === "begun") this.timers.set(name, { name, ms }).set(place, { name, ms })
       else if (timer !== undefined) timer[kind] = ms
-      this.lastTimerAt = this.entries.length
       if (kind === "fired" || kind === "dropped") this.tail[kind].push(name)
     }
     const due = timers.flatMap(([kind, name]) => kind === "due" ? name : [])

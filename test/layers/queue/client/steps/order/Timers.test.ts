@@ -1,5 +1,6 @@
 /** Effect's own timers in the handler of a workflow. */
 import { assert, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
@@ -154,3 +155,15 @@ it.effect.each([Schedule.spaced, Schedule.fixed])(
       assert.deepStrictEqual([yield* stateAfter(70_000), tries], ["completed", 4])
     }))
 )
+
+it.effect("a replay shows the time at which a late run has got its outcome", () =>
+  simulated(Effect.gen(function*() {
+    const cluster = yield* TestCluster.TestCluster
+    const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      yield* Effect.timeout(job.sleep("offer", 5000), hour)
+      const isLate = (yield* Clock.currentTimeMillis) > 15_000
+      yield* Effect.andThen(job.sleep("nap", 5000), step(isLate ? "refund" : "ship"))
+    }))
+    yield* Effect.all([TestClock.adjust(3000), cluster.crash("n1"), TestClock.adjust(15_000), cluster.restart("n1")])
+    assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", ["refund"]])
+  })))
