@@ -144,7 +144,7 @@ it.effect("a follower ends its subscriptions before it drops its state for a sna
   Effect.gen(function*() {
     const orders = { ...texts, query: ({ all }: { all: Array<string> }) => all.length }
     const { add, cluster, collect, leader } = yield* setup(KeyValueStore.layerWithMachines({ orders }), {
-      settings: { logTailEntries: 0 }
+      settings: { logTailEntriesMax: 0 }
     })
     const [id = ""] = others(cluster, leader)
     yield* whileTimePasses(add(1))
