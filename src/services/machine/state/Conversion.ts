@@ -44,6 +44,14 @@ export interface Run {
   defaults?: number
   /** Grows with each part that is stored without its schema (`ExactState.ts`). */
   unfit: number
+  /** True once a time needs format 4 (`Times.ts`). */
+  hasIrregularTimes?: boolean
+}
+
+/** Converts a declared type that has no parts. */
+export interface Scalar {
+  encode(value: unknown, run: Run): unknown
+  decode(stored: unknown): unknown
 }
 
 /** Yields a task to get its result, or nothing to end a slice. */

@@ -23,9 +23,11 @@ import {
   inSlices,
   Refusal,
   type Run,
+  type Scalar,
   Task,
   type Work
 } from "./Conversion.ts"
+import * as Times from "./Times.ts"
 import { Box, KeyLists } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 
@@ -171,16 +173,11 @@ const choice = (compiler: Compiler, ast: SchemaAST.Declaration, type: string, { 
   })
 }
 
-interface Scalar {
-  encode(value: unknown): unknown
-  decode(stored: unknown): unknown
-}
-
 /** SchemaBinary would lose the scale of a decimal and the unit of a duration. */
 const scalars: Readonly<Record<string, (isSorted: boolean) => Scalar>> = {
   Date: () => ({ encode: (date: Date) => date.getTime(), decode: (ms: number) => new Date(ms) }),
-  DateTimeUtc: () => codec(Schema.DateTimeUtc),
-  DateTimeZoned: () => codec(Schema.DateTimeZoned),
+  DateTimeUtc: (isSorted) => Times.dateTime(Schema.DateTimeUtc, isSorted),
+  DateTimeZoned: (isSorted) => Times.dateTime(Schema.DateTimeZoned, isSorted),
   BigDecimal: (isSorted) => ({
     encode: (decimal: BigDecimal.BigDecimal) => {
       const { scale, value } = isSorted ? BigDecimal.normalize(decimal) : decimal
@@ -212,6 +209,6 @@ export const builtIn = (compiler: Compiler, ast: SchemaAST.Declaration, type: st
   if (type === "Uint8Array") return (value) => value instanceof Uint8Array ? value : expected(type)
   const scalar = compiler.isStored ? scalars[type]?.(compiler.isSorted) : undefined
   if (scalar === undefined) return undefined
-  const convert: Convert = (value) => compiler.isWriting ? scalar.encode(value) : scalar.decode(value)
+  const convert: Convert = (value, run) => compiler.isWriting ? scalar.encode(value, run) : scalar.decode(value)
   return chain(compiler, [atOnce(compiler, ast), convert, boxing(compiler, type)])
 }

@@ -26,7 +26,7 @@ import {
   Task,
   type Work
 } from "./Conversion.ts"
-import { isCollection, isContainer } from "./Declarations.ts"
+import { isCollection, isContainer, typeOf } from "./Declarations.ts"
 import * as RawValues from "./RawValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import { Box, KeyLists } from "./Tree.ts"
@@ -70,11 +70,17 @@ function* copyOf(tree: unknown): Work {
   return reader.tree
 }
 
-/** Converts a value as a whole. A transformation may refuse to read what it has written. */
-const whole = (form: "Exact" | "Sorted", ast: SchemaAST.AST): Convert => {
+/**
+ * True if a schema may refuse to read what it has written. The JSON of an object can be a string,
+ * and the text of a zone has room for only two digits of hours.
+ */
+const mayBeUnreadable = (ast: SchemaAST.AST): boolean =>
+  (ast.encoding !== undefined && !RawValues.isClass(ast)) || ast._tag === "ObjectKeyword" || typeOf(ast) === "TimeZone"
+
+/** Converts a value as a whole. */
+const whole = (form: "Ordered" | "Exact" | "Sorted", ast: SchemaAST.AST): Convert => {
   const write = strict[form].of(ast)
-  const readsBack = form === "Exact" &&
-    allParts(ast).some((part) => part.encoding !== undefined && !RawValues.isClass(part))
+  const readsBack = form !== "Sorted" && allParts(ast).some(mayBeUnreadable)
   const slowly = inSlices(function*(value, run) {
     try {
       const tree = yield* attempt(write, value, run)
@@ -140,7 +146,7 @@ export const writer = (root: SchemaAST.AST): Compiler =>
     let raw: Convert | undefined
     let fingerprint: number | undefined
     const unfit = inSlices(function*(value, run) {
-      raw ??= RawValues.writer(ast, root)
+      raw ??= RawValues.writer(ast, root, (declared) => whole("Ordered", declared))
       fingerprint ??= fingerprintOf(ast)
       return new Box(unfitType, [fingerprint, yield* attempt(raw, value, run)])
     })

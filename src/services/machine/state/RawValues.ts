@@ -8,6 +8,7 @@ import { allParts } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import { absent, atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
+import * as Times from "./Times.ts"
 import { Box, type Properties } from "./Tree.ts"
 
 const { Unknown } = Schema
@@ -67,7 +68,12 @@ const date = ({ isWriting }: Compiler): Convert =>
   isWriting ? (value) => value instanceof Date ? value.getTime() : expected("Date") : (ms) => new Date(Number(ms))
 
 /** Returns the conversions by name, in the order in which a writer tries them. */
-const kindsOf = (compiler: Compiler, part: SchemaAST.AST, root: SchemaAST.AST): ReadonlyMap<string, Convert> => {
+const kindsOf = (
+  compiler: Compiler,
+  part: SchemaAST.AST,
+  root: SchemaAST.AST,
+  declared: Compiler["of"]
+): ReadonlyMap<string, Convert> => {
   const kinds = new Map([["Date", date(compiler)]])
   const add = (name: string, convert: Convert): void => {
     if (kinds.has(name)) add(`${name}'`, convert)
@@ -77,10 +83,10 @@ const kindsOf = (compiler: Compiler, part: SchemaAST.AST, root: SchemaAST.AST): 
   // An instance also belongs to the classes that its own extends, which have fewer fields.
   const classes = allParts(root).filter(isClass).toSorted((a, b) => namesOf(b).length - namesOf(a).length)
   for (const ast of classes) add(`class ${String(ast.annotations?.["identifier"])}`, instance(compiler, ast))
-  const strict = SchemaCompiler.strict[compiler.isWriting ? "Ordered" : "Reading"]
   for (const ast of allParts(part)) {
-    if (ast._tag === "Declaration" && !isClass(ast)) add("declared", strict.of(ast))
+    if (ast._tag === "Declaration" && !isClass(ast)) add("declared", declared(ast))
   }
+  add("TimeZoneOffset", Times.offset(compiler))
   return kinds
 }
 
@@ -106,10 +112,13 @@ const make = (
   return raw
 }
 
-/** The result converts any value in the place of `part`. It throws if no kind has the value. */
-export const writer = (part: SchemaAST.AST, root: SchemaAST.AST): Convert =>
+/**
+ * The result converts any value in the place of `part`. It throws if no kind has the value.
+ * `declared` converts the types that only the schema knows, and must refuse what it can't restore.
+ */
+export const writer = (part: SchemaAST.AST, root: SchemaAST.AST, declared: Compiler["of"]): Convert =>
   make("Ordered", (compiler) => {
-    const kinds = kindsOf(compiler, part, root)
+    const kinds = kindsOf(compiler, part, root, declared)
     return inSlices(function*(value, run) {
       for (const [name, convert] of kinds) {
         let result = convert(value, run)
@@ -122,7 +131,7 @@ export const writer = (part: SchemaAST.AST, root: SchemaAST.AST): Convert =>
 
 export const reader = (part: SchemaAST.AST, root: SchemaAST.AST): Convert =>
   make("Reading", (compiler) => {
-    const kinds = kindsOf(compiler, part, root)
+    const kinds = kindsOf(compiler, part, root, SchemaCompiler.strict.Reading.of)
     return (box, run) => {
       const { type, value } = box as Box
       return kinds.get(type)?.(value, run) ?? expected(`a schema with the stored type "${type}"`)

@@ -5,6 +5,7 @@
  * content = "\0tree 1" · tree       from `firstLevel.ownMachines` on; see `state/Tokens.ts`
  *         | "\0tree 2" · tree       with unfit parts, from `firstLevel.exactStates` on
  *         | "\0tree 3" · tree       also with marked defaults, from the same level on
+ *         | "\0tree 4" · tree       also with irregular times; see `Times.ts`
  *         | whole state             see `legacy/WholeState.ts`
  * ```
  */
@@ -61,10 +62,15 @@ const unfitMark = new TextEncoder().encode("\0tree 2")
 
 const defaultsMark = new TextEncoder().encode("\0tree 3")
 
-const markFor = ({ defaults = 0, unfit }: Run): Uint8Array => defaults > 0 ? defaultsMark : unfit > 0 ? unfitMark : mark
+const timesMark = new TextEncoder().encode("\0tree 4")
+
+const markFor = ({ defaults = 0, hasIrregularTimes = false, unfit }: Run): Uint8Array => {
+  if (hasIrregularTimes) return timesMark
+  return defaults > 0 ? defaultsMark : unfit > 0 ? unfitMark : mark
+}
 
 const hasMark = (bytes: Uint8Array): boolean =>
-  [mark, unfitMark, defaultsMark].some((one) => one.every((byte, i) => bytes[i] === byte))
+  [mark, unfitMark, defaultsMark, timesMark].some((one) => one.every((byte, i) => bytes[i] === byte))
 
 const pieceBytes = 64 << 10
 

@@ -1,0 +1,60 @@
+/**
+ * Converts times. Effect's arithmetic can give a `DateTime` any number of milliseconds, but
+ * SchemaBinary restores only whole ones within the range of a `Date`. Other times are *irregular*.
+ *
+ * ```
+ * time = bytes of SchemaBinary
+ *      | [milliseconds] | [milliseconds, offset or name of the zone]      if it is irregular
+ * ```
+ *
+ * Irregular times need no feature level, because no earlier version could store and restore them.
+ * Regular ones must keep their bytes, which those versions read and compare.
+ */
+import * as DateTime from "effect/DateTime"
+import type * as Schema from "effect/Schema"
+import { codec } from "../encoding/ValueCodec.ts"
+import { type Compiler, type Convert, expected, type Run, type Scalar } from "./Conversion.ts"
+
+type Irregular = readonly [ms: number, zone?: number | string]
+
+const dateMsMax = 8.64e15
+
+const hourMs = 3_600_000
+
+/** Effect leaves room for the offsets from -12 to +14 hours when it makes a zoned time. */
+const isInRange = ({ _tag, epochMilliseconds: ms }: DateTime.DateTime): boolean =>
+  _tag === "Utc" ? Math.abs(ms) <= dateMsMax : ms >= 12 * hourMs - dateMsMax && ms <= dateMsMax - 14 * hourMs
+
+const toIrregular = (time: DateTime.DateTime): Irregular => {
+  if (time._tag === "Utc") return [time.epochMilliseconds]
+  return [time.epochMilliseconds, time.zone._tag === "Named" ? time.zone.id : time.zone.offset]
+}
+
+const fromIrregular = ([ms, zone]: Irregular): DateTime.DateTime => {
+  // Effect's constructors would round or refuse the number.
+  const utc = DateTime.mapEpochMillis(DateTime.makeUnsafe(0), () => ms)
+  if (zone === undefined) return utc
+  return typeof zone === "string" ? DateTime.setZoneNamedUnsafe(utc, zone) : DateTime.setZoneOffset(utc, zone)
+}
+
+export const dateTime = (schema: Schema.Codec<DateTime.DateTime, unknown>, isSorted: boolean): Scalar => {
+  const regular = codec(schema)
+  return {
+    encode: (time: DateTime.DateTime, run: Run) => {
+      // Nothing reads the sorted form, so it keeps the hashes of 0.4.0 for all whole numbers.
+      if (Number.isInteger(time.epochMilliseconds) && (isSorted || isInRange(time))) return regular.encode(time)
+      run.hasIrregularTimes = true
+      return toIrregular(time)
+    },
+    decode: (stored: Uint8Array | Irregular) =>
+      stored instanceof Uint8Array ? regular.decode(stored) : fromIrregular(stored)
+  }
+}
+
+/** Converts a zone whose offset its schema can't encode, such as a fraction. */
+export const offset = ({ isWriting }: Compiler): Convert => (value, run) => {
+  if (!isWriting) return DateTime.zoneMakeOffset(Number(value))
+  if (!DateTime.isTimeZoneOffset(value)) return expected("an offset")
+  run.hasIrregularTimes = true
+  return value.offset
+}
