@@ -64,6 +64,8 @@ const defaultsMark = new TextEncoder().encode("\0tree 3")
 
 const timesMark = new TextEncoder().encode("\0tree 4")
 
+export const hasIrregularTimes = (bytes: Uint8Array): boolean => timesMark.every((byte, i) => bytes[i] === byte)
+
 const markFor = ({ defaults = 0, hasIrregularTimes = false, unfit }: Run): Uint8Array => {
   if (hasIrregularTimes) return timesMark
   return defaults > 0 ? defaultsMark : unfit > 0 ? unfitMark : mark

@@ -10,7 +10,14 @@ import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
-import { type Form, isJsonText, make as makeContent, type StateContent, unorderedJson } from "../state/StateContent.ts"
+import {
+  type Form,
+  hasIrregularTimes,
+  isJsonText,
+  make as makeContent,
+  type StateContent,
+  unorderedJson
+} from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import type { Definition } from "./Definition.ts"
@@ -38,6 +45,8 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
   encoded: () => {
     try {
       const ordered = held.hasLevel ? content.encode(held.state, "Ordered") : undefined
+      // Servers before 0.5.0 could not read that in the log.
+      if (ordered !== undefined && hasIrregularTimes(ordered)) return undefined
       // The start has checked only the size of the other form.
       return ordered !== undefined && ordered.length <= initialBytesMax ? ordered : content.encode(held.state)
     } catch {
