@@ -41,14 +41,21 @@ const missing = ({ log }: LeaderState, { matchIndex }: Progress): number =>
 const isReplicating = (progress: Progress): boolean => progress._tag === "Replicate" && !progress.needsState
 
 /**
+ * Returns true if a learner lacks more entries than the settings allow. Only committed entries
+ * count, because under load the voters lack the latest ones too.
+ */
+const lagsTooFar = ({ commitIndex, log, settings }: LeaderState, { matchIndex }: Progress): boolean =>
+  entriesAfter(matchIndex, log.prev.index, commitIndex) > settings.promotionLagEntriesMax
+
+/**
  * Returns true if a learner would not delay commits as a voter (thesis §4.2.1): its last round took
- * less than an election timeout, and so has the present one so far. The number of missing entries
- * is no measure under load, when some are always on their way.
+ * less than an election timeout, and so has the present one so far.
  */
 const hasCaughtUp = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
   const progress = state.role.progress.get(id)
   const known = state.role.catchUps.get(id)
-  return progress !== undefined && isReplicating(progress) && known?.hasKeptUp === true && isShort(state, known, nowMs)
+  if (progress === undefined || lagsTooFar(state, progress)) return false
+  return isReplicating(progress) && known?.hasKeptUp === true && isShort(state, known, nowMs)
 }
 
 const isShort = ({ settings }: LeaderState, { beganMs }: CatchUp, nowMs: number): boolean =>
@@ -119,6 +126,11 @@ const notCaughtUp = (state: LeaderState, next: Configuration.Configuration, nowM
         "NotCaughtUp",
         `${id} has not received the log yet: it can become a voter once it has caught up`
       )
+    }
+    if (lagsTooFar(state, progress)) {
+      const limit = `--promotion-lag-entries (promotionLagEntriesMax) allows ${state.settings.promotionLagEntriesMax}`
+      const lag = `${id} is ${missing(state, progress)} entries behind`
+      return impossible("NotCaughtUp", `${lag}, and ${limit}: let it catch up, or raise the limit`)
     }
     if (
       isReplicating(progress) &&

@@ -13,8 +13,9 @@ import { sequenceMax } from "./Session.ts"
  *
  * **Details**
  *
- * Use the same settings on all servers of a cluster. `make` checks that the values fit together.
- * Optional settings have the values of `defaults` if they are left out.
+ * Use the same settings on all servers of a cluster, except for `leaderPriority`. `make` checks
+ * that the values fit together. Optional settings have the values of `defaults` if they are left
+ * out.
  *
  * @category models
  * @since 0.1.0
@@ -28,6 +29,11 @@ export interface Settings {
    * With 0, the timeouts are fixed.
    */
   readonly electionGraceMsMax?: number
+  /**
+   * Leadership moves to the healthy voter with the highest priority, once that has stayed up for 30
+   * of the longest election timeouts. Elections ignore it. Default 0, the lowest.
+   */
+  readonly leaderPriority?: number
   /** The interval between heartbeats of an idle leader, in milliseconds. */
   readonly heartbeatIntervalMs: number
   /**
@@ -94,9 +100,9 @@ export interface Settings {
    */
   readonly clockDriftPercentMax: number
   /**
-   * Has no effect any more, and is accepted so that older programs keep working. A learner is
-   * promoted once it needs less than the longest election timeout to receive what the leader's log
-   * holds (thesis §4.2.1), however many entries that is.
+   * A learner becomes a voter only while it lacks at most this many committed entries. It must also
+   * receive the leader's log within the longest election timeout (thesis §4.2.1). By default, only
+   * that time counts.
    */
   readonly promotionLagEntriesMax: number
   /**
@@ -163,6 +169,7 @@ export const defaults: Required<Settings> = {
   electionTimeoutMsMin: 150,
   electionTimeoutMsMax: 300,
   electionGraceMsMax: 2000,
+  leaderPriority: 0,
   heartbeatIntervalMs: 50,
   preVote: true,
   checkQuorum: true,
@@ -182,7 +189,7 @@ export const defaults: Required<Settings> = {
   snapshotBytesPerSecondMax: 64 << 20,
   leaseReads: false,
   clockDriftPercentMax: 10,
-  promotionLagEntriesMax: 1000,
+  promotionLagEntriesMax: Number.MAX_SAFE_INTEGER,
   membersMax: 64,
   sessionsMax: 10_000,
   sessionTimeoutMs: 3_600_000,
@@ -211,6 +218,7 @@ const positive: ReadonlyArray<keyof Settings> = [
 
 const notNegative: ReadonlyArray<keyof Settings> = [
   "electionGraceMsMax",
+  "leaderPriority",
   "compareIntervalMs",
   "snapshotGrowthPercent",
   "logTailEntriesMax",

@@ -321,9 +321,9 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "L13d",
     rule: "L13",
     bug: "leaders hand over to each other without a pause",
-    file: "src/services/node/stalls/DiskMonitor.ts",
-    find: "elapsedMs < this.#pauseMs ||",
-    replace: "elapsedMs < 0 ||",
+    file: "src/services/node/cluster/HandOverStep.ts",
+    find: "elapsedMs >= last.pauseMs",
+    replace: "elapsedMs >= 0",
     caughtBy: "tests",
     tests: [monitor],
     property: /ever more rarely/

@@ -136,8 +136,26 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     assert.include(votersOf(cluster), "n4")
   })
 
-  it("is promoted under load, though it always lacks more entries than promotionLagEntriesMax", () => {
-    const cluster = leading(3, { promotionLagEntriesMax: 0 })
+  it.each([2, 3])("that lacks three entries is promoted only if promotionLagEntriesMax allows it: %d", (max) => {
+    const cluster = leading(3, { promotionLagEntriesMax: max })
+    cluster.add("n4")
+    cluster.reconfigure("n1", add("n4", "Learner"))
+    cluster.run(500)
+    cluster.isolate("n4")
+    cluster.propose("n1", "a", "b", "c")
+    cluster.settle()
+    cluster.reconfigure("n1", promote("n4"))
+    assert.strictEqual(votersOf(cluster).includes("n4"), max === 3)
+    cluster.reconfigure("n1", add("n4"))
+    cluster.run(50)
+    assert.strictEqual(votersOf(cluster).includes("n4"), max === 3)
+    cluster.heal()
+    cluster.run(1000)
+    assert.include(votersOf(cluster), "n4")
+  })
+
+  it("is promoted under load, though it always lacks entries", () => {
+    const cluster = leading()
     cluster.add("n4")
     cluster.reconfigure("n1", add("n4"))
     const isAnswer = ({ from, to }: Packet) => from === "n4" && to === "n1"

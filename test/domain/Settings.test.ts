@@ -35,7 +35,8 @@ describe("Settings", () => {
       snapshotBytesPerSecondMax: 64 << 20,
       leaseReads: false,
       clockDriftPercentMax: 10,
-      promotionLagEntriesMax: 1000,
+      promotionLagEntriesMax: Number.MAX_SAFE_INTEGER,
+      leaderPriority: 0,
       membersMax: 64,
       sessionsMax: 10_000,
       sessionTimeoutMs: 3_600_000

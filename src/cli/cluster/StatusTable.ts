@@ -89,11 +89,18 @@ const databaseLines = ({ servers }: Survey): ReadonlyArray<string> => {
   return rows.length === 0 ? [] : ["", Table.format([["DATABASE", "SERVER", "SIZE", "LIMIT", "REVISION"], ...rows]), ""]
 }
 
+const priorityLines = (survey: Survey): ReadonlyArray<string> => {
+  const statuses = answeredStatuses(survey)
+  if (statuses.every(({ leaderPriority }) => leaderPriority === undefined)) return []
+  return [`leader priorities: ${statuses.map(({ id, leaderPriority = 0 }) => `${id}=${leaderPriority}`).join(" ")}`]
+}
+
 export const text = (survey: Survey): string =>
   [
     Table.format([heading, ...survey.servers.map((found) => row(survey, found))]),
     ...databaseLines(survey),
     ...toleranceLines(survey),
+    ...priorityLines(survey),
     ...ArchiveProgress.measure(answeredStatuses(survey)).map(ArchiveProgress.describe),
     ...judge(survey).map(({ advice, text }) => `${text}: ${advice}`)
   ].join("\n")

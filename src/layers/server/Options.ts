@@ -90,6 +90,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
    * can come back. One member with this option is enough. Default false.
    */
   readonly holdUpgrades?: boolean | undefined
+  /** Leadership moves to the healthy voter with the highest priority. Default 0, the lowest. */
+  readonly leaderPriority?: number | undefined
   /** Settings of Raft, such as the election timeout. */
   readonly settings?: ByteSize.WithUnits<Partial<Settings>> | undefined
   /** Time limits of the clients in this program. */

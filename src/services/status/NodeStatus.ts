@@ -59,6 +59,8 @@ export interface Status {
   readonly titanLevel?: number
   /** Like `supportedLevels`, for `titanLevel`. */
   readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
+  /** This server's setting `leaderPriority`, unless it is 0. */
+  readonly leaderPriority?: number
   /** The members whose setting `holdUpgrades` is in effect, if there are any. */
   readonly upgradesHeldBy?: ReadonlyArray<NodeId>
   /** On a leader: the progress of every other member, including one that is being removed. */
@@ -298,6 +300,7 @@ export const describeNode = (
   isConfigurationCommitted: state.configuration.latestIndex <= state.commitIndex
     && !Configuration.isUnknown(state.configuration.latest),
   level: Levels.latest(state.levels),
+  ...(state.settings.leaderPriority ? { leaderPriority: state.settings.leaderPriority } : {}),
   followers: describeFollowers(state, nowMs),
   ...describeWaits(state, nowMs),
   transferringTo: state.role._tag === "Leader" ? state.role.transfer?.to : undefined,

@@ -147,6 +147,8 @@ const addedFields = {
   titanLevel: Schema.optionalKey(Schema.Int),
   /** Like `supportedLevels`, for `titanLevel`. */
   supportedTitanLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
+  /** This server's setting `leaderPriority`, unless it is 0. */
+  leaderPriority: Schema.optionalKey(Schema.Int),
   /** The members whose setting `holdUpgrades` is in effect, if there are any. */
   upgradesHeldBy: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The limits of this server, by the names of their settings without `-max`. */
@@ -322,6 +324,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
     titanLevel: status.titanLevel,
     supportedTitanLevels: Object.fromEntries(status.supportedTitanLevels ?? [])
   }),
+  ...(status.leaderPriority === undefined ? {} : { leaderPriority: status.leaderPriority }),
   ...(status.upgradesHeldBy === undefined ? {} : { upgradesHeldBy: status.upgradesHeldBy }),
   ...(status.limits === undefined ? {} : { limits: status.limits }),
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),

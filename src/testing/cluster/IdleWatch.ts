@@ -135,6 +135,9 @@ const isSettled = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
   const leader = running.find(({ role }) => role === "Leader")
   if (leader === undefined || leader.transferringTo !== undefined) return false
   const members = running.filter(({ id }) => Configuration.isMember(leader.configuration, id))
+  // A handover for priority waits for the nodes' clocks.
+  const voters = members.filter(({ id }) => leader.configuration.voters.includes(id))
+  if (voters.some(({ leaderPriority = 0 }) => leaderPriority > (leader.leaderPriority ?? 0))) return false
   return decide(leader.configuration, (id) => members.some((member) => member.id === id))
     && members.every(({ disk, lastApplied, term }) =>
       term === leader.term && lastApplied === leader.lastLogIndex && disk === "ok"

@@ -28,6 +28,7 @@ import { Injector } from "./Faults.ts"
 import { recordFaults } from "./FaultTexts.ts"
 import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "./LivenessCheck.ts"
 import { Operator } from "./Operator.ts"
+import * as PriorityCheck from "./PriorityCheck.ts"
 import { Deadlock, Livelock, Simulator } from "./Simulator.ts"
 import type { Plan } from "./Swarm.ts"
 import * as SwitchCheck from "./SwitchCheck.ts"
@@ -172,6 +173,7 @@ const scenario = Effect.fnUntraced(function*(
     yield* FailureDrill.run(running, injector, plan.drill)
     yield* becomeWhole(running)
     yield* checkEnd(running, caughtUp)
+    yield* PriorityCheck.run(running, plan.drill)
   }
   return recovered
 }, Effect.scoped)

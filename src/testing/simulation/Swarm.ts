@@ -395,12 +395,10 @@ export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
 export const numbersOf = ({ drill, faults, operator }: Plan): ReadonlyArray<number> =>
   [...faults, ...operator?.acts ?? [], ...drill === undefined ? [] : [drill]].map(({ number }) => number)
 
-/**
- * Draws `promotionLagEntriesMax`, which has no effect any more, and limits under which sessions
- * expire by their number, by time, or not at all.
- */
+/** Draws limits under which sessions expire by their number, by time, or not at all. */
 const drawLimits = (draws: Draws, electionMs: number): Partial<Settings.Settings> => ({
-  promotionLagEntriesMax: draws.pick([0, 1, 5, 1000]),
+  // Recorded seeds depend on this draw, and on a limit that no run reaches.
+  promotionLagEntriesMax: draws.pick([1e6, 1e7, 1e8, 1e9]),
   // At least as many as there are clients, because a leader refuses new sessions while all others
   // are in use.
   sessionsMax: draws.pick([8, 8, 12, 10_000]),

@@ -288,6 +288,12 @@ const timing = {
     default: Raft.defaults.electionGraceMsMax,
     meaning: "The most that a server adds to the election timeout while it observes delays; 0 keeps the timeout fixed"
   },
+  leaderPriority: {
+    flag: "leader-priority",
+    type: "number",
+    default: Raft.defaults.leaderPriority,
+    meaning: "Priority of this server as a leader; leadership moves to the healthy voter with the highest one"
+  },
   heartbeatIntervalMs: {
     flag: "heartbeat-ms",
     type: "number",

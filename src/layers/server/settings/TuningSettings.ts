@@ -86,7 +86,8 @@ export const settings = {
   promotionLagEntriesMax: {
     flag: "promotion-lag-entries",
     type: "number",
-    default: Raft.defaults.promotionLagEntriesMax,
-    meaning: "Has no effect; accepted so that older command lines keep working"
+    otherwise: "no limit",
+    meaning:
+      "Maximum number of committed entries that a learner may lack when it becomes a voter; it must also keep up within an election timeout"
   }
 } as const

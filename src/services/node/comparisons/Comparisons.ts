@@ -23,7 +23,6 @@ import * as PeerNotes from "../cluster/PeerNotes.ts"
 import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts"
 import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
 import { findReordered, judge, type Report } from "./ComparisonVerdict.ts"
-import { DivergedLeader } from "./DivergedLeader.ts"
 import type { OwnVerdict } from "./OwnVerdict.ts"
 import { type Hashed, StateHashes } from "./StateHashes.ts"
 
@@ -75,7 +74,6 @@ export class Comparisons {
   readonly #rounds: ComparisonRounds
   readonly #hashes: StateHashes
   readonly #schedule: ComparisonSchedule
-  readonly #leader = new DivergedLeader()
   /** The servers that have diverged, until they restart. */
   readonly #suspects = new Set<NodeId>()
   #running: { readonly fork: (work: Effect.Effect<void>) => void; readonly visit: Applier["visit"] } | undefined
@@ -122,9 +120,6 @@ export class Comparisons {
 
   /** Called after each turn. */
   observe(state: NodeState): void {
-    const { now, offer, verdict } = this.#parts
-    const transfer = hasDiverged(state) ? this.#leader.transfer(state, now(), verdict.isCompared) : undefined
-    if (transfer !== undefined) offer(transfer)
     this.#schedule.observe(state)
   }
 

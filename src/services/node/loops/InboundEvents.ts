@@ -4,7 +4,9 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import type * as NodeState from "../../../domain/NodeState.ts"
 import type { NodeInbound, Note } from "../../adapters/NodeTransport.ts"
 import type { LogProgress } from "../../status/LogProgress.ts"
+import type { HandOvers } from "../cluster/HandOvers.ts"
 import type * as NewServer from "../cluster/NewServer.ts"
+import { topic as priorities } from "../cluster/Priorities.ts"
 import { type Comparisons, topic as hashes } from "../comparisons/Comparisons.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import { topic as memoryLimits } from "../memory/PeerRooms.ts"
@@ -13,9 +15,10 @@ import type * as SnapshotReceiver from "../snapshots/SnapshotReceiver.ts"
 import type { Parts } from "./Interpreter.ts"
 
 export const delivery = (
-  { beginnings, comparisons, memory, offer, progress, receiver, sender, state, switches }:
+  { beginnings, comparisons, handOvers, memory, offer, progress, receiver, sender, state, switches }:
     & Pick<Parts, "offer" | "sender">
     & {
+      readonly handOvers: HandOvers
       readonly comparisons: Comparisons
       readonly switches: { readonly receive: (from: NodeId, note: Note) => void }
       readonly memory: MemoryKeeper | undefined
@@ -34,6 +37,7 @@ export const delivery = (
     else if (note.topic === memoryLimits.name) memory?.rooms.receive(from, note)
     else if (note.topic === PageQuestions.questions.name) receiver.onPageQuestion(from, note)
     else if (note.topic === PageQuestions.answers.name) sender.onPageAnswer(from, note)
+    else if (note.topic === priorities.name) handOvers.priorities.receive(from, note)
     else switches.receive(from, note)
     return
   }

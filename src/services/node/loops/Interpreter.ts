@@ -88,7 +88,7 @@ export const interpreter = (parts: Parts, persister: Persister) => (command: Com
       )
     case "ReportLearner": {
       const text =
-        "a learner has not caught up and is not promoted: it does not run, or entries come in faster than it takes them"
+        "a learner has not caught up and is not promoted: it does not run, or entries come in faster than it takes them, or it lacks more than --promotion-lag-entries allows"
       const fields = { node: parts.id, learner: command.id, missing: command.missing }
       return Effect.annotateLogs(Effect.logWarning(text), fields)
     }

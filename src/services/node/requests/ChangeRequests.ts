@@ -11,7 +11,7 @@ import { preparationMsMax, together } from "../../machine/interface/EarlyWork.ts
 import { type Resume, toError } from "../waiting/PendingRequests.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
 
-type Requesting = Pick<Parts, "isStopped" | "now" | "requests" | "turns">
+type Requesting = Pick<Parts, "handOvers" | "isStopped" | "now" | "requests" | "turns">
 
 /** A handover is the server's own request, so those of clients must not crowd it out. */
 const submitted = (
@@ -29,42 +29,54 @@ const submitted = (
 const transferAtOnce = (
   parts: Requesting,
   to: NodeId | undefined,
-  isHandover: boolean
+  isHandover: boolean,
+  choose = (): NodeId | undefined => to
 ): Effect.Effect<void, ChangeError> =>
   submitted(parts, (resume) => {
     const requestId = parts.requests.transfer(parts.now(), to, resume)
-    parts.turns.offer({ _tag: "TransferLeadership", requestId, to })
+    parts.turns.offer({ _tag: "TransferLeadership", requestId, to: choose() })
     return requestId
   }, isHandover)
 
-/** Transfers the leadership if this server has it. By default, it doesn't prepare the followers. */
-export const handOver = (parts: Requesting, transfer = transferAtOnce(parts, undefined, true)): Effect.Effect<void> =>
-  Effect.suspend(() => NodeState.isLeader(parts.turns.state()) ? Effect.ignore(transfer) : Effect.void)
+/** Hands over at the wish of a state machine, which needs no preparation. */
+export const forMachine = (parts: Requesting): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const decision = parts.handOvers.decide({ _tag: "Machine" })
+    return decision === undefined ? Effect.void : Effect.ignore(transferAtOnce(parts, decision.to, true))
+  })
+
+/** A server that stops lets transactions finish even without a successor. */
+const prepared = (
+  parts: Parts,
+  to: NodeId | undefined,
+  cause: "Request" | "Stop" | "OwnDecision"
+): Effect.Effect<void, ChangeError> =>
+  Effect.suspend(() => {
+    const { handOvers, machine: { early }, now, turns: { state } } = parts
+    const isStopping = cause === "Stop"
+    const isRequested = cause !== "OwnDecision"
+    const transfer = transferAtOnce(parts, to, isStopping, () => isRequested ? to ?? handOvers.preferred() : to)
+    const isPossible = Transfer.isPossible(state(), to, now())
+    if (isPossible && isRequested) handOvers.priorities.hold()
+    if (early === undefined || !(isPossible || isStopping)) return transfer
+    const preparation = together([early.drain(), isPossible ? early.beforeTransfer() : undefined])
+    const whole = preparation === undefined
+      ? transfer
+      : Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
+    // The caller of `handOver` needs time to stop the server, but may also keep it running.
+    return Effect.ensuring(whole, Effect.sync(() => early.resume(isStopping ? preparationMsMax : 0)))
+  })
 
 /** Runs a transfer without a caller, even if waiting requests have used up all room. */
-export const despiteLoad = ({ turns }: Requesting, transfer: Effect.Effect<void, ChangeError>): Effect.Effect<void> => {
-  const unawaited = Effect.sync(() => turns.offer({ _tag: "TransferLeadership", requestId: noRequest, to: undefined }))
-  return Effect.ignore(Effect.catchTag(transfer, "Overloaded", () => unawaited))
+export const despiteLoad = (parts: Parts, to: NodeId | undefined): Effect.Effect<void> => {
+  const unawaited = Effect.sync(() => parts.turns.offer({ _tag: "TransferLeadership", requestId: noRequest, to }))
+  return Effect.ignore(Effect.catchTag(prepared(parts, to, "OwnDecision"), "Overloaded", () => unawaited))
 }
 
 export const make = (
   parts: Parts
 ): Pick<NodeRequests, "reconfigure" | "previewReconfigure" | "transferLeadership" | "handOver"> => {
-  const { isStopped, machine, now, requests, turns: { offer, state } } = parts
-  /** A server that stops lets transactions finish even without a successor. */
-  const prepared = (to: NodeId | undefined, isStopping: boolean): Effect.Effect<void, ChangeError> =>
-    Effect.suspend(() => {
-      const { early } = machine
-      const transfer = transferAtOnce(parts, to, isStopping)
-      const isPossible = Transfer.isPossible(state(), to, now())
-      if (early === undefined || !(isPossible || isStopping)) return transfer
-      const preparation = together([early.drain(), isPossible ? early.beforeTransfer() : undefined])
-      const whole = preparation === undefined
-        ? transfer
-        : Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
-      // The caller of `handOver` needs time to stop the server, but may also keep it running.
-      return Effect.ensuring(whole, Effect.sync(() => early.resume(isStopping ? preparationMsMax : 0)))
-    })
+  const { isStopped, now, requests, turns: { offer, state } } = parts
   return {
     reconfigure: (asked) =>
       Effect.map(
@@ -83,7 +95,9 @@ export const make = (
         const error = toError(previewed.refusal)
         return error._tag === "TooLarge" ? Effect.die(error) : Effect.fail(error)
       }),
-    transferLeadership: (to) => prepared(to, false),
-    handOver: handOver(parts, prepared(undefined, true))
+    transferLeadership: (to) => prepared(parts, to, "Request"),
+    handOver: Effect.suspend(() =>
+      NodeState.isLeader(state()) ? Effect.ignore(prepared(parts, undefined, "Stop")) : Effect.void
+    )
   }
 }

@@ -18,7 +18,7 @@ import type { Storage } from "../../Storage.ts"
 import * as Timer from "../../time/Timer.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { noQuery } from "../reads/NoQuery.ts"
-import { handOver } from "./ChangeRequests.ts"
+import { forMachine } from "./ChangeRequests.ts"
 import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
 
 /** The memory for commands and their kept answers. */
@@ -168,7 +168,7 @@ export const untilRoomInLog = (parts: Pick<Parts, "turns">): Effect.Effect<void>
   })
 
 export const accessTo = (
-  parts: Appending & Pick<Parts, "compactor" | "disk">,
+  parts: Appending & Pick<Parts, "compactor" | "disk" | "handOvers">,
   requests: Pick<NodeRequests, "read" | "readStale">,
   { openSnapshot }: Storage["Service"],
   levels: Pick<FeatureLevels, "refusalOfLevel">
@@ -189,7 +189,7 @@ export const accessTo = (
     ),
   confirm: requests.read(noQuery),
   askStore: (query) => Effect.map(requests.readStale(query), ({ answer }) => answer),
-  handOver: handOver(parts),
+  handOver: forMachine(parts),
   requestSnapshot: Effect.ignore(parts.compactor.take),
   readSnapshot: (read) =>
     Effect.scoped(

@@ -20,6 +20,7 @@ import type { Reception } from "../../machine/requests/Reception.ts"
 import type { Consistency, StaleAnswer } from "../../options/Reads.ts"
 import type * as Applier from "../apply/Applier.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import type { HandOvers } from "../cluster/HandOvers.ts"
 import type { DiskKeeper } from "../disk/DiskKeeper.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
@@ -155,7 +156,8 @@ export interface NodeRequests {
    * Transfers leadership to `to`, or to the voter that is best suited (thesis §3.10). Resolves when
    * this server has stepped down for it. Until then this server takes no commands. It gives up
    * after an election timeout. First, SQL transactions finish and large databases are checked, for
-   * up to 3 seconds, while commands go on.
+   * up to 3 seconds, while commands go on. If this server has a `leaderPriority`, priorities then
+   * move no leadership for ten minutes, or until this server stops.
    */
   readonly transferLeadership: (to?: NodeId) => Effect.Effect<void, ChangeError>
   /**
@@ -194,6 +196,7 @@ export interface Parts {
   readonly memory: MemoryKeeper | undefined
   readonly disk: DiskKeeper
   readonly bytesMax: number
+  readonly handOvers: HandOvers
   readonly levels: Pick<FeatureLevels, "refusalOf">
   readonly machine: StateMachine["Service"] & Partial<Reception>
   /** `undefined` if tracing is off. */

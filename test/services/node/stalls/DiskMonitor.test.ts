@@ -108,7 +108,7 @@ it("a pause of the process does not count as a hang of its disk", () => {
   const state = node({})
   let warnings = 0
   const run = (): void => void warnings++
-  const monitor = new DiskMonitor({ writingSinceMs: () => 0, hasRoom: () => true, handOver: Effect.void, run })
+  const monitor = new DiskMonitor({ writingSinceMs: () => 0, hasRoom: () => true, run })
   monitor.observe(state, 0)
   monitor.observe(state, 15_000)
   assert.deepStrictEqual([monitor.hungMs(state, 15_000), warnings], [undefined, 0])

@@ -33,9 +33,6 @@ const noSchema = Number.MAX_SAFE_INTEGER
 
 const toRun = (work: Work): Run => ({ work: encodeWork(work), skip: 0, isLong: work.isMigration === true })
 
-/** A server that has handed over keeps the leadership if it gets it back within this time. */
-const returnMs = 30_000
-
 type Lasting = Omit<Parts, "node" | "now" | "newVersion" | "fork" | "handOver">
 
 export class Writes implements EarlyWork {
@@ -43,7 +40,6 @@ export class Writes implements EarlyWork {
   #lead: DatabaseLeader | undefined
   #uploads: Uploads | undefined
   #serial = 0
-  #handedOver = { term: 0, atMs: -Infinity }
   /** Returns the wait for read transactions, whose clients reach only the leader's snapshots. */
   drainReads: EarlyWork["drain"] = () => undefined
 
@@ -137,14 +133,8 @@ export class Writes implements EarlyWork {
       const node = yield* Deferred.await(this.#parts.replica.node)
       const term = node.term()
       const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
-      // Servers with the same trouble would otherwise pass the leadership around without end.
-      const handOver = Effect.suspend(() => {
-        if (term !== this.#handedOver.term && now() < this.#handedOver.atMs + returnMs) return Effect.void
-        this.#handedOver = { term, atMs: now() }
-        return node.handOver
-      })
       const newVersion = (): Version => ({ term, serial: ++this.#serial })
-      const lead = new DatabaseLeader({ ...this.#parts, node, now, fork, handOver, newVersion })
+      const lead = new DatabaseLeader({ ...this.#parts, node, now, fork, handOver: node.handOver, newVersion })
       this.#uploads = new Uploads({ ...this.#parts, node, now, fork })
       yield* Effect.addFinalizer(() => Effect.sync(() => removeUploads(this.#parts.path)))
       this.#lead = lead

@@ -1,0 +1,151 @@
+/**
+ * Decides whether a leader hands over, and to which server. `HandOvers.ts` observes and acts.
+ *
+ * A leader whose disk or state machine hangs can't finish a transfer, so the core makes it step
+ * down instead (rule L9).
+ */
+import * as DiskWaits from "../../../domain/DiskWaits.ts"
+import type { Term } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
+import * as Quorum from "../../../domain/Quorum.ts"
+import * as Transfer from "../../../domain/Transfer.ts"
+
+export type Reason =
+  | { readonly _tag: "Diverged"; readonly isCompared: boolean }
+  | { readonly _tag: "FullDisk"; readonly hasReserve: boolean }
+  | { readonly _tag: "SlowDisk" | "FullMemory" | "Machine" | "Priority" }
+
+interface Attempt {
+  readonly atMs: number
+  readonly term: Term
+  readonly count: number
+  /** The time until the next attempt for the same reason. */
+  readonly pauseMs: number
+}
+
+/** This server's latest attempt for each reason. No reason delays one that concerns health. */
+export type History = { readonly [Tag in Reason["_tag"]]?: Attempt }
+
+/** A healthy follower with a priority. It is steady once it has been healthy for a while. */
+export interface Applicant {
+  readonly id: NodeId
+  readonly priority: number
+  readonly isSteady: boolean
+}
+
+export interface Facts {
+  readonly state: LeaderState
+  readonly nowMs: number
+  readonly applicants: ReadonlyArray<Applicant>
+  readonly hasMemory: (id: NodeId) => boolean
+}
+
+/** Without `to`, the core chooses the voter that has most of the log. */
+interface Choice {
+  readonly to: NodeId | undefined
+}
+
+export interface Decision extends Choice {
+  readonly history: History
+}
+
+const none: Attempt = { atMs: -Infinity, term: 0, count: 0, pauseMs: 0 }
+
+/**
+ * A pause doubles from `min` to `max` milliseconds, because servers with the same trouble would
+ * otherwise pass leadership around for ever. It begins anew after four pauses without an attempt,
+ * but no sooner than after `calm`.
+ */
+const pauses = {
+  SlowDisk: { min: 10_000, max: 3_600_000, calm: 0 },
+  FullDisk: { min: 10_000, max: 600_000, calm: 600_000 },
+  FullMemory: { min: 10_000, max: 600_000, calm: 600_000 },
+  Machine: { min: 30_000, max: 30_000, calm: 0 },
+  Priority: { min: 10_000, max: 3_600_000, calm: 3_600_000 }
+} as const
+
+const nextPauseMs = ({ _tag }: Reason, last: Attempt, { nowMs, state }: Facts): number => {
+  // A comparison must be able to end within the pause.
+  if (_tag === "Diverged") return (last.count + 1) * state.settings.electionTimeoutMsMax
+  const { calm, max, min } = pauses[_tag]
+  return nowMs - last.atMs < Math.max(calm, 4 * last.pauseMs) ? Math.min(2 * last.pauseMs, max) : min
+}
+
+const isDue = (reason: Reason, last: Attempt, { nowMs, state }: Facts): boolean => {
+  const elapsedMs = nowMs - last.atMs
+  if (reason._tag === "Diverged" && reason.isCompared) return true
+  // Leadership has not come back, so this is no circle.
+  if (reason._tag === "Machine" && last.term === state.term) return true
+  // Equal disks reach their reserves together, so leadership then goes round only once.
+  if (reason._tag === "FullDisk" && reason.hasReserve) return elapsedMs >= pauses.FullDisk.max
+  return elapsedMs >= last.pauseMs
+}
+
+export const ownPriority = ({ settings }: NodeState): number => settings.leaderPriority ?? 0
+
+/** Returns true if a voter has memory, and receives entries fast enough to take over at once. */
+const isReady = ({ hasMemory, nowMs, state }: Facts, id: NodeId): boolean =>
+  Transfer.isPossible(state, id, nowMs) && hasMemory(id) && state.role.progress.get(id)?._tag === "Replicate"
+  && DiskWaits.waitedMs(state, id, nowMs) < state.settings.electionTimeoutMsMax
+
+const ranked = (facts: Facts): ReadonlyArray<Applicant> =>
+  facts.applicants.filter(({ id }) => isReady(facts, id)).toSorted((a, b) => b.priority - a.priority)
+
+/** Returns the successor of a leader that goes in any case, if priorities name one. */
+export const preferred = (facts: Facts): NodeId | undefined => ranked(facts)[0]?.id
+
+const inTurn = (ids: ReadonlyArray<NodeId>, count: number): Choice | undefined =>
+  ids.length === 0 ? undefined : { to: ids[count % ids.length] }
+
+const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | undefined => {
+  const { nowMs, state } = facts
+  const { latest } = state.configuration
+  const { voters } = latest
+  switch (reason._tag) {
+    case "Machine":
+      return { to: preferred(facts) }
+    case "SlowDisk":
+      // The core knows the fastest server.
+      return Transfer.isPossible(state, undefined, nowMs) ? { to: undefined } : undefined
+    case "Diverged": {
+      const fit = voters.filter((id) => Transfer.isPossible(state, id, nowMs))
+      // Before its first comparison, a server doesn't know which others have diverged.
+      return reason.isCompared && fit.length > 0 ? { to: preferred(facts) } : inTurn(fit, count)
+    }
+    case "FullDisk": {
+      // Uncommitted entries suggest that the others have no room either. If nobody has, an election
+      // could not be stored, and reads would end.
+      if (state.commitIndex < state.log.lastIndex) return undefined
+      const place = voters.indexOf(state.id)
+      return inTurn([...voters.slice(place + 1), ...voters.slice(0, Math.max(place, 0))], count)
+    }
+    case "FullMemory": {
+      // Without a majority that has room, another leader would refuse the same commands.
+      const ready = voters.filter((id) => isReady(facts, id))
+      if (Quorum.reachedByQuorum(latest, (id) => Number(ready.includes(id))) !== 1) return undefined
+      return { to: preferred(facts) ?? ready[count % ready.length] }
+    }
+    case "Priority": {
+      const best = ranked(facts).find(({ isSteady }) => isSteady)
+      return best !== undefined && best.priority > ownPriority(state) ? { to: best.id } : undefined
+    }
+  }
+}
+
+/** Returns the handover to begin now, or `undefined` if the leader waits. */
+export const step = (history: History, reason: Reason, facts: Facts): Decision | undefined => {
+  const last = history[reason._tag] ?? none
+  const choice = isDue(reason, last, facts) ? choose(reason, last, facts) : undefined
+  if (choice === undefined) return undefined
+  const pauseMs = nextPauseMs(reason, last, facts)
+  const attempt: Attempt = { atMs: facts.nowMs, term: facts.state.term, count: last.count + 1, pauseMs }
+  return { to: choice.to, history: { ...history, [reason._tag]: attempt } }
+}
+
+/**
+ * Returns true during the pause after a handover for health. The server must not apply for
+ * leadership then, because it could not hand over again.
+ */
+export const isResting = (history: History, nowMs: number): boolean =>
+  Object.entries(history).some(([tag, { atMs, pauseMs }]) => tag !== "Priority" && nowMs < atMs + pauseMs)
