@@ -90,6 +90,13 @@ it.effect.each(["full", "healthy"])(
     })
 )
 
+it.effect("a full leader hands over", () =>
+  Effect.gen(function*() {
+    const { cluster, collect, leader } = yield* setup()
+    yield* Effect.andThen(collect(800_000, [leader]), TestClock.adjust(4000))
+    assert.notStrictEqual(yield* leaderOf(cluster), leader)
+  }))
+
 it.effect("bytes outside of the heap count only for the container", () =>
   Effect.gen(function*() {
     const { add, cluster, collect } = yield* setup()
