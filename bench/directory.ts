@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, statSync } from "node:fs"
 import { join, resolve, sep } from "node:path"
-import { orUndefined } from "../src/layers/sql/model/Messages.ts"
+import { orUndefined } from "../src/features/sql/model/Messages.ts"
 
 /** Creates a new directory, which is removed when the scope closes. */
 export const make = Effect.acquireRelease(

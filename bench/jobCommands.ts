@@ -7,21 +7,21 @@ import * as Effect from "effect/Effect"
 import { GCProfiler, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { levelMax } from "../src/domain/Features.ts"
-import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
-import { jobsOf } from "../src/layers/queue/client/working/WorkReporter.ts"
-import type { StoredOptions } from "../src/layers/queue/model/Job.ts"
-import { codecs } from "../src/layers/queue/model/JobCodecs.ts"
+import { jobsOf } from "../src/features/queue/client/working/WorkReporter.ts"
+import type { StoredOptions } from "../src/features/queue/model/Job.ts"
+import { codecs } from "../src/features/queue/model/JobCodecs.ts"
 import {
   type Action,
   type DispatchedJob,
   type Outcome,
   toCommands,
   weightOf
-} from "../src/layers/queue/model/JobCommands.ts"
-import { childKeepMs, flowPartMax, jobsMax } from "../src/layers/queue/model/Limits.ts"
-import { keysOf } from "../src/layers/queue/model/QueueKeys.ts"
-import { decodeHeader, encodeHeader } from "../src/layers/queue/model/QueueRecords.ts"
-import { execute, keysIn } from "../src/layers/queue/server/JobExecution.ts"
+} from "../src/features/queue/model/JobCommands.ts"
+import { childKeepMs, flowPartMax, jobsMax } from "../src/features/queue/model/Limits.ts"
+import { keysOf } from "../src/features/queue/model/QueueKeys.ts"
+import { decodeHeader, encodeHeader } from "../src/features/queue/model/QueueRecords.ts"
+import { execute, keysIn } from "../src/features/queue/server/JobExecution.ts"
+import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
 
 const many = 200_000
 const hourMs = 3_600_000

@@ -4,7 +4,7 @@
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import * as Lock from "../src/layers/coordination/Lock.ts"
+import * as Lock from "../src/features/coordination/Lock.ts"
 import { KeyValueClient } from "../src/layers/kv/KeyValueClient.ts"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
 import * as Directory from "./directory.ts"

@@ -7,9 +7,9 @@ import * as Layer from "effect/Layer"
 import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import * as References from "effect/References"
 import * as Schema from "effect/Schema"
+import { layerPersistedQueueStore } from "../src/features/queue/PersistedQueueStore.ts"
 import * as RaftClientHttp from "../src/layers/client-protocol/RaftClientHttp.ts"
 import * as KeyValueClient from "../src/layers/kv/KeyValueClient.ts"
-import { layerPersistedQueueStore } from "../src/layers/queue/PersistedQueueStore.ts"
 import * as Rounds from "./rounds.ts"
 
 /** Provides queues on the cluster with these URLs. */

@@ -6,7 +6,7 @@
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../src/domain/Entry.ts"
-import * as Protocol from "../src/layers/KeyValueProtocol.ts"
+import * as Protocol from "../src/features/KeyValueProtocol.ts"
 import type { RaftNode } from "../src/services/RaftNode.ts"
 import * as Alone from "./alone.ts"
 import * as Directory from "./directory.ts"

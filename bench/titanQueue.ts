@@ -2,9 +2,9 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as JobQueue from "../src/features/queue/JobQueue.ts"
 import { KeyValueClient } from "../src/layers/kv/KeyValueClient.ts"
-import * as JobQueue from "../src/layers/queue/JobQueue.ts"
-import * as Server from "../src/layers/server/Server.ts"
+import * as Server from "../src/server/Server.ts"
 import type { Job, Queue } from "./jobs.ts"
 
 /** The server of a program. */

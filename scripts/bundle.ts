@@ -18,7 +18,7 @@ const dist = join(import.meta.dirname, "../dist")
  */
 const embedSqlProgram = async (): Promise<void> => {
   const { output: [program] } = await build({
-    input: join(dist, "layers/sql/process/main.js"),
+    input: join(dist, "features/sql/process/main.js"),
     platform: "node",
     logLevel: "warn",
     checks,
@@ -27,7 +27,7 @@ const embedSqlProgram = async (): Promise<void> => {
   })
   const foreign = program.moduleIds.find((id) => !id.startsWith(dist) && !id.startsWith("\0"))
   if (foreign !== undefined) throw new Error(`the processes of SQLite must load no packages, but import ${foreign}`)
-  const path = join(dist, "layers/sql/server/ProgramSource.js")
+  const path = join(dist, "features/sql/server/ProgramSource.js")
   writeFileSync(path, `export const source = ${JSON.stringify(program.code)}\n`)
   rmSync(`${path}.map`)
 }

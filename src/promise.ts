@@ -40,7 +40,6 @@ import type { RaftClient } from "./services/RaftClient.ts"
 
 // ---- For applications
 
-export * as Txn from "./layers/kv/client/Txn.ts"
 export {
   type Added,
   type AddOptions,
@@ -66,8 +65,9 @@ export {
   type SendOptions,
   type StepRetries,
   Unrecoverable
-} from "./layers/queue/JobQueue.ts"
-export { DatabaseError } from "./layers/sql/client/DatabaseError.ts"
+} from "./features/queue/JobQueue.ts"
+export { DatabaseError } from "./features/sql/client/DatabaseError.ts"
+export * as Txn from "./layers/kv/client/Txn.ts"
 export type { Cache, CacheOptions } from "./promise/Cache.ts"
 export { type CircuitBreaker, type CircuitBreakerOptions, CircuitOpen } from "./promise/CircuitBreaker.ts"
 export type { CronPromises, ScheduledRun } from "./promise/Cron.ts"

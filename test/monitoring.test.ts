@@ -7,7 +7,7 @@ import * as Result from "effect/Result"
 import { spawnSync } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { catalogue } from "../src/layers/metrics/Catalogue.ts"
+import { catalogue } from "../src/server/metrics/Catalogue.ts"
 import { describeWith } from "./tools/describeWith.ts"
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, "..", path), "utf8")

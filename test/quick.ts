@@ -19,11 +19,12 @@ export const quick: Array<string> = [
   "test/testing/{InMemory,TestCluster}",
   "examples/{cluster,counter,cron,flags,job,queue,reminders}",
   // The store and the server
-  "test/layers/{KeyValueStore,kv/KeyValueClient,api/KeyValueHttp,etcd/Port,metrics/Metrics,server/Server}",
+  "test/{features/KeyValueStore,layers/kv/KeyValueClient}",
+  "test/server/{api/KeyValueHttp,etcd/Port,metrics/Metrics,Server}",
   "test/cli/{Program,TitanUsage,data/RestoreArchive}",
   // Features
-  "test/layers/coordination/{Barrier,Counter,Election,Lock,Semaphore}",
-  "test/layers/{queue/JobQueue,cron/CronJob,sql/Database,effect-cluster/EffectCluster}",
+  "test/features/coordination/{Barrier,Counter,Election,Lock,Semaphore}",
+  "test/features/{queue/JobQueue,cron/CronJob,sql/Database,effect-cluster/EffectCluster}",
   "test/promise/{Cache,CircuitBreaker,JobSteps,Locks,Queue,RateLimit,Serve}"
 ].map((name) => `${name}.test.ts`)
 

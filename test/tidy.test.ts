@@ -27,7 +27,7 @@ const floorOf = (file: string): number => {
     : floors.findIndex((floor) => floor === folder)
 }
 
-/** Returns the layer of a file: `src/layers/api/KeyValueHttp.ts` belongs to the layer `api`. */
+/** Returns the layer of a file: `src/server/api/KeyValueHttp.ts` belongs to the layer `api`. */
 const layerOf = (file: string): string | undefined => /^src\/layers\/([^/]+)/.exec(file)?.[1]
 
 /** The encodings and the HTTP server, which all other layers may import. */

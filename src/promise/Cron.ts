@@ -1,7 +1,7 @@
 /** Scheduled jobs for programs without Effect. */
 import * as Effect from "effect/Effect"
-import * as CronJob from "../layers/cron/CronJob.ts"
-import * as CronRun from "../layers/cron/CronRun.ts"
+import * as CronJob from "../features/cron/CronJob.ts"
+import * as CronRun from "../features/cron/CronRun.ts"
 import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
 import * as Locks from "./Locks.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"

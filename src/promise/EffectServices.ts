@@ -1,7 +1,7 @@
 /** Helps to offer Effect's services to programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
-import { nameProblem } from "../layers/coordination/LockOptions.ts"
+import { nameProblem } from "../features/coordination/LockOptions.ts"
 import { KeyValueClient, type Service } from "../layers/kv/KeyValueClient.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"
 import { forCaller } from "./Errors.ts"

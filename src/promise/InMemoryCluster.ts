@@ -2,7 +2,7 @@
  * The types of `serveInMemory`. They are apart from its code in `testing/InMemory.ts`, so that
  * programs don't need the declarations of the test kit.
  */
-import type { SharedOptions } from "../layers/server/Options.ts"
+import type { SharedOptions } from "../server/Options.ts"
 import type * as Durations from "../services/options/Durations.ts"
 import type { Abortable } from "./Runner.ts"
 import type { ServeOptions } from "./Serve.ts"

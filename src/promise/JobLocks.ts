@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { AsyncLocalStorage } from "node:async_hooks"
-import type { StepWork } from "../layers/queue/client/steps/calls/CallScope.ts"
+import type { StepWork } from "../features/queue/client/steps/calls/CallScope.ts"
 import { type Activity, type Call, type Hold, Stranded, StrandedLocks } from "./StrandedLocks.ts"
 
 /** Opens at the end of a lock or lease. */

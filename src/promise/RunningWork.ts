@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
-import { Trigger } from "../layers/coordination/Trigger.ts"
+import { Trigger } from "../features/coordination/Trigger.ts"
 import { Closed, forCaller } from "./Errors.ts"
 import * as JobLocks from "./JobLocks.ts"
 

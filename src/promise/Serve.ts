@@ -9,18 +9,18 @@ import * as Option from "effect/Option"
 import * as References from "effect/References"
 import type { Server as HttpServer } from "node:http"
 import { resolve } from "node:path"
+import type { Databases } from "../features/sql/model/Options.ts"
 import * as DefectReporter from "../layers/http/DefectReporter.ts"
 import * as LogLevel from "../layers/http/LogLevel.ts"
 import * as Arguments from "../layers/kv/Arguments.ts"
 import type { KeyValueClient } from "../layers/kv/KeyValueClient.ts"
-import type { Options, StoreLimits } from "../layers/server/Options.ts"
-import * as ProgramServers from "../layers/server/ports/ProgramServers.ts"
-import * as Server from "../layers/server/Server.ts"
-import { invalid } from "../layers/server/ServerError.ts"
-import * as ValidValues from "../layers/server/settings/ValidValues.ts"
-import * as Logging from "../layers/server/telemetry/Logging.ts"
-import type { Databases } from "../layers/sql/model/Options.ts"
 import { announceStop } from "../layers/storage/wal/DirectoryLock.ts"
+import type { Options, StoreLimits } from "../server/Options.ts"
+import * as ProgramServers from "../server/ports/ProgramServers.ts"
+import * as Server from "../server/Server.ts"
+import { invalid } from "../server/ServerError.ts"
+import * as ValidValues from "../server/settings/ValidValues.ts"
+import * as Logging from "../server/telemetry/Logging.ts"
 import type { SettingsError } from "../services/errors/RaftErrors.ts"
 import type { PlainMachine } from "../services/named-machines/PlainMachine.ts"
 import type { RaftClient } from "../services/RaftClient.ts"
@@ -171,7 +171,7 @@ const commandProblem = (options: object): string | undefined => {
 
 /** Loads the exporter of traces only for a server that has a collector. */
 const tracing = async (id: string, endpoint: string): Promise<Layer.Layer<never, SettingsError>> => {
-  const Tracing = await import("../layers/server/telemetry/Tracing.ts")
+  const Tracing = await import("../server/telemetry/Tracing.ts")
   const url = Option.some(String(endpoint))
   return Layer.unwrap(Effect.map(Tracing.checkEndpoint(url, "otlpEndpoint"), () => Tracing.layer(id, url)))
 }

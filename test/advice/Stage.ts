@@ -12,7 +12,7 @@ import { createServer } from "node:net"
 import { join } from "node:path"
 import * as Sources from "../../src/cli/settings/Sources.ts"
 import * as Titan from "../cli/titan.ts"
-import * as SqlServer from "../layers/api/routes/sqlServer.ts"
+import * as SqlServer from "../server/api/routes/sqlServer.ts"
 import { type Mention, root } from "./Suggestions.ts"
 
 /**

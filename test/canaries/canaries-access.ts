@@ -6,7 +6,7 @@ import type { Canary } from "./canaries.ts"
 
 const transport = ["test/layers/peer/PeerTransportTls.test.ts"]
 const tokens = ["test/layers/http/Tokens.test.ts"]
-const security = ["test/layers/server/security/Security.test.ts"]
+const security = ["test/server/security/Security.test.ts"]
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -145,7 +145,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K2e",
     rule: "access",
     bug: "routes without a known role require only the role write",
-    file: "src/layers/api/AccessControl.ts",
+    file: "src/server/api/AccessControl.ts",
     find: "[[], /^/, \"admin\", \"all\"]",
     replace: "[[], /^/, \"write\", \"all\"]",
     caughtBy: "tests",
@@ -167,7 +167,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3a",
     rule: "access",
     bug: "a server without TLS listens on any address",
-    file: "src/layers/server/security/Security.ts",
+    file: "src/server/security/Security.ts",
     find: "yield* checkPlace(cluster.id, \"listen\", cluster.listen, given)",
     replace: "",
     caughtBy: "tests",
@@ -178,7 +178,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3b",
     rule: "access",
     bug: "files with keys and tokens are accepted even if other users may read them",
-    file: "src/layers/server/security/SecretFile.ts",
+    file: "src/server/security/SecretFile.ts",
     find: "const forbiddenBits = 0o027",
     replace: "const forbiddenBits = 0",
     caughtBy: "tests",
@@ -189,7 +189,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3c",
     rule: "access",
     bug: "a new certificate is used before its key is there",
-    file: "src/layers/server/security/Certificates.ts",
+    file: "src/server/security/Certificates.ts",
     find: "if (!hasKey(own, key)) {",
     replace: "if (hasKey(own, key) === undefined) {",
     caughtBy: "tests",
@@ -200,7 +200,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3d",
     rule: "access",
     bug: "an expired certificate replaces a valid one",
-    file: "src/layers/server/security/Certificates.ts",
+    file: "src/server/security/Certificates.ts",
     find: "loaded.validUntil.getTime() > (yield* Clock.currentTimeMillis)",
     replace: "loaded.validUntil.getTime() > 0",
     caughtBy: "tests",
@@ -222,67 +222,67 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K4a",
     rule: "access",
     bug: "a web page can write with a simple request, which browsers send without asking",
-    file: "src/layers/api/AccessControl.ts",
+    file: "src/server/api/AccessControl.ts",
     find:
       "  if (request.headers[\"origin\"] !== undefined) return Effect.as(RequestBody.drain(request), webPage(request))\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/api/AccessControl.test.ts"],
+    tests: ["test/server/api/AccessControl.test.ts"],
     property: /a request with an Origin is refused/
   },
   {
     id: "K4b",
     rule: "access",
     bug: "a web page can reach the server through its own host name (DNS rebinding)",
-    file: "src/layers/api/AccessControl.ts",
+    file: "src/server/api/AccessControl.ts",
     find: "return isLocal(host) || isKnown(host) ?",
     replace: "return host.length > 0 || isKnown(host) ?",
     caughtBy: "tests",
-    tests: ["test/layers/api/AccessControl.test.ts"],
+    tests: ["test/server/api/AccessControl.test.ts"],
     property: /is refused if its own name resolves to the server/
   },
   {
     id: "K4c",
     rule: "access",
     bug: "a token that may only read can write in a transaction",
-    file: "src/layers/api/routes/Transactions.ts",
+    file: "src/server/api/routes/Transactions.ts",
     find: "  if (refused !== undefined) return yield* refused\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/api/routes/Store.test.ts"],
+    tests: ["test/server/api/routes/Store.test.ts"],
     property: /with the role read may read and watch/
   },
   {
     id: "K4d",
     rule: "access",
     bug: "a watch goes on after its token was revoked",
-    file: "src/layers/api/routes/Watches.ts",
+    file: "src/server/api/routes/Watches.ts",
     find: "    untilRevoked(tokens, request),\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/api/routes/Watches.test.ts"],
+    tests: ["test/server/api/routes/Watches.test.ts"],
     property: /ends when its token is revoked/
   },
   {
     id: "K4e",
     rule: "access",
     bug: "the HTTP API gives a limited token the node without its guard",
-    file: "src/layers/api/AccessControl.ts",
+    file: "src/server/api/AccessControl.ts",
     find: " && grant.rights === undefined) return node",
     replace: ") return node",
     caughtBy: "tests",
-    tests: ["test/layers/api/AccessControlRights.test.ts"],
+    tests: ["test/server/api/AccessControlRights.test.ts"],
     property: /gets 403 with the missing part/
   },
   {
     id: "K4f",
     rule: "access",
     bug: "a limited token may use a program's own routes at the paths of the store",
-    file: "src/layers/api/AccessControl.ts",
+    file: "src/server/api/AccessControl.ts",
     find: " && !hasStore",
     replace: " && hasStore === undefined",
     caughtBy: "tests",
-    tests: ["test/layers/api/AccessControlRights.test.ts"],
+    tests: ["test/server/api/AccessControlRights.test.ts"],
     property: /can't use a program's own route/
   }
 ]

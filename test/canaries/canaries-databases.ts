@@ -1,10 +1,10 @@
 /** Bugs in the leader and the copies of a database, and in the parts of the core that it uses. */
 import type { Canary } from "./canaries.ts"
 
-const rules = "src/layers/sql/server/leader/LeaderStep.ts"
-const lead = "src/layers/sql/server/leader/DatabaseLeader.ts"
-const replica = "src/layers/sql/server/legacy/StatementReplica.ts"
-const writer = "src/layers/sql/legacy/Writer.ts"
+const rules = "src/features/sql/server/leader/LeaderStep.ts"
+const lead = "src/features/sql/server/leader/DatabaseLeader.ts"
+const replica = "src/features/sql/server/legacy/StatementReplica.ts"
+const writer = "src/features/sql/legacy/Writer.ts"
 
 const simulated = { rule: "databases", caughtBy: "simulation", clients: "databases" } as const
 const tested = (name: string) => ({ rule: "databases", caughtBy: "tests", tests: [`test/${name}.test.ts`] } as const)
@@ -14,7 +14,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB1",
     bug: "a row stays although the store has refused its key",
-    file: "src/layers/sql/server/replica/StoreParts.ts",
+    file: "src/features/sql/server/replica/StoreParts.ts",
     find: "return isDone ? undefined : reply",
     replace: "return undefined",
     property: /One SQLite|Atomicity/
@@ -23,7 +23,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB17",
     bug: "the log gets only the pages of a group's first write",
-    file: "src/layers/sql/engine/PageDiff.ts",
+    file: "src/features/sql/engine/PageDiff.ts",
     find: "if (hasSeveral) return this.#committed()",
     replace: "",
     property: /One SQLite|Serializability|Reply before commit|Linearizability/
@@ -32,7 +32,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB2",
     bug: "a transaction commits although its rows have changed",
-    file: "src/layers/sql/engine/Execution.ts",
+    file: "src/features/sql/engine/Execution.ts",
     find: "seen.digest === undefined ||",
     replace: "true ||",
     property: /One SQLite|Serializability/
@@ -50,7 +50,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB10",
     bug: "the writer keeps its WAL after a command of its chain has taken no effect",
-    file: "src/layers/sql/server/leader/WriterFiles.ts",
+    file: "src/features/sql/server/leader/WriterFiles.ts",
     find: "      yield* this.close\n",
     replace: "      if (this.#checkedAtMs > 0) return void (this.#state = \"Fresh\")\n      yield* this.close\n",
     property: /One SQLite|Reply before commit|Serializability/
@@ -68,23 +68,23 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB12",
     bug: "the log gets the pages that a client has sent",
-    file: "src/layers/sql/server/leader/Writes.ts",
+    file: "src/features/sql/server/leader/Writes.ts",
     find: "    if (command === undefined || command._tag === \"Pages\") return",
     replace:
       "    if (command?._tag === \"Pages\") return append(bytes, () => {})\n    if (command === undefined) return",
     property: /Forgery/
   },
   {
-    ...tested("layers/sql/server/leader/DatabaseLeader"),
+    ...tested("features/sql/server/leader/DatabaseLeader"),
     id: "DB13",
     bug: "a deposed leader answers the reads of a transaction without a quorum",
-    file: "src/layers/sql/server/leader/LeaderEvents.ts",
+    file: "src/features/sql/server/leader/LeaderEvents.ts",
     find: "Effect.isSuccess(node.confirm)",
     replace: "Effect.succeed(true)",
     property: /doesn't come from a deposed leader/
   },
   {
-    ...tested("layers/sql/server/leader/DatabaseLeader"),
+    ...tested("features/sql/server/leader/DatabaseLeader"),
     id: "DB14",
     bug: "a deposed leader takes back a commit without an entry, so its client commits twice",
     file: lead,
@@ -93,7 +93,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /not taken back by a deposed leader/
   },
   {
-    ...tested("layers/sql/server/leader/DatabaseLeader"),
+    ...tested("features/sql/server/leader/DatabaseLeader"),
     id: "DB15",
     bug: "a transaction whose chain has broken keeps the turn",
     file: rules,
@@ -102,7 +102,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /run again without its rows/
   },
   {
-    ...tested("layers/sql/server/leader/DatabaseLeader"),
+    ...tested("features/sql/server/leader/DatabaseLeader"),
     id: "DB16",
     bug: "the log gets a client's pages if their session seems to have expired",
     file: "src/services/node/requests/CommandRequests.ts",
@@ -111,7 +111,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /never reach the log/
   },
   {
-    ...tested("layers/sql/server/legacy/StatementReplica"),
+    ...tested("features/sql/server/legacy/StatementReplica"),
     id: "DB3",
     bug: "after a restart, the store misses its part of the commands that the file has",
     file: writer,
@@ -120,16 +120,16 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /the store gets its parts again/
   },
   {
-    ...tested("layers/sql/server/legacy/StatementReplica"),
+    ...tested("features/sql/server/legacy/StatementReplica"),
     id: "DB4",
     bug: "a file that is older than the snapshot stays",
-    file: "src/layers/sql/server/Files.ts",
+    file: "src/features/sql/server/Files.ts",
     find: "if (!(yield* makeRoom(header))) return",
     replace: "if (this.exists() || !(yield* makeRoom(header))) return",
     property: /older than the snapshot/
   },
   {
-    ...tested("layers/sql/server/legacy/StatementReplica"),
+    ...tested("features/sql/server/legacy/StatementReplica"),
     id: "DB5",
     bug: "a file stays although the log lacks its last command",
     file: replica,
@@ -138,7 +138,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /commands that the log lacks/
   },
   {
-    ...tested("layers/sql/server/ReplicaInCluster"),
+    ...tested("features/sql/server/ReplicaInCluster"),
     id: "DB6",
     bug: "a follower with a full log waits for a snapshot that it can't take",
     file: "src/domain/Compaction.ts",
@@ -147,7 +147,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /accepts entries despite a full log/
   },
   {
-    ...tested("layers/sql/server/ReplicaInCluster"),
+    ...tested("features/sql/server/ReplicaInCluster"),
     id: "DB7",
     bug: "a node takes a snapshot while its file is ahead",
     file: "src/services/node/snapshots/Compactor.ts",

@@ -86,7 +86,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "H5a",
     rule: "input",
     bug: "a request is executed before its body has ended",
-    file: "src/layers/api/Responses.ts",
+    file: "src/server/api/Responses.ts",
     find: "    RequestBody.unread(request),",
     replace: "    Effect.undefined,",
     caughtBy: "tests",

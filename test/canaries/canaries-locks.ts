@@ -3,23 +3,23 @@
  */
 import type { Canary } from "./canaries.ts"
 
-const hold = "src/layers/coordination/HeldLock.ts"
-const place = "src/layers/coordination/WaitQueue.ts"
-const seats = "src/layers/coordination/Permits.ts"
-const gate = "src/layers/coordination/BarrierGate.ts"
-const attempt = "src/layers/coordination/Acquisition.ts"
+const hold = "src/features/coordination/HeldLock.ts"
+const place = "src/features/coordination/WaitQueue.ts"
+const seats = "src/features/coordination/Permits.ts"
+const gate = "src/features/coordination/BarrierGate.ts"
+const attempt = "src/features/coordination/Acquisition.ts"
 
 /** The bugs are found by programs that share a cluster in simulated time. */
-const found = { caughtBy: "tests", tests: ["test/layers/coordination/Lock.test.ts"] } as const
-const attempts = { caughtBy: "tests", tests: ["test/layers/coordination/Acquisition.test.ts"] } as const
-const lost = { caughtBy: "tests", tests: ["test/layers/coordination/LockLoss.test.ts"] } as const
+const found = { caughtBy: "tests", tests: ["test/features/coordination/Lock.test.ts"] } as const
+const attempts = { caughtBy: "tests", tests: ["test/features/coordination/Acquisition.test.ts"] } as const
+const lost = { caughtBy: "tests", tests: ["test/features/coordination/LockLoss.test.ts"] } as const
 
 export const canaries: ReadonlyArray<Canary> = [
   {
     id: "LK1",
     rule: "locks",
     bug: "writes through a lock do not compare its token",
-    file: "src/layers/coordination/FencedStore.ts",
+    file: "src/features/coordination/FencedStore.ts",
     find: "Txn.if(isHeld)",
     replace: "Txn.if()",
     ...found,
@@ -59,7 +59,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "LK5",
     rule: "locks",
     bug: "two attempts that share a lease have the same key",
-    file: "src/layers/coordination/SharedLeases.ts",
+    file: "src/features/coordination/SharedLeases.ts",
     find: "${++this.#numbers}",
     replace: "${this.#numbers}",
     ...found,
@@ -69,7 +69,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "LK6",
     rule: "locks",
     bug: "a waiter takes the lock when the one before it gives up",
-    file: "src/layers/coordination/Acquisition.ts",
+    file: "src/features/coordination/Acquisition.ts",
     find: "view = yield* patience.untilAnswered(place.look(view.token))",
     replace: "view = { ...view, before: undefined }",
     ...lost,
@@ -79,7 +79,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "LK7",
     rule: "locks",
     bug: "a writer does not wait for readers",
-    file: "src/layers/coordination/LockOptions.ts",
+    file: "src/features/coordination/LockOptions.ts",
     find: "kind === \"read\" ? `${all}write/` : all",
     replace: "kind === \"read\" ? all : `${all}write/`",
     ...found,
@@ -104,7 +104,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "held += takenBy(item.key)",
     replace: "held += Math.min(1, takenBy(item.key))",
     caughtBy: "tests",
-    tests: ["test/layers/coordination/Semaphore.test.ts"],
+    tests: ["test/features/coordination/Semaphore.test.ts"],
     property: /gives out all its permits and no more/
   },
   {
@@ -115,18 +115,18 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "this.#parties = parties",
     replace: "this.#parties = parties - 1",
     caughtBy: "tests",
-    tests: ["test/layers/coordination/Barrier.test.ts"],
+    tests: ["test/features/coordination/Barrier.test.ts"],
     property: /opens when all parties have arrived, again and again/
   },
   {
     id: "LK11",
     rule: "locks",
     bug: "two copies of a program start the same scheduled run",
-    file: "src/layers/cron/CronTransactions.ts",
+    file: "src/features/cron/CronTransactions.ts",
     find: "Txn.if(Txn.revision(this.#key).is(this.#view.jobRevision))",
     replace: "Txn.if()",
     caughtBy: "tests",
-    tests: ["test/layers/cron/CronJobFaults.test.ts"],
+    tests: ["test/features/cron/CronJobFaults.test.ts"],
     property: /starts each run once/
   },
   {
@@ -137,7 +137,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: ".then(Txn.delete(key), Txn.delete({ prefix: this.#openings }))",
     replace: ".then(Txn.delete(key))",
     caughtBy: "tests",
-    tests: ["test/layers/coordination/Barrier.test.ts"],
+    tests: ["test/features/coordination/Barrier.test.ts"],
     property: /lets all of one opening pass, or none/
   },
   {
@@ -148,7 +148,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "operations: [...deletions, ",
     replace: "operations: [...deletions.slice(1), ",
     caughtBy: "tests",
-    tests: ["test/layers/coordination/Barrier.test.ts"],
+    tests: ["test/features/coordination/Barrier.test.ts"],
     property: /counts a program once that arrives again/
   },
   {
@@ -159,7 +159,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "place.join([isUnchanged])",
     replace: "place.join(isUnchanged === undefined ? [isUnchanged] : [])",
     caughtBy: "tests",
-    tests: ["test/layers/coordination/Semaphore.test.ts"],
+    tests: ["test/features/coordination/Semaphore.test.ts"],
     property: /gives free permits to all programs that don't wait, and no more/
   },
   {
@@ -186,7 +186,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "LK16",
     rule: "locks",
     bug: "a wait without an answer lasts longer than its limit",
-    file: "src/layers/coordination/WaitLimit.ts",
+    file: "src/features/coordination/WaitLimit.ts",
     find: "retrying(this.inTime(request),",
     replace: "retrying(request,",
     ...lost,

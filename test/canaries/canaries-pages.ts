@@ -27,7 +27,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG3",
     bug: "a slice keeps its name although a page in its second half has changed",
-    file: "src/layers/sql/pages/PageVersions.ts",
+    file: "src/features/sql/pages/PageVersions.ts",
     find: "changed.get(2 * slice + 1) === 0",
     replace: "true",
     property: /only the pages that have changed/
@@ -90,10 +90,10 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG10",
     bug: "a commit doesn't count as a change of its pages",
-    file: "src/layers/sql/pages/PageLedger.ts",
+    file: "src/features/sql/pages/PageLedger.ts",
     find: "this.#versions.onChanged(number)",
     replace: "void number",
-    tests: ["test/layers/sql/pages/PageVersions.test.ts"],
+    tests: ["test/features/sql/pages/PageVersions.test.ts"],
     property: /renames the slices/
   },
   {

@@ -11,7 +11,7 @@ const wakes = { rule: "programs", caughtBy: "tests", tests: ["test/promise/Queue
 
 const debounces = { ...wakes, tests: ["test/promise/QueueDebounce.test.ts"] } as const
 
-const flows = "src/layers/queue/model/rules/FlowRules.ts"
+const flows = "src/features/queue/model/rules/FlowRules.ts"
 
 const reserves = "src/layers/kv/machine/Reserves.ts"
 
@@ -19,7 +19,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ1",
     bug: "a group gets turns although its jobs run",
-    file: "src/layers/queue/model/rules/GroupRules.ts",
+    file: "src/features/queue/model/rules/GroupRules.ts",
     find: " - store.count(turns)",
     replace: "",
     ...simulated,
@@ -28,7 +28,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ2",
     bug: "a paused queue gives out jobs",
-    file: "src/layers/queue/model/rules/DispatchRules.ts",
+    file: "src/features/queue/model/rules/DispatchRules.ts",
     find: "store.get(keys.paused) === undefined",
     replace: "true",
     ...simulated,
@@ -37,7 +37,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ3",
     bug: "a delayed job is due a second early",
-    file: "src/layers/queue/model/rules/MaintenanceRules.ts",
+    file: "src/features/queue/model/rules/MaintenanceRules.ts",
     find: "key) <= timeMs",
     replace: "key) <= timeMs + 1000",
     ...simulated,
@@ -46,7 +46,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ4",
     bug: "the job of a dead worker is dropped",
-    file: "src/layers/queue/model/rules/AttemptRules.ts",
+    file: "src/features/queue/model/rules/AttemptRules.ts",
     find: "offerAgain(context, id, next, running.createRevision)",
     replace: "store.delete(keys.job(id))",
     ...simulated,
@@ -56,7 +56,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ5",
     bug: "the servers wake no idle worker",
-    file: "src/layers/queue/server/WorkerConnections.ts",
+    file: "src/features/queue/server/WorkerConnections.ts",
     find: "this.#send(subscriber, [], true)",
     replace: "",
     ...simulated,
@@ -65,7 +65,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ6",
     bug: "the record of a child expires before its parent has the result",
-    file: "src/layers/queue/server/JobExecution.ts",
+    file: "src/features/queue/server/JobExecution.ts",
     find: "{ ...given, follow: followEnd }",
     replace: "given",
     ...inBacklogs,
@@ -92,7 +92,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ9",
     bug: "a quota ignores the results of children",
-    file: "src/layers/queue/server/QueueGrowth.ts",
+    file: "src/features/queue/server/QueueGrowth.ts",
     find: ", ...record, ...copyForParent(state, member, bytes)]",
     replace: ", ...record]",
     ...inBacklogs,
@@ -119,7 +119,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ12",
     bug: "a report without room fails its job",
-    file: "src/layers/queue/client/working/JobReports.ts",
+    file: "src/features/queue/client/working/JobReports.ts",
     find: "Effect.catchIf(tracked, isFull,",
     replace: "Effect.catchIf(tracked, () => false,",
     ...inBacklogs,
@@ -139,7 +139,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ14",
     bug: "a woken job goes to the end of the queue",
-    file: "src/layers/queue/model/rules/WakeRules.ts",
+    file: "src/features/queue/model/rules/WakeRules.ts",
     find: "Math.max(0, added - 2)",
     replace: "store.revision",
     ...wakes,
@@ -148,7 +148,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ15",
     bug: "a woken job takes no turn from a newer one",
-    file: "src/layers/queue/model/rules/GroupRules.ts",
+    file: "src/features/queue/model/rules/GroupRules.ts",
     find: "? place < holder.place",
     replace: "? false",
     ...wakes,
@@ -157,7 +157,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ16",
     bug: "a woken job waits for the rate of its group",
-    file: "src/layers/queue/model/rules/GroupRules.ts",
+    file: "src/features/queue/model/rules/GroupRules.ts",
     find: "woken + Math.max",
     replace: "Math.max",
     ...wakes,
@@ -166,7 +166,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ17",
     bug: "cancel leaves running grandchildren alone",
-    file: "src/layers/queue/model/rules/FlowRules.ts",
+    file: "src/features/queue/model/rules/FlowRules.ts",
     find: " || this.#isBelowCancelled(parent, levels - 1)",
     replace: "",
     ...wakes,
@@ -175,7 +175,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ18",
     bug: "two jobs of a debounce key run at once",
-    file: "src/layers/queue/model/rules/DebounceOrder.ts",
+    file: "src/features/queue/model/rules/DebounceOrder.ts",
     find: "isRunning(context, series) ? keys.held",
     replace: "false ? keys.held",
     ...debounces,
@@ -184,7 +184,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ19",
     bug: "a retried debounced job runs after a newer one",
-    file: "src/layers/queue/model/rules/DebounceOrder.ts",
+    file: "src/features/queue/model/rules/DebounceOrder.ts",
     find: "series + last < id",
     replace: "false",
     ...debounces,
@@ -193,7 +193,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ20",
     bug: "the caller of a replaced job gets no result",
-    file: "src/layers/queue/model/rules/DebounceOrder.ts",
+    file: "src/features/queue/model/rules/DebounceOrder.ts",
     find: "return hasCallers ?",
     replace: "return false ?",
     ...debounces,
@@ -202,7 +202,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ21",
     bug: "each call restarts maxDelay",
-    file: "src/layers/queue/model/rules/DebounceRules.ts",
+    file: "src/features/queue/model/rules/DebounceRules.ts",
     find: "Math.min(earlierMs, ownMs)",
     replace: "ownMs",
     ...debounces,

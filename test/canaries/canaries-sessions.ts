@@ -288,11 +288,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4t7",
     rule: "R4",
     bug: "a request that a stopping server interrupts is reported as not applied",
-    file: "src/layers/api/ResponseHeaders.ts",
+    file: "src/server/api/ResponseHeaders.ts",
     find: "  if (response.status !== 503 || response.body._tag !== \"Empty\") return Effect.succeed(response)",
     replace: "  if (response.status !== 0) return Effect.succeed(response)",
     caughtBy: "tests",
-    tests: ["test/layers/api/KeyValueHttpStopping.test.ts"],
+    tests: ["test/server/api/KeyValueHttpStopping.test.ts"],
     property: /is answered 504 OutcomeUnknown/
   },
   {

@@ -3,20 +3,20 @@ import type { Canary } from "./canaries.ts"
 
 const simulated = { rule: "programs", caughtBy: "simulation", clients: "programs/steps" } as const
 
-const journal = "src/layers/queue/client/steps/records/StepJournal.ts"
+const journal = "src/features/queue/client/steps/records/StepJournal.ts"
 
 const testedIn = (file: string) => ({ rule: "programs", caughtBy: "tests", tests: [file] } as const)
 
 const inErrors = testedIn("test/promise/JobStepsErrors.test.ts")
 const inWaits = testedIn("test/promise/JobStepsWaits.test.ts")
 const inChanges = testedIn("test/promise/JobStepsChanges.test.ts")
-const inEffect = testedIn("test/layers/queue/client/steps/StepApiHistory.test.ts")
+const inEffect = testedIn("test/features/queue/client/steps/StepApiHistory.test.ts")
 
 export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS1",
     bug: "a step is stored without its fence",
-    file: "src/layers/queue/model/rules/StepRules.ts",
+    file: "src/features/queue/model/rules/StepRules.ts",
     find: " || store.get(keys.runningAt(worker, id))?.createRevision !== revision",
     replace: "",
     rule: "programs",
@@ -27,7 +27,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS2",
     bug: "a job waits although its message has just come",
-    file: "src/layers/queue/model/rules/StepRules.ts",
+    file: "src/features/queue/model/rules/StepRules.ts",
     find: "store.get(unreadKey(keys, id))",
     replace: "undefined as Stored | undefined",
     ...simulated,
@@ -45,7 +45,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS4",
     bug: "stored steps are not read",
-    file: "src/layers/queue/client/steps/records/StepLookup.ts",
+    file: "src/features/queue/client/steps/records/StepLookup.ts",
     find: "steps.count === 0",
     replace: "steps.count >= 0",
     ...simulated,
@@ -54,7 +54,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS5",
     bug: "finished steps return in any order, so a race gets another winner",
-    file: "src/layers/queue/client/steps/order/Sequencer.ts",
+    file: "src/features/queue/client/steps/order/Sequencer.ts",
     find: "const next = this.#course.next(replay)",
     replace: "const next = { _tag: \"Live\" } as ReturnType<Replay[\"next\"]>",
     ...simulated,
@@ -63,7 +63,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS6",
     bug: "a caught error is not stored",
-    file: "src/layers/queue/client/steps/calls/StepAttempts.ts",
+    file: "src/features/queue/client/steps/calls/StepAttempts.ts",
     find: "isKept ? failures.store(call, exit.cause) : exit",
     replace: "exit",
     ...inErrors,
@@ -72,7 +72,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS7",
     bug: "a retry runs a compensated step again",
-    file: "src/layers/queue/client/steps/legacy/ReopenedFailures.ts",
+    file: "src/features/queue/client/steps/legacy/ReopenedFailures.ts",
     find: "hasNewAttempts && isUnused",
     replace: "hasNewAttempts",
     ...inErrors,
@@ -81,7 +81,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS8",
     bug: "RetryLater uses an attempt of a step",
-    file: "src/layers/queue/client/steps/calls/StepAttempts.ts",
+    file: "src/features/queue/client/steps/calls/StepAttempts.ts",
     find: "find(exit.cause, RetryLater)?.when",
     replace: "undefined as RetryLater[\"when\"] | undefined",
     ...inErrors,
@@ -90,7 +90,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS9",
     bug: "a replay does not wait for a timer that has won against a step",
-    file: "src/layers/queue/client/steps/legacy/Patience.ts",
+    file: "src/features/queue/client/steps/legacy/Patience.ts",
     find: "this.#ms + Math.max(0, slowMs)",
     replace: "this.#ms",
     ...inWaits,
@@ -99,7 +99,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS10",
     bug: "the clean-ups of a completed job run beside its steps",
-    file: "src/layers/queue/client/steps/CleanUps.ts",
+    file: "src/features/queue/client/steps/CleanUps.ts",
     find: "!isCompleted || isDrained.isOpen()",
     replace: "true",
     ...inWaits,
@@ -108,7 +108,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS11",
     bug: "clean-ups run in the order of their calls",
-    file: "src/layers/queue/client/steps/CleanUps.ts",
+    file: "src/features/queue/client/steps/CleanUps.ts",
     find: ".splice(0).toReversed()",
     replace: ".splice(0)",
     ...inEffect,
@@ -117,7 +117,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS12",
     bug: "an interrupted wait takes its message with it",
-    file: "src/layers/queue/client/steps/calls/WaitCalls.ts",
+    file: "src/features/queue/client/steps/calls/WaitCalls.ts",
     find: "isInterrupted ? undefined : this.#place",
     replace: "this.#place",
     ...inEffect,
@@ -126,7 +126,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS13",
     bug: "a transaction ignores its attempts",
-    file: "src/layers/queue/client/steps/calls/StepCalls.ts",
+    file: "src/features/queue/client/steps/calls/StepCalls.ts",
     find: "retries, commitOnce",
     replace: "{}, commitOnce",
     ...inEffect,
@@ -135,25 +135,25 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS14",
     bug: "a stored error has its password",
-    file: "src/layers/queue/client/steps/records/StoredErrors.ts",
+    file: "src/features/queue/client/steps/records/StoredErrors.ts",
     find: "secretPattern.test(name) && value !== undefined",
     replace: "false",
-    ...testedIn("test/layers/queue/client/steps/records/StoredErrors.test.ts"),
+    ...testedIn("test/features/queue/client/steps/records/StoredErrors.test.ts"),
     property: /but no secrets/
   },
   {
     id: "JS15",
     bug: "a cached history keeps a reopened failure",
-    file: "src/layers/queue/client/steps/records/StepLookup.ts",
+    file: "src/features/queue/client/steps/records/StepLookup.ts",
     find: " && merged.size + markers === fresh.count",
     replace: "",
-    ...testedIn("test/layers/queue/client/steps/records/StepLookup.test.ts"),
+    ...testedIn("test/features/queue/client/steps/records/StepLookup.test.ts"),
     property: /is dropped once one has gone/
   },
   {
     id: "JS16",
     bug: "a new call lets the loser of a race win in a workflow",
-    file: "src/layers/queue/client/steps/order/Course.ts",
+    file: "src/features/queue/client/steps/order/Course.ts",
     find: "isBehind || !isStep(next.entry.call)",
     replace: "false",
     ...inChanges,
@@ -162,7 +162,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS17",
     bug: "a workflow completes before it has made its recorded calls",
-    file: "src/layers/queue/client/steps/EarlyEnd.ts",
+    file: "src/features/queue/client/steps/EarlyEnd.ts",
     find: "!sequencer.hasBegun(call)",
     replace: "call === \"\"",
     ...inChanges,
@@ -171,7 +171,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS18",
     bug: "a step of a workflow runs before its beginning is stored",
-    file: "src/layers/queue/client/steps/order/HistoryWriter.ts",
+    file: "src/features/queue/client/steps/order/HistoryWriter.ts",
     find: "isRequired(call) || ",
     replace: "",
     ...inChanges,
@@ -180,7 +180,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS19",
     bug: "a job that has passed a patch takes its new steps",
-    file: "src/layers/queue/client/steps/order/HistoryWriter.ts",
+    file: "src/features/queue/client/steps/order/HistoryWriter.ts",
     find: "= replay.isAtEnd",
     replace: "= true",
     ...inChanges,
@@ -189,7 +189,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS20",
     bug: "an added step lets the loser of a race win in work",
-    file: "src/layers/queue/client/steps/legacy/GuessedCourse.ts",
+    file: "src/features/queue/client/steps/legacy/GuessedCourse.ts",
     find: "= hasRival ?",
     replace: "= false ?",
     ...inChanges,
@@ -198,7 +198,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS21",
     bug: "a time limit runs the step in a workflow's finalizer",
-    file: "src/layers/queue/client/steps/calls/JobSteps.ts",
+    file: "src/features/queue/client/steps/calls/JobSteps.ts",
     find: " || this.isInterrupted",
     replace: "",
     ...inEffect,

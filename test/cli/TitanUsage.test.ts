@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { deriveClusterId } from "../../src/layers/server/settings/ClusterSettings.ts"
+import { deriveClusterId } from "../../src/server/settings/ClusterSettings.ts"
 import { version } from "../../src/services/status/ServerStatus.ts"
 import * as Titan from "./titan.ts"
 

@@ -6,8 +6,8 @@ import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
-import * as Api from "../../src/layers/api/Api.ts"
 import { connect, type EmbeddedServer } from "../../src/promise.ts"
+import * as Api from "../../src/server/api/Api.ts"
 import { pageOf, root } from "./Pages.ts"
 
 const http = pageOf("docs/reference/http.md").text
@@ -106,7 +106,7 @@ const publicSource = [
   ...readdirSync(join(root, "src/services"), { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(".ts"))
     .map((file) => `src/services/${file}`),
-  "src/layers/api/Errors.ts",
+  "src/server/api/Errors.ts",
   "src/layers/kv/KeyValueClient.ts",
   "src/promise.ts"
 ].map((file) => readFileSync(join(root, file), "utf8")).join("\n")

@@ -1,7 +1,7 @@
 /**
  * Random requests of the etcd v3 protocol in JSON, over a few keys so that they meet each other.
  */
-import { text } from "../layers/etcd/jsonCalls.ts"
+import { text } from "../server/etcd/jsonCalls.ts"
 
 /**
  * Stands for the revision of the nth change, which each server numbers in its own way. 0 is the

@@ -6,7 +6,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { directory } from "../cli/titan.ts"
-import * as Teams from "../layers/etcd/teams.ts"
+import * as Teams from "../server/etcd/teams.ts"
 import { describeWith } from "../tools/describeWith.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import * as Transcript from "./Transcript.ts"

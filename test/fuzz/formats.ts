@@ -3,7 +3,7 @@
  * reasons for which it may refuse input.
  */
 import * as Schema from "effect/Schema"
-import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
+import * as Protocol from "../../src/features/KeyValueProtocol.ts"
 import * as Wire from "../../src/layers/kv/v1/Wire.ts"
 import * as PeerFrames from "../../src/layers/peer/connections/PeerFrames.ts"
 import * as ByteLists from "../../src/layers/wire/ByteLists.ts"

@@ -1,10 +1,10 @@
 /** Uses of all features of a program. Each leaves as much data as it has found. */
 import { Buffer } from "node:buffer"
 import { connect as connectHttp2 } from "node:http2"
-import * as Messages from "../../src/layers/etcd/Messages.ts"
-import * as Protobuf from "../../src/layers/etcd/Protobuf.ts"
-import * as GrpcMessages from "../../src/layers/etcd/protocol/GrpcMessages.ts"
 import { connect, type TitanClient, Txn } from "../../src/promise.ts"
+import * as Messages from "../../src/server/etcd/Messages.ts"
+import * as Protobuf from "../../src/server/etcd/Protobuf.ts"
+import * as GrpcMessages from "../../src/server/etcd/protocol/GrpcMessages.ts"
 
 /** Names of keys, locks and groups contain the round, so that a forgotten one shows. */
 export type Use = (round: number) => Promise<unknown>

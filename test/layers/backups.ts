@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer"
 import * as Configuration from "../../src/domain/Configuration.ts"
 import type { EntryId } from "../../src/domain/Entry.ts"
 import { Sessions } from "../../src/domain/Session.ts"
-import * as Store from "../../src/layers/KeyValueStore.ts"
+import * as Store from "../../src/features/KeyValueStore.ts"
 import * as SnapshotFormat from "../../src/layers/wire/SnapshotFormat.ts"
 import * as SessionContent from "../../src/services/snapshot-content/SessionContent.ts"
 

@@ -41,6 +41,6 @@ export const tlsOf = (
 
 export type TestTls = ReturnType<typeof tlsOf>
 
-/** Creates a server with the options that `layers/server/ports/Listener.ts` uses. */
+/** Creates a server with the options that `server/ports/Listener.ts` uses. */
 export const httpsServer = ({ options }: TestTls) =>
   createServer({ ...options, requestCert: true, rejectUnauthorized: false })

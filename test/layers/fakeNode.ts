@@ -17,9 +17,9 @@ import { createServer, type Server } from "node:http"
 import * as Configuration from "../../src/domain/Configuration.ts"
 import type { Sequenced } from "../../src/domain/Entry.ts"
 import * as Snapshot from "../../src/domain/Snapshot.ts"
-import * as KvHttp from "../../src/layers/api/KeyValueHttp.ts"
-import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
-import * as Store from "../../src/layers/KeyValueStore.ts"
+import * as Protocol from "../../src/features/KeyValueProtocol.ts"
+import * as Store from "../../src/features/KeyValueStore.ts"
+import * as KvHttp from "../../src/server/api/KeyValueHttp.ts"
 import { Counts, type Measures } from "../../src/services/observation/Measures.ts"
 import {
   type ChangeError,

@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Http from "node:http"
 import type { AddressInfo } from "node:net"
-import * as KvHttp from "../../src/layers/api/KeyValueHttp.ts"
 import * as ClientHttp from "../../src/layers/client-protocol/ClientHttp.ts"
+import * as KvHttp from "../../src/server/api/KeyValueHttp.ts"
 import * as FakeNode from "./fakeNode.ts"
 
 export interface Reply {

@@ -7,7 +7,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { createRequire } from "node:module"
 import { join } from "node:path"
-import * as SqlServer from "../layers/api/routes/sqlServer.ts"
+import * as SqlServer from "../server/api/routes/sqlServer.ts"
 import { describeWith } from "../tools/describeWith.ts"
 import * as Tools from "../tools/Tools.ts"
 

@@ -4,7 +4,7 @@
  * @module-tag slow
  */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
-import { DatabaseError } from "../../src/layers/sql/client/DatabaseError.ts"
+import { DatabaseError } from "../../src/features/sql/client/DatabaseError.ts"
 import type { TitanClient } from "../../src/promise.ts"
 import { rows, type Tag } from "../../src/services/errors/ErrorTable.ts"
 import { coordination } from "./coordination.ts"

@@ -2,9 +2,9 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { messageBytesMax } from "../../src/domain/Settings.ts"
-import * as Limits from "../../src/layers/sql/model/Limits.ts"
-import { partBytes } from "../../src/layers/sql/pages/ChangedPages.ts"
-import { numbers } from "../layers/sql/engine/work.ts"
+import * as Limits from "../../src/features/sql/model/Limits.ts"
+import { partBytes } from "../../src/features/sql/pages/ChangedPages.ts"
+import { numbers } from "../features/sql/engine/work.ts"
 import { below, start } from "./shopServers.ts"
 
 /** Returns a number that differs from the limit by up to a tenth, and mostly by much less. */

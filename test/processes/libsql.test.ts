@@ -20,7 +20,7 @@ import {
   sequence,
   Stream,
   transaction
-} from "../layers/libsql/hrana.ts"
+} from "../server/libsql/hrana.ts"
 import * as LocalCluster from "./LocalCluster.ts"
 import { temporaryDirectory, withCluster } from "./withCluster.ts"
 

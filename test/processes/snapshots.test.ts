@@ -7,7 +7,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
+import * as Protocol from "../../src/features/KeyValueProtocol.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
 import * as LocalCluster from "./LocalCluster.ts"
 import { bytes, caughtUp, withCluster } from "./withCluster.ts"

@@ -8,9 +8,9 @@ import * as TestClock from "effect/testing/TestClock"
 import * as CachePromises from "../../src/promise/Cache.ts"
 import { TooLarge } from "../../src/services/errors/RaftErrors.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
+import { startProcess } from "../features/coordination/programs.ts"
+import { start } from "../features/expiring-state/storeCluster.ts"
 import { memoryGrowth } from "../heldMemory.ts"
-import { startProcess } from "../layers/coordination/programs.ts"
-import { start } from "../layers/expiring-state/storeCluster.ts"
 import { program, settled } from "./promisePrograms.ts"
 
 /** Lookups that end when the test answers them. */

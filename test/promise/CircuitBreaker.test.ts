@@ -5,7 +5,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as CircuitBreakerPromises from "../../src/promise/CircuitBreaker.ts"
-import { start } from "../layers/expiring-state/storeCluster.ts"
+import { start } from "../features/expiring-state/storeCluster.ts"
 import { program, settled } from "./promisePrograms.ts"
 
 const down = new Error("down")

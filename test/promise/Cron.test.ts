@@ -7,7 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { once } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { ScheduledRun } from "../../src/promise.ts"
-import { latch, withClients } from "../layers/coordination/promiseClients.ts"
+import { latch, withClients } from "../features/coordination/promiseClients.ts"
 
 describe("the scheduled jobs of titan-raft/promise", () => {
   it.live("run once for each time, until the signal aborts them", () =>

@@ -6,7 +6,7 @@ import { Closed, connect, JobNotFound, serve } from "../../src/promise.ts"
 import { forCaller } from "../../src/promise/Errors.ts"
 import { DiskFull, OutcomeUnknown, SubscriptionFailed } from "../../src/services/errors/RaftErrors.ts"
 import { NoLeader, Unauthorized } from "../../src/services/RaftClient.ts"
-import { withClients } from "../layers/coordination/promiseClients.ts"
+import { withClients } from "../features/coordination/promiseClients.ts"
 
 type Failure = Error & { readonly _tag?: string; readonly statusCode?: number }
 

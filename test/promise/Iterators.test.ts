@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Readable } from "node:stream"
 import { setImmediate as tick } from "node:timers/promises"
 import type { Abortable, TitanClient } from "../../src/promise.ts"
-import { withClients } from "../layers/coordination/promiseClients.ts"
+import { withClients } from "../features/coordination/promiseClients.ts"
 
 type Open = (titan: TitanClient, options?: Abortable) => AsyncIterableIterator<unknown>
 

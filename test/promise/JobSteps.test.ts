@@ -1,6 +1,6 @@
 /** The steps of jobs, with promises and in simulated time. */
 import { assert, describe, expectTypeOf, it } from "vitest"
-import { errorLines } from "../../src/layers/queue/model/AttemptErrors.ts"
+import { errorLines } from "../../src/features/queue/model/AttemptErrors.ts"
 import { failure, start } from "./jobCluster.ts"
 
 describe("a step", () => {

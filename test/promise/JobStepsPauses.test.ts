@@ -1,6 +1,6 @@
 /** A worker goes on with other jobs while the steps of a workflow pause in it. */
 import { assert, describe, it } from "vitest"
-import { pausingJobsMax } from "../../src/layers/queue/model/Limits.ts"
+import { pausingJobsMax } from "../../src/features/queue/model/Limits.ts"
 import { RetryLater } from "../../src/promise.ts"
 import { inTurns, start } from "./jobCluster.ts"
 

@@ -4,7 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { HeldLock, TitanClient } from "../../src/promise.ts"
-import { withClients } from "../layers/coordination/promiseClients.ts"
+import { withClients } from "../features/coordination/promiseClients.ts"
 
 const aborted = (signal: AbortSignal): Promise<unknown> =>
   new Promise((resolve) => signal.addEventListener("abort", () => resolve(signal.reason)))

@@ -4,10 +4,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import { type JobFailed, JobLost, RetryLater } from "../../src/features/queue/client/JobErrors.ts"
 import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
-import { type JobFailed, JobLost, RetryLater } from "../../src/layers/queue/client/JobErrors.ts"
 import * as JobPromises from "../../src/promise/Queue.ts"
-import { start } from "../layers/expiring-state/storeCluster.ts"
+import { start } from "../features/expiring-state/storeCluster.ts"
 import { program, settled } from "./promisePrograms.ts"
 
 const startProgram = Effect.gen(function*() {

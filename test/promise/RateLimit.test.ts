@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as RateLimitPromises from "../../src/promise/RateLimit.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
-import { start } from "../layers/expiring-state/storeCluster.ts"
+import { start } from "../features/expiring-state/storeCluster.ts"
 import { program, settled } from "./promisePrograms.ts"
 
 const options = { limit: 2, window: "1 minute" } as const

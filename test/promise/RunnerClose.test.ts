@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { HeldLock, TitanClient } from "../../src/promise.ts"
-import { latch, withClients } from "../layers/coordination/promiseClients.ts"
+import { latch, withClients } from "../features/coordination/promiseClients.ts"
 
 const failure = (promise: Promise<unknown>): Promise<unknown> =>
   promise.then(() => assert.fail("it has succeeded"), (error: unknown) => error)

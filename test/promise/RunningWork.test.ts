@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { RunningWork } from "../../src/promise/RunningWork.ts"
-import { latch } from "../layers/coordination/promiseClients.ts"
+import { latch } from "../features/coordination/promiseClients.ts"
 
 it.effect("names the work that close waits for after a second, and the work that it aborts", () =>
   Effect.gen(function*() {

@@ -1,9 +1,9 @@
 /** The key-value store as an earlier version of the program runs it. */
 import * as Layer from "effect/Layer"
-import { historyBytesMaxDefault, layer } from "../../src/layers/KeyValueStore.ts"
+import { historyBytesMaxDefault, layer } from "../../src/features/KeyValueStore.ts"
+import { queues } from "../../src/features/queue/server/QueueExtension.ts"
 import * as Machine from "../../src/layers/kv/machine/Machine.ts"
 import { LocalStore } from "../../src/layers/kv/store/LocalStore.ts"
-import { queues } from "../../src/layers/queue/server/QueueExtension.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 
 /** Programs of level 1 had neither timelines nor state machines beside the store. */

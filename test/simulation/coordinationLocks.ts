@@ -5,7 +5,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
-import * as Lock from "../../src/layers/coordination/Lock.ts"
+import * as Lock from "../../src/features/coordination/Lock.ts"
 import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import { codecs } from "../../src/layers/kv/v2/Messages.ts"
 import type * as RaftClient from "../../src/services/RaftClient.ts"

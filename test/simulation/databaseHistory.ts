@@ -1,8 +1,8 @@
 /** Compares what the clients and servers of a database have seen with one plain SQLite. */
 import { Buffer } from "node:buffer"
 import { isDeepStrictEqual } from "node:util"
-import { decodeCommand, orUndefined, replies, storeCommandOf } from "../../src/layers/sql/model/Messages.ts"
-import { parts } from "../../src/layers/sql/pages/ChangedPages.ts"
+import { decodeCommand, orUndefined, replies, storeCommandOf } from "../../src/features/sql/model/Messages.ts"
+import { parts } from "../../src/features/sql/pages/ChangedPages.ts"
 import * as NamedRequests from "../../src/services/machine/encoding/NamedRequests.ts"
 import type { Committed } from "../../src/services/StateMachine.ts"
 import type { Outcome } from "../../src/testing/history/Outcome.ts"

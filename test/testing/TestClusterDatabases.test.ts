@@ -3,8 +3,8 @@ import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { existsSync } from "node:fs"
-import * as Store from "../../src/layers/KeyValueStore.ts"
-import * as Database from "../../src/layers/sql/Database.ts"
+import * as Store from "../../src/features/KeyValueStore.ts"
+import * as Database from "../../src/features/sql/Database.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 
 const start = Effect.fnUntraced(function*(seed: number) {

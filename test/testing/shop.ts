@@ -4,8 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as SqlClient from "effect/sql/SqlClient"
-import * as JobQueue from "../../src/layers/queue/JobQueue.ts"
-import * as SqlDriver from "../../src/layers/sql/drivers/SqlDriver.ts"
+import * as JobQueue from "../../src/features/queue/JobQueue.ts"
+import * as SqlDriver from "../../src/features/sql/drivers/SqlDriver.ts"
 import type * as Simulation from "../../src/testing/Simulation.ts"
 
 interface World {

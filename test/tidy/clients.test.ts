@@ -19,7 +19,7 @@ const loadedWith = (entry: string): ReadonlyArray<string> => {
 
 // `NodeService.ts` has only the node's tag.
 const isOfServer = (file: string): boolean =>
-  file !== "src/services/node/NodeService.ts" && /^src\/(?:services\/node|layers\/(?:storage|peer|server))\//.test(file)
+  file !== "src/services/node/NodeService.ts" && /^src\/(?:services\/node|layers\/(?:storage|peer)|server)\//.test(file)
 
 describe("clients load no server", () => {
   it("the check finds the modules of a server", () => {
@@ -30,21 +30,21 @@ describe("clients load no server", () => {
     "src/services/RaftClient.ts",
     "src/layers/client-protocol/RaftClientHttp.ts",
     "src/layers/kv/KeyValueClient.ts",
-    "src/layers/coordination/Lock.ts",
-    "src/layers/queue/JobQueue.ts",
-    "src/layers/sql/Database.ts",
+    "src/features/coordination/Lock.ts",
+    "src/features/queue/JobQueue.ts",
+    "src/features/sql/Database.ts",
     "src/promise.ts"
   ])("%s", (entry) => assertNone(loadedWith(entry).filter(isOfServer)))
 })
 
 const isOfDatabases = (file: string): boolean =>
-  /^src\/layers\/sql\/(?:server\/|engine\/|statements\/|model\/Sqlite)/.test(file)
+  /^src\/features\/sql\/(?:server\/|engine\/|statements\/|model\/Sqlite)/.test(file)
 
 describe("only servers with databases load SQLite", () => {
   it("the check finds its modules", () => {
     assert.include(
-      loadedWith("src/layers/sql/server/Databases.ts").filter(isOfDatabases),
-      "src/layers/sql/model/Sqlite.ts"
+      loadedWith("src/features/sql/server/Databases.ts").filter(isOfDatabases),
+      "src/features/sql/model/Sqlite.ts"
     )
   })
 
@@ -60,7 +60,7 @@ describe("only servers with databases load SQLite", () => {
   )
 
   it("a server with databases loads the rules of old logs only on demand", () => {
-    assertNone(loadedWith("src/layers/sql/server/Databases.ts").filter((file) => file.includes("/sql/legacy/")))
+    assertNone(loadedWith("src/features/sql/server/Databases.ts").filter((file) => file.includes("/sql/legacy/")))
   })
 
   it("no module imports values of node:sqlite, because bundlers would move that to the top", () => {

@@ -1,7 +1,7 @@
 /** Checks that `ErrorTable.ts` alone says how an error reaches users. */
 import { assert, describe, it } from "@effect/vitest"
 import { join } from "node:path"
-import * as EtcdErrors from "../../src/layers/etcd/Errors.ts"
+import * as EtcdErrors from "../../src/server/etcd/Errors.ts"
 import { type Row, rows } from "../../src/services/errors/ErrorTable.ts"
 import { assertNone, files, importsOf, read, sources, withoutDocstrings } from "./tree.ts"
 
@@ -32,7 +32,7 @@ const mappings = [
 ].map((pattern) => new RegExp(pattern, "gm"))
 
 /** A known path with another method answers `NotFound` with 405, as HTTP demands. */
-const exception = "src/layers/api/AllowedMethods.ts"
+const exception = "src/server/api/AllowedMethods.ts"
 
 describe("the table of errors", () => {
   it("imports nothing, so that clients load no server through it", () => {
@@ -59,11 +59,11 @@ describe("the table of errors", () => {
 
 describe("an error class of the HTTP API", () => {
   it("is created somewhere", () => {
-    const classes = [...read("src/layers/api/Errors.ts").matchAll(/class (\w+) extends Schema\.TaggedError/g)]
+    const classes = [...read("src/server/api/Errors.ts").matchAll(/class (\w+) extends Schema\.TaggedError/g)]
       .map(([, name]) => name ?? "")
     assert.isAbove(classes.length, 5)
     // The node, the store and the etcd port have other errors with the same names.
-    const users = others.filter(({ file }) => /^src\/layers\/(?:api|ui)\//.test(file))
+    const users = others.filter(({ file }) => /^src\/server\/(?:api|ui)\//.test(file))
     assertNone(
       classes.filter((name) => !users.some(({ text }) => new RegExp(`new (?:Api|Errors)\\.${name}\\(`).test(text)))
     )

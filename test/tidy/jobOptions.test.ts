@@ -2,7 +2,7 @@
  * The options of jobs are described once, in the table of `JobOptions.ts`.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { rowsOf, table } from "../../src/layers/queue/model/JobOptions.ts"
+import { rowsOf, table } from "../../src/features/queue/model/JobOptions.ts"
 import { assertNone, read, sources, withoutDocstrings } from "./tree.ts"
 
 /** Scheduled jobs have options of their own, with the same names. */
@@ -17,7 +17,7 @@ const filesNaming = (name: string): ReadonlyArray<string> =>
 
 describe("the options of jobs", () => {
   it("are each named in at most 6 files", () => {
-    assert.include(filesNaming("priority"), "src/layers/queue/model/QueueKeys.ts")
+    assert.include(filesNaming("priority"), "src/features/queue/model/QueueKeys.ts")
     assertNone(
       rowsOf("job").filter(({ name }) => !ambiguous.has(name) && filesNaming(name).length > 6)
         .map(({ name }) => `${name}: ${filesNaming(name).join(", ")}`)
@@ -36,7 +36,7 @@ describe("the options of jobs", () => {
   })
 
   it("bring no code of servers into the dashboard", () => {
-    assert.notMatch(read("src/layers/queue/model/JobOptions.ts"), /^import (?!type |.*\/Limits\.ts)/m)
-    assert.notMatch(read("src/layers/queue/model/Limits.ts"), /^import /m)
+    assert.notMatch(read("src/features/queue/model/JobOptions.ts"), /^import (?!type |.*\/Limits\.ts)/m)
+    assert.notMatch(read("src/features/queue/model/Limits.ts"), /^import /m)
   })
 })

@@ -18,7 +18,7 @@ const inFeatures = bareLevel("[0-9]")
 const elsewhere = bareLevel("[1-9]")
 
 const hasBareLevel = (line: string, file: string): boolean =>
-  (/^src\/layers\/(?:kv|queue|sql)\//.test(file) ? inFeatures : elsewhere).test(line)
+  (/^src\/(?:layers|features)\/(?:kv|queue|sql)\//.test(file) ? inFeatures : elsewhere).test(line)
 
 describe("one table names the feature levels", () => {
   it.each([

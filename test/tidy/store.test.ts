@@ -4,7 +4,7 @@ import * as Options from "../../src/layers/kv/model/OperationOptions.ts"
 import { importsWithin, sources, withoutDocstrings } from "./tree.ts"
 
 /** These files use an option for their own purpose, as a user's program would. */
-const callers = new Set(["src/layers/effect-cluster/RunnerRegistry.ts", "src/ui/dashboard/keys/StoreRequests.ts"])
+const callers = new Set(["src/features/effect-cluster/RunnerRegistry.ts", "src/ui/dashboard/keys/StoreRequests.ts"])
 
 const texts = sources.filter((file) => !callers.has(file)).map((file) => ({ file, text: withoutDocstrings(file) }))
 
@@ -17,7 +17,7 @@ describe("the store", () => {
     const importers = [...importsWithin(sources)]
       .filter(([file, imports]) => !file.startsWith("src/layers/kv/") && imports.some((to) => to.includes("/kv/v1/")))
       .map(([file]) => file)
-    assert.deepStrictEqual(importers, ["src/layers/KeyValueProtocol.ts"])
+    assert.deepStrictEqual(importers, ["src/features/KeyValueProtocol.ts"])
   })
 
   // Many files use words such as `limit` for their own purposes. But a file that passes on options

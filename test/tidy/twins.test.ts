@@ -26,7 +26,7 @@ describe("`Wording.ts` alone", () => {
 
 it("state machines don't import `Wording.ts`, because their results must be the same in all releases", () => {
   const machines =
-    /^src\/(?:layers\/queue\/(?:model|server)|layers\/kv\/(?:leases|machine|model|store|v1|v2|watches)|services\/(?:machine|named-machines))\//
+    /^src\/(?:features\/queue\/(?:model|server)|layers\/kv\/(?:leases|machine|model|store|v1|v2|watches)|services\/(?:machine|named-machines))\//
   const graph = importsWithin(sources.filter((file) => machines.test(file)))
   assertNone([...graph].filter(([, targets]) => targets.includes(wording)).map(([file]) => file))
 })

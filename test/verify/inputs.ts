@@ -33,10 +33,10 @@ const isOfPages = memoized((file) =>
 
 /** The files that modules of the product find by `import.meta`. Unlisted ones may use all code. */
 const foundBy: Readonly<Record<string, Inputs>> = {
-  "src/layers/archive/s3/Providers.ts": () => false,
+  "src/features/archive/s3/Providers.ts": () => false,
   "src/layers/client-protocol/client/ClientToken.ts": () => false,
-  "src/layers/sql/server/ProgramSource.ts": (file) => loadedBy("src/layers/sql/process/main.ts").has(file),
-  "src/layers/ui/PageFiles.ts": isOfPages,
+  "src/features/sql/server/ProgramSource.ts": (file) => loadedBy("src/features/sql/process/main.ts").has(file),
+  "src/server/ui/PageFiles.ts": isOfPages,
   "src/testing/cluster/FollowedClient.ts": () => false,
   "src/testing/picture/PictureFile.ts": isOfPages
 }

@@ -47,7 +47,7 @@ describe("a changed file affects", () => {
     ["package-lock.json", sample],
     ["src/cli/Titan.ts", [servers, links, "npm run types"]],
     ["src/cli/Deleted.ts", [servers, links, "npm run types"]],
-    ["src/layers/sql/process/main.ts", [servers, links, "V1a", "npm run types"]],
+    ["src/features/sql/process/main.ts", [servers, links, "V1a", "npm run types"]],
     ["test/seedRandom.ts", [quorum, servers, links, "npm run types"]],
     [quorum, [quorum, links, "npm run types"]],
     ["docs/PROOF.md", [links]]

@@ -1,5 +1,5 @@
 /** Sends the messages of a scenario, stops its workers, and records what the work observes. */
-import type { Job } from "../../src/layers/queue/JobQueue.ts"
+import type { Job } from "../../src/features/queue/JobQueue.ts"
 import { Limiter } from "./Limiter.ts"
 import {
   type Call,

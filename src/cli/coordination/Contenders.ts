@@ -1,6 +1,6 @@
 /** Prints who holds a lock or leads, and who waits. */
 import * as Effect from "effect/Effect"
-import type { Contender, Standing } from "../../layers/coordination/Contender.ts"
+import type { Contender, Standing } from "../../features/coordination/Contender.ts"
 import { KeyValueClient, type RangeError } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
 import { usageError } from "../ExitCodes.ts"

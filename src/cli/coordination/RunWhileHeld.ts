@@ -4,7 +4,7 @@
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import { type Held, LockTimeout } from "../../layers/coordination/Lock.ts"
+import { type Held, LockTimeout } from "../../features/coordination/Lock.ts"
 import { KeyValueClient, make } from "../../layers/kv/KeyValueClient.ts"
 import { explanation } from "../../services/errors/Obstacle.ts"
 import { NoLeader, RaftClient } from "../../services/RaftClient.ts"

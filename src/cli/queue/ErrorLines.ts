@@ -1,6 +1,6 @@
 /** Reads the standard error of a job's command: lines for its log, and when to try again. */
 import type { Readable } from "node:stream"
-import { RetryLater } from "../../layers/queue/client/JobErrors.ts"
+import { RetryLater } from "../../features/queue/client/JobErrors.ts"
 import * as Durations from "../../services/options/Durations.ts"
 
 /** The exit code for a temporary failure in `sysexits.h`. */

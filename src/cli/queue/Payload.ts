@@ -4,7 +4,7 @@
  * They stay JSON text in this program, so that no digits of large numbers are lost.
  */
 import * as Result from "effect/Result"
-import { inOneLine } from "../../layers/queue/client/QueueApi.ts"
+import { inOneLine } from "../../features/queue/client/QueueApi.ts"
 import * as JsonText from "../text/JsonText.ts"
 
 const withoutLineBreak = (text: string): string => text.replace(/\r?\n$/, "")

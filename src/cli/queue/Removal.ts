@@ -1,7 +1,7 @@
 /** `titan queue drain` and `titan queue delete`. */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import type { QueueBusy } from "../../layers/queue/client/JobErrors.ts"
+import type { QueueBusy } from "../../features/queue/client/JobErrors.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed } from "../ExitCodes.ts"

@@ -1,6 +1,6 @@
 /** The history of a job, as rows of `titan queue get`. */
-import type { JobStep } from "../../layers/queue/model/Job.ts"
-import { stateInWords, waitsInWords } from "../../layers/queue/model/JobStepWords.ts"
+import type { JobStep } from "../../features/queue/model/Job.ts"
+import { stateInWords, waitsInWords } from "../../features/queue/model/JobStepWords.ts"
 import * as Shown from "../store/KeyFormatting.ts"
 import * as Table from "../text/Table.ts"
 

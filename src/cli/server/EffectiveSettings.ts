@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
-import type * as Logging from "../../layers/server/telemetry/Logging.ts"
+import type * as Logging from "../../server/telemetry/Logging.ts"
 import * as Setting from "../settings/Setting.ts"
 import { type Found, type Opened, Sources } from "../settings/Sources.ts"
 

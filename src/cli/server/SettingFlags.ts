@@ -1,8 +1,8 @@
 /** The flags for the settings of a server, made from their table. */
 import * as Flag from "effect/cli/Flag"
 import * as Option from "effect/Option"
-import { deploymentKeys } from "../../layers/server/settings/OptionNames.ts"
-import { describe, groups, type Key, keys, type Values } from "../../layers/server/settings/ServerSettings.ts"
+import { deploymentKeys } from "../../server/settings/OptionNames.ts"
+import { describe, groups, type Key, keys, type Values } from "../../server/settings/ServerSettings.ts"
 import * as Sources from "../settings/Sources.ts"
 
 const required = (key: Key): Flag.Flag<unknown> => {

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import type * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
-import * as SecretFile from "../../layers/server/security/SecretFile.ts"
+import * as SecretFile from "../../server/security/SecretFile.ts"
 import { type CommandFailed, invalidSettings, usageError } from "../ExitCodes.ts"
 import * as Sources from "./Sources.ts"
 

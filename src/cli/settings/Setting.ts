@@ -4,7 +4,7 @@
  * docs/reference/settings.md.
  */
 
-import * as ValidValues from "../../layers/server/settings/ValidValues.ts"
+import * as ValidValues from "../../server/settings/ValidValues.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 
 /** The type of a setting's value, and its parsers. They return `undefined` for an invalid value. */

@@ -1,7 +1,7 @@
 /** Reads the statements of a dump, which may be longer than any string. */
 import { closeSync, openSync, readSync } from "node:fs"
-import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
-import { type Piece, piecesOf, wordsOf } from "../../layers/sql/model/StatementSplitter.ts"
+import { codeOf, keywordOf } from "../../features/sql/model/SqlText.ts"
+import { type Piece, piecesOf, wordsOf } from "../../features/sql/model/StatementSplitter.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 
 /** The path of a regular file, or the content of a pipe. */

@@ -1,12 +1,12 @@
 /** Runs more statements than one request can carry, as one transaction with the write lock. */
 import * as Effect from "effect/Effect"
-import { type Access, unexpected } from "../../layers/sql/client/Access.ts"
-import { conflict, fromFailure, type SqlFailure } from "../../layers/sql/client/DatabaseError.ts"
-import { OpenTransaction } from "../../layers/sql/client/OpenTransaction.ts"
-import { toResult } from "../../layers/sql/client/Statements.ts"
-import type { Result } from "../../layers/sql/Database.ts"
-import { lockHoldMs } from "../../layers/sql/model/Limits.ts"
-import type { Statement, StatementResult } from "../../layers/sql/model/Messages.ts"
+import { type Access, unexpected } from "../../features/sql/client/Access.ts"
+import { conflict, fromFailure, type SqlFailure } from "../../features/sql/client/DatabaseError.ts"
+import { OpenTransaction } from "../../features/sql/client/OpenTransaction.ts"
+import { toResult } from "../../features/sql/client/Statements.ts"
+import type { Result } from "../../features/sql/Database.ts"
+import { lockHoldMs } from "../../features/sql/model/Limits.ts"
+import type { Statement, StatementResult } from "../../features/sql/model/Messages.ts"
 
 /** A request ends at this size or number of statements. */
 const requestBytes = 256 << 10

@@ -1,8 +1,8 @@
 /** Formats the results of statements. */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import * as SqlJson from "../../layers/api/sql/SqlJson.ts"
-import type { Result, Value } from "../../layers/sql/Database.ts"
+import type { Result, Value } from "../../features/sql/Database.ts"
+import * as SqlJson from "../../server/api/sql/SqlJson.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed } from "../ExitCodes.ts"

@@ -6,7 +6,7 @@
  * rows.
  */
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
-import { orUndefined, storeCommandOf } from "../../layers/sql/model/Messages.ts"
+import { orUndefined, storeCommandOf } from "../../features/sql/model/Messages.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import { commandIn } from "../../services/machine/encoding/SchemaNotes.ts"
 import { databaseOf } from "../../services/machine/interface/MachineNames.ts"

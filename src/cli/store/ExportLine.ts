@@ -12,11 +12,11 @@
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { describeSchemaError } from "../../layers/api/SchemaProblem.ts"
-import { Base64, decodeBase64, encodeBase64, keyJson } from "../../layers/api/store/KeyRanges.ts"
 import { decodeKey } from "../../layers/kv/client/KeyRange.ts"
 import * as Arguments from "../../layers/kv/client/StoreArguments.ts"
 import type { Entry, Key } from "../../layers/kv/KeyValueClient.ts"
+import { describeSchemaError } from "../../server/api/SchemaProblem.ts"
+import { Base64, decodeBase64, encodeBase64, keyJson } from "../../server/api/store/KeyRanges.ts"
 import * as JsonText from "../text/JsonText.ts"
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })

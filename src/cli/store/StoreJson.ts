@@ -1,7 +1,7 @@
 /** Keys, values and changes as JSON, in the format of the HTTP API. */
-import { type Item, toItem } from "../../layers/api/store/Items.ts"
-import { keyJson } from "../../layers/api/store/KeyRanges.ts"
 import type { Change, Entry } from "../../layers/kv/KeyValueClient.ts"
+import { type Item, toItem } from "../../server/api/store/Items.ts"
+import { keyJson } from "../../server/api/store/KeyRanges.ts"
 
 /** `keysOnly` leaves out the value. */
 export const entry = ({ keyBytes, ...others }: Entry, keysOnly = false): Item =>

@@ -1,7 +1,7 @@
 /** Formats the results of a transaction for people. */
-import type { Item } from "../../layers/api/store/Items.ts"
-import * as KeyRanges from "../../layers/api/store/KeyRanges.ts"
-import type { ResultJson } from "../../layers/api/store/TxnJson.ts"
+import type { Item } from "../../server/api/store/Items.ts"
+import * as KeyRanges from "../../server/api/store/KeyRanges.ts"
+import type { ResultJson } from "../../server/api/store/TxnJson.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as KeyFormatting from "./KeyFormatting.ts"
 

@@ -2,7 +2,7 @@
  * The private parts of `Database.begin`, for drivers that load no Effect. The keys are registered,
  * because a program may load Titan twice.
  */
-import type { Mode } from "../../layers/sql/client/Transactions.ts"
+import type { Mode } from "../../features/sql/client/Transactions.ts"
 
 export const modeKey: unique symbol = Symbol.for("titan-raft/sql/mode")
 

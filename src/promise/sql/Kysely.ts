@@ -4,9 +4,9 @@
  * @since 0.2.0
  */
 import * as Kysely from "kysely"
-import { toRow } from "../../layers/sql/model/Rows.ts"
-import { Savepoints } from "../../layers/sql/model/Savepoints.ts"
-import type { Value } from "../../layers/sql/model/Values.ts"
+import { toRow } from "../../features/sql/model/Rows.ts"
+import { Savepoints } from "../../features/sql/model/Savepoints.ts"
+import type { Value } from "../../features/sql/model/Values.ts"
 import type { Database, OpenTransaction, Transaction } from "./Database.ts"
 import { checkDatabase } from "./DriverChecks.ts"
 import { type Transact, transactKey } from "./StepDatabase.ts"

@@ -1,8 +1,8 @@
 /** Carries the enclosing transactions through the promises of a callback. */
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
-import * as Nesting from "../../layers/sql/client/Nesting.ts"
-import type { OpenTransaction } from "../../layers/sql/client/Service.ts"
+import * as Nesting from "../../features/sql/client/Nesting.ts"
+import type { OpenTransaction } from "../../features/sql/client/Service.ts"
 
 const enclosing = new AsyncLocalStorage<ReadonlyArray<Nesting.Outer>>()
 

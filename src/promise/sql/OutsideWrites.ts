@@ -3,8 +3,8 @@
  * conflict with its own transaction, and would then be applied again in every attempt.
  */
 import { AsyncLocalStorage } from "node:async_hooks"
+import { changesRows } from "../../features/sql/model/SqlText.ts"
 import { malformed } from "../../layers/kv/client/StoreAccess.ts"
-import { changesRows } from "../../layers/sql/model/SqlText.ts"
 import { forCaller } from "../Errors.ts"
 
 /** The names of the databases to which the function has written in this attempt. */

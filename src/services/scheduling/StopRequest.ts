@@ -1,7 +1,7 @@
 /**
  * Tells everything that a program runs for long, such as scheduled jobs and workers of a queue,
  * that no new work may begin. The program provides it, and {@link finishWithin} in
- * `layers/coordination/GracefulStop.ts` reads it.
+ * `features/coordination/GracefulStop.ts` reads it.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

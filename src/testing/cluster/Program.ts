@@ -8,12 +8,12 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Random from "../../domain/Random.ts"
-import * as Store from "../../layers/KeyValueStore.ts"
-import * as Assembly from "../../layers/server/Assembly.ts"
-import { invalid } from "../../layers/server/ServerError.ts"
-import * as DatabaseSettings from "../../layers/server/settings/DatabaseSettings.ts"
-import { SettingNames } from "../../layers/server/settings/SettingNames.ts"
-import type { Client } from "../../layers/sql/client/Access.ts"
+import * as Store from "../../features/KeyValueStore.ts"
+import type { Client } from "../../features/sql/client/Access.ts"
+import * as Assembly from "../../server/Assembly.ts"
+import { invalid } from "../../server/ServerError.ts"
+import * as DatabaseSettings from "../../server/settings/DatabaseSettings.ts"
+import { SettingNames } from "../../server/settings/SettingNames.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Options } from "./ClusterOptions.ts"
 import { StartingNode } from "./Nodes.ts"
@@ -59,7 +59,7 @@ const withDatabases = Effect.fnUntraced(
     const names = described.map(({ name }) => name)
     const problem = Assembly.databasesProblem(names, machines)
     if (problem !== undefined) return yield* invalid(`${checked.name("databases")}: ${problem}`)
-    const Databases = yield* Effect.promise(() => import("../../layers/sql/server/Databases.ts"))
+    const Databases = yield* Effect.promise(() => import("../../features/sql/server/Databases.ts"))
     const directory = yield* temporaryDirectory
     const { inThread, migrate, own } = Databases.make(described, directory)
     let draw = { value: 0, state: seed >>> 0 }

@@ -10,7 +10,7 @@
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { isMainThread } from "node:worker_threads"
-import { databaseDefaults } from "../../layers/sql/model/Limits.ts"
+import { databaseDefaults } from "../../features/sql/model/Limits.ts"
 import * as RealTime from "../../services/time/RealTime.ts"
 import { type Claim, claimWhile } from "./real-work/RealOperations.ts"
 import { realWaitMsMax, warnOfLongWait } from "./real-work/RealWork.ts"

@@ -1,12 +1,12 @@
 /** Reads from the bytes of a request what a service does with it. */
 import { Buffer } from "node:buffer"
+import { jobCommands } from "../../features/queue/model/JobCodecs.ts"
+import { machinePrefix } from "../../features/sql/model/Limits.ts"
+import * as Sql from "../../features/sql/model/Messages.ts"
 import { asOperation, isMismatch } from "../../layers/kv/machine/Inspection.ts"
 import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import { codecs, decoded, extensionKind, isNew } from "../../layers/kv/v2/Messages.ts"
 import type { Operation } from "../../layers/kv/v2/Operations.ts"
-import { jobCommands } from "../../layers/queue/model/JobCodecs.ts"
-import { machinePrefix } from "../../layers/sql/model/Limits.ts"
-import * as Sql from "../../layers/sql/model/Messages.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import { cut } from "../Values.ts"
 

@@ -4,7 +4,7 @@
  * @since 0.1.0
  */
 import * as Effect from "effect/Effect"
-import * as Store from "../../layers/KeyValueStore.ts"
+import * as Store from "../../features/KeyValueStore.ts"
 import { type KeyAnswer, type KeyResult, textKeys } from "../../layers/kv/client/StoreAccess.ts"
 import * as Limits from "../../layers/kv/model/Limits.ts"
 import type { Stale } from "../../services/StateMachine.ts"

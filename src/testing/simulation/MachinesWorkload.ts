@@ -4,7 +4,7 @@
  * @since 0.2.0
  */
 import * as Effect from "effect/Effect"
-import * as Store from "../../layers/KeyValueStore.ts"
+import * as Store from "../../features/KeyValueStore.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { requestTo, type StateMachine, type Target } from "../../services/StateMachine.ts"

@@ -6,13 +6,13 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import * as TestConsole from "effect/testing/TestConsole"
 import { type Call, formatRecord, isSamePeriod, oncePer, runIn } from "../../../src/cli/coordination/OncePerPeriod.ts"
-import * as Lock from "../../../src/layers/coordination/Lock.ts"
-import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
+import * as Lock from "../../../src/features/coordination/Lock.ts"
+import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import { prefixOf } from "../../../src/layers/kv/ReservedPrefixes.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { as, cuttable, started } from "../../layers/coordination/programs.ts"
-import * as Copies from "../../layers/cron/cronCopies.ts"
+import { as, cuttable, started } from "../../features/coordination/programs.ts"
+import * as Copies from "../../features/cron/cronCopies.ts"
 
 const { whileTimePasses } = TestCluster
 

@@ -1,7 +1,7 @@
 /** The history of a job in `titan queue get`. */
 import { assert, it } from "vitest"
 import { stepRows } from "../../../src/cli/queue/StepRows.ts"
-import type { JobStep } from "../../../src/layers/queue/model/Job.ts"
+import type { JobStep } from "../../../src/features/queue/model/Job.ts"
 
 const pay: JobStep = { name: "pay", kind: "step", state: "failed", at: new Date(0), result: undefined }
 

@@ -7,8 +7,8 @@ import * as Option from "effect/Option"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { invalidSettings } from "../../../src/cli/ExitCodes.ts"
-import * as Tracing from "../../../src/layers/server/telemetry/Tracing.ts"
-import * as TracingEnvironment from "../../../src/layers/server/telemetry/TracingEnvironment.ts"
+import * as Tracing from "../../../src/server/telemetry/Tracing.ts"
+import * as TracingEnvironment from "../../../src/server/telemetry/TracingEnvironment.ts"
 import { takeLine, withLog } from "../../layers/peerNode.ts"
 
 describe("OpenTelemetry variables", () => {

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { shared, toArguments } from "../../../src/cli/server/SettingFlags.ts"
-import { settings } from "../../../src/layers/server/settings/ServerSettings.ts"
+import { settings } from "../../../src/server/settings/ServerSettings.ts"
 import { serve } from "../singleServer.ts"
 import { runHere } from "../titan.ts"
 

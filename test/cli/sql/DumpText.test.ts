@@ -1,7 +1,7 @@
 /** Reads dumps in chunks. */
 import { assert, describe, it } from "@effect/vitest"
 import { chunksOf, isSelfContained, statementsOf } from "../../../src/cli/sql/DumpText.ts"
-import { split } from "../../../src/layers/sql/model/StatementSplitter.ts"
+import { split } from "../../../src/features/sql/model/StatementSplitter.ts"
 
 const text = `-- a; comment\r\nbegin; /* long;\n comment */ insert into t values ('é;\n😀');
 create trigger a after insert on t begin\nselect 1;\nend; -- it's done\n\ncommit`

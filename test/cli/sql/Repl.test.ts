@@ -5,8 +5,8 @@ import * as Queue from "effect/Queue"
 import * as TestConsole from "effect/testing/TestConsole"
 import { PassThrough } from "node:stream"
 import * as Repl from "../../../src/cli/sql/Repl.ts"
+import * as Database from "../../../src/features/sql/Database.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
-import * as Database from "../../../src/layers/sql/Database.ts"
 import { start } from "./shopServer.ts"
 
 /** Types each text when the prompt shows, and then Ctrl-D. Returns what was printed. */

@@ -1,7 +1,7 @@
 /** Starts a server with the database `shop`, for `titan sql`. */
 import * as Effect from "effect/Effect"
 import { join } from "node:path"
-import * as SqlServer from "../../layers/api/routes/sqlServer.ts"
+import * as SqlServer from "../../server/api/routes/sqlServer.ts"
 import * as Titan from "../titan.ts"
 
 export const start = Effect.map(SqlServer.start(), ({ directory, titan, url }) => ({

@@ -7,9 +7,9 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { createServer } from "node:http"
+import * as Protocol from "../../../src/features/KeyValueProtocol.ts"
 import * as ClientHttp from "../../../src/layers/client-protocol/ClientHttp.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
-import * as Protocol from "../../../src/layers/KeyValueProtocol.ts"
 import { type Options, RaftClient } from "../../../src/services/RaftClient.ts"
 import {
   NotLeader,

@@ -4,9 +4,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
+import * as Protocol from "../../../src/features/KeyValueProtocol.ts"
 import * as ClientHttp from "../../../src/layers/client-protocol/ClientHttp.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
-import * as Protocol from "../../../src/layers/KeyValueProtocol.ts"
 import {
   type Connection,
   Lost,

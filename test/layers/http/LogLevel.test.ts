@@ -1,8 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
-import * as AccessControl from "../../../src/layers/api/AccessControl.ts"
 import * as LogLevel from "../../../src/layers/http/LogLevel.ts"
+import * as AccessControl from "../../../src/server/api/AccessControl.ts"
 import * as FakeNode from "../fakeNode.ts"
 import { send } from "../httpRequests.ts"
 

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Txn from "../../../src/layers/kv/client/Txn.ts"
 import type { Transaction } from "../../../src/promise.ts"
-import { failure, payloadsOf, shopServer } from "../../layers/sql/drivers/shopServer.ts"
+import { failure, payloadsOf, shopServer } from "../../features/sql/drivers/shopServer.ts"
 
 const server = shopServer("create table t (v unique)")
 

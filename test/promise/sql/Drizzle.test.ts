@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer"
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { drizzle, migrate, type TitanTransaction } from "../../../src/promise/sql/Drizzle.ts"
-import { failure, payloadsOf, shopServer } from "../../layers/sql/drivers/shopServer.ts"
+import { failure, payloadsOf, shopServer } from "../../features/sql/drivers/shopServer.ts"
 
 const server = shopServer(`
   create table users (id integer primary key, name text unique, is_admin integer, born integer, photo blob, tags text);

@@ -3,7 +3,7 @@ import { Kysely, sql } from "kysely"
 import { serveInMemory } from "../../../src/promise.ts"
 import { drizzle } from "../../../src/promise/sql/Drizzle.ts"
 import { TitanDialect } from "../../../src/promise/sql/Kysely.ts"
-import { failure } from "../../layers/sql/drivers/shopServer.ts"
+import { failure } from "../../features/sql/drivers/shopServer.ts"
 
 const insert = "insert into orders values ('tea')"
 const select = "select * from orders"

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { CamelCasePlugin, type Generated, Kysely, type Migration, Migrator, sql } from "kysely"
 import { TitanDialect, transaction, transactionOf } from "../../../src/promise/sql/Kysely.ts"
-import { failure, payloadsOf, shopServer } from "../../layers/sql/drivers/shopServer.ts"
+import { failure, payloadsOf, shopServer } from "../../features/sql/drivers/shopServer.ts"
 
 interface Tables {
   orders: { id: Generated<number>; item: string }

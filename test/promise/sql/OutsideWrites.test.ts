@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { failure, shopServer } from "../../layers/sql/drivers/shopServer.ts"
+import { failure, shopServer } from "../../features/sql/drivers/shopServer.ts"
 
 const server = shopServer("create table stock (left integer); insert into stock values (10); create table orders (id)")
 

@@ -5,7 +5,7 @@ import { CamelCasePlugin, Kysely, SqliteDialect, type Transaction } from "kysely
 import type { Steps } from "../../../src/promise/JobSteps.ts"
 import { drizzle, type TitanTransaction } from "../../../src/promise/sql/Drizzle.ts"
 import { TitanDialect } from "../../../src/promise/sql/Kysely.ts"
-import { failure, shopServer } from "../../layers/sql/drivers/shopServer.ts"
+import { failure, shopServer } from "../../features/sql/drivers/shopServer.ts"
 
 interface Tables {
   orders: { itemName: string }

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Overview from "../../../src/cli/cluster/StatusTable.ts"
 import * as Verdict from "../../../src/cli/doctor/Verdict.ts"
-import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
+import type { ClusterView, ServerView } from "../../../src/server/ui/Protocol.ts"
 import type { ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import { findProblems, mayFail, presentTopic } from "../../../src/ui/dashboard/overview/Problems.ts"
 import { blocked, down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../../ui/overview/views.ts"

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { machinePrefix } from "../../../src/layers/sql/model/Limits.ts"
+import { machinePrefix } from "../../../src/features/sql/model/Limits.ts"
 import * as NamedContent from "../../../src/services/named-machines/NamedContent.ts"
 import * as SnapshotSeek from "../../../src/services/snapshot-content/SnapshotSeek.ts"
 

@@ -1,6 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import * as Durations from "../../../src/services/options/Durations.ts"
-import { withClients } from "../../layers/coordination/promiseClients.ts"
+import { withClients } from "../../features/coordination/promiseClients.ts"
 
 it("reads short and long units, with or without a space", () => {
   const texts: ReadonlyArray<Durations.Input> = [

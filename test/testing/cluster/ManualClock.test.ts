@@ -1,7 +1,7 @@
 import { assert, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
+import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 it.effect("the heartbeats of a cluster on Effect's TestClock take no stack traces", () =>

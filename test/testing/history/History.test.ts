@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import { isDeepStrictEqual } from "node:util"
-import * as Store from "../../../src/layers/KeyValueStore.ts"
+import * as Store from "../../../src/features/KeyValueStore.ts"
 import { Draws } from "../../../src/testing/Draws.ts"
 import * as History from "../../../src/testing/history/History.ts"
 import * as KeyValueModel from "../../../src/testing/history/KeyValueModel.ts"

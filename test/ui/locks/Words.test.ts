@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import type { Contender } from "../../../src/layers/coordination/Contender.ts"
+import type { Contender } from "../../../src/features/coordination/Contender.ts"
 import type { Lock } from "../../../src/ui/dashboard/locks/LockIndex.ts"
 import {
   effectOn,

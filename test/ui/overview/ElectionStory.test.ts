@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import type { ClusterEvent, ClusterEventKind } from "../../../src/layers/ui/Protocol.ts"
+import type { ClusterEvent, ClusterEventKind } from "../../../src/server/ui/Protocol.ts"
 import { tell } from "../../../src/ui/dashboard/overview/ElectionStory.ts"
 import { findGaps, findOutages, findReigns } from "../../../src/ui/dashboard/overview/History.ts"
 import { down, timeMs, up, view } from "./views.ts"

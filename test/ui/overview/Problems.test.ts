@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import type { ClusterView } from "../../../src/layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../src/server/ui/Protocol.ts"
 import { describeHealthy, findLostServer, findProblems, mayFail } from "../../../src/ui/dashboard/overview/Problems.ts"
 import { down, peer, timeMs, up, view } from "./views.ts"
 

@@ -1,6 +1,6 @@
 /** Views of clusters for tests of the dashboard. */
 import type { Survey } from "../../../src/cli/cluster/Survey.ts"
-import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
+import type { ClusterView, ServerView } from "../../../src/server/ui/Protocol.ts"
 import type { Obstacle } from "../../../src/services/errors/Obstacle.ts"
 import { type Member, report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import { toAnswers } from "../../../src/ui/dashboard/overview/Answers.ts"

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
-import { toStoredOptions } from "../../../src/layers/queue/client/OptionChecks.ts"
-import type { StoredOptions } from "../../../src/layers/queue/model/Job.ts"
-import type { AddOptions } from "../../../src/layers/queue/model/JobOptions.ts"
+import { toStoredOptions } from "../../../src/features/queue/client/OptionChecks.ts"
+import type { StoredOptions } from "../../../src/features/queue/model/Job.ts"
+import type { AddOptions } from "../../../src/features/queue/model/JobOptions.ts"
 import { copyOf, toRequest } from "../../../src/ui/dashboard/queues/JobForm.ts"
 
 describe("the form for a new job", () => {

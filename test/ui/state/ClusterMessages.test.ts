@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import type { ClusterEvent } from "../../../src/layers/ui/Protocol.ts"
+import type { ClusterEvent } from "../../../src/server/ui/Protocol.ts"
 import { type Cluster, nothing, receive } from "../../../src/ui/dashboard/state/ClusterMessages.ts"
 import { timeMs, up, view } from "../overview/views.ts"
 

@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import { describe } from "../../../src/layers/ui/TokenAccess.ts"
+import { describe } from "../../../src/server/ui/TokenAccess.ts"
 import * as Rights from "../../../src/services/machine/interface/Rights.ts"
 import { ofText } from "../../../src/ui/dashboard/state/KeyNames.ts"
 import * as TokenRights from "../../../src/ui/dashboard/state/TokenRights.ts"

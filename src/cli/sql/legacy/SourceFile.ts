@@ -1,9 +1,9 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
 import type { DatabaseSync, SQLOutputValue } from "node:sqlite"
-import { contentOf, type Definition as FullDefinition, moduleOf } from "../../../layers/sql/engine/FileSchema.ts"
-import type { Statement } from "../../../layers/sql/model/Messages.ts"
-import { quoted } from "../../../layers/sql/model/SqlText.ts"
-import type { Value } from "../../../layers/sql/model/Values.ts"
+import { contentOf, type Definition as FullDefinition, moduleOf } from "../../../features/sql/engine/FileSchema.ts"
+import type { Statement } from "../../../features/sql/model/Messages.ts"
+import { quoted } from "../../../features/sql/model/SqlText.ts"
+import type { Value } from "../../../features/sql/model/Values.ts"
 import { opened } from "../LocalFile.ts"
 
 export type Definition = Omit<FullDefinition, "table">

@@ -1,6 +1,6 @@
 /** The buttons that change a scheduled job. */
 import type { VNode } from "preact"
-import type { ScheduledJobView } from "../../../layers/ui/jobs/Messages.ts"
+import type { ScheduledJobView } from "../../../server/ui/jobs/Messages.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.tsx"
 import { json } from "../state/Requests.ts"
 

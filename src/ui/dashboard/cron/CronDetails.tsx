@@ -1,6 +1,6 @@
 /** One scheduled job with its past and next runs. */
 import type { VNode } from "preact"
-import type { RunView, ScheduledJobRuns } from "../../../layers/ui/jobs/Messages.ts"
+import type { RunView, ScheduledJobRuns } from "../../../server/ui/jobs/Messages.ts"
 import { duration, wholeDuration } from "../../../services/text/Wording.ts"
 import { ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { ErrorText } from "../parts/ErrorText.tsx"

@@ -1,6 +1,6 @@
 /** The list of all scheduled jobs. */
 import type { VNode } from "preact"
-import type { ScheduledJobs, ScheduledJobView } from "../../../layers/ui/jobs/Messages.ts"
+import type { ScheduledJobs, ScheduledJobView } from "../../../server/ui/jobs/Messages.ts"
 import { type Actions, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { ListProblem } from "../parts/ListProblem.tsx"
 import { TableHead } from "../parts/TableHead.tsx"

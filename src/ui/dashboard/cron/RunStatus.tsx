@@ -1,6 +1,6 @@
 /** Shows the schedule of a job, and how its runs have ended. */
 import type { VNode } from "preact"
-import type { RunView, ScheduledJobView } from "../../../layers/ui/jobs/Messages.ts"
+import type { RunView, ScheduledJobView } from "../../../server/ui/jobs/Messages.ts"
 import { relative, Time } from "../parts/Times.tsx"
 import { inWords } from "./ScheduleWords.ts"
 

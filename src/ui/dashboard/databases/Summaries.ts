@@ -1,5 +1,5 @@
 /** The databases of a cluster, from the statuses that the page gets anyway. */
-import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { databaseLimitedBy, type Limit } from "../../../services/status/LimitAdvice.ts"
 
 export interface Summary {

@@ -1,6 +1,6 @@
 /** All locks of the cluster, made from the keys of the programs that hold them or wait. */
-import { type Contender, rankContenders } from "../../../layers/coordination/Contender.ts"
-import { isHolder, takenBy } from "../../../layers/coordination/SemaphoreKeys.ts"
+import { type Contender, rankContenders } from "../../../features/coordination/Contender.ts"
+import { isHolder, takenBy } from "../../../features/coordination/SemaphoreKeys.ts"
 import type { Owner } from "./LockKeys.ts"
 
 export interface Lock extends Owner {

@@ -1,5 +1,5 @@
 /** Reads the keys with which programs hold locks and wait for them. */
-import type { Contender } from "../../../layers/coordination/Contender.ts"
+import type { Contender } from "../../../features/coordination/Contender.ts"
 import { unescape } from "../../../layers/kv/ReservedPrefixes.ts"
 
 export type Kind = "lock" | "election" | "semaphore" | "barrier" | "etcd"

@@ -1,7 +1,7 @@
 /** The locks with their holders and queues. A click on a name shows all programs. */
 import type { VNode } from "preact"
 import { useId, useState } from "preact/hooks"
-import type { Contender } from "../../../layers/coordination/Contender.ts"
+import type { Contender } from "../../../features/coordination/Contender.ts"
 import { VisibleText } from "../keys/KeyText.tsx"
 import { TableHead } from "../parts/TableHead.tsx"
 import { useChanges, whyDisabled } from "../state/AllowChanges.ts"

@@ -1,5 +1,5 @@
 /** The words for locks, programs and times. */
-import type { Contender } from "../../../layers/coordination/Contender.ts"
+import type { Contender } from "../../../features/coordination/Contender.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { absolute } from "../parts/Times.tsx"
 import { serverNow } from "../state/ServerClock.ts"

@@ -1,5 +1,5 @@
 /** Converts the view that a server sends into the form that `titan status` judges. */
-import type { ClusterView, ServerView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
 import { explanation } from "../../../services/errors/Obstacle.ts"
 import { pollObstacle } from "../../../services/errors/ReleasedTexts.ts"
 import type { ClusterAnswers, Found } from "../../../services/status/ClusterHealth.ts"

@@ -1,6 +1,6 @@
 /** The lag of the archive. A cluster without one has no panel. */
 import type { VNode } from "preact"
-import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import * as ArchiveProgress from "../../../services/status/ArchiveProgress.ts"
 import { answeredStatuses } from "../../../services/status/ClusterHealth.ts"
 import { wholeDuration } from "../../../services/text/Wording.ts"

@@ -1,7 +1,7 @@
 /**
  * Explains changes of the leader to readers who don't know Raft, and shortens the list of events.
  */
-import type { ClusterEvent, ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterEvent, ClusterView } from "../../../server/ui/Protocol.ts"
 import { duration } from "../../../services/text/Wording.ts"
 import { findOutages, findReigns, type Period, type Reign, subjectOf } from "./History.ts"
 

@@ -1,7 +1,7 @@
 /** Explains a problem: the header's sentence links here. */
 import type { VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
-import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { linkTo } from "../state/Route.ts"
 import { explanations, type Topic } from "./Help.ts"
 import { findProblems, presentTopic } from "./Problems.ts"

@@ -1,5 +1,5 @@
 /** Derives who led when, and which servers were down, from the events of the cluster. */
-import type { ClusterEvent, ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterEvent, ClusterView } from "../../../server/ui/Protocol.ts"
 
 export interface Span {
   readonly fromMs: number

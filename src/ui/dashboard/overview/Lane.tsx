@@ -1,6 +1,6 @@
 /** The line of one server in the picture of who led when. */
 import type { CSSProperties, VNode } from "preact"
-import type { ClusterEvent } from "../../../layers/ui/Protocol.ts"
+import type { ClusterEvent } from "../../../server/ui/Protocol.ts"
 import { type Period, type Reign, type Span, subjectOf } from "./History.ts"
 import { tail, termColor } from "./Numbers.ts"
 

@@ -1,6 +1,6 @@
 /** All positions of all logs as complete numbers, on request. */
 import type { VNode } from "preact"
-import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { positionsOf } from "./LogScale.ts"
 
 export const LogNumbers = ({ view }: { readonly view: ClusterView }): VNode => (

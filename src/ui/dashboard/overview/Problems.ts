@@ -1,5 +1,5 @@
 /** Prepares the problems of a cluster for the page. The header shows the most serious one. */
-import type { ClusterView, ServerView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
 import { judge } from "../../../services/health/Judge.ts"
 import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
 import { wholeDuration } from "../../../services/text/Wording.ts"

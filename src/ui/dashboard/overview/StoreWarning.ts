@@ -1,5 +1,5 @@
 /** Describes the limit of the store, and warns long before it is reached. */
-import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import * as LimitAdvice from "../../../services/status/LimitAdvice.ts"
 import { byteSize, wholeDuration } from "../../../services/text/Wording.ts"
 import { type Sample, timeUntilFull } from "./Samples.ts"

@@ -1,7 +1,7 @@
 /** A picture of who led when, and of servers that were down, with the events below. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
-import type { ClusterEvent, ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterEvent, ClusterView } from "../../../server/ui/Protocol.ts"
 import { type Line, tell } from "./ElectionStory.ts"
 import { findGaps, findOutages, findReigns } from "./History.ts"
 import { Lane } from "./Lane.tsx"

@@ -1,6 +1,6 @@
 /** The overview: the servers with their logs, who led when, the load, the store and the archive. */
 import type { VNode } from "preact"
-import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { Archive } from "../overview/Archive.tsx"
 import { Chart } from "../overview/Chart.tsx"
 import { isTopic } from "../overview/Help.ts"

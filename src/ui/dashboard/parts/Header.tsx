@@ -1,7 +1,7 @@
 /** The header of every page: the state of the cluster in one sentence, key figures and links. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
-import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { figure, termColor } from "../overview/Numbers.ts"
 import {
   countVoters,

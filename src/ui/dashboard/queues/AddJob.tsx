@@ -1,8 +1,8 @@
 /** The dialog that adds a job. It stays open after an error, so that nothing typed is lost. */
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
-import type { Added } from "../../../layers/queue/JobQueue.ts"
-import { addRows } from "../../../layers/queue/model/JobOptions.ts"
+import type { Added } from "../../../features/queue/JobQueue.ts"
+import { addRows } from "../../../features/queue/model/JobOptions.ts"
 import { type Actions, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { json, RequestFailed } from "../state/Requests.ts"
 import { type Form, toRequest } from "./JobForm.ts"

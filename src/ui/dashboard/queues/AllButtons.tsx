@@ -1,8 +1,8 @@
 /** Buttons that change all jobs of a queue in one state, step by step. */
 import type { VNode } from "preact"
-import type { JobState } from "../../../layers/queue/JobQueue.ts"
-import { refusalsInWords } from "../../../layers/queue/model/JobStepWords.ts"
-import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import type { JobState } from "../../../features/queue/JobQueue.ts"
+import { refusalsInWords } from "../../../features/queue/model/JobStepWords.ts"
+import type { JobsChanged, QueueView } from "../../../server/ui/jobs/Messages.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { count } from "../overview/Numbers.ts"

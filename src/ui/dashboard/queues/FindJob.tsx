@@ -1,7 +1,7 @@
 /** Finds a job by its id, in any state. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
-import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
+import type { QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
 import { toFailure } from "../state/Requests.ts"
 import { Job, type PageProps, requestJob } from "./Job.tsx"
 

@@ -1,7 +1,7 @@
 /** One job of a queue: a line, and on request its payload, error and result. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
-import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
+import type { QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.tsx"
 import { Time } from "../parts/Times.tsx"

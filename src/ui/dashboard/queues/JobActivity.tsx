@@ -1,8 +1,8 @@
 /** The steps, flow, errors and log of a job, which the page asks for only while it is open. */
 import type { VNode } from "preact"
 import { useRef, useState } from "preact/hooks"
-import { errorLines } from "../../../layers/queue/model/AttemptErrors.ts"
-import type { JobActivity as Activity } from "../../../layers/ui/jobs/Messages.ts"
+import { errorLines } from "../../../features/queue/model/AttemptErrors.ts"
+import type { JobActivity as Activity } from "../../../server/ui/jobs/Messages.ts"
 import { count } from "../overview/Numbers.ts"
 import { Fact } from "../parts/Fact.tsx"
 import { ListProblem } from "../parts/ListProblem.tsx"

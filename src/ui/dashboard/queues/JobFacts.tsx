@@ -1,8 +1,8 @@
 /** All that is known about one job of a queue. */
 import type { VNode } from "preact"
-import { shownOptions } from "../../../layers/queue/model/JobOptions.ts"
-import { describeWorker } from "../../../layers/queue/model/WorkerName.ts"
-import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
+import { shownOptions } from "../../../features/queue/model/JobOptions.ts"
+import { describeWorker } from "../../../features/queue/model/WorkerName.ts"
+import type { QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
 import { Fact } from "../parts/Fact.tsx"
 import { Time } from "../parts/Times.tsx"
 import { formatJson } from "./Payload.ts"

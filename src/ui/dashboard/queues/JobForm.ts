@@ -1,7 +1,7 @@
 /** The fields of a new job as text, and the request that they stand for. */
-import type { Backoff } from "../../../layers/queue/model/Job.ts"
-import { addRows, type Row } from "../../../layers/queue/model/JobOptions.ts"
-import type { NewJob, QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
+import type { Backoff } from "../../../features/queue/model/Job.ts"
+import { addRows, type Row } from "../../../features/queue/model/JobOptions.ts"
+import type { NewJob, QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
 
 /** The names are those of the options in programs, because the server's errors use them. */
 export type Form = { readonly [Name in Row["name"] | "payload"]?: string | undefined } & {

@@ -1,7 +1,7 @@
 /** The history of a job's steps, one page at a time, and the waits that are open. */
 import type { VNode } from "preact"
-import { stateInWords } from "../../../layers/queue/model/JobStepWords.ts"
-import type { JobActivity, StepView } from "../../../layers/ui/jobs/Messages.ts"
+import { stateInWords } from "../../../features/queue/model/JobStepWords.ts"
+import type { JobActivity, StepView } from "../../../server/ui/jobs/Messages.ts"
 import { count } from "../overview/Numbers.ts"
 import { Time } from "../parts/Times.tsx"
 

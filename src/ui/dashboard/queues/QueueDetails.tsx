@@ -1,8 +1,8 @@
 /** One queue: its jobs by state, and the buttons for all of them. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
-import type { JobState } from "../../../layers/queue/JobQueue.ts"
-import type { QueuedJobs, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import type { JobState } from "../../../features/queue/JobQueue.ts"
+import type { QueuedJobs, QueueView } from "../../../server/ui/jobs/Messages.ts"
 import { counted, shellWord } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { ListProblem } from "../parts/ListProblem.tsx"

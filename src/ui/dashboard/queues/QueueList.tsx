@@ -1,7 +1,7 @@
 /** The list of all queues with the numbers of their jobs. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
-import type { Queues, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import type { Queues, QueueView } from "../../../server/ui/jobs/Messages.ts"
 import { count } from "../overview/Numbers.ts"
 import { ListProblem } from "../parts/ListProblem.tsx"
 import { TryCommand } from "../parts/TryCommand.tsx"

@@ -1,7 +1,7 @@
 /** The schedules that add jobs to a queue. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
-import type { QueueSchedules as Schedules, QueueScheduleView } from "../../../layers/ui/jobs/Messages.ts"
+import type { QueueSchedules as Schedules, QueueScheduleView } from "../../../server/ui/jobs/Messages.ts"
 import { Schedule } from "../cron/RunStatus.tsx"
 import { ListProblem } from "../parts/ListProblem.tsx"
 import { TableHead } from "../parts/TableHead.tsx"

@@ -1,6 +1,6 @@
 /** Empties or deletes a queue. */
 import type { VNode } from "preact"
-import type { QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import type { QueueView } from "../../../server/ui/jobs/Messages.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { type Actions, ConfirmedButton } from "../parts/Actions.tsx"
 import { json, RequestFailed, toFailure } from "../state/Requests.ts"

@@ -1,7 +1,7 @@
 /** The states of jobs as the page shows them, and links to their lists. */
+import type { JobState } from "../../../features/queue/JobQueue.ts"
 import { escape, unescape } from "../../../layers/kv/ReservedPrefixes.ts"
-import type { JobState } from "../../../layers/queue/JobQueue.ts"
-import type { QueuedJobView, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import type { QueuedJobView, QueueView } from "../../../server/ui/jobs/Messages.ts"
 import { count } from "../overview/Numbers.ts"
 import { linkTo } from "../state/Route.ts"
 

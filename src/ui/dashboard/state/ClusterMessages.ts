@@ -1,5 +1,5 @@
 /** Adds the messages of a server to what the page knows about the cluster. */
-import type { ClusterEvent, ClusterView, Limits } from "../../../layers/ui/Protocol.ts"
+import type { ClusterEvent, ClusterView, Limits } from "../../../server/ui/Protocol.ts"
 import type { Role } from "../../../services/RaftNode.ts"
 import type { RequestFailed, ServerSentEvent } from "./Requests.ts"
 

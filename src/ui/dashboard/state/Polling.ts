@@ -1,6 +1,6 @@
 /** Keeps an answer of the server up to date while the page is visible. */
 import { useCallback, useEffect, useRef, useState } from "preact/hooks"
-import type { Live } from "../../../layers/ui/jobs/Messages.ts"
+import type { Live } from "../../../server/ui/jobs/Messages.ts"
 import { json, type RequestFailed, toFailure } from "./Requests.ts"
 
 interface Answer<A> {

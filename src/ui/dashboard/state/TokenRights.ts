@@ -3,7 +3,7 @@
  * avoids requests that it would refuse. `undefined` stands for a token without limits.
  */
 import { prefixOf } from "../../../layers/kv/ReservedPrefixes.ts"
-import type { Limits } from "../../../layers/ui/Protocol.ts"
+import type { Limits } from "../../../server/ui/Protocol.ts"
 import { endOf, type Key, ofText, ownPrefix } from "./KeyNames.ts"
 
 type Needed = "read" | "write"

@@ -5,7 +5,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
+import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 

@@ -1,6 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
+import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as WatchStart from "../../../../src/layers/kv/client/WatchStart.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"

@@ -6,12 +6,12 @@ import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import type * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
+import { keysOf } from "../../../../src/features/queue/model/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { sizeOf } from "../../../../src/layers/kv/store/PartSizes.ts"
-import type * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
-import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
-import { inBackground, startQueuesWith } from "../../queue/QueueProcesses.ts"
+import { inBackground, startQueuesWith } from "../../../features/queue/QueueProcesses.ts"
 
 const bytesMax = 100_000
 

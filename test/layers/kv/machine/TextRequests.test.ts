@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as Store from "../../../../src/layers/KeyValueStore.ts"
+import * as Store from "../../../../src/features/KeyValueStore.ts"
 import { randomBelow } from "../../../domain/Given.ts"
 import { bytes } from "../store/coordinated.ts"
 

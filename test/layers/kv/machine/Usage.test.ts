@@ -1,8 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
+import { queues } from "../../../../src/features/queue/server/QueueExtension.ts"
 import { Usage } from "../../../../src/layers/kv/machine/Usage.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
 import type { StoredValue } from "../../../../src/layers/kv/store/StoredValue.ts"
-import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import { isStoreFull } from "../../../../src/services/status/LimitAdvice.ts"
 
 const bytesMax = 1_000_000

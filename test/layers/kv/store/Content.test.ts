@@ -10,8 +10,8 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { deepStrictEqual } from "node:assert"
 import { Buffer } from "node:buffer"
-import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
-import * as Store from "../../../../src/layers/KeyValueStore.ts"
+import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
+import * as Store from "../../../../src/features/KeyValueStore.ts"
 
 type Kv = ReturnType<typeof Store.make>
 

@@ -4,10 +4,10 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { keysOf } from "../../../../src/features/queue/model/QueueKeys.ts"
 import { JobIndex } from "../../../../src/layers/kv/store/JobIndex.ts"
-import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { queueOver, startCluster } from "../../queue/QueueProcesses.ts"
+import { queueOver, startCluster } from "../../../features/queue/QueueProcesses.ts"
 
 it.effect("a client finds, starts and removes one of many jobs without reading the others", () =>
   Effect.gen(function*() {

@@ -4,14 +4,14 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Buffer } from "node:buffer"
-import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
-import * as Store from "../../../../src/layers/KeyValueStore.ts"
+import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
+import * as Store from "../../../../src/features/KeyValueStore.ts"
+import type { CommandWithJobs } from "../../../../src/features/queue/model/JobCodecs.ts"
+import { queues } from "../../../../src/features/queue/server/QueueExtension.ts"
 import * as Machine from "../../../../src/layers/kv/machine/Machine.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
 import type { BasicCommand, StoreAnswer, StoreQuery, StoreResult } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Compare, Keys, Operation } from "../../../../src/layers/kv/v2/Operations.ts"
-import type { CommandWithJobs } from "../../../../src/layers/queue/model/JobCodecs.ts"
-import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import { CurrentRead, StateMachine } from "../../../../src/services/StateMachine.ts"
 
 /** The store of a cluster whose servers all support the newer operations. */

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
+import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
 import { codecs } from "../../../../src/layers/kv/v1/Wire.ts"
 import type { Codec } from "../../../../src/services/StateMachine.ts"
 

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
+import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
 import { clientOf, recover, type Server, start } from "../../soleServer.ts"
 import { quietly, temporaryDirectory } from "../../storageDirectory.ts"
 

@@ -1,7 +1,7 @@
 /** A recovered server keeps the state machines beside its store. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Store from "../../../../src/layers/KeyValueStore.ts"
+import * as Store from "../../../../src/features/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { added, Total } from "../../../fixtures/machines.ts"
 import { clientOf, recover, start } from "../../soleServer.ts"

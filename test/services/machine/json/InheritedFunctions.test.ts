@@ -1,7 +1,7 @@
 /** Tests state machines that take a name of `Object.prototype` for a key of their own. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
+import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 

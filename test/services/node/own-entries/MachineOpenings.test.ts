@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
+import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as NamedRequests from "../../../../src/services/machine/encoding/NamedRequests.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf } from "../../cluster.ts"

@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
 import { connection } from "../../../../src/layers/kv/client/StoreAccess.ts"
-import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import { has, type Plan, type Scale } from "../../../../src/testing/programs/plan.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"

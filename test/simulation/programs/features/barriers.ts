@@ -3,7 +3,7 @@
  * every machine sends one program to it.
  */
 import * as Effect from "effect/Effect"
-import * as Barrier from "../../../../src/layers/coordination/Barrier.ts"
+import * as Barrier from "../../../../src/features/coordination/Barrier.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"
 import type { Feature, Stage } from "../../../../src/testing/programs/Stage.ts"

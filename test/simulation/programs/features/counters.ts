@@ -2,7 +2,7 @@
  * Programs that take numbers from a counter, one or many at a time.
  */
 import * as Effect from "effect/Effect"
-import * as Counter from "../../../../src/layers/coordination/Counter.ts"
+import * as Counter from "../../../../src/features/coordination/Counter.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"
 import type { Feature, Stage } from "../../../../src/testing/programs/Stage.ts"
 

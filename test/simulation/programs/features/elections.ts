@@ -2,7 +2,7 @@
  * Programs that elect one of them, and lead until their work ends.
  */
 import * as Effect from "effect/Effect"
-import * as Election from "../../../../src/layers/coordination/Election.ts"
+import * as Election from "../../../../src/features/coordination/Election.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"
 import type { Feature, Stage } from "../../../../src/testing/programs/Stage.ts"

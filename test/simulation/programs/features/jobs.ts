@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as CronJob from "../../../../src/layers/cron/CronJob.ts"
+import * as CronJob from "../../../../src/features/cron/CronJob.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"
 import type { Feature, Stage } from "../../../../src/testing/programs/Stage.ts"

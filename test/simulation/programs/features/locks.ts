@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Lock from "../../../../src/layers/coordination/Lock.ts"
+import * as Lock from "../../../../src/features/coordination/Lock.ts"
 import type { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"

@@ -5,7 +5,7 @@
  * The runs are short, because a fault of a queue needs many different runs rather than long ones.
  */
 import * as Effect from "effect/Effect"
-import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
+import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import { has, type Plan, type Scale } from "../../../../src/testing/programs/plan.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"

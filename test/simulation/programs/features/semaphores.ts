@@ -2,7 +2,7 @@
  * Programs that share the permits of a semaphore. Some need several at once.
  */
 import * as Effect from "effect/Effect"
-import * as Semaphore from "../../../../src/layers/coordination/Semaphore.ts"
+import * as Semaphore from "../../../../src/features/coordination/Semaphore.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"
 import type { Feature, Stage } from "../../../../src/testing/programs/Stage.ts"

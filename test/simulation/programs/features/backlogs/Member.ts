@@ -2,8 +2,8 @@
  * A program that adds flows to a backlog until it is refused, and works them off.
  */
 import * as Effect from "effect/Effect"
-import { isRefused } from "../../../../../src/layers/queue/client/QueueClient.ts"
-import type * as JobQueue from "../../../../../src/layers/queue/JobQueue.ts"
+import { isRefused } from "../../../../../src/features/queue/client/QueueClient.ts"
+import type * as JobQueue from "../../../../../src/features/queue/JobQueue.ts"
 import type { Program } from "../../../../../src/testing/programs/Program.ts"
 import type { Stage } from "../../../../../src/testing/programs/Stage.ts"
 import { cues } from "../queues/cues.ts"

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { isRefused, type RequestError } from "../../../../../src/layers/queue/client/QueueClient.ts"
+import { isRefused, type RequestError } from "../../../../../src/features/queue/client/QueueClient.ts"
 import type { Program } from "../../../../../src/testing/programs/Program.ts"
 import type { Stage } from "../../../../../src/testing/programs/Stage.ts"
 import { eventually, type Queue } from "../queues/operator.ts"

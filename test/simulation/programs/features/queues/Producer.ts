@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import type * as JobQueue from "../../../../../src/layers/queue/JobQueue.ts"
+import type * as JobQueue from "../../../../../src/features/queue/JobQueue.ts"
 import type { Program } from "../../../../../src/testing/programs/Program.ts"
 import type { Stage } from "../../../../../src/testing/programs/Stage.ts"
 import { cues } from "./cues.ts"

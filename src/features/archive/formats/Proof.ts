@@ -1,0 +1,73 @@
+/**
+ * The hashes with which an object proves what came before it. A copy of a server has the same
+ * cluster id, timeline and terms as the original, so only the entries tell them apart.
+ *
+ * The hash at an index is the sum of the hashes of all entries of its chain up to there. So it
+ * doesn't depend on where logs are cut, and a server computes it from any object that its entries
+ * touch, in both directions. It detects accidents, and is no signature.
+ */
+import { crc32 } from "node:zlib"
+import { type Entry, type LogIndex, noop } from "../../../domain/Entry.ts"
+import * as EntryCodec from "../../../layers/wire/EntryCodec.ts"
+
+export interface Proof {
+  /** The hash of the entry with which the sum began, or 0 if unknown. A gap begins a new chain. */
+  readonly chain: number
+  /** The hashes before and after the entries of an object. They are equal for a base. */
+  readonly before: number
+  readonly after: number
+}
+
+/** The hash after the entry at `index`. */
+export interface Point {
+  readonly chain: number
+  readonly index: LogIndex
+  readonly hash: number
+}
+
+const modulus = 2 ** 48
+
+export const add = (a: number, b: number): number => (a + b + modulus) % modulus
+
+/** Leaves out a configuration, because another version may write other JSON for it. */
+export const crcOf = (entry: Entry): number =>
+  crc32(EntryCodec.encodeEntries([entry.payload._tag === "Configuration" ? { ...entry, payload: noop } : entry]))
+
+/** Commands are not encoded, because every server hashes all of them. */
+const wordsOf = (entry: Entry): ReadonlyArray<number> => {
+  const { index, payload, term } = entry
+  if (payload._tag === "Command") return [index, term, crc32(payload.bytes)]
+  if (payload._tag !== "SessionCommand") return [index, crcOf(entry)]
+  const { firstUnanswered, sequence, session } = payload.sequenced
+  return [index, term, crc32(payload.bytes), payload.timeMs, session, sequence, firstUnanswered]
+}
+
+/** A CRC is linear, so without this step two swapped commands could have the same sum. */
+const mix = (state: number, word: number): number => {
+  const once = Math.imul(state ^ word, 0x85ebca6b)
+  const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35)
+  return twice ^ (twice >>> 16)
+}
+
+export const ofEntry = (entry: Entry): number => {
+  const words = wordsOf(entry)
+  return (words.reduce(mix, 1) >>> 16) * 2 ** 32 + (words.reduce(mix, 0x9e3779b9) >>> 0)
+}
+
+/** Returns the sum for the entries after index `after`, up to `last`. */
+export const sum = (batches: Iterable<ReadonlyArray<Entry>>, after = 0, last = Infinity): number => {
+  let total = 0
+  for (const batch of batches) {
+    for (const entry of batch) if (after < entry.index && entry.index <= last) total = add(total, ofEntry(entry))
+  }
+  return total
+}
+
+/** Returns true for a base whose hash covers only its last entry. */
+export const beginsChain = ({ after, chain }: Proof): boolean => chain !== 0 && after === chain
+
+/** Returns true if `next` has the chain of `previous`, and begins with its hash. */
+export const follows = (previous: Proof | undefined, next: Proof | undefined): boolean =>
+  previous?.chain === next?.chain && previous?.after === next?.before
+
+export const toText = (hash: number): string => hash.toString(16).padStart(12, "0")

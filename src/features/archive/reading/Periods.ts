@@ -1,0 +1,100 @@
+/**
+ * Works out from the names of its objects what a history can restore. A period begins at a base,
+ * and goes as far as logs continue without a gap.
+ */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { timeText } from "../../../layers/wire/RestoredId.ts"
+import { type Base, covered, type LogPart, type Range } from "../formats/ObjectNames.ts"
+import * as CommitTimes from "./CommitTimes.ts"
+
+/** The objects of one history. */
+export interface Listing {
+  readonly history: string
+  /** Ordered by index. */
+  readonly bases: ReadonlyArray<Base>
+  /** A long history has runs among them (`Runs.ts`). */
+  readonly logs: ReadonlyArray<LogPart>
+}
+
+/** Every index and every time of a period can be restored, including its ends. */
+export interface Period extends Range {
+  readonly fromMs: number
+  readonly toMs: number
+  /** Ordered by index. The first one is at `first`. */
+  readonly bases: ReadonlyArray<Base>
+  /** The logs with entries after `first`, up to `last`. */
+  readonly logs: ReadonlyArray<LogPart>
+}
+
+export const without = ({ bases, history, logs }: Listing, names: Pick<ReadonlySet<string>, "has">): Listing => ({
+  history,
+  bases: bases.filter(({ name }) => !names.has(name)),
+  logs: logs.filter(({ name }) => !names.has(name))
+})
+
+/** Returns the periods in the order of their indices. */
+export const of = ({ bases, logs }: Listing): ReadonlyArray<Period> => {
+  const ranges = covered(logs)
+  const reach = ({ index }: Base): LogIndex =>
+    ranges.find(({ first, last }) => first <= index + 1 && index < last)?.last ?? index
+  return [...new Set(bases.map(reach))].map((last) => {
+    const own = bases.filter((base) => reach(base) === last)
+    const first = own[0]?.index ?? last
+    const within = logs.filter((log) => log.last > first && log.first <= last)
+    const fromMs = own.reduce((lowest, { timeMs }) => Math.min(lowest, timeMs), Infinity)
+    const toMs = Math.max(fromMs, CommitTimes.endMs(within, { first: first + 1, last }))
+    return { first, last, fromMs, toMs, bases: own, logs: within }
+  })
+}
+
+/** Returns the highest index of any object, whether a period reaches it or not. */
+export const lastIndex = ({ bases, logs }: Listing): LogIndex =>
+  logs.reduce((highest, { last }) => Math.max(highest, last), bases.at(-1)?.index ?? 0)
+
+/** Returns the times of the first and the last object of a history that has some. */
+export const timesOf = ({ bases, logs }: Listing): { readonly fromMs: number; readonly toMs: number } => {
+  const times = [...bases.map(({ timeMs }) => timeMs), ...logs.flatMap((log) => [log.earliestMs, log.latestMs])]
+  return { fromMs: times.reduce((a, b) => Math.min(a, b)), toMs: times.reduce((a, b) => Math.max(a, b)) }
+}
+
+/** Returns the indices between the periods and after them, up to `end`. */
+export const gaps = (periods: ReadonlyArray<Period>, end: LogIndex): ReadonlyArray<Range> =>
+  periods.map(({ last }, i) => ({ first: last + 1, last: (periods[i + 1]?.first ?? end + 1) - 1 }))
+    .filter(({ first, last }) => first <= last)
+
+/** The entries that a restore takes from one log. */
+export interface Link extends Range {
+  readonly log: LogPart
+}
+
+/** Chooses as few logs as possible for the entries of `range`. Ends early at a gap. */
+export const chain = (logs: ReadonlyArray<LogPart>, range: Range): ReadonlyArray<Link> => {
+  const links: Array<Link> = []
+  let first = range.first
+  let best: LogPart | undefined
+  const take = (): void => {
+    if (best === undefined || best.last < first || first > range.last) return
+    const last = Math.min(best.last, range.last)
+    links.push({ log: best, first, last })
+    first = last + 1
+  }
+  for (const log of logs.toSorted((a, b) => a.first - b.first)) {
+    if (log.first > first) take()
+    if (log.first > first) return links
+    if (best === undefined || log.last > best.last) best = log
+  }
+  take()
+  return links
+}
+
+/** The latest time that a `Date` can hold. The name of a foreign object may have a later one. */
+const dateMsMax = 8.64e15
+
+/** Formats a time so that `--at` reads the same millisecond. */
+export const formatTime = (timeMs: number): string => timeText(Math.min(timeMs, dateMsMax))
+
+export const describeRange = ({ first, last }: Range): string =>
+  first === last ? `revision ${first}` : `revisions ${first} to ${last}`
+
+export const describe = ({ first, fromMs, last, toMs }: Period): string =>
+  `${formatTime(fromMs)} to ${formatTime(toMs)} (revisions ${first} to ${last})`

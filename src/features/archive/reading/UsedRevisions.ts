@@ -1,0 +1,52 @@
+/**
+ * Keeps the revisions of a restored cluster, and so its fencing tokens, above those of all
+ * histories in the archive. The clock alone can't do that, because each restore of a restored
+ * cluster skips revisions, and so gets ahead of the clock.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { lostIndicesMax } from "../../../domain/Numbering.ts"
+import * as Restore from "../../../layers/storage/backups/Restore.ts"
+import * as RestoredId from "../../../layers/wire/RestoredId.ts"
+import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import * as Histories from "./Histories.ts"
+
+/** The highest index in a history. */
+export interface Used {
+  readonly history: string
+  readonly last: LogIndex
+}
+
+const usedIn = Effect.fnUntraced(function*(archive: Archive["Service"], history: string) {
+  const base = yield* Stream.runFold(ObjectNames.bases(archive, history), () => 0, (_, { index }) => index)
+  const last = yield* Stream.runFold(ObjectNames.logs(archive, history, base), () => base, (_, log) => log.last)
+  return { history, last }
+})
+
+/** Reads only names, from the latest base of each history on. */
+export const list = (archive: Archive["Service"]): Effect.Effect<ReadonlyArray<Used>, ArchiveError> =>
+  Effect.flatMap(
+    Histories.foldersIn(archive),
+    (folders) => Effect.forEach(["", ...folders], (history) => usedIn(archive, history), { concurrency: 4 })
+  )
+
+const isOf = ({ history }: Used, idPrefix: string): boolean =>
+  history.startsWith(ObjectNames.history(idPrefix, undefined))
+
+/**
+ * Returns how many indices a restore of `index` must skip.
+ *
+ * Servers are restored one by one and must agree, while the archive grows. So the new cluster's own
+ * history doesn't count, and the others are rounded up to a billion. Histories that the clock has
+ * passed don't count either, so that restores stay with the clock wherever they can.
+ */
+export const toSkip = (used: ReadonlyArray<Used>, index: LogIndex, restoredAtMs: number): number =>
+  used.filter((one) => one.last >= Restore.indexAt(restoredAtMs) && !isOf(one, RestoredId.make(restoredAtMs, "")))
+    .map(({ last }) => (Math.floor(last / lostIndicesMax) + 2) * lostIndicesMax - index)
+    .reduce((a, b) => Math.max(a, b), Restore.skippedIndicesDefault)
+
+/** Returns a history of another cluster with indices after `index`, if there is one. */
+export const findAbove = (used: ReadonlyArray<Used>, clusterId: string, index: LogIndex): Used | undefined =>
+  used.find((one) => one.last > index && !isOf(one, clusterId))

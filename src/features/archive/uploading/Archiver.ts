@@ -1,0 +1,384 @@
+/**
+ * Keeps the archive up to date, beside the node and without ever holding it up.
+ *
+ * The leader uploads at once, and a follower uploads what is still missing after a while. Servers
+ * need not agree on who uploads, because they upload only committed entries, which never change.
+ * So two servers that both think they lead cause duplicates, but no fork. Only a copy of a server
+ * causes one (`OwnFolder.ts`).
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import type * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
+import { isUnknown } from "../../../domain/Configuration.ts"
+import type { LogIndex, Term } from "../../../domain/Entry.ts"
+import { mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import type { Origin } from "../../../layers/storage/backups/Origin.ts"
+import { type Archive, ArchiveError } from "../../../services/Archive.ts"
+import { isSettled } from "../../../services/node/cluster/Leadership.ts"
+import type { RaftNode } from "../../../services/node/NodeService.ts"
+import type { Watching } from "../../../services/node/Observers.ts"
+import type { Archiving } from "../../../services/status/NodeStatus.ts"
+import { bootMs } from "../../../services/time/BootClock.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
+import * as OriginObject from "../formats/OriginObject.ts"
+import * as Limits from "../Limits.ts"
+import * as Objects from "../Objects.ts"
+import { type Clocks, CommittedLog } from "./CommittedLog.ts"
+import * as Holdings from "./Holdings.ts"
+import { findMergeable } from "./Housekeeping.ts"
+import { Job } from "./Job.ts"
+import { OwnFolder, refuseNested } from "./OwnFolder.ts"
+import type { Uploads } from "./Uploads.ts"
+
+export interface Options {
+  /** How far back the archive can restore. */
+  readonly keepMs: number
+  readonly origin?: Origin | undefined
+}
+
+type Node = Pick<RaftNode["Service"], "status" | "takeSnapshot" | "openSnapshot" | "watching">
+
+interface Parts extends Options {
+  readonly node: Node
+  readonly watching: Watching
+  readonly archive: Archive["Service"]
+  readonly clocks: Clocks
+  readonly scope: Scope.Scope
+}
+
+const leads = (state: NodeState): boolean => isSettled(state) && !mustMove(state)
+
+const failed = (message: string): ArchiveError => new ArchiveError({ reason: "Failed", message })
+
+const notBegun = (): ArchiveError => failed("the archive begins once all members are connected and upgraded")
+
+class Archiver {
+  readonly #parts: Parts
+  readonly #committed: CommittedLog
+  readonly #folder: OwnFolder
+  readonly #jobs: Readonly<Record<"logs" | "base" | "housekeeping", Job>>
+  readonly wake: Latch.Latch = Latch.makeUnsafe(true)
+  /** These keep an operator's request apart from a round, and from another base. */
+  readonly #oneRound = Semaphore.makeUnsafe(1)
+  readonly #oneBase = Semaphore.makeUnsafe(1)
+  #uploads: Uploads | undefined
+  /** The time of the latest list, and the term if this server led. A failure makes it invalid. */
+  #listed: { readonly atMs: number; readonly term: Term | undefined; readonly isValid: boolean } | undefined
+  #restorable: LogIndex | undefined
+  #needsBase: { readonly sinceMs: number; readonly isUrgent: boolean } | undefined
+  #gap: Holdings.Gap | undefined
+  /** The time at which to expire objects and to look for gaps. */
+  #expiresMs = -Infinity
+  #uploadedMs = -Infinity
+  #ledMs = -Infinity
+  #earlyLists = Limits.earlyLists
+  /** True until the first list, if the log shows that this cluster has had an archive. */
+  #expectsBase: boolean
+  /** The entries up to here precede this process. A server that joins learns that later. */
+  #startIndex: LogIndex | undefined
+
+  constructor(parts: Parts) {
+    const { clocks, watching } = parts
+    const state = watching.state()
+    this.#parts = parts
+    // A small heap gets a small log, and so must get few kept entries.
+    this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
+    this.#expectsBase = !mustMove(state) && this.#committed.endsWithTime
+    this.#startIndex = isUnknown(state.configuration.latest) ? undefined : this.#committed.recovered
+    this.#folder = new OwnFolder({ ...parts, leads, committed: this.#committed })
+    this.#jobs = {
+      logs: new Job("upload the log to the archive", clocks.now, Limits.retryMsMax),
+      base: new Job("upload a snapshot to the archive", clocks.now, Limits.baseRetryMsMax),
+      housekeeping: new Job("merge or delete objects of the archive", clocks.now, Limits.baseRetryMsMax)
+    }
+  }
+
+  readonly observe = (state: NodeState): void => {
+    this.#committed.observe(state)
+    const isBehind = state.commitIndex > (this.#restorable ?? 0)
+    if (isBehind && leads(state)) this.#ledMs = this.#parts.clocks.now()
+    const hasWork = leads(state) ? isBehind || this.#isFailing || this.#listed?.term !== state.term : this.#keepsMuch
+    if (hasWork) this.wake.openUnsafe()
+  }
+
+  get #isFailing(): boolean {
+    return this.#jobs.logs.failures + this.#jobs.base.failures + this.#jobs.housekeeping.failures > 0
+  }
+
+  get #keepsMuch(): boolean {
+    return this.#committed.keptBytes > Limits.keptBytesMax / 4
+  }
+
+  /** The server that has uploaded of late also merges and deletes. */
+  get #isInCharge(): boolean {
+    const { clocks, watching } = this.#parts
+    return leads(watching.state()) || clocks.now() - this.#uploadedMs < 2 * Limits.followerEveryMs
+  }
+
+  /** Returns `undefined` until the cluster has begun its log and its timeline. */
+  readonly #open = Effect.fnUntraced({ self: this }, function*() {
+    const { archive, node, watching: { hasTimelines: hasTimeline, state } } = this.#parts
+    if (this.#uploads !== undefined) return this.#uploads
+    const { clusterId, timeline } = yield* node.status
+    if (mustMove(state()) || state().lastApplied === 0 || (hasTimeline && timeline === undefined)) {
+      return leads(state()) && this.#committed.ageAfter(0) > Limits.retryMsMax ? yield* notBegun() : undefined
+    }
+    const history = yield* ObjectNames.current(archive, clusterId, timeline)
+    yield* refuseNested(archive, history)
+    if (this.#parts.origin?.clusterId === clusterId) yield* OriginObject.put(archive, history, this.#parts.origin)
+    return this.#uploads = yield* this.#folder.open(history)
+  })
+
+  #mustList(state: NodeState): boolean {
+    if (this.#listed === undefined) return true
+    const { atMs, isValid, term } = this.#listed
+    const ageMs = this.#parts.clocks.now() - atMs
+    if (leads(state) && (!isValid || term !== state.term || ageMs >= Limits.expireEveryMs)) return true
+    if (!leads(state) && this.#keepsMuch && ageMs >= Limits.releaseEveryMs) return true
+    const isBehind = state.commitIndex > (this.#restorable ?? 0) || this.#needsBase !== undefined
+    if (leads(state) && isBehind && this.#earlyLists > 0) return true
+    return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
+  }
+
+  /** Returns the folder to go on with. */
+  readonly #list = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, watching: { state } } = this.#parts
+    const listed = { atMs: clocks.now(), term: leads(state()) ? state().term : undefined }
+    const termBefore = this.#listed?.term
+    this.#listed = { ...listed, isValid: false }
+    if (listed.term !== termBefore) this.#expiresMs = -Infinity
+    yield* this.#folder.check(uploads, () => {
+      this.#uploads = undefined
+      this.#restorable = undefined
+    })
+    const followed = yield* this.#folder.follow(uploads)
+    const isGone = this.#expectsBase && followed.bases.length === 0 && this.#folder.forkedMs === undefined
+    this.#expectsBase = false
+    if (isGone) yield* followed.noteEmpty()
+    if (listed.term !== undefined) this.#earlyLists--
+    this.#listed = { ...listed, isValid: true }
+    return this.#uploads = followed
+  })
+
+  #distrustList(): void {
+    if (this.#listed !== undefined) this.#listed = { ...this.#listed, isValid: false }
+  }
+
+  #noteProgress(uploads: Uploads): void {
+    const reached = Holdings.restorable(uploads)
+    // A follower can't compare later entries yet, and they may be those of a copy.
+    this.#restorable = reached && Math.min(reached, this.#parts.watching.state().commitIndex)
+    // Without a base, the archive is still going to need entries that are kept now.
+    if (this.#restorable === undefined && !leads(this.#parts.watching.state())) return
+    const stored = (uploads.findMissing()?.first ?? Infinity) - 1
+    // The marks after a gap tell the lag.
+    this.#committed.release(stored, Math.min(stored, this.#restorable ?? stored))
+  }
+
+  #putLogs(uploads: Uploads, index: LogIndex): Effect.Effect<void, unknown> {
+    return uploads.putLogs(index, () => {
+      this.#uploadedMs = this.#parts.clocks.now()
+      this.#noteProgress(uploads)
+    })
+  }
+
+  #fork(job: Job, work: Effect.Effect<unknown, unknown>): Effect.Effect<unknown> {
+    return Effect.forkIn(job.run(work), this.#parts.scope)
+  }
+
+  #present(): Holdings.Present {
+    const { clocks, keepMs, watching } = this.#parts
+    const state = watching.state()
+    this.#startIndex ??= state.commitIndex
+    return {
+      available: this.#committed.ranges,
+      commitIndex: state.commitIndex,
+      timeMs: clocks.timeMs(),
+      keepMs,
+      deployedIndex: watching.hasOwnMachines ? Math.min(this.#startIndex, state.lastApplied) : 0
+    }
+  }
+
+  #putBase(uploads: Uploads): Effect.Effect<ObjectNames.Base, Error> {
+    const { clocks, node } = this.#parts
+    return Effect.tap(this.#oneBase.withPermit(uploads.putBase(node)), ({ name, sizeBytes }) => {
+      this.#needsBase = undefined
+      this.#expiresMs = Math.min(this.#expiresMs, clocks.now() + Limits.gapCheckMs)
+      this.#restorable = Holdings.restorable(uploads)
+      return Effect.annotateLogs(Effect.logInfo("uploaded a snapshot to the archive"), { name, bytes: sizeBytes })
+    })
+  }
+
+  readonly #startBase = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, watching } = this.#parts
+    const state = watching.state()
+    const present = this.#present()
+    const reason = Holdings.baseReason(uploads, present)
+    const isUrgent = reason !== "Due"
+    const sinceMs = this.#needsBase?.isUrgent === isUrgent ? this.#needsBase.sinceMs : clocks.now()
+    this.#needsBase = reason && { sinceMs, isUrgent }
+    if (reason === undefined) return yield* this.#jobs.base.succeed()
+    if (!this.#jobs.base.canRun || !(leads(state) || clocks.now() - sinceMs >= Limits.followerBaseMs)) return
+    if (reason === "Gap") {
+      const afterIndex = ObjectNames.reach([...uploads.logs, ...present.available], uploads.bases.at(-1)?.index ?? 0)
+      yield* this.#noteGap({ afterIndex, timeMs: present.timeMs })
+    }
+    yield* this.#fork(this.#jobs.base, this.#putBase(uploads))
+  })
+
+  #noteGap(gap: Holdings.Gap | undefined): Effect.Effect<void> {
+    const isKnown = this.#gap?.afterIndex === gap?.afterIndex
+    this.#gap = gap
+    return gap === undefined || isKnown ? Effect.void : Effect.logWarning(
+      `the archive lacks entries after revision ${gap.afterIndex}, which this server no longer has. ` +
+        "It can't restore the time between that revision and its next snapshot"
+    )
+  }
+
+  readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
+    const { clocks, watching } = this.#parts
+    const isUrgent = this.#needsBase?.isUrgent === true
+    // Without a timeline, the latest base before a gap may be that of another cluster.
+    if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
+    const gap = isUrgent ? undefined : yield* uploads.findGap()
+    const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
+    if (!isUrgent && this.#needsBase?.isUrgent !== true) yield* this.#noteGap(gap)
+    this.#expiresMs = clocks.now() + (mayClose ? Limits.gapCheckMs : Limits.expireEveryMs)
+  })
+
+  #startHousekeeping(uploads: Uploads): Effect.Effect<unknown> {
+    const { housekeeping } = this.#jobs
+    if (!this.#isInCharge) return housekeeping.succeed()
+    if (!housekeeping.canRun) return Effect.void
+    const isExpiring = this.#parts.clocks.now() >= this.#expiresMs
+    if (!isExpiring && findMergeable(uploads.logs) === undefined) return housekeeping.succeed()
+    const merging = uploads.mergeAll().pipe(
+      Effect.tapError(() => Effect.sync(() => this.#distrustList())),
+      // Another server has merged these logs first.
+      Effect.catchIf(({ reason }) => reason === "Missing", () => Effect.void)
+    )
+    // Deleting comes first, because a full archive has no room for a merged log.
+    return this.#fork(housekeeping, isExpiring ? Effect.andThen(this.#expire(uploads), merging) : merging)
+  }
+
+  readonly #update = Effect.fnUntraced({ self: this }, function*(mustList: boolean) {
+    const { state } = this.#parts.watching
+    const opened = yield* this.#open()
+    if (opened === undefined) return
+    const uploads = mustList ? yield* this.#list(opened) : opened
+    this.#noteProgress(uploads)
+    yield* this.#startBase(uploads)
+    yield* this.#startHousekeeping(uploads)
+    const index = leads(state()) ? state().commitIndex : this.#committed.indexOfAge(Limits.followerEveryMs)
+    yield* this.#putLogs(uploads, index)
+  }, Effect.tapError(() => Effect.sync(() => this.#distrustList())))
+
+  readonly round: Effect.Effect<void> = Effect.suspend(() => {
+    const { clocks, watching } = this.#parts
+    const state = watching.state()
+    if (leads(state)) this.#ledMs = clocks.now()
+    const mustList = this.#mustList(state)
+    const isDue = this.#jobs.logs.canRun && (mustList || leads(state))
+    return isDue ? this.#jobs.logs.run(this.#oneRound.withPermit(this.#update(mustList))) : Effect.void
+  })
+
+  readonly #openAndList = Effect.fnUntraced({ self: this }, function*() {
+    const uploads = (yield* this.#open()) ?? (yield* notBegun())
+    return yield* this.#list(uploads)
+  })
+
+  /** Uploads a base even if none is due. The upload goes on if the caller stops waiting. */
+  readonly uploadBase = Effect.gen({ self: this }, function*() {
+    const { archive, scope } = this.#parts
+    const uploads = yield* this.#oneRound.withPermit(this.#openAndList())
+    const { index, name, sizeBytes } = yield* Fiber.join(yield* Effect.forkIn(this.#putBase(uploads), scope))
+    return { location: Objects.locate(archive, name), index, sizeBytes }
+  })
+
+  /** A program may stop before its first round, or during the upload of its base. */
+  readonly #putRest = Effect.fnUntraced({ self: this }, function*(index: LogIndex) {
+    const needsBase = (uploads: Uploads): boolean => Holdings.baseReason(uploads, this.#present()) !== undefined
+    const known = this.#listed?.isValid === true ? this.#uploads : undefined
+    const uploads = known === undefined || needsBase(known) ? yield* this.#openAndList() : known
+    // Logs come first, because the time may not suffice for a base.
+    yield* this.#putLogs(uploads, index)
+    if (needsBase(uploads)) yield* Effect.andThen(this.#putBase(uploads), this.#putLogs(uploads, index))
+  })
+
+  /** Uploads the last entries of a leader that stops, because there may be no next one. */
+  readonly finish: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    const { clocks, watching } = this.#parts
+    const { commitIndex } = watching.state()
+    const hasLed = clocks.now() - this.#ledMs < Limits.retryMsMax || leads(watching.state())
+    const isBehind = (): boolean => (this.#restorable ?? 0) < commitIndex
+    if (!hasLed || !isBehind()) return
+    // The first attempt fails if it has to begin a new history.
+    const stored = Effect.retry(this.#putRest(commitIndex), { times: 1 })
+    yield* Effect.ignoreCause(Effect.timeout(Effect.interruptible(stored), Limits.stopMsMax))
+    this.#restorable = this.#uploads && Holdings.restorable(this.#uploads)
+    if (isBehind()) yield* Effect.logWarning("the server stops before the archive has its last entries")
+  })
+
+  #lagMs(): number {
+    const { clocks, watching } = this.#parts
+    const withoutBaseMs = this.#needsBase?.isUrgent === true ? clocks.now() - this.#needsBase.sinceMs : 0
+    const lagMs = Math.max(withoutBaseMs, this.#committed.ageAfter(this.#restorable ?? 0))
+    // A follower learns of the leader's uploads only once a minute, and then waits as long again.
+    return leads(watching.state()) ? lagMs : lagMs - 2 * Limits.followerEveryMs
+  }
+
+  readonly status = (): Archiving => {
+    const { archive: { location }, clocks, keepMs } = this.#parts
+    const { failures = 0, problem } = Object.values(this.#jobs).find((job) => job.failures > 0) ?? {}
+    // Only a server that looks for gaps learns that one has closed.
+    const found = this.#isInCharge ? this.#gap : undefined
+    const loss = this.#uploads?.loss
+    // The latest one counts, because the alert ends by its age.
+    const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
+    const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
+    return {
+      location,
+      keepMs,
+      ...(this.#restorable === undefined ? {} : { index: this.#restorable }),
+      ...this.#uploads?.view,
+      lagMs: Math.max(0, Math.round(this.#lagMs())),
+      failures,
+      ...(problem === undefined ? {} : { problem }),
+      ...(this.#folder.forkedMs === undefined ? {} : { forkAgeMs: clocks.now() - this.#folder.forkedMs }),
+      ...(gap === undefined ? {} : { gap })
+    }
+  }
+}
+
+export type Running = Pick<Archiver, "status" | "uploadBase">
+
+/** Uploads until the scope closes. */
+export const run = Effect.fnUntraced(function*(
+  node: Node,
+  archive: Archive["Service"],
+  options: Options
+): Effect.fn.Return<Running, never, Scope.Scope> {
+  const { watching } = node
+  if (watching === undefined) return yield* Effect.die(new Error("an archive needs a node of RaftNode.layer"))
+  const clock = yield* Clock.Clock
+  const clocks = { timeMs: () => Math.max(0, Math.ceil(clock.currentTimeMillisUnsafe())), now: () => bootMs(clock) }
+  const archiver = new Archiver({ ...options, node, watching, archive, clocks, scope: yield* Effect.scope })
+  const named = Effect.annotateLogs({ node: watching.state().id })
+  const next = Effect.gen(function*() {
+    yield* Effect.timeoutOption(archiver.wake.await, Limits.followerEveryMs)
+    // The node's turn has opened the latch, and must end first.
+    yield* Effect.yieldNow
+    const beganMs = clocks.now()
+    yield* archiver.round
+    yield* Effect.sleep(Math.max(0, beganMs + Limits.uploadEveryMs - clocks.now()))
+    archiver.wake.closeUnsafe()
+    archiver.observe(watching.state())
+  })
+  yield* watching.watch(archiver.observe)
+  yield* Effect.addFinalizer(() => named(archiver.finish))
+  yield* Effect.forkScoped(named(Effect.forever(next)))
+  return { status: archiver.status, uploadBase: named(archiver.uploadBase) }
+})

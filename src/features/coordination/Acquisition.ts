@@ -1,0 +1,232 @@
+/**
+ * Waits in a queue until the place is the first one, and then holds it. After an outage in which
+ * the place was lost, another attempt begins at the end of the queue.
+ */
+import * as Clock from "effect/Clock"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Schema from "effect/Schema"
+import * as Scope from "effect/Scope"
+import { deadlineOf } from "../../layers/kv/client/ShutdownDeadline.ts"
+import { needsNewLease } from "../../layers/kv/client/TransientErrors.ts"
+import type { Lease, Service } from "../../layers/kv/KeyValueClient.ts"
+import * as ErrorIdentity from "../../services/errors/ErrorIdentity.ts"
+import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
+import { isPassing, retrying } from "../../services/retries/Retry.ts"
+import { raceFiber } from "./FiberRace.ts"
+import { type Held, hold } from "./HeldLock.ts"
+import { readyMsMax, releaseMsMax } from "./Limits.ts"
+import type { Request } from "./LockOptions.ts"
+import * as LockSpans from "./LockSpans.ts"
+import { enter, type SharedLease } from "./SharedLeases.ts"
+import { isNotReady, type RequestError } from "./TransientFailures.ts"
+import { Patience } from "./WaitLimit.ts"
+import { awaitDeletion, Place, type View } from "./WaitQueue.ts"
+
+/** The place is no longer in the queue, because its key was deleted or its lease has ended. */
+export class PlaceLost extends Data.TaggedError("PlaceLost") {}
+
+/** Runs `effect` to its end, but waits for it only a limited time. */
+export const inBackground = (store: Service, effect: Effect.Effect<void>): Effect.Effect<void> =>
+  Effect.withFiber((fiber) => {
+    const running = Effect.runForkWith(fiber.context)(effect)
+    const { duration, orElse } = deadlineOf(store, releaseMsMax, fiber.getRef(Clock.Clock))
+    return raceFiber(Effect.flatMap(Effect.sleep(duration), orElse), running, () => Effect.void)
+  })
+
+/** A place that an attempt has taken. */
+export interface Taken {
+  readonly place: Place
+  readonly shared: SharedLease
+  readonly lease: Lease
+  /** The queue when the place was taken. Without a token, the place was refused. */
+  readonly view: View
+}
+
+/** Writes the key of a place. */
+export type Join = (place: Place) => Effect.Effect<View, RequestError>
+
+/**
+ * Takes a place, and leaves it when the scope closes. `next` goes on from there. Both fail with
+ * `PlaceLost` when the lease is lost.
+ */
+export const take = Effect.fnUntraced(function*<A, E>(
+  request: Request,
+  patience: Patience,
+  join: Join,
+  next: (taken: Taken) => Effect.Effect<A, E>
+): Effect.fn.Return<A, E | PlaceLost | RequestError, Scope.Scope> {
+  let place: Place | undefined
+  const shared = yield* Effect.acquireRelease(
+    enter(request.store, request.ttlMs),
+    (shared) => inBackground(request.store, shared.leaveAfter(Effect.suspend(() => place?.remove ?? Effect.void)))
+  )
+  const lease = yield* patience.inTime(shared.granted)
+  const own = place = new Place(request, shared, lease)
+  // At the end of the wait, `join` can need several requests.
+  const joined = (patience.isOver ? join(own) : patience.untilAnswered(join(own))).pipe(
+    // An operator has revoked it, for example, and the client has not renewed it since.
+    Effect.tapError((error) => needsNewLease(error) ? shared.giveUp("Ended") : Effect.void)
+  )
+  return yield* whileLeased(shared, Effect.flatMap(joined, (view) => next({ place: own, shared, lease, view })))
+})
+
+/** Fails with `PlaceLost` when the lease is lost. */
+export const whileLeased = <A, E, R>(
+  shared: SharedLease,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E | PlaceLost, R> => shared.unlessLost(effect, () => Effect.fail(new PlaceLost()))
+
+/**
+ * The number of attempts after the caller has waited long enough. A lost place says nothing about
+ * the lock, so another attempt has to find out whether it is free.
+ */
+const lateAttemptsMax = 5
+
+/**
+ * Runs an attempt, and begins another one if the place is lost. What the last one has acquired is
+ * released when the caller's scope closes.
+ */
+export const repeated = Effect.fnUntraced(function*<A, E extends { readonly _tag: string }>(
+  { name, waitMs }: Request,
+  attempt: (patience: Patience) => Effect.Effect<A, E | PlaceLost | RequestError, Scope.Scope>
+): Effect.fn.Return<A, E | PlaceLost | RequestError, Scope.Scope> {
+  const patience = new Patience(name, waitMs, yield* Clock.Clock)
+  const parent = yield* Effect.scope
+  const once = Effect.flatMap(Scope.fork(parent), (scope) =>
+    Scope.provide(attempt(patience), scope).pipe(
+      Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))
+    ))
+  let lateAttempts = 0
+  const canRetry = (error: E | PlaceLost | RequestError): boolean => {
+    if (error instanceof PlaceLost || needsNewLease(error)) {
+      return !patience.isOver || ++lateAttempts < lateAttemptsMax
+    }
+    if (patience.isOver) return false
+    return isNotReady(error) ? patience.nowMs - patience.beganMs < readyMsMax : isPassing(error)
+  }
+  return yield* retrying(
+    once,
+    canRetry,
+    (error) => isPassing(error) && !patience.isOver ? patience.warn(error as RequestError) : Effect.void
+  )
+})
+
+/**
+ * Others held the lock, the leadership or the permits for the whole time that the caller wanted to
+ * wait. The work did not begin.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class LockTimeout extends Schema.TaggedError<LockTimeout>()("LockTimeout", {
+  name: Schema.String,
+  waitMs: Schema.Finite,
+  outcome: Schema.tag("not-applied")
+}) {
+  override get message(): string {
+    const waited = this.waitMs === 0 ? "" : ` after ${this.waitMs} ms`
+    return `not applied: others still hold ${JSON.stringify(this.name)}${waited}; try again later, or wait longer`
+  }
+
+  [ErrorResponse.symbol]() {
+    return ErrorResponse.respondWith(this)
+  }
+}
+
+ErrorIdentity.share({ LockTimeout })
+
+export const makeTimeout = ({ name, waitMs }: Request): LockTimeout => new LockTimeout({ name, waitMs })
+
+/** The longest time in which programs before this one should take what is free, in milliseconds. */
+export const transitMsMax = 2000
+
+/** The pause before the queue is read again meanwhile, in milliseconds. */
+const transitMs = 100
+
+/**
+ * Waits until no rival is before the place. Returns the place's token. Once the caller has waited
+ * long enough, it goes on only if `isServed` says that there is enough for all up to this place, so
+ * that those before it are only about to take it.
+ */
+export const awaitTurn = Effect.fnUntraced(function*<E>(
+  { place, view: first }: Taken,
+  request: Request,
+  patience: Patience,
+  isServed: (token: number) => Effect.Effect<boolean, E> = () => Effect.succeed(false)
+) {
+  for (let view = first;;) {
+    if (view.token === undefined) return yield* new PlaceLost()
+    if (view.before === undefined) return view.token
+    if (patience.isOver && (patience.leftMs < -transitMsMax || !(yield* isServed(view.token)))) {
+      return yield* makeTimeout(request)
+    }
+    yield* patience.during(
+      awaitDeletion(request.store, view.before, view.revision + 1),
+      patience.isOver ? transitMs : 0
+    )
+    view = yield* patience.untilAnswered(place.look(view.token))
+  }
+})
+
+/** Waits until the lease lasts for longer than the grace period, as it does after each renewal. */
+export const untilReliable = Effect.fnUntraced(function*(lease: Lease, graceMs: number) {
+  while ((yield* lease.remainingMs) <= graceMs) yield* Effect.sleep(50)
+})
+
+/** The key that a holder has, and its fencing token. */
+export interface Seat {
+  readonly key: string
+  readonly token: number
+}
+
+/** The request of an attempt, and the steps that take the lock or the permits. */
+export interface Way<out E> {
+  readonly request: Request
+  readonly join?: Join
+  readonly seat: (taken: Taken) => Effect.Effect<Seat, E | LockTimeout | PlaceLost | RequestError>
+}
+
+/** Waits for the seat, and until its holder can rely on the lease. */
+const awaitSeat = Effect.fnUntraced(function*<E>({ request, seat }: Way<E>, taken: Taken) {
+  const { graceMs, name, store } = request
+  const { lease, place, shared } = taken
+  const { key, token } = yield* seat(taken)
+  yield* untilReliable(lease, graceMs)
+  return { store, shared, lease, name, key, others: place.others.map((one) => one.key), token, graceMs }
+})
+
+const joinQueue: Join = (place) => place.join()
+
+/** Holds what an attempt gets, until the scope closes. */
+export const holdSeat = <E extends { readonly _tag: string }>(
+  request: Request,
+  wayOf: (patience: Patience) => Way<E>
+): Effect.Effect<Held, E | LockTimeout | RequestError, Scope.Scope> => {
+  const attempt = (patience: Patience) => {
+    const way = wayOf(patience)
+    return Effect.flatMap(take(way.request, patience, way.join ?? joinQueue, (taken) => awaitSeat(way, taken)), hold)
+  }
+  return repeated<Held, E | LockTimeout>(request, attempt).pipe(
+    Effect.mapError((error): E | LockTimeout | RequestError =>
+      error instanceof PlaceLost ? makeTimeout(request) : error
+    ),
+    (acquired) => LockSpans.tracing(request, acquired)
+  )
+}
+
+/** Waits for the lock, and holds it until the scope closes. */
+export const acquire = (request: Request): Effect.Effect<Held, LockTimeout | RequestError, Scope.Scope> =>
+  holdSeat<never>(request, (patience) =>
+    patience.isOver
+      ? {
+        // Takes the lock only if it is free.
+        request: { ...request, waitMs: 0 },
+        seat: ({ place, view: { token } }) =>
+          token === undefined ? Effect.fail(makeTimeout(request)) : Effect.succeed({ key: place.key, token })
+      }
+      : {
+        request,
+        seat: (taken) => Effect.map(awaitTurn(taken, request, patience), (token) => ({ key: taken.place.key, token }))
+      })

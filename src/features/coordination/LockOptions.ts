@@ -1,0 +1,191 @@
+/** Options of locks and elections, and the requests that they become. */
+import * as Effect from "effect/Effect"
+import * as Arguments from "../../layers/kv/Arguments.ts"
+import { malformed } from "../../layers/kv/client/StoreAccess.ts"
+import type * as Txn from "../../layers/kv/client/Txn.ts"
+import type { Service } from "../../layers/kv/KeyValueClient.ts"
+import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
+import type * as Durations from "../../services/options/Durations.ts"
+import * as KnownOptions from "../../services/options/KnownOptions.ts"
+import type { Malformed } from "../../services/StateMachine.ts"
+import { graceDivisor, nameBytesMax, namesMax, ttlMsMin, ttlSecondsDefault } from "./Limits.ts"
+import { processLabel } from "./ProgramLabel.ts"
+
+/**
+ * Options of a lock, an election or a semaphore.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface Options {
+  /**
+   * The time after which others can go on if this program dies. A longer time survives longer
+   * failures of the network and the cluster. Default: 10 seconds.
+   *
+   * The time for which a machine is suspended counts. A program's locks with the same `ttl` share
+   * one lease, so revoking it ends all of them. An idle lease stays listed until it expires.
+   */
+  readonly ttl?: Durations.Input
+  /**
+   * The longest time to wait for others. 0 means not to wait at all. Default: no limit, also while
+   * the cluster does not answer.
+   *
+   * If the cluster doesn't answer, the call fails up to 2 seconds late (`titan lock`: 3), or with 0
+   * at the client's deadline. In a new cluster, it fails after 30 seconds if a server has never
+   * started.
+   *
+   * A dead waiter keeps its place until its lease ends. A waiter whose lease ends during an outage
+   * goes to the end of the queue. A call that doesn't wait can't overtake waiters.
+   */
+  readonly wait?: Durations.Input
+  /**
+   * The time that interrupted work has to end, before others can go on. At most half of `ttl`.
+   * Default: a fifth of it.
+   */
+  readonly grace?: Durations.Input
+  /**
+   * A text for lists of holders and waiters. Default: the process and its machine, such as
+   * "process 4242 on web1".
+   */
+  readonly label?: string
+}
+
+/**
+ * Options of work under a lock, a leadership or permits.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface WorkOptions extends Options {
+  /**
+   * The time for which running work may go on after its fiber was interrupted, so that a program
+   * that stops can finish it. The lock is renewed meanwhile. Default: none.
+   */
+  readonly finishWithin?: Durations.Input
+}
+
+/** A request for a place in a queue. */
+export interface Request {
+  readonly store: Service
+  /** Such as "lock". */
+  readonly noun: string
+  readonly name: string
+  readonly label: string
+  readonly ttlMs: number
+  readonly graceMs: number
+  /** `Infinity` without a limit. */
+  readonly waitMs: number
+  /** The prefix of the request's key. */
+  readonly prefix: string
+  /** The prefix of the keys that the request waits for. */
+  readonly rivals: string
+  /** Further queues in which the request takes a place at the same moment. */
+  readonly others?: ReadonlyArray<Pick<Request, "prefix" | "rivals">>
+  /** Without them, the request gets no place. */
+  readonly conditions?: ReadonlyArray<Txn.Condition>
+}
+
+const encoder = new TextEncoder()
+
+export const nameProblem = (name: unknown): string | undefined => {
+  if (typeof name !== "string") return `the name must be a string, but is ${Arguments.shown(name)}`
+  if (name === "") return "the name must not be empty"
+  if (!name.isWellFormed()) return "the name must be valid Unicode"
+  return encoder.encode(prefixOf("locks", name)).length <= nameBytesMax
+    ? undefined
+    : `the name is too long: with its prefix it has more than ${nameBytesMax} bytes`
+}
+
+/** Times as the options give them, or their defaults. */
+export const parseTimes = ({ grace, ttl = ttlSecondsDefault * 1000, wait = Infinity }: Options) => {
+  const ttlMs = Math.ceil(Arguments.toMs(ttl))
+  const graceMs = grace === undefined ? ttlMs / graceDivisor : Arguments.toMs(grace)
+  return { ttlMs, waitMs: Arguments.toMs(wait), graceMs }
+}
+
+const defaultTimes = parseTimes({})
+
+const optionNames: KnownOptions.Names<Options> = { ttl: true, wait: true, grace: true, label: true }
+
+const nouns: Partial<Record<Area, string>> = {
+  locks: "lock",
+  elections: "election",
+  semaphores: "semaphore",
+  barriers: "barrier"
+}
+
+/** Returns the subject of a message, such as `the lock "report"`. */
+export const subjectOf = (area: Area, name: unknown): string =>
+  `the ${nouns[area] ?? "scheduled job"} ${JSON.stringify(String(name).slice(0, 60))}`
+
+/** Returns the problem with options that are no object, or with the first unknown one. */
+export const unknownOption = <O extends object>(
+  options: O | undefined,
+  names: KnownOptions.Names<NoInfer<O>>,
+  what: string
+): string | undefined =>
+  options === undefined ? undefined : Arguments.options(options) ?? KnownOptions.problem<O>(options, names, what)
+
+/** `others` are the names of further options that the caller checks. */
+export const requestProblem = (
+  area: Area,
+  name: unknown,
+  options: Options,
+  others: ReadonlyArray<string> = []
+): string | undefined => {
+  const names = { ...optionNames, ...Object.fromEntries(others.map((other) => [other, true])) }
+  const problem = nameProblem(name) ?? unknownOption(options, names, subjectOf(area, name))
+  if (problem !== undefined) return problem
+  const { graceMs, ttlMs, waitMs } = parseTimes(options)
+  if (!(Number.isSafeInteger(ttlMs) && ttlMs >= ttlMsMin)) {
+    return `ttl must be a duration of at least ${ttlMsMin / 1000} second, such as "${ttlSecondsDefault} seconds"`
+  }
+  if (!(waitMs >= 0)) return "wait must be a duration, such as \"1 minute\", or 0"
+  if (!(graceMs >= 0 && graceMs <= ttlMs / 2)) return "grace must be a duration, and at most half of ttl"
+  const { label } = options
+  return label === undefined ? undefined : Arguments.value(label)?.replace(/^value/, "label")
+}
+
+/** The kinds of places in a queue. */
+export type Kind = "write" | "read"
+
+/** Returns the request, or fails with the first problem of the options. */
+export const make = (
+  store: Service,
+  area: Area,
+  name: string,
+  kind: Kind,
+  options?: Options
+): Effect.Effect<Request, Malformed> =>
+  Effect.suspend(() => {
+    const problem = options === undefined ? nameProblem(name) : requestProblem(area, name, options)
+    if (problem !== undefined) return Effect.fail(malformed(problem))
+    const all = prefixOf(area, name)
+    const prefixes = { prefix: `${all}${kind}/`, rivals: kind === "read" ? `${all}write/` : all }
+    const noun = nouns[area] ?? area
+    const times = options === undefined ? defaultTimes : parseTimes(options)
+    return Effect.succeed({ store, noun, name, label: options?.label ?? processLabel(store), ...times, ...prefixes })
+  })
+
+/** Returns a request for one lock, or for several at once. */
+export const ofLocks = (
+  store: Service,
+  given: string | ReadonlyArray<string>,
+  kind: Kind,
+  options?: Options
+): Effect.Effect<Request, Malformed> =>
+  Array.isArray(given) ? ofSeveral(store, given, kind, options) : make(store, "locks", given as string, kind, options)
+
+const ofSeveral = Effect.fnUntraced(function*(
+  store: Service,
+  given: ReadonlyArray<string>,
+  kind: Kind,
+  options?: Options
+): Effect.fn.Return<Request, Malformed> {
+  const names = [...new Set(given)]
+  const [first, ...others] = yield* Effect.forEach(names, (name) => make(store, "locks", name, kind, options))
+  if (first === undefined || names.length > namesMax) {
+    return yield* malformed(`the list must have 1 to ${namesMax} names of locks, but has ${names.length}`)
+  }
+  return { ...first, name: names.join(", "), others }
+})

@@ -1,0 +1,239 @@
+/**
+ * One lease for all locks of a client that have the same time to live, so that a thousand locks
+ * cost one renewal.
+ *
+ * The first lease ends with its last user, because many programs take only one lock. Later leases
+ * rest while they have no user: they have no keys, are not renewed, and are ready for the next
+ * lock. It then costs one request to take and one to release.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Scope from "effect/Scope"
+import { setResting } from "../../layers/kv/client/Lease.ts"
+import { type Lease, LeaseLost, type Service } from "../../layers/kv/KeyValueClient.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
+import { raceFiber } from "./FiberRace.ts"
+
+type GrantError = Effect.Error<ReturnType<Service["lease"]>>
+
+/** No request arrives later than this, in milliseconds. */
+const lateMsMax = 600_000
+
+/** The number of former keys that one attempt deletes, so that they become fewer. */
+const formerMax = 10
+
+/** The number of times to live for which a client remembers that a lease has ended. */
+const endedMax = 16
+
+const reasonOf = (exit: Exit.Exit<never, GrantError | LeaseLost>): LeaseLost["reason"] => {
+  const error = Option.getOrUndefined(Exit.findErrorOption(exit))
+  return error?._tag === "LeaseLost" ? error.reason : "NotRenewed"
+}
+
+/** The leases of one client. */
+class Leases {
+  /** The leases that accept new users, by their time to live. */
+  readonly open = new Map<number, SharedLease>()
+  readonly #ended = new Set<number>()
+
+  noteEnd(ttlMs: number): void {
+    if (this.#ended.size >= endedMax) this.#ended.clear()
+    this.#ended.add(ttlMs)
+  }
+
+  hasEnded(ttlMs: number): boolean {
+    return this.#ended.has(ttlMs)
+  }
+}
+
+export class SharedLease {
+  readonly #store: Service
+  readonly #leases: Leases
+  readonly #ttlMs: number
+  readonly #scope = Scope.makeUnsafe()
+  readonly #granted = Deferred.makeUnsafe<Lease, GrantError>()
+  readonly #givenUp = Deferred.makeUnsafe<LeaseLost["reason"]>()
+  /** Ends when the lease is lost or given up. */
+  readonly #keeping: Fiber.Fiber<never, GrantError | LeaseLost>
+  /** The latest request for the keys of the lease. */
+  #keys: { readonly sinceMs: number; readonly read: Deferred.Deferred<ReadonlySet<unknown> | undefined> } | undefined
+  /** Keys that forbid late requests, and when they were written. */
+  readonly #forbidding: Array<{ readonly key: string; readonly atMs: number }> = []
+  /** The wall clock when the lease was asked for. */
+  readonly #beganMs: number
+  #lease: Lease | undefined
+  /** True if the lease can rest while it has no user. */
+  #canRest: boolean
+  #users = 0
+  #numbers = 0
+
+  constructor(store: Service, ttlMs: number, leases: Leases, context: Context.Context<never>) {
+    this.#store = store
+    this.#leases = leases
+    this.#ttlMs = ttlMs
+    this.#beganMs = Math.max(0, Math.floor(Context.get(context, Clock.Clock).currentTimeMillisUnsafe()))
+    this.#canRest = leases.hasEnded(ttlMs)
+    leases.open.set(ttlMs, this)
+    const keeping = Scope.provide(store.lease({ ttl: ttlMs }), this.#scope).pipe(
+      Effect.tap((lease) => Effect.sync(() => this.#lease = lease)),
+      Effect.map((lease) => this.#withGivingUp(lease)),
+      Effect.onExit((exit) => Deferred.done(this.#granted, exit)),
+      Effect.flatMap(({ lost }) => lost),
+      // Others begin another lease from now on.
+      Effect.ensuring(Effect.sync(() => this.#forget()))
+    )
+    this.#keeping = Effect.runForkWith(context)(keeping)
+  }
+
+  #forget(): void {
+    if (this.#isOpen) this.#leases.open.delete(this.#ttlMs)
+  }
+
+  get #isOpen(): boolean {
+    return this.#leases.open.get(this.#ttlMs) === this
+  }
+
+  /** Returns the number of locks and attempts that use the lease. */
+  get users(): number {
+    return this.#users
+  }
+
+  /**
+   * Reads which keys the lease has. All users share one request in `maxAgeMs`. The result is
+   * `undefined` if no server has answered.
+   */
+  keys(lease: number, maxAgeMs: number): Effect.Effect<ReadonlySet<unknown> | undefined> {
+    return Effect.clockWith((clock) => {
+      const nowMs = monotonicMs(clock)
+      if (this.#keys === undefined || nowMs - this.#keys.sinceMs >= maxAgeMs) {
+        const read = Deferred.makeUnsafe<ReadonlySet<unknown> | undefined>()
+        this.#keys = { sinceMs: nowMs, read }
+        const found = Effect.match(this.#store.leases.get(lease), {
+          onFailure: (error) => error._tag === "LeaseNotFound" ? new Set() : undefined,
+          onSuccess: ({ keys }) => new Set<unknown>(keys)
+        })
+        return Effect.andThen(Effect.forkDetach(Deferred.into(found, read)), Deferred.await(read))
+      }
+      return Deferred.await(this.#keys.read)
+    })
+  }
+
+  /** Begins a use. Returns false if the lease has rested for so long that it could end soon. */
+  get enter(): Effect.Effect<boolean> {
+    return Effect.flatMap(this.#lease?.remainingMs ?? Effect.succeed(Infinity), (remainingMs) => {
+      // No lock needs more than half of the time as its grace period.
+      if (this.#users === 0 && remainingMs <= this.#ttlMs / 2) {
+        this.#forget()
+        return Effect.as(Effect.forkDetach(this.#end), false)
+      }
+      this.#users++
+      if (this.#lease !== undefined) setResting(this.#lease, false)
+      return Effect.succeed(true)
+    })
+  }
+
+  /** Waits until the lease is granted. */
+  get granted(): Effect.Effect<Lease, GrantError> {
+    return Deferred.await(this.#granted)
+  }
+
+  /** Returns a lease that is also lost when a user gives it up. */
+  #withGivingUp(lease: Lease): Lease {
+    const givenUp = Effect.flatMap(
+      Deferred.await(this.#givenUp),
+      (reason) => new LeaseLost({ lease: lease.id, reason })
+    )
+    return { ...lease, lost: Effect.raceFirst(lease.lost, givenUp) }
+  }
+
+  /** Runs an effect of a user. At a loss of the lease, `instead` replaces it, as in `raceFiber`. */
+  unlessLost<A, E, R, B, E2>(
+    effect: Effect.Effect<A, E, R>,
+    instead: (reason: LeaseLost["reason"]) => Effect.Effect<B, E2> | undefined
+  ): Effect.Effect<A | B, E | E2, R> {
+    return raceFiber(effect, this.#keeping, (exit) => instead(reasonOf(exit)))
+  }
+
+  /** Calls `observer` when the lease is lost. Returns a function that cancels that. */
+  onLoss(observer: (reason: LeaseLost["reason"]) => void): () => void {
+    return this.#keeping.addObserver((exit) => observer(reasonOf(exit)))
+  }
+
+  /**
+   * Returns an id that no other user of a lease has or had. A backup that is restored twice can
+   * give the same numbers to two leases and to their keys, so the id also contains a time.
+   */
+  nextId({ id }: Pick<Lease, "id">): string {
+    return `${id}-${this.#beganMs.toString(36)}-${++this.#numbers}`
+  }
+
+  /** Remembers a key that forbids a late request. Returns former ones, which are of no use now. */
+  forbid(key: string, clock: Clock.Clock): ReadonlyArray<string> {
+    const nowMs = monotonicMs(clock)
+    this.#forbidding.push({ key, atMs: nowMs })
+    const former = this.#forbidding.findIndex(({ atMs }) => nowMs - atMs <= lateMsMax)
+    return this.#forbidding.splice(0, Math.min(former, formerMax)).map((one) => one.key)
+  }
+
+  /**
+   * Ends one use, and deletes its keys with `deleteKeys`. If that is impossible, all users have to
+   * give up the lease. The last user ends a lease that can't rest, which also deletes its keys.
+   */
+  leaveAfter(deleteKeys: Effect.Effect<unknown, unknown>): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      if (this.#users === 1 && !this.#canRest) return this.#leaveNow()
+      const deleted = Effect.catch(deleteKeys, () => this.giveUp("NotRenewed"))
+      return Effect.andThen(deleted, Effect.suspend(() => this.#leaveNow()))
+    })
+  }
+
+  /** The last user lets the lease rest, or ends it. No other attempt may join in between. */
+  #leaveNow(): Effect.Effect<void> {
+    if (--this.#users > 0) return Effect.void
+    const isResting = this.#canRest && this.#isOpen && this.#lease !== undefined && setResting(this.#lease, true)
+    if (isResting) return Effect.void
+    this.#forget()
+    return this.#end
+  }
+
+  /** Makes the last user end the lease, because it has keys that nobody deletes. */
+  endWithUsers(): void {
+    this.#canRest = false
+  }
+
+  /** Ends a use whose keys last as long as the lease. */
+  readonly leave: Effect.Effect<void> = Effect.suspend(() => {
+    this.endWithUsers()
+    return this.leaveAfter(Effect.void)
+  })
+
+  /** Tells all users that the lease is lost. Others begin another lease from now on. */
+  giveUp(reason: LeaseLost["reason"]): Effect.Effect<void> {
+    return Effect.sync(() => {
+      this.#forget()
+      Deferred.doneUnsafe(this.#givenUp, Effect.succeed(reason))
+    })
+  }
+
+  readonly #end: Effect.Effect<void> = Effect.suspend(() => {
+    this.#forget()
+    this.#leases.noteEnd(this.#ttlMs)
+    return Effect.andThen(Fiber.interrupt(this.#keeping), Scope.close(this.#scope, Exit.void))
+  })
+}
+
+const leasesOf = new WeakMap<Service, Leases>()
+
+/** Begins to use the client's lease with this time to live. Run `leave` at the end. */
+export const enter = (store: Service, ttlMs: number): Effect.Effect<SharedLease> =>
+  Effect.withFiber(({ context }) => {
+    const leases = leasesOf.get(store) ?? new Leases()
+    leasesOf.set(store, leases)
+    const shared = leases.open.get(ttlMs) ?? new SharedLease(store, ttlMs, leases, context)
+    return Effect.flatMap(shared.enter, (hasEntered) => hasEntered ? Effect.succeed(shared) : enter(store, ttlMs))
+  })

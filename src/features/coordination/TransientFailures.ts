@@ -1,0 +1,15 @@
+/** The failures of the requests that locks and their relatives send. */
+import type { RangeError, WriteError } from "../../layers/kv/KeyValueClient.ts"
+import { untilLevelPart } from "../../services/errors/Refusal.ts"
+
+export type RequestError = RangeError | WriteError
+
+/**
+ * Returns whether the servers have not agreed on the feature level that the request needs. In a new
+ * cluster, that takes until its last server has started.
+ */
+export const isNotReady = (
+  error: { readonly _tag: string; readonly reason?: unknown; readonly part?: unknown }
+): boolean =>
+  (error._tag === "Malformed" && error.reason === "TooNew") ||
+  (error._tag === "Unauthorized" && String(error.part).startsWith(untilLevelPart))

@@ -1,0 +1,229 @@
+/**
+ * A place in a queue: a key whose `createRevision` is its number in the order of arrival. Every
+ * attempt has a key of its own, and deletes it at the end until that is confirmed.
+ */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as Txn from "../../layers/kv/client/Txn.ts"
+import type { KeyRange, Lease, Service } from "../../layers/kv/KeyValueClient.ts"
+import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
+import { untilAnswered } from "../../services/retries/Retry.ts"
+import type { Request } from "./LockOptions.ts"
+import type { SharedLease } from "./SharedLeases.ts"
+import type { RequestError } from "./TransientFailures.ts"
+
+/** The queue before a place, as it was at `revision`. */
+export interface View {
+  readonly revision: number
+  /** The `createRevision` of the place, or `undefined` if its key does not exist. */
+  readonly token: number | undefined
+  /** The nearest rival before the place. */
+  readonly before: string | undefined
+}
+
+/** Reads the nearest keys first. */
+const nearest = { sortBy: "createRevision", descending: true, keysOnly: true } as const
+
+/** A condition that is true if none of the keys exists. */
+export const areMissing = (keys: KeyRange): Txn.Condition =>
+  Txn.version(typeof keys === "string" ? { prefix: keys } : keys).is(0)
+
+const readLast = (queue: string) => Txn.range(queue, { ...nearest, limit: 1 })
+
+const firstKey = ({ items }: Txn.Page): string | undefined => items[0]?.key
+
+/** Reads the last key of the first queue that has one. One queue needs no nested transaction. */
+const lastIn = (queue: string, others: ReadonlyArray<string>): Txn.Operation<string | undefined> => {
+  if (others.length === 0) {
+    const { operation, resultOf } = readLast(queue)
+    return { operation, resultOf: (result) => firstKey(resultOf(result)) }
+  }
+  const { operation, resultOf } = Txn.all(readLast(queue), ...others.map(readLast))
+  return { operation, resultOf: (result) => resultOf(result).results.map(firstKey).find((key) => key !== undefined) }
+}
+
+export class Place {
+  readonly #request: Request
+  readonly #shared: SharedLease
+  readonly #lease: Lease
+  readonly #id: string
+  readonly key: string
+  /** The keys in further queues. They have the same token, because they are written together. */
+  readonly others: ReadonlyArray<{ readonly key: string; readonly rivals: string }>
+  /** The key after a move. */
+  #movedTo: string | undefined
+  #isWritten = false
+  /** The number of requests to write the key that were not answered, and may still arrive. */
+  #unanswered = 0
+
+  constructor(request: Request, shared: SharedLease, lease: Lease) {
+    this.#request = request
+    this.#shared = shared
+    this.#lease = lease
+    this.#id = shared.nextId(lease)
+    this.key = request.prefix + this.#id
+    this.others = (request.others ?? []).map(({ prefix, rivals }) => ({ key: prefix + this.#id, rivals }))
+  }
+
+  /** The key that forbids a late request to write the place. */
+  get #abandoned(): string {
+    return prefixOf("abandoned") + this.#id
+  }
+
+  /**
+   * Writes the key if the request's conditions and `others` hold, and looks at the queue. A caller
+   * that does not wait writes it only if there are no rivals. `also` is done in the same step. The
+   * same request can be sent again.
+   */
+  join(
+    others: ReadonlyArray<Txn.Condition> = [],
+    also: ReadonlyArray<Txn.Operation<unknown>> = []
+  ): Effect.Effect<View, RequestError> {
+    const { label, rivals, store, waitMs } = this.#request
+    const conditions = [...this.#request.conditions ?? [], ...others]
+    const otherQueues = this.others.map((one) => one.rivals)
+    const free = waitMs === 0 ? [rivals, ...otherQueues].map(areMissing) : []
+    const txn = Txn.if(Txn.isMissing(this.key), Txn.isMissing(this.#abandoned), ...conditions, ...free)
+      .then(
+        lastIn(rivals, otherQueues),
+        Txn.put(this.key, label, { lease: this.#lease }),
+        ...this.others.map(({ key }) => Txn.put(key, label, { lease: this.#lease })),
+        ...also
+      )
+      .else(Txn.get(this.key))
+    return Effect.suspend(() => {
+      this.#unanswered++
+      const answered = Effect.tapError(
+        store.txn(txn),
+        ({ outcome }) => Effect.sync(() => outcome === "not-applied" && this.#unanswered--)
+      )
+      return Effect.flatMap(answered, (done) => {
+        const { revision } = done
+        const token = done.succeeded ? revision : done.results[0]?.createRevision
+        this.#unanswered--
+        this.#isWritten = token !== undefined
+        // An earlier attempt of this request has written the key.
+        if (!done.succeeded && token !== undefined) return this.look(token)
+        return Effect.succeed({ revision, token, before: done.succeeded ? done.results[0] : undefined })
+      })
+    })
+  }
+
+  /** Looks at all queues again, up to the first one that has a rival before the place. */
+  readonly look = Effect.fnUntraced(
+    { self: this },
+    function*(this: Place, token: number): Effect.fn.Return<View, RequestError> {
+      let view = yield* this.#lookAt(token, this.key, this.#request.rivals)
+      for (const { key, rivals } of this.others) {
+        if (view.token === undefined || view.before !== undefined) break
+        view = yield* this.#lookAt(token, key, rivals)
+      }
+      return view
+    }
+  )
+
+  #lookAt(token: number, key: string, rivals: string): Effect.Effect<View, RequestError> {
+    const before = { ...nearest, limit: 1, maxCreateRevision: token - 1 }
+    return Effect.map(
+      this.#request.store.txn(Txn.all(Txn.get(key), Txn.range(rivals, before))),
+      ({ results: [own, page], revision }) => ({
+        revision,
+        // A recovered cluster may have given the place another token, and the queue before it, too.
+        token: own?.createRevision === token ? token : undefined,
+        before: page?.items[0]?.key
+      })
+    )
+  }
+
+  /**
+   * Moves the place to another prefix, where it gets a new token. Returns `undefined` if the place
+   * was lost. The same request can be sent again.
+   */
+  move(
+    token: number,
+    prefix: string
+  ): Effect.Effect<{ readonly key: string; readonly token: number } | undefined, RequestError> {
+    const { label, store } = this.#request
+    const key = prefix + this.#id
+    const txn = Txn.if(Txn.createRevision(this.key).is(token))
+      .then(Txn.delete(this.key), Txn.put(key, label, { lease: this.#lease }), Txn.get(key))
+      .else(Txn.get(key))
+    return Effect.suspend(() => {
+      this.#movedTo = key
+      return Effect.map(store.txn(txn), (done) => {
+        const own = done.succeeded ? done.results[2] : done.results[0]
+        return own === undefined ? undefined : { key, token: own.createRevision }
+      })
+    })
+  }
+
+  /**
+   * Deletes the key until that is confirmed or the lease has ended. If the request to write it may
+   * still arrive, another key forbids that. A lease that was not renewed can go on after an outage.
+   */
+  get remove(): Effect.Effect<unknown, RequestError> {
+    return Effect.clockWith((clock) => {
+      if (!this.#isWritten && this.#unanswered === 0) return Effect.void
+      const removed = this.#unanswered > 0 ? this.#deleteAndForbid(clock) : this.#delete()
+      return this.#shared.unlessLost(removed, (reason) => reason === "Ended" ? Effect.void : undefined)
+    })
+  }
+
+  get #deletions(): ReadonlyArray<Txn.Operation<unknown>> {
+    const moved = this.#movedTo === undefined ? [] : [this.#movedTo]
+    return [this.key, ...this.others.map(({ key }) => key), ...moved].map((key) => Txn.delete(key))
+  }
+
+  /** A single key needs no transaction, which costs the client and each server more work. */
+  #delete(): Effect.Effect<unknown, RequestError> {
+    const { store } = this.#request
+    // `store.delete` would be slower, because Schema encodes it.
+    return this.others.length === 0 && this.#movedTo === undefined
+      ? untilAnswered(store.deleteRange({ key: this.key }))
+      : untilAnswered(store.txn(Txn.all(...this.#deletions)))
+  }
+
+  #deleteAndForbid(clock: Clock.Clock): Effect.Effect<unknown, RequestError> {
+    const forbid = Txn.put(this.#abandoned, "", { lease: this.#lease })
+    const former = this.#shared.forbid(this.#abandoned, clock).map((key) => Txn.delete(key))
+    return untilAnswered(this.#request.store.txn(Txn.all(...this.#deletions, forbid, ...former))).pipe(
+      // A full store also refuses the late request.
+      Effect.catchTag("DiskFull", () => this.#delete()),
+      Effect.catchTag("LeaseNotFound", () => Effect.void)
+    )
+  }
+}
+
+/** The pause before keys are read again, while no server accepts a watch. */
+const lookAgainMs = 1000
+
+/** The time in which a watch should begin. Afterwards, the keys are read again. */
+const startMsMax = 5000
+
+/**
+ * Waits for the next change of some keys, from a revision on. Can also end earlier, when the
+ * history is compacted or no server accepts the watch, so read the keys again afterwards.
+ */
+export const nextChange = (
+  store: Service,
+  keys: KeyRange,
+  only: "put" | "delete",
+  from: number
+): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    let hasStarted = false
+    const changed = store.watchRevisions(keys, { from, only, atLeader: true }).pipe(
+      Stream.tap(() => Effect.sync(() => hasStarted = true)),
+      Stream.filter(({ changes }) => changes.length > 0),
+      Stream.runHead,
+      Effect.asVoid,
+      Effect.catch((error) => error._tag === "Compacted" ? Effect.void : Effect.sleep(lookAgainMs))
+    )
+    const late = Effect.flatMap(Effect.sleep(startMsMax), () => hasStarted ? Effect.never : Effect.void)
+    return Effect.raceFirst(changed, late)
+  })
+
+/** Waits until a key is deleted, as `nextChange` does. */
+export const awaitDeletion = (store: Service, key: string, from: number): Effect.Effect<void> =>
+  nextChange(store, { key }, "delete", from)

@@ -1,0 +1,173 @@
+/**
+ * Follows the state of one job in the store. Waiting for the next run needs no requests, and no run
+ * is started twice by mistake, because each change of the job depends on the revision seen here.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Stream from "effect/Stream"
+import type { Change, Entry, Service, Timeline } from "../../layers/kv/KeyValueClient.ts"
+import { nameIn } from "../../layers/kv/ReservedPrefixes.ts"
+import type { Patience } from "../coordination/WaitLimit.ts"
+import type { Situation } from "./CronDecision.ts"
+import * as Records from "./CronRecords.ts"
+
+/** The pause before a job that could not be read is read again, in milliseconds. */
+const retryMs = 1000
+
+/** After so many failures in a row, a warning says that the job does not run. */
+const failuresMax = 2
+
+export class CronView {
+  readonly #key: string
+  readonly #pausedKey: string
+  #isPaused = false
+  readonly #patience: Patience
+  readonly #running = new Map<number, Entry>()
+  /** The revision of the store up to which this state is complete. */
+  #revision = -1
+  /** `undefined` if the job is not in the store, or can't be read. */
+  job: Records.Job | undefined
+  /** The revision of the job's key, or 0. */
+  jobRevision = 0
+  /** The time until which the job was done when it was last seen. It may be deleted since. */
+  lastDoneUntil = -Infinity
+  /** The timeline of this state. `undefined` in a cluster with servers of version 0.1.0. */
+  timeline: Timeline | undefined
+  readonly #isStale = Latch.makeUnsafe()
+  /** Filled by the worker. */
+  readonly unstarted = new Set<string>()
+  /**
+   * The times of the runs that this copy performs. For this copy, a run lasts until its end is
+   * recorded, also if its lease is lost before. So a copy never repeats a run that it has ended.
+   */
+  readonly #performed = new Set<number>()
+  /** Opened by each change. */
+  readonly changed = Latch.makeUnsafe()
+
+  constructor(name: string, patience: Patience) {
+    this.#key = Records.jobKey(name)
+    this.#pausedKey = Records.pausedKey(name)
+    this.#patience = patience
+  }
+
+  /** True once the state was read. */
+  get isKnown(): boolean {
+    return this.#revision >= 0
+  }
+
+  /**
+   * True if the job comes from a backup, or from before a recovery. Runs that are not done here may
+   * have run in the earlier timeline.
+   */
+  get isFromEarlierTimeline(): boolean {
+    const { job, jobRevision, timeline } = this
+    if (job === undefined || timeline === undefined) return false
+    return job.timeline === undefined ? jobRevision < timeline.revision : job.timeline !== timeline.id
+  }
+
+  /** Forgets the state and reads it again, unless it belongs to this timeline. */
+  expect(timeline: Timeline | undefined): boolean {
+    if (timeline?.id === this.timeline?.id) return true
+    this.#revision = -1
+    this.#isStale.openUnsafe()
+    return false
+  }
+
+  get situation(): Situation | undefined {
+    const { job, unstarted } = this
+    return job === undefined
+      ? undefined
+      : { job, isPaused: this.#isPaused, running: new Set([...this.#running.keys(), ...this.#performed]), unstarted }
+  }
+
+  /** Counts a run as running until `performance` has ended. */
+  whilePerforming<A, E, R>(at: number, performance: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    return Effect.suspend(() => {
+      this.#performed.add(at)
+      return Effect.ensuring(
+        performance,
+        Effect.sync(() => {
+          this.#performed.delete(at)
+          this.changed.openUnsafe()
+        })
+      )
+    })
+  }
+
+  /** Returns the key of a run while the run lasts. */
+  run(at: number): Entry | undefined {
+    return this.#running.get(at)
+  }
+
+  /** Takes all keys of the job, as they were at `revision`, unless a later state is known. */
+  replace(entries: ReadonlyArray<Entry>, revision: number): void {
+    if (this.isKnown && revision >= this.#revision) this.#take(entries, revision)
+  }
+
+  #take(entries: ReadonlyArray<Entry>, revision: number): void {
+    this.#revision = revision
+    this.#running.clear()
+    this.#isPaused = false
+    this.#setJob(undefined)
+    for (const entry of entries) this.#put(entry)
+    this.changed.openUnsafe()
+  }
+
+  #apply(revision: number, changes: ReadonlyArray<Change>): void {
+    if (!this.isKnown || revision <= this.#revision) return
+    this.#revision = revision
+    for (const change of changes) {
+      if (change.type === "put") this.#put(change)
+      else if (change.key === this.#key) this.#setJob(undefined)
+      else if (change.key === this.#pausedKey) this.#isPaused = false
+      else this.#running.delete(this.#timeOf(change.key))
+    }
+    if (changes.length > 0) this.changed.openUnsafe()
+  }
+
+  #put(entry: Entry): void {
+    if (entry.key === this.#key) this.#setJob(entry)
+    else if (entry.key === this.#pausedKey) this.#isPaused = true
+    else this.#running.set(this.#timeOf(entry.key), entry)
+  }
+
+  #setJob(entry: Entry | undefined): void {
+    this.job = entry === undefined ? undefined : Records.job.decode(entry)
+    this.jobRevision = entry?.revision ?? 0
+    this.lastDoneUntil = this.job?.doneUntil ?? this.lastDoneUntil
+  }
+
+  #timeOf(key: string): number {
+    return Number(nameIn(this.#key, key))
+  }
+
+  /** Reads the job, and then follows its changes. Never ends. */
+  follow(store: Service): Effect.Effect<never> {
+    const keys = { prefix: this.#key }
+    let failures = 0
+    return Effect.gen({ self: this }, function*() {
+      this.#isStale.closeUnsafe()
+      const { items, revision } = yield* this.#patience.untilAnswered(store.range(keys))
+      // Read afterwards: if the cluster was restored in between, the watch ends at once.
+      this.timeline = yield* this.#patience.untilAnswered(store.timeline)
+      failures = 0
+      // A restored cluster can have a lower revision.
+      this.#take(items, revision)
+      const watching = Stream.runForEach(
+        store.watchRevisions(keys, { from: revision + 1 }),
+        ({ changes, revision }) => Effect.sync(() => this.#apply(revision, changes))
+      )
+      yield* Effect.raceFirst(watching, this.#isStale.await)
+    }).pipe(
+      Effect.catch((error) =>
+        ++failures === failuresMax
+          ? Effect.logWarning(
+            `the job ${nameIn(Records.allJobs, this.#key)} can't be read, so it does not run: ${error.message}`
+          )
+          : Effect.logDebug("the watch of a scheduled job has ended, and begins again", error)
+      ),
+      Effect.andThen(Effect.sleep(retryMs)),
+      Effect.forever
+    )
+  }
+}

@@ -1,0 +1,26 @@
+/**
+ * Messages for errors of Effect's services. Each contains the store's own message, which says
+ * whether the request was applied and what to do.
+ */
+import * as Effect from "effect/Effect"
+import * as References from "effect/References"
+import * as Limits from "../../layers/kv/model/Limits.ts"
+
+const shownMax = 60
+
+export const shown = (key: string): string => JSON.stringify(key.length > shownMax ? `${key.slice(0, shownMax)}…` : key)
+
+/** Names the operation, and the key that the caller passed. */
+export const describe = (operation: string, error: { readonly message: string }, prefix: string, key?: string) => {
+  if (key === undefined) return `${operation} failed: ${error.message}`
+  // The caller doesn't know the prefix, which counts for the length.
+  const hint = Limits.keyProblem(prefix + key) === undefined ? "" : `, including the prefix ${prefix}`
+  return `${operation} of ${shown(key)} failed: ${error.message}${hint}`
+}
+
+/** Logs an error that has no caller to receive it, at the level that Effect uses for those. */
+export const report = (message: string, error: unknown): Effect.Effect<void> =>
+  Effect.withFiber((fiber) => {
+    const level = fiber.getRef(References.UnhandledLogLevel)
+    return level === undefined ? Effect.void : Effect.logWithLevel(level)(message, error)
+  })

@@ -1,0 +1,118 @@
+/**
+ * Leases that delete expired entries from the store.
+ *
+ * Entries that expire at about the same time share a lease, so that an entry costs one write and
+ * not two. Nobody renews these leases. An entry lasts until its own time at least, and is deleted
+ * at most a quarter of its time to live and 12 seconds later. After a change of the leader, this
+ * can take longer, because every lease then starts again.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { needsNewLease } from "../../layers/kv/client/TransientErrors.ts"
+import type { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
+import { bootMs } from "../../services/time/BootClock.ts"
+
+type Store = KeyValueClient["Service"]
+
+type GrantError = Effect.Error<ReturnType<Store["leases"]["grant"]>>
+
+/** Leases are granted for multiples of a step, in milliseconds. */
+const stepMsMin = 5000
+const stepMsMax = 3_600_000
+
+/** The most entries of a lease, because one command deletes them all. */
+const entriesMax = 10_000
+
+/**
+ * The share of its time that a lease may lose because the leader's clock is fast. It is the default
+ * of `--clock-drift-percent`.
+ */
+const driftShare = 0.1
+
+/** The longest time to live, in milliseconds: 100 years. Entries beyond it are never deleted. */
+const ttlMsMax = 100 * 365 * 86_400_000
+
+/** A lease that new entries may join for one step. */
+interface Joinable {
+  readonly lease: Deferred.Deferred<number, GrantError>
+  readonly grantedMs: number
+  readonly stepMs: number
+  entries: number
+}
+
+const chooseStepMs = (ttlMs: number): number =>
+  Math.min(stepMsMax, Math.max(stepMsMin, 2 ** Math.floor(Math.log2(ttlMs)) / 16))
+
+const isOpen = ({ grantedMs, stepMs }: Joinable, clock: Clock.Clock): boolean => bootMs(clock) - grantedMs < stepMs
+
+export class ExpiryLeases {
+  readonly #store: Store
+  /** The latest lease of each length. */
+  readonly #latest = new Map<number, Joinable>()
+
+  constructor(store: Store) {
+    this.#store = store
+  }
+
+  /**
+   * Returns the options of a put whose key must last for `ttlMs` from now. Without a time to live,
+   * or with a very long one, the key has no lease.
+   */
+  putOptions(ttlMs: number | undefined): Effect.Effect<{ readonly lease?: number }, GrantError> {
+    if (ttlMs === undefined || ttlMs > ttlMsMax) return Effect.succeed({})
+    return Effect.withFiber(({ context }) => {
+      const joined = this.#join(Math.max(1, ttlMs), context)
+      joined.entries++
+      return Effect.map(Deferred.await(joined.lease), (lease) => ({ lease }))
+    })
+  }
+
+  /**
+   * Runs a write again if a lease has ended before it, which happens after somebody revoked the
+   * lease. The write must call `putOptions` each time.
+   */
+  withLeases<A, E extends { readonly _tag: string }>(write: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.retry(
+      Effect.tapError(write, (error) => Effect.sync(() => needsNewLease(error) && this.forget())),
+      { while: (error) => needsNewLease(error), times: 3 }
+    )
+  }
+
+  /** Lets new entries have new leases, because a present one has ended. */
+  forget(): void {
+    this.#latest.clear()
+  }
+
+  /** Returns a lease for a new entry, and grants one if no present lease fits. */
+  #join(ttlMs: number, context: Context.Context<never>): Joinable {
+    const clock = Context.get(context, Clock.Clock)
+    const stepMs = chooseStepMs(ttlMs)
+    const lengthMs = Math.ceil(ttlMs / stepMs) * stepMs
+    const latest = this.#latest.get(lengthMs)
+    if (latest !== undefined && latest.entries < entriesMax && isOpen(latest, clock)) return latest
+    for (const [length, earlier] of this.#latest) {
+      if (!isOpen(earlier, clock)) this.#latest.delete(length)
+    }
+    const granted: Joinable = {
+      lease: Deferred.makeUnsafe(),
+      grantedMs: bootMs(clock),
+      stepMs,
+      entries: 0
+    }
+    this.#latest.set(lengthMs, granted)
+    // Several callers wait for the lease, so it must not depend on the first one.
+    Effect.runForkWith(context)(this.#grant(granted, lengthMs))
+    return granted
+  }
+
+  #grant(granted: Joinable, lengthMs: number): Effect.Effect<void> {
+    const ttl = Math.ceil((lengthMs + granted.stepMs) / (1 - driftShare))
+    return Effect.map(Effect.exit(this.#store.leases.grant({ ttl })), (exit) => {
+      if (Exit.isFailure(exit) && this.#latest.get(lengthMs) === granted) this.#latest.delete(lengthMs)
+      Deferred.doneUnsafe(granted.lease, Exit.map(exit, ({ id }) => id))
+    })
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * The time by the clock of the cluster's leader, for times that one program writes and another one
+ * reads. So a job is not delayed for an hour because the clock of one machine is wrong.
+ */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
+import { bootMs } from "../../../services/time/BootClock.ts"
+import * as TestHooks from "../../../services/time/TestHooks.ts"
+
+/** The longest time between two requests for the leader's time, in milliseconds. */
+const askMs = 10_000
+
+/** A longer round trip has probably waited for a leader, in milliseconds. */
+const roundTripMsMax = 100
+
+interface Answer {
+  readonly timeMs: number
+  /** The time of this machine at which the answer arrived. */
+  readonly atMs: number
+  readonly roundTripMs: number
+}
+
+export class LeaderClock {
+  readonly #store: KeyValueClient.Service
+  readonly #clock: Clock.Clock
+  #latest: Answer | undefined
+
+  constructor(store: KeyValueClient.Service, clock: Clock.Clock) {
+    this.#store = store
+    this.#clock = clock
+  }
+
+  readonly #askOnce = Effect.suspend(() => {
+    const sentMs = bootMs(this.#clock)
+    return Effect.map(this.#store.leaderTimeMs, (timeMs) => {
+      const atMs = bootMs(this.#clock)
+      return this.#latest = { timeMs, atMs, roundTripMs: atMs - sentMs }
+    })
+  })
+
+  /**
+   * Delays grow by the round trip, so an answer that has waited for a leader is replaced at once.
+   */
+  readonly #ask = Effect.flatMap(this.#askOnce, ({ roundTripMs }) => {
+    const usualMs = TestHooks.of(this.#store).roundTripMs ?? roundTripMsMax
+    return roundTripMs > usualMs ? this.#askOnce : Effect.void
+  })
+
+  /**
+   * Asks the leader now and then. If it doesn't answer soon, the last answer counts. The request
+   * goes on until the client's deadline, so that an answer over a slow link serves later callers.
+   */
+  readonly #refresh = Effect.suspend(() =>
+    this.#latest !== undefined && bootMs(this.#clock) - this.#latest.atMs < askMs
+      ? Effect.void
+      : Effect.flatMap(
+        Effect.forkDetach(Effect.ignore(this.#ask), { startImmediately: true }),
+        (asking) => Effect.asVoid(Effect.timeoutOption(Effect.interruptible(Fiber.await(asking)), "1 second"))
+      )
+  )
+
+  /** The time of this machine, for durations. Nobody can set it. */
+  get elapsedMs(): number {
+    return bootMs(this.#clock)
+  }
+
+  #sinceMs({ atMs, timeMs }: Answer): number {
+    return Math.floor(timeMs + bootMs(this.#clock) - atMs)
+  }
+
+  /** Returns the present time. It is never ahead of the leader's clock. */
+  readonly nowMs: Effect.Effect<number> = Effect.map(
+    this.#refresh,
+    () => this.#latest === undefined ? this.#clock.currentTimeMillisUnsafe() : this.#sinceMs(this.#latest)
+  )
+
+  /** Returns the time at which `delayMs` will have passed for certain. */
+  after(delayMs: number): Effect.Effect<number> {
+    return Effect.map(this.nowMs, (nowMs) => nowMs + Math.ceil(this.#latest?.roundTripMs ?? 0) + delayMs)
+  }
+}

@@ -1,0 +1,254 @@
+/**
+ * Keeps a worker in its queue: renews its lease, and receives its jobs.
+ *
+ * Only the cluster can end the lease. A worker that gave it up by its own clock, as the holder of a
+ * lock must, would lose all jobs whenever the cluster is down for long. With its next lease, the
+ * worker keeps its name, and the jobs that nobody has taken over.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../domain/Features.ts"
+import * as Txn from "../../../layers/kv/client/Txn.ts"
+import type * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
+import * as FailureLog from "../../../services/observation/FailureLog.ts"
+import * as Backoff from "../../../services/time/Backoff.ts"
+import * as TestHooks from "../../../services/time/TestHooks.ts"
+import { hostOf, programLabel } from "../../coordination/ProgramLabel.ts"
+import type { DispatchedJob } from "../model/JobCommands.ts"
+import type { Limit, WorkOptions } from "../model/JobOptions.ts"
+import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
+import { readsHistories } from "../model/QueueKeys.ts"
+import { encodeHost } from "../model/QueueRecords.ts"
+import { inOrder, keysToCheck } from "./legacy/OldServerFallback.ts"
+import { toMs } from "./OptionChecks.ts"
+import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./QueueClient.ts"
+
+/** The part of a worker that holds its jobs. */
+export interface Holder {
+  readonly held: ReadonlyMap<string, unknown>
+  readonly receive: (worker: string, jobs: ReadonlyArray<DispatchedJob>) => void
+  /** Called with the jobs that the worker had at a revision. Others have taken over the rest. */
+  readonly keepOnly: (names: ReadonlySet<string>, revision: number) => void
+  readonly ask: () => void
+}
+
+export const nameOf = ({ id, revision }: Pick<DispatchedJob, "id" | "revision">): string => `${revision}/${id}`
+
+const rateName = ({ jobs, per }: Limit): string => `${jobs}-${Math.ceil(toMs(per))}`
+
+/** The part of its time for which a lease certainly lasts, even if clocks differ. */
+const certainPart = 0.8
+
+/** Servers of earlier versions neither wake this worker nor move jobs, so it looks so often. */
+const lookMs = 250
+
+/** Repeats an effect for ever. Its pauses grow while it fails. */
+const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>): Effect.fn.Return<never> {
+  for (let failures = 0;;) {
+    const exit = yield* Effect.exit(effect)
+    failures = exit._tag === "Success" ? 0 : failures + 1
+    // A closed client interrupts its requests, which is no failure to report.
+    if (exit._tag === "Failure" && !Cause.hasInterruptsOnly(exit.cause)) {
+      yield* Effect.logWarning(
+        ...FailureLog.formatFailure("A worker of a job queue has failed, and starts again", exit.cause)
+      )
+    }
+    yield* Effect.sleep(Backoff.pauseMs({ firstMs: 50, longestMs: 5000 }, failures))
+  }
+})
+
+export class WorkerLease {
+  readonly #queue: QueueClient
+  readonly #holder: Holder
+  readonly #options: WorkOptions
+  readonly #hooks: TestHooks.TestHooks
+  readonly #isUnknown = Latch.makeUnsafe()
+  readonly #reading = Semaphore.makeUnsafe(1)
+  #leaseId = 0
+  /** True while the keys of this worker exist, as far as it knows. */
+  #hasJoined = false
+  #aliveUntilMs = 0
+  /** Jobs up to this revision are known from a read. */
+  #readAt = 0
+  /** The jobs that the worker has held during the present read, including ended ones. */
+  #known: Set<string> | undefined
+  #isPolling = false
+  #hasBegun = false
+  #fallbacks = 0
+  /** The name of the worker, once it has joined. */
+  id: string | undefined
+  canReceive = false
+
+  constructor(queue: QueueClient, holder: Holder, options: WorkOptions) {
+    this.#queue = queue
+    this.#holder = holder
+    this.#options = options
+    this.#hooks = TestHooks.of(queue.store)
+  }
+
+  readonly run: Effect.Effect<never> = forever(Effect.gen({ self: this }, function*() {
+    const sentMs = this.#queue.clock.elapsedMs
+    const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? ttlMsDefault })
+    this.#leaseId = lease.id
+    this.#hasJoined = false
+    this.#aliveUntilMs = sentMs - this.#hooks.suspendedMs(lease.id) + certainPart * lease.ttlMs
+    // Another cluster can grant the same id again.
+    const id = this.id ??
+      `${lease.id}-${(0x1000 + Math.floor(0xf000 * (yield* this.#hooks.random))).toString(16)}${readsHistories}`
+    // A restore or a recovery ends the lease long before its next renewal.
+    const isOver = Latch.makeUnsafe()
+    const connect = Effect.catchTag(this.#connect(id), "LeaseNotFound", () => isOver.open)
+    yield* Effect.raceAllFirst([this.#renew(lease), isOver.await, forever(connect)])
+  }))
+
+  /** Renews a lease until the cluster has ended it. */
+  #renew({ id, ttlMs }: KeyValueClient.LeaseStatus): Effect.Effect<void> {
+    const hooks = this.#hooks
+    const renew = Effect.suspend(() => {
+      const untilMs = this.#leaseMs + certainPart * ttlMs
+      return Effect.map(this.#queue.store.leases.keepAlive(id), () => this.#aliveUntilMs = untilMs)
+    }).pipe(
+      Effect.retry({
+        while: ({ _tag }) => _tag !== "LeaseNotFound",
+        schedule: Schedule.spaced(Math.min(1000, ttlMs / 10))
+      })
+    )
+    return Effect.acquireUseRelease(
+      Effect.clockWith((clock) => Effect.sync(() => hooks.setRenewed(id, clock))),
+      () => Effect.ignore(Effect.forever(Effect.andThen(hooks.pause(ttlMs / 3), renew))),
+      () => Effect.sync(() => hooks.setRenewed(id, undefined))
+    )
+  }
+
+  /** The present time, without the time that a test cluster has skipped for this lease. */
+  get #leaseMs(): number {
+    return this.#queue.clock.elapsedMs - this.#hooks.suspendedMs(this.#leaseId)
+  }
+
+  /** After a pause of the program, others may have done the jobs that arrive now. */
+  get #isAlive(): boolean {
+    return this.#leaseMs < this.#aliveUntilMs
+  }
+
+  /** Returns the operations that put the limits of this worker in force. */
+  #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
+    const { keys } = this.#queue
+    const { groupLimit, groupRate, limit, totalConcurrency } = this.#options
+    const rate = limit && keys.limits + rateName(limit)
+    const own = [
+      rate && keys.limitedBy(rate) + id,
+      groupLimit && keys.groupLimitOf(id, groupLimit),
+      groupRate && `${keys.groupRates}${rateName(groupRate)}/${id}`,
+      totalConcurrency && keys.runningLimitOf(id, totalConcurrency)
+    ].flatMap((key) => key ? [Txn.put(key, "", { lease: this.#leaseId })] : [])
+    return rate === undefined ? own : [Txn.if(Txn.isMissing(rate)).then(Txn.put(rate, "")), ...own]
+  }
+
+  /** Joins the queue, and receives jobs until the connection ends. */
+  readonly #connect = Effect.fnUntraced({ self: this }, function*(this: WorkerLease, id: string) {
+    const { keys, store } = this.#queue
+    const label = this.#options.label ?? (yield* programLabel)
+    const options = { lease: this.#leaseId }
+    this.#isUnknown.closeUnsafe()
+    this.canReceive = this.#isPolling = this.#hasBegun = false
+    this.#fallbacks = this.#queue.fallbacks
+    const { name, pid } = hostOf(store)
+    const host = Txn.put(keys.hostOf(id), encodeHost(pid, name), options)
+    // Servers of a lower level would ignore these limits.
+    if (this.#options.groupRate ?? this.#options.totalConcurrency) {
+      yield* this.#queue.requireLevel(firstLevel.groupRates, "workers with groupRate or totalConcurrency")
+    }
+    const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
+    // The full store of an earlier version refuses every put, and needs its workers to get room.
+    yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
+    this.#hasJoined = true
+    this.id = id
+    const receive = Stream.runForEachWhile(this.#queue.deliveries(id), ({ isLeading, isWoken, jobs }) => {
+      this.canReceive = isLeading
+      if (!this.#isAlive) return Effect.succeed(false)
+      if (!this.#hasBegun) {
+        return Effect.map(this.readJobs, () => {
+          this.#holder.ask()
+          return this.#hasBegun = this.#isAlive
+        })
+      }
+      const fresh = jobs.filter(({ revision }) => revision > this.#readAt)
+      for (const job of fresh) this.#known?.add(nameOf(job))
+      this.#holder.receive(id, fresh)
+      if (isWoken) this.#holder.ask()
+      return Effect.succeed(true)
+    }).pipe(
+      Effect.catchTag(
+        "SubscriptionFailed",
+        (error) =>
+          this.#hasBegun
+            ? Effect.void
+            : Effect.timeoutOption(this.#poll, upgradeMs).pipe(Effect.andThen(error.canRetry ? error : Effect.void))
+      )
+    )
+    yield* Effect.raceFirst(receive, this.#isUnknown.await)
+  })
+
+  /** Does the work of the leader, for servers that deliver no jobs. */
+  readonly #poll = Effect.suspend(() => {
+    const { keys, store } = this.#queue
+    const ask = Effect.sync(() => this.#holder.ask())
+    const maintain = (some: ReadonlyArray<string>) => this.#queue.send({ _tag: "Keep", keys: some })
+    const sweep = Stream.runForEach(Stream.grouped(keysToCheck(store, keys), jobsMax), maintain)
+    this.#isPolling = true
+    return Effect.raceAllFirst([
+      Effect.andThen(
+        Effect.ignore(Stream.runForEach(store.watchRevisions({ prefix: keys.waiting }, { only: "put" }), () => ask)),
+        Effect.never
+      ),
+      Effect.repeat(Effect.andThen(ask, maintain([])), Schedule.spaced(lookMs)),
+      Effect.repeat(sweep, Schedule.spaced(4 * lookMs))
+    ])
+  })
+
+  /** Called after a command that can have dispatched jobs to the worker. */
+  answered(isRegistered: boolean): Effect.Effect<void> {
+    this.#hasJoined &&= isRegistered
+    // The servers don't deliver what a transaction has claimed. Joining again fences late ones.
+    if (!isRegistered || (this.#hasBegun && this.#queue.fallbacks > this.#fallbacks)) this.#isUnknown.openUnsafe()
+    return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
+  }
+
+  /** Reads the jobs that the worker has. */
+  readonly readJobs = this.#reading.withPermit(
+    Effect.gen({ self: this }, function*() {
+      const { id: worker } = this
+      if (worker === undefined) return
+      const { keys, store } = this.#queue
+      const prefix = keys.runningAt(worker, "")
+      const known = this.#known = new Set(this.#holder.held.keys())
+      const revision = yield* revisionNow(store, keys)
+      const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
+        { id: entry.key.slice(prefix.length), revision: entry.createRevision, header: entry.value }
+      ))
+      const withPayload = (job: Omit<DispatchedJob, "payload">) =>
+        Effect.map(
+          store.get(keys.job(job.id)),
+          (found) => Option.isNone(found) ? [] : [{ ...job, payload: found.value.value }]
+        )
+      const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withPayload, {
+        concurrency: 16
+      })
+      const ordered = yield* inOrder(store, keys, jobs.flat())
+      if (!this.#isAlive) return
+      this.#readAt = revision
+      this.#holder.keepOnly(new Set(running.map(nameOf)), revision)
+      const unknown = ordered.filter((job) => !known.has(nameOf(job)))
+      this.#holder.receive(worker, unknown)
+    }).pipe(Effect.ensuring(Effect.sync(() => this.#known = undefined)))
+  )
+
+  readonly leave = Effect.suspend(() =>
+    this.#leaseId === 0 ? Effect.void : this.#queue.store.leases.revoke(this.#leaseId)
+  )
+}

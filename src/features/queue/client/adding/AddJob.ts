@@ -1,0 +1,133 @@
+/** Checks the jobs of a program, and adds them. Those of one moment share a command. */
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import { firstLevel } from "../../../../domain/Features.ts"
+import type * as Json from "../../../../layers/kv/client/Json.ts"
+import { malformed, refuseIf } from "../../../../layers/kv/client/StoreAccess.ts"
+import { byteKey } from "../../../../layers/kv/client/StoreArguments.ts"
+import * as Txn from "../../../../layers/kv/client/Txn.ts"
+import type { Format } from "../../../../layers/kv/client/TypedValues.ts"
+import type { Malformed } from "../../../../services/StateMachine.ts"
+import type { StoredOptions } from "../../model/Job.ts"
+import { type NewJob, weightOf } from "../../model/JobCommands.ts"
+import type { AddOptions, JobOptions } from "../../model/JobOptions.ts"
+import { timeMax } from "../../model/Limits.ts"
+import { debouncedId, longestKey } from "../../model/QueueKeys.ts"
+import { decodeHeader, encodeHeader } from "../../model/QueueRecords.ts"
+import { traceOf } from "../JobSpans.ts"
+import { addProblem, overriding, toMs, toStoredOptions } from "../OptionChecks.ts"
+import { operationsOf, type QueueClient, type RequestError, revisionNow } from "../QueueClient.ts"
+import { shared } from "../SharedCommands.ts"
+
+interface CheckedJob {
+  readonly id: string
+  /** The payload as JSON. */
+  readonly payload: string
+  readonly isCustomId: boolean
+  readonly delayMs: number | undefined
+  readonly options?: StoredOptions | undefined
+  readonly replaces?: boolean
+}
+
+/** An empty payload stands for `undefined`. Throws if the text is not JSON. */
+export const parsePayload = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
+
+/** JSON has no `undefined`, which work without a result returns. */
+export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => ({
+  encode: (value) =>
+    Effect.mapError(Effect.fromResult(toText(value === undefined ? null : value)), (message) => ({ message })),
+  decode: (text) => Effect.sync(() => parsePayload(text) as never)
+})
+
+/** The schema and the defaults of a queue. */
+export interface Input {
+  readonly encode: (payload: unknown) => Effect.Effect<string, { readonly message: string }>
+  readonly defaults: JobOptions & { readonly groupLimit?: number | undefined }
+  readonly newId: () => string
+}
+
+export const toCheckedJob = Effect.fnUntraced(function*(
+  { defaults, encode, newId }: Input,
+  payload: unknown,
+  options: AddOptions
+): Effect.fn.Return<CheckedJob, Malformed> {
+  yield* refuseIf(
+    addProblem(options) ?? (options.debounce && "only add and run take debounce, for a job without children")
+  )
+  const json = yield* Effect.mapError(
+    encode(payload),
+    ({ message }) => malformed(`the payload is not valid: ${message}`)
+  )
+  return {
+    id: options.id ?? newId(),
+    payload: json,
+    isCustomId: options.id !== undefined,
+    delayMs: toMs(options.delay ?? 0) || undefined,
+    options: toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit)
+  }
+})
+
+/** Checks a job, and returns it as a command has it, with the trace of the present span. */
+export const toNewJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJob, RequestError> =>
+  Effect.withFiber((fiber) => {
+    const trace = traceOf(fiber)
+    return encodeJob(queue, trace === undefined ? checked : { ...checked, options: { ...checked.options, trace } })
+  })
+
+const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJob, RequestError> => {
+  const { clock, keys } = queue
+  const { delayMs, id, isCustomId, payload, replaces, options } = checked
+  const header = { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options }
+  const ticket = Buffer.from(encodeHeader(header, delayMs))
+  const job = { id, element: Buffer.from(payload), ticket, ...(replaces === true && { replaces }) }
+  // The job gets its longest key later, when nobody could be told that it is too long.
+  const problem = byteKey(longestKey(keys, id, options?.group?.name))
+  return Effect.andThen(
+    problem === undefined && options?.onChildFailure !== undefined
+      ? queue.requireLevel(firstLevel.failurePolicy, "jobs with onChildFailure")
+      : refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
+    delayMs === undefined
+      ? Effect.succeed(job)
+      : Effect.map(clock.after(delayMs), (dueMs) => ({ ...job, dueMs: Math.min(Math.ceil(dueMs), timeMax) }))
+  )
+}
+
+/** Returns a job without children as a command has it. */
+export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, options: AddOptions = {}) =>
+  options?.children === undefined
+    ? Effect.flatMap(toCheckedJob(input, payload, options), (checked) => toNewJob(queue, checked))
+    : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
+
+/** Adds a job, or replaces the one with the same key that has not begun. */
+export const debounce = Effect.fnUntraced(
+  function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
+    const { debounce: key = "", maxDelay, ...others } = options
+    yield* refuseIf(addProblem(options))
+    const checked = yield* toCheckedJob(input, payload, others)
+    if (maxDelay !== undefined) yield* queue.requireLevel(firstLevel.debounceOrder, "jobs with maxDelay")
+    const stored = maxDelay === undefined ? checked.options : { ...checked.options, maxDelayMs: toMs(maxDelay) }
+    const job = yield* toNewJob(queue, { ...checked, options: stored, id: debouncedId(key, 0) })
+    const { id = job.id, isNew } = yield* queue.sendAbout({ _tag: "Debounce", job: { ...job, id: key } })
+    return { id, isNew }
+  }
+)
+
+export const bytesOf = ({ element, id, ticket }: NewJob): number => element.length + id.length + ticket.length
+
+/** Returns an operation that adds a job in any transaction. Its result is true if the id is new. */
+export const adding = Effect.fnUntraced(
+  function*({ keys, store }: QueueClient, { dueMs, element: payload, id, ticket: header }: NewJob) {
+    const revision = yield* revisionNow(store, keys)
+    const placed = dueMs === undefined
+      ? operationsOf({ keys, store }, revision, (moves) => moves.wait(id, decodeHeader(header)))
+      : [Txn.put(keys.delayedUntil(dueMs, id), header)]
+    const { operation, resultOf } = Txn.if(Txn.isMissing(keys.job(id)), Txn.isMissing(keys.endOf(id)))
+      .then(Txn.put(keys.job(id), payload), ...placed)
+    const added: Txn.Operation<boolean> = { operation, resultOf: (result) => resultOf(result).succeeded }
+    return { id, ...added }
+  }
+)
+
+/** Returns a function that adds a job, and returns true if its id is new. */
+export const make = (queue: QueueClient): (job: NewJob) => Effect.Effect<boolean, RequestError> =>
+  shared((jobs) => queue.add(jobs), bytesOf, ({ id }) => weightOf(queue.keys.root + id))

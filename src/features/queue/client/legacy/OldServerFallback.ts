@@ -1,0 +1,164 @@
+/**
+ * Executes the commands of queues in the client, while servers of earlier versions can't. It runs
+ * their rules on the keys that it has read, and sends the changes as a transaction whose conditions
+ * say that these keys are still the same.
+ */
+import * as Array from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { firstLevel } from "../../../../domain/Features.ts"
+import * as Txn from "../../../../layers/kv/client/Txn.ts"
+import type * as KeyValueClient from "../../../../layers/kv/KeyValueClient.ts"
+import { namesBelow } from "../../../coordination/NameListing.ts"
+import type { Action, DispatchedJob, JobCommand } from "../../model/JobCommands.ts"
+import { encodeResult } from "../../model/JobResults.ts"
+import { fallbackJobsMax } from "../../model/Limits.ts"
+import { fits, type QueueKeys, splitKey } from "../../model/QueueKeys.ts"
+import type { Keys, Stored } from "../../model/rules/JobMoves.ts"
+import { Rules } from "../../model/rules/JobRules.ts"
+
+/** A worker begins its jobs after at most so many transactions. */
+const claimsMax = 8
+
+type Page = Txn.Page & { readonly revision: number }
+
+/** One run of the rules. A key that was not read yet counts as missing, and the run is repeated. */
+class Trial implements Keys {
+  readonly revision: number
+  readonly level = firstLevel.queueCommands - 1
+  readonly #pages: ReadonlyMap<string, Page>
+  /** Keys after "=", and prefixes after "<". */
+  readonly unread = new Set<string>()
+  readonly conditions = new Map<string, Txn.Condition>()
+  readonly changes = new Map<string, Stored | undefined>()
+
+  constructor(pages: ReadonlyMap<string, Page>) {
+    this.#pages = pages
+    this.revision = Math.max(0, ...[...pages.values()].map(({ revision }) => revision)) + 1
+  }
+
+  #read(name: string): Page | undefined {
+    if (!this.#pages.has(name)) this.unread.add(name)
+    return this.#pages.get(name)
+  }
+
+  #rely(key: string, entry: KeyValueClient.Entry | undefined): void {
+    this.conditions.set(key, Txn.revision(key).is(entry?.revision ?? 0))
+  }
+
+  readonly get = (key: string): Stored | undefined => {
+    if (this.changes.has(key)) return this.changes.get(key)
+    const [entry] = this.#read(`=${key}`)?.items ?? []
+    this.#rely(key, entry)
+    return entry
+  }
+
+  readonly first = (prefix: string, count: number): ReadonlyArray<Stored> => {
+    if (count <= 0) return []
+    const stored = this.#read(`<${prefix}`)?.items.filter(({ key }) => !this.changes.has(key)).slice(0, count) ?? []
+    for (const entry of stored) this.#rely(entry.key, entry)
+    const added = [...this.changes.values()].flatMap((one) => one?.key.startsWith(prefix) === true ? [one] : [])
+    return [...stored, ...added].toSorted((a, b) => a.key < b.key ? -1 : 1).slice(0, count)
+  }
+
+  /** Leaves out the changes of this run. That is safe, because the rules count before they add. */
+  readonly count = (prefix: string): number => {
+    const { count = 0, items = [], revision = 0 } = this.#read(`<${prefix}`) ?? {}
+    this.conditions.set(prefix, Txn.createRevision({ prefix }).isBelow(revision + 1))
+    return count - items.filter(({ key }) => this.changes.has(key) && this.changes.get(key) === undefined).length
+  }
+
+  readonly put = (key: string, value: string | Uint8Array): void => {
+    const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value
+    const { revision } = this
+    if (fits(key)) this.changes.set(key, { key, value: bytes, revision, createRevision: revision, lease: 0 })
+  }
+
+  readonly delete = (key: string): void => void this.changes.set(key, undefined)
+}
+
+const executePart = Effect.fnUntraced(
+  function*(store: KeyValueClient.Service, keys: QueueKeys, command: JobCommand, part: number) {
+    const pages = new Map<string, Page>()
+    const read = (name: string) =>
+      Effect.map(
+        store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, {
+          limit: 2 * fallbackJobsMax
+        }),
+        (page) => pages.set(name, page)
+      )
+    for (let claims = 0;;) {
+      const trial = new Trial(pages)
+      const rules = new Rules(trial, command, fallbackJobsMax)
+      // Jobs that several parts return keep their order.
+      rules.moves.next = part * fallbackJobsMax
+      const flags = encodeResult(command.action, rules.execute(command.action))
+      // A new job waits behind the revision of this read.
+      if (pages.size === 0) trial.unread.add(`=${keys.paused}`)
+      if (trial.unread.size > 0) {
+        yield* Effect.forEach(trial.unread, read, { concurrency: "unbounded", discard: true })
+        continue
+      }
+      if (trial.changes.size === 0) return flags
+      const changes = [...trial.changes].map(([key, one]) =>
+        one === undefined ? Txn.delete(key) : Txn.put(key, one.value)
+      )
+      const wakes = rules.moves.waiting === 0 ? [] : [Txn.delete({ prefix: keys.idle })]
+      const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
+      // More jobs can be due, or wanted, than one transaction moves.
+      const { action } = command
+      const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * fallbackJobsMax
+      if (succeeded && action._tag !== "Keep" && !(isClaimCut && ++claims < claimsMax)) return flags
+      pages.clear()
+    }
+  }
+)
+
+/** Ends are stored apart from claims, for which workers compete. */
+const split = (action: Action): ReadonlyArray<Action> => {
+  switch (action._tag) {
+    case "Add":
+      return Array.chunksOf(action.jobs, fallbackJobsMax).map((jobs) => ({ _tag: "Add", jobs }))
+    case "Log":
+      return [action]
+    case "Keep":
+      return [[], ...Array.chunksOf(action.keys, fallbackJobsMax)].map((keys) => ({ _tag: "Keep", keys }))
+    case "Work": {
+      const claim = { ...action, ends: [], canReceive: false }
+      const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0, ahead: 0 })
+      return [...Array.chunksOf(action.ends, fallbackJobsMax).map(ending), claim]
+    }
+    default:
+      // The other actions need the servers. Without flags, the caller knows that.
+      return []
+  }
+}
+
+export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command: JobCommand) =>
+  Effect.map(
+    Effect.forEach(split(command.action), (action, i) => executePart(store, keys, { ...command, action }, i)),
+    (flags): ReadonlyArray<boolean> => flags.flat()
+  )
+
+/** Returns the keys that a leader would check: turns, running jobs, logs, and groups that wait. */
+export const keysToCheck = (store: KeyValueClient.Service, keys: QueueKeys) =>
+  Stream.fromIterable([keys.running, keys.turns, keys.logs]).pipe(
+    Stream.flatMap((prefix) => Stream.map(store.scan({ prefix }, { keysOnly: true }), ({ key }) => key)),
+    Stream.concat(Stream.map(namesBelow(store, keys.waitingInGroups), keys.waitingIn))
+  )
+
+/** Sorts claimed jobs as they have waited. Only the history has the order within one revision. */
+export const inOrder = (store: KeyValueClient.Service, { waiting }: QueueKeys, jobs: ReadonlyArray<DispatchedJob>) => {
+  const sort = Effect.fnUntraced(
+    function*(some: Array.NonEmptyArray<DispatchedJob>): Effect.fn.Return<ReadonlyArray<DispatchedJob>> {
+      if (some.length === 1) return some
+      const before = store.range({ prefix: waiting }, { revision: some[0].revision - 1, keysOnly: true, limit: 128 })
+      const { items } = yield* Effect.orElseSucceed(before, () => ({ items: [] }))
+      const ids = items.map(({ key }) => splitKey(waiting, key).id)
+      return some.toSorted((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id))
+    }
+  )
+  const groups = Object.values(Array.groupBy(jobs, ({ revision }) => String(revision)))
+  const sorted = Effect.forEach(groups.toSorted(([a], [b]) => a.revision - b.revision), sort, { concurrency: 16 })
+  return Effect.map(sorted, (lists): ReadonlyArray<DispatchedJob> => lists.flat())
+}

@@ -1,0 +1,343 @@
+/** Finds, lists and counts jobs, and waits for their results. */
+import * as Array from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { encodeKey } from "../../../../layers/kv/client/KeyRange.ts"
+import * as Txn from "../../../../layers/kv/client/Txn.ts"
+import type * as KeyValueClient from "../../../../layers/kv/KeyValueClient.ts"
+import * as TestHooks from "../../../../services/time/TestHooks.ts"
+import type { AttemptError } from "../../model/AttemptErrors.ts"
+import { decodeChild, flowKeysOf, rangeIn } from "../../model/FlowRecords.ts"
+import { type Job, type JobHeader, type JobState, type Relatives, states } from "../../model/Job.ts"
+import type { JobRef, Range } from "../../model/JobCommands.ts"
+import { timeMax } from "../../model/Limits.ts"
+import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../../model/QueueKeys.ts"
+import * as Records from "../../model/QueueRecords.ts"
+import { stuckInWords } from "../../model/StuckJobs.ts"
+import { attemptError, failedStep, JobFailed, JobNotFound } from "../JobErrors.ts"
+import { count, countKey, findKey, readAll, revisionNow, run } from "../QueueClient.ts"
+import type { EndAfter, SharedEndWatch } from "./SharedEndWatch.ts"
+
+type Store = KeyValueClient.Service
+
+/** A job as the queue stores it, with its result as JSON. */
+export interface StoredJob extends Omit<Job<never, string>, "payload" | "errors" | "steps" | keyof Relatives> {
+  /** The payload as JSON. `undefined` if it is left out, or if the record lacks it. */
+  readonly payload: string | undefined
+  readonly header: JobHeader | undefined
+}
+
+/** A key that says in which state a job is. */
+export interface Place {
+  /** The revision at which the job had this state. */
+  readonly at: number
+  readonly state: JobState
+  readonly id: string
+  readonly entry: KeyValueClient.Entry
+}
+
+/**
+ * Returns the prefixes of the jobs in a state. The servers take jobs from a dead worker only once
+ * there is another one, because the first may return. Until then, they count as waiting.
+ */
+export const prefixes = (keys: QueueKeys, state: JobState, hasWorkers: boolean): ReadonlyArray<string> => {
+  const abandoned = hasWorkers ? [] : [keys.running]
+  if (state === "waiting") return [...abandoned, keys.waiting, keys.waitingInGroups, keys.blocked]
+  return state === "running" && !hasWorkers ? [] : [keys[state === "completed" ? "ended" : state]]
+}
+
+/** Returns true if the queue had a worker at a revision, or has one now. */
+export const hasWorkers = (store: Store, keys: QueueKeys, at: number = 0) =>
+  Effect.map(
+    store.range({ prefix: keys.workers }, { countOnly: true, ...(at > 0 && { revision: at }) }),
+    ({ count }) => count > 0
+  )
+
+/** Returns the prefixes of a state at a revision, or now. */
+export const prefixesAt = (store: Store, keys: QueueKeys, state: JobState, at: number = 0) =>
+  Effect.map(
+    state === "waiting" || state === "running" ? hasWorkers(store, keys, at) : Effect.succeed(true),
+    (isServed) => prefixes(keys, state, isServed)
+  )
+
+/** Returns the jobs of a queue that had this state at a revision. */
+export const places = (store: Store, keys: QueueKeys, state: JobState, at: number = 0) =>
+  Stream.fromIterableEffect(prefixesAt(store, keys, state, at)).pipe(
+    Stream.flatMap((prefix) => {
+      const entries = store.scan({ prefix }, at === 0 ? {} : { revision: at })
+      return Stream.map(entries, (entry): Place => ({ at, state, id: idIn(keys, prefix, entry.key), entry }))
+    }),
+    Stream.filter(({ entry }) => state !== "completed" || Records.decodeOutcome(entry.value).type === "completed")
+  )
+
+/** Counts the jobs in each state, at one revision. Those below `waitingIn` count as waiting. */
+export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, waitingIn: ReadonlyArray<string>) {
+  const { results: [paused, running, delayed, failed, ended, workers, stuck, ...waiting] } = yield* run(
+    store,
+    Txn.get(keys.paused),
+    count(keys.running),
+    count(keys.delayed),
+    count(keys.failed),
+    count(keys.ended),
+    count(keys.workers),
+    count(keys.stuck),
+    ...waitingIn.map(count)
+  )
+  const abandoned = workers.count === 0 ? running.count : 0
+  return {
+    waiting: waiting.reduce((sum, { count }) => sum + count, abandoned),
+    running: running.count - abandoned,
+    delayed: delayed.count,
+    failed: failed.count,
+    // Failed jobs have both keys.
+    completed: Math.max(0, ended.count - failed.count),
+    workers: workers.count,
+    isPaused: paused !== undefined,
+    ...stuck.count > 0 && { stuck: stuck.count }
+  }
+})
+
+/** The details of a job that its key contains. */
+type Found = Partial<Pick<StoredJob, "header" | "payload" | "progress" | "error" | "result">> & {
+  readonly at?: number | undefined
+}
+
+export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): Found => {
+  if (state === "completed") {
+    const { at, kept } = Records.decodeEnd(value)
+    return { header: kept?.header, payload: kept?.payload, at, result: kept?.result }
+  }
+  if (state === "failed") return { ...Records.decodeFailure(value), at: Number(splitKey(keys.failed, key).part) }
+  const { header, timeMs } = Records.decodeTimed(value)
+  if (state === "running") return { header, at: timeMs || undefined, progress: Records.readDetail(value) }
+  if (state === "waiting") return { header }
+  const error = Records.readDetail(value) as string | undefined
+  const dueMs = Number(splitKey(keys.delayed, key).part)
+  return { header, at: header.options?.suspended !== undefined && dueMs === timeMax ? undefined : dueMs, error }
+}
+
+/**
+ * Reads the payload of a job, which has its own key. If the job has ended since the revision, the
+ * payload is only in the history, which may be compacted.
+ */
+const readPayload = Effect.fnUntraced(function*(store: Store, key: string, revision: number) {
+  const { items: [now] } = yield* store.range({ key })
+  // A later job can have the same id.
+  if (now !== undefined && now.createRevision <= revision) return Records.textOf(now.value)
+  const past = yield* Effect.catchTag(store.get(key, { revision }), "Compacted", () => Effect.succeedNone)
+  return Option.getOrUndefined(Option.map(past, ({ value }) => Records.textOf(value)))
+})
+
+const readWorker = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, { entry }: Place) {
+  const id = splitKey(keys.running, entry.key).part
+  const { results: [worker, process] } = yield* readAll(store, Txn.get(keys.worker(id)), Txn.get(keys.hostOf(id)))
+  return worker && { label: Records.textOf(worker.value), ...Records.decodeHost(process?.value) }
+})
+
+/**
+ * Adds the worker, and the payload unless it is longer than `bytesMax`. Returns nothing if the job
+ * is gone by now, and the history, too.
+ */
+export const complete = Effect.fnUntraced(function*(
+  store: Store,
+  keys: QueueKeys,
+  place: Place,
+  bytesMax: number = Infinity
+): Effect.fn.Return<StoredJob | undefined, KeyValueClient.RangeError> {
+  const { id, state } = place
+  const { at, payload: kept, error, progress, result, header } = read(keys, place)
+  const isNeeded = state !== "completed" && (header?.payloadBytes ?? 0) <= bytesMax
+  const payload = isNeeded ? yield* readPayload(store, keys.job(id), place.at) : kept
+  if (isNeeded && payload === undefined) return undefined
+  const below = isHeldByChild(place, header)
+    ? yield* failureBelow(store, { queue: keys.name, id }, "latest")
+    : undefined
+  const stuck = state === "delayed" || state === "waiting" ? header?.options?.stuck : undefined
+  return {
+    id,
+    state,
+    payload,
+    header,
+    attempts: header?.attempts ?? 0,
+    priority: header?.options?.priority ?? 0,
+    group: header?.options?.group?.name,
+    at: at === undefined ? undefined : new Date(at),
+    worker: state === "running" ? yield* readWorker(store, keys, place) : undefined,
+    progress,
+    error: below?.message ?? error,
+    result,
+    ...stuck && { stuck: { expected: stuck.expected, actual: stuck.actual }, error: stuckInWords(stuck) }
+  }
+})
+
+/**
+ * Returns the jobs of a queue in these states, one state after the other, and each in the order in
+ * which they run or have ended. Reads all of them at one revision, because a job that changes its
+ * state meanwhile would appear twice, or not at all. If that revision is compacted before the end,
+ * reads the jobs that are left at once, as they are then.
+ */
+export const list = (store: Store, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
+  Stream.suspend(() => {
+    const seen = new Set<string>()
+    const placesAt = (at: number) =>
+      Stream.flatMap(Stream.fromIterable(new Set(chosen)), (state) => places(store, keys, state, at))
+    const unseen = Stream.filter(
+      Stream.unwrap(Effect.map(revisionNow(store, keys), placesAt)),
+      ({ id }) => !seen.has(id)
+    )
+    const rest = Effect.retry(Stream.runCollect(unseen), { times: 5, while: ({ _tag }) => _tag === "Compacted" })
+    const jobAt = Effect.fnUntraced(function*(place: Place) {
+      return (yield* complete(store, keys, place)) ?? (yield* get(store, keys, place.id))
+    })
+    return Stream.tap(unseen, ({ id }) => Effect.succeed(seen.add(id))).pipe(
+      Stream.catchTag("Compacted", () => Stream.fromIterableEffect(rest)),
+      Stream.mapEffect(jobAt, { concurrency: 16 }),
+      Stream.filter((job): job is StoredJob => job !== undefined && chosen.includes(job.state))
+    )
+  })
+
+/**
+ * Finds the key that says in which state a job is. Servers of earlier versions can't, so the client
+ * reads the keys of the queue then, at one revision.
+ */
+export const find = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
+  const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })
+  const isServed = found?.entry.key.startsWith(keys.running) !== true || (yield* hasWorkers(store, keys))
+  const state = states.find((one) =>
+    prefixes(keys, one, isServed).some((prefix) => found?.entry.key.startsWith(prefix))
+  )
+  if (found !== undefined && state !== undefined) return { ...found, state, id }
+  const { results: [job, ended], revision: at } = yield* readAll(store, countKey(keys.job(id)), Txn.get(keys.endOf(id)))
+  if (ended !== undefined) {
+    const end = Records.decodeOutcome(ended.value)
+    if (end.type === "completed") return { at, state: "completed", id, entry: ended } as Place
+    const { items: [failed] } = yield* store.range({ key: keys.failedAt(end.at, id) }, { revision: at })
+    if (failed !== undefined) return { at, state: "failed", id, entry: failed } as Place
+  }
+  if (job.count === 0) return undefined
+  const all = Stream.flatMap(Stream.make("running", "delayed", "waiting"), (one) => places(store, keys, one, at))
+  return Option.getOrUndefined(yield* Stream.runHead(Stream.filter(all, (place) => place.id === id)))
+})
+
+export const get = (store: Store, keys: QueueKeys, id: string, bytesMax?: number) =>
+  Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
+
+/** Any client of the store can have changed the errors, so this leaves out a damaged line. */
+const decodeError = (line: string): Result.Result<AttemptError, unknown> =>
+  Result.try(() => {
+    const [attempt, atMs, details] = JSON.parse(line)
+    return Schema.decodeUnknownSync(attemptError)({ ...details, attempt, at: new Date(atMs) })
+  })
+
+/** Returns the errors of a job's attempts. Those of an earlier job with its id may still exist. */
+export const errorsOf = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
+  const { results: [stored, { items: [job] }] } = yield* readAll(
+    store,
+    Txn.get(keys.errorsOf(id)),
+    Txn.range({ key: keys.job(id) }, { keysOnly: true })
+  )
+  const isOwn = stored !== undefined && stored.revision > (job?.createRevision ?? 0)
+  const errors = isOwn ? Array.filterMap(Records.textOf(stored.value).split("\n").slice(0, -1), decodeError) : []
+  return errors.length === 0 ? {} : { errors }
+})
+
+/** A parent that has failed with a child gets the error of that one, too. */
+const failureOf = Effect.fnUntraced(
+  function*(store: Store, keys: QueueKeys, place: Place): Effect.fn.Return<JobFailed, KeyValueClient.RangeError> {
+    const { entry, id } = place
+    const { error: own = "", header: { attempts = 0 }, reason } = Records.decodeFailure(entry.value)
+    const queue = keys.name
+    const below = reason === "ChildFailed" ? yield* failureBelow(store, { queue, id }) : undefined
+    const error = below === undefined ? own : `${own}: ${below.error}`
+    const stored = yield* errorsOf(store, keys, id)
+    const step = failedStep(attempts, stored.errors)
+    return new JobFailed({ queue, id, attempts, error, ...stored, ...step !== undefined && { step } })
+  }
+)
+
+/** Returns true if the token lacks a right. A flow can have jobs in the queues of other teams. */
+export const isHidden = (error: KeyValueClient.RangeError): boolean =>
+  error._tag === "Unauthorized" && error.part !== undefined
+
+/**
+ * Returns the failure of a job on any level below a parent: below its first child that has one,
+ * the first of a range, or the latest.
+ */
+export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef, among?: Range | "latest") {
+  const prefix = flowKeysOf(parent).failed
+  const keys = typeof among === "object" ? rangeIn(prefix, among) : { prefix }
+  const { items: [first] } = yield* store.range(keys, { limit: 1, descending: among === "latest" })
+  if (first === undefined) return undefined
+  const { id, queue } = decodeChild(first.value)
+  // The leader follows a retry a moment later.
+  const found = find(store, keysOf(queue), id)
+  const job = yield* Effect.catchIf(found, isHidden, () => Effect.succeed("hidden" as const))
+  if (job === "hidden") {
+    return new JobFailed({ queue, id, attempts: 0, error: "this token may not read its attempts or its error" })
+  }
+  return job?.state === "failed" ? yield* failureOf(store, keysOf(queue), job) : undefined
+})
+
+const isHeldByChild = ({ state }: Place, header: JobHeader | undefined): boolean =>
+  state === "delayed" && header?.options?.suspended === "for children"
+
+/**
+ * Returns that failure if it holds up the parent. Children that have lost a race don't, and they
+ * come before those of the step in which the parent waits.
+ */
+export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
+  const failure = yield* failureBelow(store, { queue: keys.name, id })
+  const place = failure && (yield* find(store, keys, id))
+  if (place === undefined) return undefined
+  const { header } = read(keys, place)
+  if (isHeldByChild(place, header)) return yield* failureBelow(store, { queue: keys.name, id }, "latest")
+  const hasFailedWithChild = place.state === "failed" &&
+    Records.decodeFailure(place.entry.value).reason === "ChildFailed"
+  return place.entry.key.startsWith(keys.blocked) || hasFailedWithChild ? failure : undefined
+})
+
+/** A job can add children later. Only a slow job gets a watch for them, so quick ones cost less. */
+const childrenMs = 500
+
+/** A job can be removed without a trace, so a waiting program also looks for it now and then. */
+const lookMs = 10_000
+
+/** Returns true when a job has ended, and false if the caller must look again. */
+const awaitEnd = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string, endAfter: EndAfter) {
+  const queue = keys.name
+  const key = keys.endOf(id)
+  const flow = flowKeysOf({ queue: keys.name, id })
+  const reads = [keys.job(id), key, fits(flow.member) ? flow.member : key].map(countKey)
+  const { results: [present, ended, member], revision } = yield* readAll(store, ...reads)
+  if (ended?.count !== 0) return true
+  if (present?.count === 0) return yield* new JobNotFound({ queue, id })
+  const failure = member?.count === 1 ? yield* failureHolding(store, keys, id) : undefined
+  if (failure !== undefined) return yield* failure
+  const options = { from: revision + 1, valuesOf: [], atLeader: true }
+  const failures = Effect.suspend(() => Stream.runHead(store.watch({ prefix: flow.failed }, options)))
+  const below = fits(flow.member) ? Effect.delay(failures, member?.count === 1 ? 0 : childrenMs) : Effect.never
+  const others = Effect.as(Effect.raceFirst(below, TestHooks.of(store).pausePolling(lookMs)), false)
+  return yield* Effect.catch(
+    Effect.raceFirst(endAfter(revision), others),
+    () => Effect.as(Effect.sleep("1 second"), false)
+  )
+})
+
+/** Waits for the end of a job, and returns its result as JSON. The payload stays on the servers. */
+export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string, ends: SharedEndWatch) {
+  const queue = keys.name
+  const key = keys.endOf(id)
+  for (;;) {
+    if (!(yield* ends.around(id, (endAfter) => awaitEnd(store, keys, id, endAfter)))) continue
+    const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
+    const { kept, type } = found === undefined ? {} : Records.decodeEnd(found.entry.value)
+    if (type === "completed") return kept?.result ?? ""
+    const job = yield* find(store, keys, id)
+    if (job === undefined) return yield* new JobNotFound({ queue, id })
+    if (job.state === "completed") return read(keys, job).result ?? ""
+    if (job.state === "failed") return yield* Effect.flatMap(failureOf(store, keys, job), Effect.fail)
+  }
+})

@@ -1,0 +1,227 @@
+/** The steps of a job, for programs with Effect. */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type * as Option from "effect/Option"
+import { isFunction } from "effect/Predicate"
+import type * as Schema from "effect/Schema"
+import * as Arguments from "../../../../layers/kv/Arguments.ts"
+import type * as Txn from "../../../../layers/kv/client/Txn.ts"
+import { type Format, formatOf } from "../../../../layers/kv/client/TypedValues.ts"
+import * as KnownOptions from "../../../../services/options/KnownOptions.ts"
+import type { ChildJob } from "../../model/JobOptions.ts"
+import { Unrecoverable } from "../JobErrors.ts"
+import { retriesProblem, retryNames, type StepRetries } from "../RetryBackoff.ts"
+import { waitForChildren } from "./calls/ChildCalls.ts"
+import type { JobSteps } from "./calls/JobSteps.ts"
+import { step, transaction } from "./calls/StepCalls.ts"
+import { sleep, type Until, waitFor } from "./calls/WaitCalls.ts"
+import type { StepError } from "./records/StepJournal.ts"
+import { plainJson } from "./StepFormats.ts"
+
+/**
+ * Options of a step.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface StepOptions<A> {
+  /**
+   * The type of the stored value. Default: any value of JSON, in which a date becomes text.
+   *
+   * If it refuses a stored value, the job is left to other workers.
+   */
+  readonly schema?: Schema.Codec<A, unknown> | undefined
+}
+
+/**
+ * Options of a message.
+ *
+ * @category options
+ * @since 0.3.0
+ */
+export interface SendOptions {
+  /** Lets the message queue up behind others of its name. One with a repeated key is dropped. */
+  readonly key?: string | undefined
+}
+
+/**
+ * The type of a value after it was stored as JSON. For example, a `Date` becomes a `string`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type AsJson<A> = A extends { readonly toJSON: (key: never) => infer J } ? (J extends A ? J : AsJson<J>)
+  : A extends string | number | boolean ? A
+  : A extends readonly [unknown, ...Array<unknown>] ? { [K in keyof A]: AsJson<A[K]> }
+  // The compiler would expand a recursive list without an end, if it were mapped like the others.
+  : A extends ReadonlyArray<infer E> ? Array<AsJson<E>>
+  : A extends object ? { [K in keyof A]: AsJson<A[K]> }
+  : A
+
+interface NoSchema {
+  readonly schema?: undefined
+}
+
+/** The result of a step that has the options `O`. */
+type ResultOf<A, O> = O extends { readonly schema: object } ? A
+  : "schema" extends keyof O ? (O extends NoSchema ? AsJson<A> : A | AsJson<A>)
+  : AsJson<A>
+
+/** The part of a database's transaction that a step needs. Databases are built on queues. */
+export interface Sealable {
+  readonly require: (condition: Txn.Condition) => Effect.Effect<void, unknown>
+  readonly store: (operation: Txn.Operation<unknown>) => Effect.Effect<void, unknown>
+}
+
+type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
+
+/**
+ * The steps of a running job. After a failure or a wait, the work runs from its start again. Its
+ * calls then get their stored results and errors, by name and in their original order.
+ *
+ * **Details**
+ *
+ * Only `sleep`, `waitFor` and a failed step can repeat a name. A job leaves its worker once all its
+ * open calls wait. A negative or past time is due at once. The earlier event wins a race, even if
+ * no worker runs at that time.
+ *
+ * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
+ * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
+ *
+ * A wait interrupts all effects outside of steps, but a workflow keeps their timers. It releases a
+ * lock, and the next run takes it again.
+ * Without `Effect.scoped`, a lock from `Lock.acquire` belongs to the
+ * scope around the worker.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Steps {
+  /**
+   * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
+   * same `key`, which other systems can use for idempotency.
+   *
+   * A step can contain steps, which retry with its options, but no waits. A result that can't be
+   * stored, such as a `Response`, `Map` or `bigint`, fails the job without reaching `catch`.
+   */
+  readonly step: <A, E, R, O extends StepOptions<A> & StepRetries = NoSchema>(
+    name: string,
+    work: Effect.Effect<A, E, R> | ((step: { readonly key: string }) => Effect.Effect<A, E, R>),
+    options?: O & StepOptions<A> & StepRetries
+  ) => Effect.Effect<ResultOf<A, O>, E | StepError, R>
+  /** Runs a transaction of a database, which takes effect exactly once. */
+  readonly transaction: <T extends Sealable, A, E, R, O extends StepOptions<A> & StepRetries = NoSchema>(
+    name: string,
+    database: { readonly transaction: (body: (tx: T) => Effect.Effect<void>) => Effect.Effect<void, unknown> },
+    body: (tx: T) => Effect.Effect<A, E, R>,
+    options?: O & StepOptions<A> & StepRetries
+  ) => Effect.Effect<ResultOf<A, O>, E | FailureOf<T> | StepError, R>
+  /** Lets the job leave its worker for a time, or until a date. That interrupts the work. */
+  sleep(name: string, until: Until): Effect.Effect<void, StepError>
+  /**
+   * Waits in the same way for the next message with this name. Has none after `timeout`.
+   *
+   * An interrupted wait leaves its message to the next one.
+   */
+  waitFor<A = unknown>(
+    name: string,
+    options?: StepOptions<A> & { readonly timeout?: Until | undefined }
+  ): Effect.Effect<Option.Option<A>, StepError>
+  /**
+   * Adds jobs once, waits for them in the same way, and returns their results in their order.
+   *
+   * Children without `queue` run this handler. A failed child affects only this call, which fails
+   * with `onChildFailure: "fail"`. By default, `run` and the job's `error` report the child once
+   * the job waits for nothing else. A job that completes removes its failed and waiting children.
+   */
+  readonly waitForChildren: (
+    name: string,
+    children: ReadonlyArray<Omit<ChildJob, "children">>
+  ) => Effect.Effect<ReadonlyArray<unknown>, StepError>
+}
+
+const formatIn = <A>({ schema }: StepOptions<A>): Format<A, A> => schema === undefined ? plainJson : formatOf(schema)
+
+/** Runs a step unless its options are wrong, or `problem` is set. No attempt would differ. */
+export const checked = <A, E, R>(
+  steps: () => JobSteps,
+  options: object,
+  names: ReadonlyArray<string>,
+  run: () => Effect.Effect<A, E, R>,
+  problem?: string
+): Effect.Effect<A, E | Unrecoverable, R> =>
+  Effect.suspend((): Effect.Effect<A, E | Unrecoverable, R> => {
+    const known = Object.fromEntries(names.map((name) => [name, true as const]))
+    const found = problem ?? Arguments.options(options) ?? KnownOptions.problem(options, known, "this step") ??
+      retriesProblem(options)
+    return found === undefined ? run() : steps().refuse(found)
+  })
+
+/** Effect would end the fiber of the worker at any other value, past all handlers. */
+export const effectOf = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.isEffect(work)
+    ? work
+    : Effect.die(new TypeError("the work of a job or step must be an effect; wrap a promise in Effect.tryPromise"))
+
+const wrongTransaction = "with Effect, job.transaction takes the result of Database.named, and a function; "
+  + "write job.transaction(\"book\", shop, (tx) => tx.run(…)), or use job.step for another database"
+
+/** A program may wrap its database, so only the result shows that a library is not for Effect. */
+const transactionEffect = (result: unknown): Effect.Effect<void, Unrecoverable> => {
+  if (Effect.isEffect(result)) return result as Effect.Effect<void>
+  // Such a library runs no effect, so its transaction is empty.
+  if (result instanceof Promise) result.catch(() => {})
+  return Effect.fail(new Unrecoverable(wrongTransaction))
+}
+
+const interruptsOthers = Effect.logWarning(
+  "a job has left to wait, which interrupts all effects beside the wait, in work even Effect.timeout; put them into steps, or use the option timeout"
+)
+
+/** A wait in another fiber than the work has something beside it. Warns unless that is a step. */
+const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.onInterrupt(
+    wait,
+    () =>
+      Effect.withFiber((fiber) =>
+        fiber !== work && steps.suspension && !steps.hasOverlap ? interruptsOthers : Effect.void
+      )
+  )
+
+/** Call it in the fiber of the work. */
+export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent()): Steps => ({
+  step: (name, work, options: object = {}) =>
+    checked(
+      steps,
+      options,
+      ["schema", ...retryNames],
+      () =>
+        step(steps(), name, formatIn(options), options, (key) =>
+          Effect.isEffect(work) ? work : effectOf(isFunction(work) ? work({ key }) : work))
+    ) as never,
+  transaction: (name, database, body, options: object = {}) =>
+    checked(
+      steps,
+      options,
+      ["schema", ...retryNames],
+      () =>
+        transaction(steps(), name, formatIn(options), options, (seal) =>
+          transactionEffect(database.transaction(Effect.fnUntraced(function*(tx: Parameters<typeof body>[0]) {
+            const { condition, operation } = yield* seal(yield* body(tx))
+            yield* tx.require(condition)
+            yield* tx.store(operation)
+            // A database passes on the errors and the needs of its body.
+          }) as never))),
+      isFunction(database?.transaction) && isFunction(body) ? undefined : wrongTransaction
+    ) as never,
+  sleep: (name, until) => Effect.suspend(() => waiting(steps(), fiber, sleep(steps(), name, until))),
+  waitFor: (name, options = {}) =>
+    checked(
+      steps,
+      options,
+      ["schema", "timeout"],
+      () => waiting(steps(), fiber, waitFor(steps(), name, formatIn(options), options.timeout))
+    ),
+  waitForChildren: (name, children, options: object = {}) =>
+    checked(steps, options, [], () => waiting(steps(), fiber, waitForChildren(steps(), name, children)))
+})

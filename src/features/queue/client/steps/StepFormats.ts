@@ -1,0 +1,30 @@
+/** Encodes the results of steps, and decodes results and messages. */
+import * as Effect from "effect/Effect"
+import * as Json from "../../../../layers/kv/client/Json.ts"
+import type { Format } from "../../../../layers/kv/client/TypedValues.ts"
+import { parsePayload } from "../adding/AddJob.ts"
+import { Declined, type Unrecoverable } from "../JobErrors.ts"
+import { unstorable } from "./records/StepJournal.ts"
+
+/** The format of results without a schema. Later attempts must get the same value as the first. */
+export const plainJson: Format<unknown, never> = {
+  encode: (value) =>
+    value === undefined
+      ? Effect.succeed("")
+      : Effect.mapError(Effect.fromResult(Json.toText(value)), (message) => ({ message })),
+  decode: (text) => Effect.sync(() => parsePayload(text) as never)
+}
+
+export const encode = <A>(name: string, format: Format<A, A>, result: A): Effect.Effect<string, Unrecoverable> =>
+  Effect.suspend(() => format.encode(result)).pipe(
+    Effect.mapError(({ message }) => unstorable(name, message)),
+    Effect.catchDefect((defect) => Effect.fail(unstorable(name, String(defect))))
+  )
+
+/** During a deployment, a worker with another version of the schema may know the value. */
+export const decode = <A>(name: string, format: Format<A, A>, text: string): Effect.Effect<A, Unrecoverable> =>
+  Effect.mapError(
+    format.decode(text),
+    ({ message }) =>
+      new Declined(`step ${JSON.stringify(name)} needs a schema that accepts its stored value: ${message}`)
+  )

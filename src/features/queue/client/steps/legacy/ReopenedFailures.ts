@@ -1,0 +1,240 @@
+/**
+ * The failures of one timeline in `work`. A failure stays in the history, unless the work fails
+ * with it or right after it, or may have misread it. It is then reopened, and its step runs again.
+ */
+import * as Array from "effect/Array"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { briefly } from "../../../../../layers/kv/client/ShutdownDeadline.ts"
+import { ownFailure, parsePath, pathOf } from "../../../model/StepRecords.ts"
+import { type Ending, released } from "../../HeldJobs.ts"
+import { RetryLater, Unrecoverable } from "../../JobErrors.ts"
+import { find } from "../../RetryBackoff.ts"
+import { failureOf, type Failures, type Restore, type RunOfFailures } from "../order/Failures.ts"
+import type { Call, Sequencer } from "../order/Sequencer.ts"
+import { attemptsPath, type Entry, type Failure, failureIn, reopenedRecords } from "../records/History.ts"
+import type { StepError, StepJournal } from "../records/StepJournal.ts"
+import * as StoredErrors from "../records/StoredErrors.ts"
+import { WatchedCopy } from "./WatchedCopy.ts"
+
+interface Given {
+  readonly path: string
+  readonly failure: Failure
+  readonly error: unknown
+  /** The number of calls that had begun when the work got it. */
+  readonly callCount: number
+  /** Its position in the timeline, if an earlier run has stored it. */
+  readonly position?: number
+  readonly copy?: WatchedCopy
+}
+
+/** Programs that know neither `attempts` nor `errors` may rely on getting the original error. */
+const mayBeMisread = ({ copy, failure }: Given): boolean =>
+  copy !== undefined && copy.missed.size > 0 && !copy.isListed && failure.isLast !== true
+
+/** One transaction reopens so many failures. */
+const batchSize = 16
+
+export class ReopenedFailures implements Failures {
+  readonly #journal: StepJournal
+  readonly #sequencer: Sequencer
+  readonly #run: RunOfFailures
+  readonly #scope: string
+  readonly #given: Array<Given> = []
+  /** The replayed failures after which the work has not yet made a call that earlier runs made. */
+  readonly #unconfirmed = new Set<Given>()
+
+  constructor(run: RunOfFailures, sequencer: Sequencer, scope: string) {
+    this.#run = run
+    this.#journal = run.journal
+    this.#sequencer = sequencer
+    this.#scope = scope
+  }
+
+  /** Stores a failure, and then fails with its original cause. */
+  store<E>(call: Call, cause: Cause.Cause<E>, more: Partial<Failure> = {}): Effect.Effect<never, E | StepError> {
+    const reopened = this.#journal.known(pathOf("retried", parsePath(call.id).name))
+    // Each run of this work needs the original error, so the step has to run in each.
+    if (more.isLast !== true && reopened !== undefined && failureIn(reopened).isMisread) return Effect.failCause(cause)
+    const failure: Failure = { ...failureOf(this.#run, this.#scope, call, cause), ...more }
+    const path = this.#journal.newPath("failed")
+    const given = { path, failure, error: Cause.squash(cause), callCount: this.#sequencer.callCount }
+    // An interrupted write may succeed, so the end of the attempt must know of it.
+    this.#given.push(given)
+    return Effect.flatMap(this.#sequencer.commit(call, { path, text: JSON.stringify(failure) }), () => {
+      given.callCount = this.#sequencer.callCount
+      return Effect.failCause(cause)
+    })
+  }
+
+  /** Fails with a stored error, which has the type of the original one. */
+  replay({ path, position }: Entry, failure: Failure): Effect.Effect<never> {
+    const copy = new WatchedCopy(failure.error, this.#run.worker.steps.errors)
+    const { callCount } = this.#sequencer
+    const given: Given = { path, failure, error: Cause.squash(copy.cause), callCount, position, copy }
+    this.#given.push(given)
+    if (this.#isFollowed(given)) this.#unconfirmed.add(given)
+    return Effect.failCause(copy.cause as Cause.Cause<never>)
+  }
+
+  noteCall(id: string): void {
+    for (const given of this.#unconfirmed) {
+      const { timeline } = this.#sequencer
+      const begunAt = timeline?.begunAt.get(id) ?? timeline?.reopenedAt.get(id) ??
+        (this.#journal.known(id) ? Infinity : 0)
+      if (begunAt > (given.position ?? 0)) this.#unconfirmed.delete(given)
+    }
+  }
+
+  /** Notes the errors that the work throws, although an earlier run has gone on after them. */
+  noteThrown(cause: Cause.Cause<unknown>): void {
+    for (const given of this.#thrownBy(cause)) if (this.#unconfirmed.has(given)) given.copy?.suspectClass()
+  }
+
+  #isFollowed({ callCount, position = Infinity }: Given): boolean {
+    return this.#sequencer.settledCount > callCount || (this.#sequencer.timeline?.lastBegunAt ?? 0) > position
+  }
+
+  /** Several steps can fail with one value, such as a text. The latest of them has thrown it. */
+  #thrownBy(cause: Cause.Cause<unknown>): ReadonlyArray<Given> {
+    if (this.#given.length === 0) return []
+    // An earlier run has compensated for this error, and only a gap in its copy causes the throw.
+    const isMistaken = (given: Given): boolean =>
+      given.copy?.isListed === true && given.copy.missed.size > 0 && this.#unconfirmed.has(given)
+    const latest = new Map(this.#given.map((given) => [given.error, given]))
+    return [...StoredErrors.thrownBy(cause)].flatMap((error) => latest.get(error) ?? []).filter((given) =>
+      !isMistaken(given)
+    )
+  }
+
+  /** Returns true if the work throws only errors of earlier attempts. */
+  #isStale(cause: Cause.Cause<unknown>): boolean {
+    const thrown = this.#thrownBy(cause)
+    return thrown.length > 0 &&
+      thrown.every(({ failure }) => !failure.isLast && failure.attempt !== this.#journal.attempt)
+  }
+
+  /** Returns true if the work throws the error of a step that has used up its own attempts. */
+  isExhausted(cause: Cause.Cause<unknown>): boolean {
+    return this.#thrownBy(cause).some(({ failure }) => failure.isLast)
+  }
+
+  /**
+   * Reopens the failures whose stored errors have led the work off its history, for example past an
+   * `instanceof`. Returns true if the work must therefore begin again.
+   */
+  restartIfMisread(cause?: Cause.Cause<unknown>): Effect.Effect<boolean, StepError> {
+    if (!this.#given.some(mayBeMisread)) return Effect.succeed(false)
+    const isRepetition = cause !== undefined && !this.#sequencer.writer.hasAppended
+    const thrown = isRepetition ? this.#thrownBy(cause) : []
+    const misread = [...new Set([...this.#unconfirmed, ...thrown])].filter(mayBeMisread)
+    if (misread.length === 0) return Effect.succeed(false)
+    const names = misread.map(({ failure }) => JSON.stringify(parsePath(failure.call).name)).join(", ")
+    const warning = Effect.logWarning(
+      `${this.#run.title} treats the stored error of step ${names} differently from the original, so that step runs again in every run; to keep the error, list its class in the worker's option errors`
+    )
+    return Effect.map(Effect.andThen(this.#reopen(misread, true), warning), () => {
+      this.#run.suspension = released
+      return true
+    })
+  }
+
+  readonly afterRun = Effect.fnUntraced(
+    function*(this: ReopenedFailures, exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore) {
+      const run = this.#run
+      const cause = exit !== undefined && Exit.isFailure(exit) ? exit.cause : Cause.empty
+      this.noteThrown(cause)
+      for (const part of this.#given.flatMap(({ copy }) => [...copy?.missed ?? []])) {
+        yield* run.worker.steps.warnOnce(
+          `has looked at ${part} of a step's stored error, which lacks it; list the error's class in the worker's option errors, or decide inside the step and throw a plain error`
+        )
+      }
+      if (exit === undefined || run.suspension !== undefined || !this.#given.some(mayBeMisread)) return
+      // A result that may rest on a misread error must not complete the job.
+      const checked = yield* Effect.exit(restore(Effect.orDie(this.restartIfMisread(cause))))
+      if (Exit.isFailure(checked)) run.suspension = released
+    }
+  )
+
+  afterAttempt(cause: Cause.Cause<unknown>, ending: Effect.Effect<Ending>, restore: Restore): Effect.Effect<Ending> {
+    // Parallel branches throw their errors one at a time, which must not cost an attempt each.
+    const isFree = this.#isStale(cause) && !find(cause, Unrecoverable) && !find(cause, RetryLater)
+    if (!isFree) return Effect.tap(ending, ({ _tag }) => this.#tryReopening(cause, _tag === "Failed", restore))
+    // An error that stays would restart the job for ever.
+    return Effect.flatMap(
+      this.#tryReopening(cause, false, restore),
+      (isDone) => isDone ? Effect.succeed(released) : ending
+    )
+  }
+
+  #warnOfKept(): Effect.Effect<void> {
+    const replayed = this.#given.findLast(({ position }) => position !== undefined)
+    if (replayed === undefined) return Effect.void
+    const name = JSON.stringify(parsePath(replayed.failure.call).name)
+    return Effect.logWarning(
+      `${this.#run.title} has failed without running a step, and the caught error of step ${name} stays; to run that step again, pass its error as the cause of yours, or call retryStep`
+    )
+  }
+
+  /**
+   * Lets the steps run again with which an attempt has failed. Returns false if that is refused.
+   * The next attempt then gets the same errors, and reopens them.
+   */
+  #tryReopening(cause: Cause.Cause<unknown>, isForGood: boolean, restore: Restore): Effect.Effect<boolean> {
+    const run = this.#run
+    const sequencer = this.#sequencer
+    const hasSlowCalls = sequencer.writer.hasSlowCalls || sequencer.timeline?.hasSlowCalls === true
+    const isOwn = this.#thrownBy(cause).length === 0
+    const isStuck = isOwn && !sequencer.writer.hasAppended
+    const isTimeout = [...StoredErrors.thrownBy(cause)].some((error) => Object(error).name === "TimeoutError")
+    // The work may have failed because a timer has won against a step, as it would in each replay.
+    const liftsTimers = hasSlowCalls && isOwn && (isStuck || isForGood || isTimeout)
+    const write = Effect.isSuccess(Effect.all([
+      this.reopen(cause, isForGood),
+      liftsTimers ? run.journal.replace([], new Map([[ownFailure, ""]])) : Effect.void,
+      isStuck ? this.#warnOfKept() : Effect.void
+    ]))
+    const hurry = () =>
+      run.job.isLost === true
+        ? Effect.void
+        : briefly(run.worker.queue.store, Effect.interruptible(Effect.asVoid(write)))
+    return Effect.catchCause(
+      Effect.onInterrupt(restore(write), hurry),
+      (ended) => Effect.succeed(Cause.hasInterruptsOnly(ended))
+    )
+  }
+
+  /**
+   * Reopens failures after the work has thrown. With `isForGood`, only an operator lets the job run
+   * again.
+   */
+  reopen(cause: Cause.Cause<unknown>, isForGood: boolean = false): Effect.Effect<void, StepError> {
+    const ignored = this.#run.host.ignored()
+    const thrown = new Set(this.#thrownBy(cause))
+    const hasNewAttempts = isForGood || Cause.squash(cause) instanceof RetryLater
+    const isReopened = (given: Given): boolean => {
+      const isUnused = !this.#isFollowed(given) || (given.position === undefined && ignored.has(given.error))
+      return given.failure.isLast === true ? hasNewAttempts && isUnused : isUnused || thrown.has(given)
+    }
+    // A loop that retries one name gets all its rounds again. The first round is reopened last.
+    const reopened = new Set(this.#given.filter(isReopened))
+    const names = new Set([...reopened].map(({ failure }) => parsePath(failure.call).name))
+    const isEarlierRound = ({ failure: { call, isLast, refused } }: Given): boolean =>
+      isLast !== true && refused === undefined && names.has(parsePath(call).name)
+    return this.#reopen(
+      this.#given.filter((given) => reopened.has(given) || isEarlierRound(given)).toReversed(),
+      undefined
+    )
+  }
+
+  /** Deletes the records, so that a job can fail any number of times without growing. */
+  #reopen(all: ReadonlyArray<Given>, isMisread: true | undefined): Effect.Effect<void, StepError> {
+    const reopenSome = (some: ReadonlyArray<Given>): Effect.Effect<void, StepError> => {
+      const put = reopenedRecords(some.map(({ failure }) => ({ ...failure, isMisread })))
+      const attempts = some.flatMap(({ failure }) => failure.isLast === true ? [attemptsPath(failure.call)] : [])
+      return this.#journal.replace([...some.map(({ path }) => path), ...attempts], put)
+    }
+    return Effect.forEach(Array.chunksOf(all, batchSize), reopenSome, { discard: true })
+  }
+}

@@ -1,0 +1,313 @@
+/**
+ * Reads the records of a job as its history: the outcomes of its calls in the order in which the
+ * work has got them, each with the calls that had begun before. `StepRecords.ts` has the format.
+ */
+import { escape } from "../../../../../layers/kv/ReservedPrefixes.ts"
+import { ownFailure, parsePath, pathOf, type StepRecord } from "../../../model/StepRecords.ts"
+import type { StoredError } from "./StoredErrors.ts"
+
+export interface StoredRecord extends StepRecord {
+  readonly revision: number
+}
+
+/** The records of a job by their paths, the oldest first. */
+export type Records = ReadonlyMap<string, StoredRecord>
+
+/** A replay has left the stored order: the outcome of `to` has followed the outcome of `from`. */
+export type Jump = readonly [from: string, to: string]
+
+/** A fact about the timers of a handler with Effect. `Timers.ts` names them. */
+export type TimerFact =
+  | readonly [kind: "begun", timer: string, ms: number, place: string]
+  | readonly [kind: "fired", timer: string, atMs: number]
+  /** The handler has begun, or has got the latest outcome. */
+  | readonly [kind: "time", unused: "", atMs: number]
+  /** The job has left its worker while the timer was pending. */
+  | readonly [kind: "due", timer: string, dueMs: number]
+  /** The handler has interrupted a call after a timer had fired. */
+  | readonly [kind: "dropped", call: string]
+
+/** Its times are those of the leader. */
+export interface StoredTimer {
+  readonly name: string
+  readonly ms: number
+  due?: number
+  fired?: number
+}
+
+/** Adds to the history what other records don't show. In `work`, a lone step needs none. */
+export interface Note {
+  /** The step in whose work the calls were made. The work of the job has none. */
+  readonly scope?: string | undefined
+  /** The call whose outcome has the same revision. */
+  readonly call?: string | undefined
+  readonly begun?: ReadonlyArray<string> | undefined
+  /** The calls have begun after the outcome of this call was stored, but before the work got it. */
+  readonly before?: string | undefined
+  /** Code outside of steps, such as a timer, may have needed this time to begin the calls. */
+  readonly slowMs?: number | undefined
+  readonly jumps?: ReadonlyArray<Jump> | undefined
+  /** The answers that `job.patched` has given since the last note. */
+  readonly patches?: ReadonlyArray<readonly [name: string, isPatched: boolean]> | undefined
+  /** True if each run must ask for the patches that are taken. 0.4.0 lets programs remove them. */
+  readonly requiresPatches?: true | undefined
+  readonly timers?: ReadonlyArray<TimerFact> | undefined
+  /** True if the next note has further facts of the same moment. */
+  readonly isContinued?: true | undefined
+  /** A period whose outcomes a replay hands over at their original pace (`Pacing.ts`). */
+  readonly paced?: readonly [fromMs: number, toMs: number] | undefined
+  /** True if a workflow has stored it, so that retries by an operator follow its rules. */
+  readonly isWorkflow?: true | undefined
+}
+
+export interface Failure {
+  readonly call: string
+  readonly scope?: string | undefined
+  readonly error: StoredError
+  /** The attempt of the job in which it has happened. */
+  readonly attempt?: number
+  /** True if it is the last failure of a step with its own attempts. */
+  readonly isLast?: boolean | undefined
+  /** True if a workflow has stored it. Only an operator lets its step run again. */
+  readonly isFinal?: boolean | undefined
+  /** The end of the pause before the step's next attempt. */
+  readonly dueMs?: number | undefined
+  /** The record that lets `send` replace a refused message, once the failure is reopened. */
+  readonly refused?: string | undefined
+  /** True if the work has treated the stored error differently from the original one. */
+  readonly isMisread?: boolean | undefined
+}
+
+/** The calls that must begin before a replay passes a point, and the last record up to there. */
+export interface Gate {
+  readonly begun: Array<string>
+  /** The timers that have fired before this point, in their order. */
+  readonly fired: Array<string>
+  /** The calls that these timers have ended. */
+  readonly dropped: Array<string>
+  /** The time of the latest note with `slowMs`. */
+  slowAtMs?: number
+  /** The time at which a handler with timers got the previous outcome. */
+  timeMs?: number
+  /** True with records of format 1, whose calls may be inside of a step or behind an error. */
+  isGuessed?: boolean
+  slowMs: number
+  /** True if the steps that were too slow for a timer at this point get another chance. */
+  isLifted?: boolean
+  atMs: number
+  revision: number
+}
+
+export interface Entry {
+  readonly call: string
+  readonly position: number
+  readonly gate: Gate
+  readonly path: string
+  readonly failure: Failure | undefined
+}
+
+const newGate = (): Gate => ({ begun: [], fired: [], dropped: [], slowMs: 0, atMs: 0, revision: 0 })
+
+/** Returns the prefix of the failed attempts of a call. */
+export const attemptsPath = (call: string): string => `attempt/${escape(call)}/`
+
+/** The history of the work of a job, or of the work of one step. */
+export class Timeline {
+  readonly entries: Array<Entry> = []
+  /** The latest entry of each call. A worker of format 1 runs a failed step again. */
+  readonly entryOf = new Map<string, Entry>()
+  /** The number of entries that there were when a call began. */
+  readonly begunAt = new Map<string, number>()
+  /** The calls that notes list. Their outcomes count only if they are entries. */
+  readonly noted = new Set<string>()
+  /** The number of entries that there were when the failure of a call was reopened. */
+  readonly reopenedAt = new Map<string, number>()
+  readonly jumps = new Map<string, string>()
+  readonly patches = new Map<string, boolean>()
+  /** The timers that notes list, by their names and by their places. */
+  readonly timers = new Map<string, StoredTimer>()
+  /** The patches for which each run must ask. */
+  readonly requiredPatches = new Set<string>()
+  /** The timers for which the job has left since its last outcome, one list for each time. */
+  wakes: Array<ReadonlyArray<string>> = []
+  /** The calls that the work may have interrupted, although they have an entry. */
+  readonly unseen = new Set<string>()
+  readonly paced: Array<NonNullable<Note["paced"]>> = []
+  /** The time at which a call began, by the leader's clock. */
+  readonly begunAtMs = new Map<string, number>()
+  /** The calls that a workflow must make again, in their order: all since the last jump. */
+  readonly required = new Set<string>()
+  /** The transactions that have committed. In `work`, a lone one has no other record. */
+  readonly sealed = new Set<string>()
+  /** The gate behind the last entry. */
+  tail: Gate = newGate()
+  /** The number of entries that there were when the last call began. */
+  lastBegunAt = 0
+  /** True if a call has begun after a timer of the work, or after other code outside of steps. */
+  hasSlowCalls = false
+
+  /** Returns true if an earlier run has made this call. */
+  knows(call: string): boolean {
+    return this.begunAt.has(call) || this.reopenedAt.has(call) || this.sealed.has(call)
+  }
+
+  begin(call: string, before?: Entry): void {
+    if (this.begunAt.has(call)) return
+    const position = before?.position ?? this.entries.length
+    const gate = before?.gate ?? this.tail
+    gate.begun.push(call)
+    this.required.add(call)
+    this.begunAt.set(call, position)
+    this.begunAtMs.set(call, this.tail.atMs)
+    this.lastBegunAt = Math.max(this.lastBegunAt, position)
+  }
+
+  /** Adds a record that proves that its call has begun. */
+  addCall(call: string, record: StoredRecord): void {
+    this.reach(record)
+    this.begin(call)
+  }
+
+  reach({ atMs, isOrdered, revision }: StoredRecord): void {
+    if (isOrdered !== true) this.tail.isGuessed = true
+    this.tail.atMs = Math.max(this.tail.atMs, atMs)
+    this.tail.revision = revision
+  }
+
+  addNote(
+    { before = "", begun = [], jumps = [], patches = [], requiresPatches, slowMs = 0 }: Note,
+    isLifted: boolean
+  ): void {
+    const entry = this.entryOf.get(before)
+    const gate = entry?.gate ?? this.tail
+    if (slowMs > 0) gate.isLifted = isLifted
+    if (slowMs > 0) gate.slowAtMs = this.tail.atMs
+    if (entry !== undefined) this.unseen.add(before)
+    gate.slowMs = Math.max(gate.slowMs, slowMs)
+    this.hasSlowCalls ||= slowMs > 0
+    if (jumps.length > 0) this.required.clear()
+    for (const [name, isPatched] of patches) {
+      this.patches.set(name, isPatched)
+      if (isPatched && requiresPatches) this.requiredPatches.add(name)
+    }
+    for (const call of begun) {
+      this.begin(call, entry)
+      this.noted.add(call)
+    }
+    for (const [from, to] of jumps) this.jumps.set(from, to)
+  }
+
+  addTimers({ isContinued, paced, timers = [] }: Note): void {
+    if (paced !== undefined) this.paced.push(paced)
+    for (const [kind, name, ms, place] of timers) {
+      const timer = this.timers.get(name)
+      if (kind === "dropped") this.unseen.add(name)
+      else if (kind === "time") this.tail.timeMs ??= ms
+      else if (kind === "begun") this.timers.set(name, { name, ms }).set(place, { name, ms })
+      else if (timer !== undefined) timer[kind] = ms
+      if (kind === "fired" || kind === "dropped") this.tail[kind].push(name)
+    }
+    const due = timers.flatMap(([kind, name]) => kind === "due" ? name : [])
+    if (due.length > 0 && !isContinued) this.wakes.push(due)
+  }
+
+  addReopened(call: string): void {
+    this.reopenedAt.set(call, this.entries.length)
+    if (!this.begunAt.has(call)) this.lastBegunAt = this.entries.length
+  }
+
+  addEntry(call: string, path: string, record: StoredRecord, failure?: Failure): void {
+    this.addCall(call, record)
+    const entry: Entry = { call, position: this.entries.length, gate: this.tail, path, failure }
+    this.entries.push(entry)
+    this.entryOf.set(call, entry)
+    this.tail = newGate()
+    this.wakes = []
+  }
+}
+
+/** Returns the timelines of a job by their scopes. The scope of its own work is empty. */
+export const read = (records: Records): ReadonlyMap<string, Timeline> => {
+  const timelines = new Map<string, Timeline>()
+  const of = (scope: string = ""): Timeline => {
+    const timeline = timelines.get(scope) ?? new Timeline()
+    timelines.set(scope, timeline)
+    return timeline
+  }
+  const failedAt = records.get(ownFailure)?.revision ?? 0
+  let latest: { readonly note: Note; readonly revision: number } | undefined
+  for (const [path, record] of records) {
+    const { kind } = parsePath(path)
+    const note = latest?.revision === record.revision ? latest.note : undefined
+    switch (kind) {
+      case "note": {
+        const stored: Note = JSON.parse(record.text)
+        latest = { note: stored, revision: record.revision }
+        of(stored.scope).reach(record)
+        of(stored.scope).addNote(stored, record.revision < failedAt)
+        of(stored.scope).addTimers(stored)
+        break
+      }
+      case "sleep":
+      case "wait":
+      case "children":
+        of().addCall(path, record)
+        break
+      case "transaction":
+        // The record doesn't tell its scope or occurrence, so it can't be part of a gate.
+        of().lastBegunAt = of().entries.length
+        of().reach(record)
+        of().sealed.add(path)
+        of().required.add(path)
+        break
+      case "attempt":
+        of().addCall(failureIn(record).call, record)
+        break
+      case "failed": {
+        const failure = failureIn(record)
+        of(failure.scope).addEntry(failure.call, path, record, failure)
+        break
+      }
+      case "retried":
+        if (path !== ownFailure) of(failureIn(record).scope).addReopened(failureIn(record).call)
+        break
+      case "step":
+      case "end":
+      case "ended":
+        of(note?.scope).addEntry(note?.call ?? callOf(path, record.text), path, record)
+        break
+      default:
+        break
+    }
+  }
+  // A transaction inside of a step is no call of the handler.
+  for (const { begunAt } of timelines.values()) {
+    for (const call of begunAt.keys()) if (!of().begunAt.has(call)) of().required.delete(call)
+  }
+  return timelines
+}
+
+export const failureIn = ({ text }: StepRecord): Failure => JSON.parse(text)
+
+/** Returns the texts that replace reopened failures, by their paths. The last of a name counts. */
+export const reopenedRecords = (failures: ReadonlyArray<Failure>): ReadonlyMap<string, string> => {
+  const records = new Map<string, string>()
+  for (const failure of failures) {
+    records.set(pathOf("retried", parsePath(failure.call).name), JSON.stringify(failure))
+    if (failure.refused !== undefined) records.set(failure.refused, "")
+  }
+  return records
+}
+
+/** Returns the call to which a result or an end belongs, unless a note names another one. */
+export const callOf = (path: string, text: string): string => {
+  if (path.startsWith("step/")) return path
+  const { kind, name } = parsePath(path)
+  return kind === "end" ? `${text}/${name}` : name
+}
+
+/** Sorts records. A note comes before the outcome that shares its revision. */
+export const inOrder = (records: ReadonlyArray<readonly [string, StoredRecord]>): typeof records =>
+  records.toSorted(([a, first], [b, second]) =>
+    first.revision - second.revision || Number(b.startsWith("note/")) - Number(a.startsWith("note/"))
+  )

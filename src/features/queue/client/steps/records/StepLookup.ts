@@ -1,0 +1,75 @@
+/** Reads the records of a job's steps: all of them, or only those that are new. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as Txn from "../../../../../layers/kv/client/Txn.ts"
+import type { Entry } from "../../../../../layers/kv/KeyValueClient.ts"
+import { listLimitMax } from "../../../../../layers/kv/model/Limits.ts"
+import { decodeStep, unread, unreadKey } from "../../../model/StepRecords.ts"
+import { count, type QueueClient } from "../../QueueClient.ts"
+import { inOrder, type Records, type StoredRecord } from "./History.ts"
+
+export interface EndedChildren {
+  readonly revision?: number | undefined
+  /** Their results as JSON. */
+  readonly results?: string
+}
+
+export interface StoredSteps {
+  /** The revision at which the job was added. Older steps belong to an earlier job with its id. */
+  readonly since: number
+  /** Changes when a message or the end of children reaches the running job. */
+  readonly news: number
+  readonly records: Records
+  /** The children whose end a worker has read, by the name of their step. */
+  readonly children: Map<string, EndedChildren>
+}
+
+export const revisionOf = (key: string) => Txn.range({ key }, { keysOnly: true })
+
+const merge = (known: Records, prefix: string, since: number, entries: ReadonlyArray<Entry>): Records => {
+  const fresh = entries.filter(({ revision }) => revision > since).map(({ key, revision, value }) => {
+    const { atMs, isOrdered, text } = decodeStep(value)
+    return [key.slice(prefix.length), { atMs, text, isOrdered, revision } satisfies StoredRecord] as const
+  })
+  const records = new Map(known)
+  for (const [path, record] of inOrder(fresh)) {
+    records.delete(path)
+    if (path !== unread) records.set(path, record)
+  }
+  return records
+}
+
+const newestOf = (records: Records | undefined): readonly [path: string, revision: number] => {
+  let newest = ""
+  for (const path of records?.keys() ?? []) newest = path
+  return [newest, records?.get(newest)?.revision ?? 0]
+}
+
+/** Returns nothing unless `isHeld` lasts: the steps may be gone, or belong to another job. */
+export const read = Effect.fnUntraced(
+  function*(queue: QueueClient, id: string, isHeld?: Txn.Condition, cached?: StoredSteps) {
+    const { keys, store } = queue
+    const prefix = keys.stepsOf(id)
+    const [newest, after] = newestOf(cached?.records)
+    const ifHeld = isHeld === undefined ? Txn.if() : Txn.if(isHeld)
+    const ofCache = cached === undefined ? [] : [revisionOf(prefix + newest)]
+    const first = yield* store.txn(
+      ifHeld.then(revisionOf(keys.job(id)), count(prefix), revisionOf(unreadKey(keys, id)), ...ofCache)
+    )
+    if (!first.succeeded) return undefined
+    const [{ items: [job] }, steps, { items: [marker] }, newestNow] = first.results
+    const since = job?.createRevision ?? 0
+    const empty: StoredSteps = { since, news: marker?.revision ?? 0, records: new Map(), children: new Map() }
+    if (steps.count === 0) return empty
+    // A restored cluster can lack records, and another worker can have reopened failures.
+    const known = cached?.since === since && newestNow?.items[0]?.revision === after ? cached : undefined
+    const fresh = known && (yield* store.range({ prefix }, { minRevision: after + 1, limit: listLimitMax }))
+    const merged = known && fresh && merge(known.records, prefix, since, fresh.items)
+    const markers = Number(marker !== undefined || fresh?.items.some(({ key }) => key === prefix + unread))
+    const isComplete = merged !== undefined && fresh?.more === false && merged.size + markers === fresh.count
+    const stored: StoredSteps = known !== undefined && isComplete
+      ? { ...empty, records: merged, children: known.children }
+      : { ...empty, records: merge(empty.records, prefix, since, yield* Stream.runCollect(store.scan({ prefix }))) }
+    return isHeld === undefined || (yield* store.txn(ifHeld.then(count(prefix)))).succeeded ? stored : undefined
+  }
+)

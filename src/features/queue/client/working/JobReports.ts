@@ -1,0 +1,108 @@
+/** The progress and the log lines of one run. */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Json from "../../../../layers/kv/client/Json.ts"
+import { malformed } from "../../../../layers/kv/client/StoreAccess.ts"
+import * as Txn from "../../../../layers/kv/client/Txn.ts"
+import type { WriteError } from "../../../../layers/kv/KeyValueClient.ts"
+import { unwatched } from "../../../../services/time/WatchedClock.ts"
+import { encodeHeader } from "../../model/QueueRecords.ts"
+import type { HeldJob } from "../HeldJobs.ts"
+import { isFull, type RequestError, run } from "../QueueClient.ts"
+import { Within } from "../steps/calls/CallScope.ts"
+import type { JobSteps } from "../steps/calls/JobSteps.ts"
+import * as Logs from "./JobLogs.ts"
+import type { QueueWorker } from "./QueueWorker.ts"
+
+/** A run keeps so many lines until its first step. Most jobs have no steps, and need no hashes. */
+const earlyLinesMax = 100
+
+export class Reports {
+  readonly #worker: QueueWorker
+  readonly #job: HeldJob
+  readonly #beginSteps: () => JobSteps
+  #steps: JobSteps | undefined
+  #writer: Logs.Writer | undefined
+  #earlyLines: Array<string> | undefined
+  /** The reports outside of steps that are under way. */
+  #pending: Set<Latch.Latch> | undefined
+
+  constructor(worker: QueueWorker, job: HeldJob, beginSteps: () => JobSteps) {
+    this.#worker = worker
+    this.#job = job
+    this.#beginSteps = beginSteps
+  }
+
+  attach(steps: JobSteps): void {
+    this.#steps = steps
+    for (const line of this.#earlyLines ?? []) steps.journal.lines.add(line)
+  }
+
+  /** Waits for the reports outside of steps, or is nothing if none is under way. */
+  get pending(): Effect.Effect<void> | undefined {
+    if (this.#pending === undefined || this.#pending.size === 0) return undefined
+    return Effect.forEach([...this.#pending], (latch) => latch.await, { discard: true })
+  }
+
+  /** Waits for the lines so far, because they don't count after the end of the attempt. */
+  get stored(): Effect.Effect<void> | undefined {
+    const pending = this.#steps && this.pending
+    return pending ? Effect.flatMap(pending, () => this.#writer?.stored ?? Effect.void) : this.#writer?.stored
+  }
+
+  /**
+   * A report for which there is no room must not fail the job, whose end may make room. In a
+   * workflow, no report may fail, because the next run would take another path.
+   */
+  #send<E extends RequestError>(report: (isInStep: boolean) => Effect.Effect<unknown, E>): Effect.Effect<void, E> {
+    const tracked = Effect.withFiber((fiber) => {
+      if (fiber.getRef(Within) !== undefined) return report(true)
+      const pending = this.#pending ??= new Set()
+      const latch = Latch.makeUnsafe()
+      return Effect.acquireUseRelease(
+        Effect.sync(() => pending.add(latch)),
+        () => report(false),
+        () => Effect.sync(() => void (pending.delete(latch) && latch.openUnsafe()))
+      )
+    })
+    const dropped = (error: RequestError) => this.#worker.warnOfRoom("progress and logs are dropped", error)
+    const sent = Effect.asVoid(Effect.catchIf(tracked, isFull, dropped))
+    if (!this.#worker.rules.hidesOwnErrors) return sent
+    return Effect.catch(
+      unwatched(sent),
+      ({ _tag, message }) =>
+        this.#worker.steps.warnOnce(`drops its progress or a line of its log: ${_tag === "Malformed" ? message : _tag}`)
+    )
+  }
+
+  progress(isHeld: Txn.Condition, value: unknown): Effect.Effect<void, WriteError> {
+    const { keys, store } = this.#worker.queue
+    const { header, id, timeMs, worker } = this.#job
+    const put = () => Txn.put(keys.runningAt(worker, id), encodeHeader(header, timeMs, value))
+    return this.#send(() =>
+      Effect.flatMap(
+        Effect.mapError(Effect.fromResult(Json.toText(value)), malformed),
+        () => run(store, Txn.if(isHeld).then(put()))
+      )
+    )
+  }
+
+  /** Code outside of steps runs again after each wait, so it drops the lines of earlier runs. */
+  log(text: string): Effect.Effect<void, RequestError> {
+    const write = Effect.uninterruptibleMask((wait) =>
+      (this.#writer ??= new Logs.Writer(this.#worker.queue, this.#job)).add(text, wait)
+    )
+    return this.#send((isInStep) => {
+      if (isInStep || typeof text !== "string") return write
+      const steps = this.#job.header.options?.hasWaited === true ? this.#beginSteps() : this.#steps
+      if (steps === undefined) {
+        const early = this.#earlyLines ??= []
+        if (early.length < earlyLinesMax) early.push(text)
+        return write
+      }
+      const needsHistory = this.#job.header.options?.hasWaited === true || steps.root.sequencer.callCount > 0
+      const loaded = needsHistory ? Effect.ignore(steps.journal.load) : Effect.void
+      return Effect.flatMap(loaded, () => steps.journal.lines.add(text) ? write : steps.settle)
+    })
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * Starts and stops one worker, and connects its parts: the lease receives jobs, `HeldJobs` hands
+ * them to fibers, and the reporter sends their ends to the servers.
+ */
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import type * as Scope from "effect/Scope"
+import { briefly } from "../../../../layers/kv/client/ShutdownDeadline.ts"
+import { detached } from "../../../../services/observation/Spans.ts"
+import type { WorkOptions } from "../../model/JobOptions.ts"
+import { closingMs, concurrencyDefault } from "../../model/Limits.ts"
+import { HeldJobs } from "../HeldJobs.ts"
+import { roomWarnings, type WarnOfRoom } from "../ParkedEnds.ts"
+import type { QueueClient } from "../QueueClient.ts"
+import { WorkerSteps } from "../steps/records/WorkerSteps.ts"
+import { type RunRules, strictRules } from "../steps/RunRules.ts"
+import { StepSlots } from "../steps/StepSlots.ts"
+import { type Holder, WorkerLease } from "../WorkerLease.ts"
+import { WorkReporter } from "./WorkReporter.ts"
+
+/** A `Stopping` worker begins no more jobs. A `Closing` one also stops waiting for room. */
+type Phase = "Running" | "Stopping" | "Closing"
+
+export class QueueWorker {
+  readonly queue: QueueClient
+  readonly jobs: HeldJobs
+  readonly rules: RunRules
+  readonly steps: WorkerSteps
+  readonly slots: StepSlots
+  readonly later: (effect: Effect.Effect<void>) => void
+  readonly warnOfRoom: WarnOfRoom
+  readonly #lease: WorkerLease
+  readonly #reporter: WorkReporter
+  #phase: Phase = "Running"
+
+  private constructor(
+    queue: QueueClient,
+    options: WorkOptions,
+    rules: RunRules,
+    later: (effect: Effect.Effect<void>) => void
+  ) {
+    this.queue = queue
+    this.rules = rules
+    this.steps = new WorkerSteps(queue, options.errors)
+    this.slots = new StepSlots(options.concurrency ?? concurrencyDefault)
+    this.later = later
+    this.warnOfRoom = roomWarnings(queue)
+    this.jobs = new HeldJobs(queue.clock, {
+      isStopping: () => this.isStopping,
+      later,
+      addEnd: (ended) => this.#reporter.add(ended),
+      report: () => this.#reporter.wake(),
+      readJobs: () => later(Effect.ignore(this.#lease.readJobs))
+    })
+    const holder: Holder = {
+      held: this.jobs.held,
+      receive: (worker, jobs) => this.jobs.receive(worker, jobs),
+      keepOnly: (names, revision) => this.jobs.keepOnly(names, revision),
+      ask: () => this.#reporter.ask()
+    }
+    this.#lease = new WorkerLease(queue, holder, options)
+    this.#reporter = new WorkReporter(this, this.#lease)
+  }
+
+  /** Starts a worker. When the scope closes, it stores its ends and returns its other jobs. */
+  static readonly make = Effect.fnUntraced(function*(
+    queue: QueueClient,
+    options: WorkOptions,
+    rules: RunRules = strictRules
+  ): Effect.fn.Return<QueueWorker, never, Scope.Scope> {
+    const later = yield* detached(FiberSet.makeRuntime())
+    const worker = new QueueWorker(queue, options, rules, later)
+    later(worker.#lease.run)
+    later(Effect.forever(worker.#reporter.sendNext()))
+    later(Effect.forever(worker.#reporter.parked.retryLater()))
+    yield* Effect.addFinalizer(() => worker.#close())
+    return worker
+  })
+
+  get isStopping(): boolean {
+    return this.#phase !== "Running"
+  }
+
+  get isClosing(): boolean {
+    return this.#phase === "Closing"
+  }
+
+  /** Lets no more jobs begin, and interrupts the fibers that wait for one. */
+  refuseJobs(): void {
+    if (this.#phase === "Running") this.#phase = "Stopping"
+    this.jobs.dismiss()
+  }
+
+  /** Without an answer, the end of the lease returns the jobs. Finished work is worth more time. */
+  #close(): Effect.Effect<void> {
+    const limitMs = [...this.jobs.held.values()].some(({ isCompleted }) => isCompleted) ? closingMs : undefined
+    const flush = Effect.suspend(() => {
+      this.#phase = "Closing"
+      this.#reporter.parked.retryAll()
+      this.jobs.dismiss()
+      return this.#reporter.flushed
+    })
+    const leave = Effect.all([flush, this.#lease.readJobs, flush, this.#lease.leave], { discard: true })
+    return Effect.ignore(briefly(this.queue.store, Effect.interruptible(leave), limitMs))
+  }
+}

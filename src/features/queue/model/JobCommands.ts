@@ -1,0 +1,264 @@
+/**
+ * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
+ * as far as the sender knows it.
+ */
+import { firstLevel } from "../../../domain/Features.ts"
+import type { TypeOf } from "../../../layers/wire/Encoding.ts"
+import {
+  bytes,
+  count,
+  decimal,
+  flag,
+  list,
+  literals,
+  shortList,
+  struct,
+  text,
+  union
+} from "../../../layers/wire/Encoding.ts"
+import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
+
+/**
+ * Returns the number of plain jobs that take the servers as long as a job with this key and header.
+ * A long header has options to parse, such as a group.
+ */
+export const weightOf = (key: string, header?: Uint8Array): number =>
+  1 + (key.length >> 8) + Number(header !== undefined && header.length > 40)
+
+/** Splits a list into parts that one command can have. */
+export const toCommands = <A>(
+  all: ReadonlyArray<A>,
+  bytesOf: (one: A) => number,
+  jobsOf: (one: A) => number
+): Array<Array<A>> => {
+  const parts: Array<Array<A>> = []
+  let part: Array<A> = []
+  let bytes: number = Infinity
+  let jobs: number = 0
+  for (const one of all) {
+    bytes += bytesOf(one)
+    jobs += jobsOf(one)
+    if (bytes > commandBytes || jobs > jobsMax) {
+      parts.push(part = [])
+      bytes = bytesOf(one)
+      jobs = jobsOf(one)
+    }
+    part.push(one)
+  }
+  return parts
+}
+
+/** `element` is the payload, and `ticket` the header. `titan inspect` shows these names. */
+const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
+  dueMs: count,
+  /** The job replaces one with the same id that has ended. */
+  replaces: flag
+})
+export type NewJob = TypeOf<typeof newJob>
+
+const outcome = union({
+  /** Without a result, the record of the job only reserves its id. */
+  Completed: struct({}, { result: bytes }),
+  Failed: struct({ error: text }),
+  /** Without `delayMs`, the time stays when the clock is set back. */
+  Delayed: struct({ dueMs: count, isCounted: flag }, { delayMs: decimal, error: text, isDeclined: flag }),
+  /** The job waits behind those that waited when it began, so that it can't block them. */
+  Released: struct({ isCounted: flag }),
+  /** The job has not begun, and is next again. */
+  Returned: struct({}),
+  /** Precedes the end of an attempt, and adds a `JobError` to its job. It needs level 4. */
+  Explained: struct({ details: bytes }),
+  /**
+   * The job waits until `dueMs`, a message, or the end of children. With `isForChildren`, a failed
+   * child holds it up. It needs level 4.
+   */
+  Suspended: struct({ dueMs: count, isForChildren: flag }),
+  /** The run has left the history of its job. It needs level 6. */
+  Stuck: struct({ expected: text, actual: text })
+})
+export type Outcome = Exclude<TypeOf<typeof outcome>, { readonly _tag: "Explained" }>
+
+/** The end of the attempt that began at `revision`. */
+const end = struct({ id: text, revision: count, outcome })
+export type AttemptEnd = TypeOf<typeof end>
+
+const work = struct({
+  worker: text,
+  ends: shortList(() => end),
+  /** The number of jobs that the worker can hold after these ends. */
+  capacity: count,
+  /** The only worker of a queue prefetches so many more. */
+  ahead: count,
+  /** The attempts of jobs that name none. */
+  attempts: count,
+  /** True if the leader would notice the end of the worker's connection. */
+  canReceive: flag
+})
+export type Work = TypeOf<typeof work>
+
+const ref = { queue: text, id: text }
+export type JobRef = Readonly<Record<keyof typeof ref, string>>
+
+const flowJob = struct({ ...ref, element: bytes, ticket: bytes }, {
+  dueMs: count,
+  parent: struct({ ...ref, index: count }),
+  isBrief: flag
+})
+export type FlowJob = TypeOf<typeof flowJob>
+
+/** Adds jobs to the flow whose root has this id. `token` tells apart two programs that add it. */
+const flowPart = struct({ id: text, token: text, jobs: shortList(() => flowJob), isLast: flag })
+export type FlowPart = TypeOf<typeof flowPart>
+
+/** `place` is the key of a job that waits or is delayed. */
+const followed = struct(ref, { place: text })
+export type Followed = TypeOf<typeof followed>
+
+/** Positions among the children of a job. */
+const range = struct({ from: count, count })
+export type Range = TypeOf<typeof range>
+
+const flowStep = union({
+  Part: flowPart,
+  /** Removes a flow that still lacks a part. */
+  Abort: struct({ id: text, token: text }),
+  Follow: struct({ jobs: shortList(() => followed) }),
+  /** Adds children of one step to a job, if the attempt that began at `revision` still counts. */
+  Children: struct({ id: text, worker: text, revision: count, range, jobs: shortList(() => flowJob) })
+})
+export type FlowStep = TypeOf<typeof flowStep>
+
+/** The names of prefixes in `QueueKeys`. */
+export const bulkStates = ["blocked", "waitingInGroups", "waiting", "delayed", "failed", "ended"] as const
+
+/**
+ * Removes the next jobs behind the key `after`, or retries failed ones. It leaves out jobs that
+ * were added, or have reached their state, after these revisions.
+ */
+const bulk = struct({
+  state: literals(...bulkStates),
+  isRetry: flag,
+  addedUpTo: count,
+  placedUpTo: count
+}, { after: text })
+export type Bulk = TypeOf<typeof bulk>
+
+/** `place` is the key of a job's state, and `revision` has created that key. */
+const jobPlace = struct({ place: text, revision: count })
+export type JobPlace = TypeOf<typeof jobPlace>
+
+/** `last` is absent if no job is left. */
+export interface BulkResult {
+  readonly count: number
+  readonly last?: string
+}
+
+/**
+ * Moves a schedule on from its `key` below `due`. Only the leader knows time zones. Without
+ * `nextMs`, the schedule is gone or damaged. With `isEarly`, its time has not come.
+ */
+const firing = struct({ key: text, revision: count, isEarly: flag }, { nextMs: count })
+export type Firing = TypeOf<typeof firing>
+
+/** A step of the attempt that began at `revision`. `name` is its key below the steps of its job. */
+const step = struct({ worker: text, id: text, revision: count, name: text, value: bytes })
+export type NewStep = TypeOf<typeof step>
+
+const action = union({
+  Add: struct({ jobs: shortList(() => newJob) }),
+  /** Ends attempts, and dispatches the next jobs to the worker. */
+  Work: work,
+  /** Maintenance: moves the jobs that are due, and corrects these keys if they need it. */
+  Keep: struct({ keys: shortList(() => text) }, {
+    /** The sender had applied this revision when it read its clock. */
+    seen: count
+  }),
+  /** Adds lines to the log of a job, if the attempt that began at `revision` still counts. */
+  Log: struct({ worker: text, id: text, revision: count, lines: bytes }),
+  Flow: struct({ step: flowStep }),
+  Bulk: bulk,
+  /** Stores a message for the `waitFor` of a job. `message` is JSON. */
+  Send: struct({ id: text, name: text, message: bytes }),
+  /** Adds a job whose `id` is its key, or replaces the latest one with that key. */
+  Debounce: struct({ job: newJob }),
+  /** Adds the next job of each schedule. */
+  Fire: struct({ schedules: shortList(() => firing) }),
+  /** Stores each step that is new, if its attempt still counts. The flag chooses the reserve. */
+  Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
+  /** Removes a job that has not ended, and lets the leader remove all its descendants. */
+  Cancel: jobPlace,
+  /** Queues a message up, unless the job has had one with this name and key. */
+  SendWithKey: struct({ id: text, name: text, message: bytes, key: text }),
+  /** Starts a job anew that neither runs nor has completed. */
+  Restart: jobPlace
+})
+export type Action = TypeOf<typeof action>
+
+export type Message = Omit<Extract<Action, { readonly _tag: "Send" }>, "_tag"> & { readonly key?: string }
+
+export const isExplanation = ({ outcome }: AttemptEnd): boolean => outcome._tag === "Explained"
+
+export const isStuck = ({ outcome }: AttemptEnd): boolean => outcome._tag === "Stuck"
+
+/** Returns the feature level from which servers know an action. */
+export const levelOf = (action: Action): number => {
+  switch (action._tag) {
+    case "Add":
+    case "Keep":
+    case "Log":
+      return firstLevel.queueCommands
+    case "Work":
+      if (action.ends.some(isStuck)) return firstLevel.stuckJobs
+      // The details of errors have the same level as steps.
+      return action.ends.some((end) => isExplanation(end) || end.outcome._tag === "Suspended")
+        ? firstLevel.steps
+        : firstLevel.queueCommands
+    case "Flow":
+      return action.step._tag === "Children" ? firstLevel.steps : firstLevel.flows
+    case "Bulk":
+      return firstLevel.bulkChanges
+    case "Send":
+      return firstLevel.messages
+    case "Debounce":
+      return firstLevel.debouncedJobs
+    case "Fire":
+      return firstLevel.schedules
+    case "Steps":
+      return firstLevel.steps
+    case "Cancel":
+      return firstLevel.cancellation
+    case "Restart":
+      return firstLevel.restarts
+    case "SendWithKey":
+      return firstLevel.messageQueues
+  }
+}
+
+/** Returns the jobs that a step adds to flows. */
+export const addedBy = (step: FlowStep): ReadonlyArray<FlowJob> =>
+  step._tag === "Part" || step._tag === "Children" ? step.jobs : []
+
+export const jobCommand = struct({ queue: text, timeMs: count, action })
+export type JobCommand = TypeOf<typeof jobCommand>
+
+export const jobSubscription = struct({ queue: text, worker: text })
+
+/** A job that a worker has got. `header` is the value of its running key. */
+const given = struct({ id: text, revision: count, header: bytes, payload: bytes })
+export type DispatchedJob = TypeOf<typeof given>
+
+/** A message to a worker. The first one has no jobs. `isWoken` tells it to ask for jobs. */
+export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: flag })
+export type Delivery = TypeOf<typeof delivery>
+
+/** Returns true if a command needs room in the store. */
+export const grows = ({ action }: JobCommand): boolean => {
+  if (action._tag === "Cancel" || action._tag === "Restart") return false
+  if (action._tag === "Work") {
+    return action.ends.some((one) => isExplanation(one) || textSize(one.outcome) > shortTextMax)
+  }
+  return action._tag === "Flow" ? addedBy(action.step).length > 0 : action._tag !== "Keep" && action._tag !== "Bulk"
+}
+
+export const textSize = (ended: AttemptEnd["outcome"]): number =>
+  ("error" in ended ? ended.error : "result" in ended ? ended.result : undefined)?.length ?? 0

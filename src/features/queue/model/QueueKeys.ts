@@ -1,0 +1,194 @@
+/**
+ * The keys of a job queue. `QueueRecords.ts` has their values.
+ *
+ * | key | exists while | value |
+ * | --- | --- | --- |
+ * | `jobs/ID` | the job is not completed | the payload as JSON |
+ * | `waiting/PLACE/ID` | a worker can get the job | its header |
+ * | `waiting/!PLACE/ID` | the same, after a crash (`CrashRules.ts`) | its header |
+ * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its header |
+ * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | its place in the group |
+ * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its header |
+ * | `blocked/~held/ID` | another job of its debounce key runs (`DebounceOrder.ts`) | its header |
+ * | `blocked/~replaced/ID` | the job waits for the result of a newer one with that key | its header |
+ * | `debounce/KEY` | the key has had several jobs at once, and still has one or a record | their order |
+ * | `delayed/TIME/ID` | the job must wait until this time | its header and its delay |
+ * | `running/WORKER/ID` | a worker has the job | its header, its start and its progress |
+ * | `failed/TIME/ID` | the job is a dead letter | its failure |
+ * | `ended/ID` | the job has failed, or completed and its record is kept | its end |
+ * | `expiring/TIME/ID` | the record of the completed job is kept, or a mark or a start exists | empty, or the key of these |
+ * | `workers/WORKER` | the worker's lease lasts | the label of its program |
+ * | `hosts/WORKER` | the same, except for earlier versions | its process and its machine |
+ * | `receiver` | the only worker gets jobs without asking | the worker, its capacity and its attempts |
+ * | `logs/ID`, `older-logs/ID` | the job or its record has a log | see `LogRules.ts` |
+ * | `errors/ID` | the same, and an attempt has failed | see `LogRules.ts` |
+ * | `steps/ID/KIND/NAME` | the job or its record has this step | see `StepRecords.ts` |
+ * | `stuck/ID` | the job waits for code that fits its history (`StuckRules.ts`) | empty |
+ * | `schedules/NAME` | the schedule exists | see `ScheduleRules.ts` |
+ * | `due/TIME/NAME` | the same; it adds its next job at this time | empty |
+ * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | their starts |
+ * | `limited/JOBS-MS/WORKER` | the lease of a worker with this limit lasts | empty |
+ * | `group-limits/JOBS/WORKER` | the lease of a worker with a `groupLimit` lasts | empty |
+ * | `limit-running/JOBS/WORKER` | the same for `totalConcurrency` | empty |
+ * | `group-rates/JOBS-MS/WORKER` | the same for `groupRate` | empty |
+ * | `starts/GROUP/START` | the start of a job counts for that rate | empty until the leader has seen it |
+ * | `paused` | no job may begin | empty |
+ * | `idle/WORKER` | a worker of an earlier version sleeps | one line, or more if it has got a job |
+ * | `coordinator` | such a worker moves jobs, too | the worker, and `groups` if it gives turns |
+ */
+import { Buffer } from "node:buffer"
+import { keyBytesMax } from "../../../layers/kv/model/Limits.ts"
+import { allQueues, escape, prefixOf } from "../../../layers/kv/ReservedPrefixes.ts"
+import { priorityMax, timeMax } from "./Limits.ts"
+
+const digits = 16
+
+const padded = (value: number): string => String(value).padStart(digits, "0")
+
+const time = (atMs: number): string => padded(Math.min(Math.max(0, Math.ceil(atMs)), timeMax))
+
+/**
+ * Returns a prefix for places: those of higher priorities come first. Without one, a place begins
+ * with a digit, as in earlier versions.
+ */
+const priorityOf = (priority: number): string => {
+  if (priority === 0) return ""
+  const rank = String(priority > 0 ? priorityMax - priority : -priority).padStart(4, "0")
+  return `${priority > 0 ? "+" : "~"}${rank}-`
+}
+
+/**
+ * Returns a place in the queue: behind all jobs that were added up to this revision. `next` orders
+ * the jobs that one client adds at the same revision.
+ */
+export const placeAfter = (revision: number, next: number, priority: number = 0): string =>
+  `${priorityOf(priority)}${padded(revision)}-${String(next % 1e6).padStart(6, "0")}`
+
+/** Returns the place of a suspect. It is as long as the usual one, so that its key fits. */
+export const asSuspect = (place: string): string => `!${place.replace("-", "")}`
+
+const makeKeys = (name: string) => {
+  const root = prefixOf("queues", name)
+  return {
+    name,
+    root,
+    jobs: `${root}jobs/`,
+    waiting: `${root}waiting/`,
+    suspects: `${root}waiting/!`,
+    behindSuspects: `${root}waiting/"`,
+    groups: `${root}groups/`,
+    waitingInGroups: `${root}groups/waiting/`,
+    turns: `${root}groups/turns/`,
+    blocked: `${root}blocked/`,
+    held: `${root}blocked/~held/`,
+    replaced: `${root}blocked/~replaced/`,
+    orders: `${root}debounce/`,
+    delayed: `${root}delayed/`,
+    running: `${root}running/`,
+    failed: `${root}failed/`,
+    ended: `${root}ended/`,
+    expiring: `${root}expiring/`,
+    workers: `${root}workers/`,
+    hosts: `${root}hosts/`,
+    receiver: `${root}receiver`,
+    logs: `${root}logs/`,
+    steps: `${root}steps/`,
+    stuck: `${root}stuck/`,
+    limits: `${root}limits/`,
+    limited: `${root}limited/`,
+    groupLimits: `${root}group-limits/`,
+    runningLimits: `${root}limit-running/`,
+    groupRates: `${root}group-rates/`,
+    starts: `${root}starts/`,
+    schedules: `${root}schedules/`,
+    due: `${root}due/`,
+    paused: `${root}paused`,
+    idle: `${root}idle/`,
+    coordinator: `${root}coordinator`,
+    job: (id: string): string => [root, "jobs/", id].join(""),
+    waitingAt: (place: string, id: string): string => [root, "waiting/", place, "/", id].join(""),
+    waitingIn: (group: string): string => `${root}groups/waiting/${escape(group)}/`,
+    turnsOf: (group: string): string => `${root}groups/turns/${escape(group)}/`,
+    delayedUntil: (atMs: number, id: string): string => `${root}delayed/${time(atMs)}/${id}`,
+    runningAt: (worker: string, id: string): string => [root, "running/", worker, "/", id].join(""),
+    failedAt: (atMs: number, id: string): string => `${root}failed/${time(atMs)}/${id}`,
+    endOf: (id: string): string => `${root}ended/${id}`,
+    expiringAt: (atMs: number, id: string): string => `${root}expiring/${time(atMs)}/${id}`,
+    log: (id: string): string => `${root}logs/${id}`,
+    olderLog: (id: string): string => `${root}older-logs/${id}`,
+    errorsOf: (id: string): string => `${root}errors/${id}`,
+    stepsOf: (id: string): string => `${root}steps/${escape(id)}/`,
+    orderOf: (series: string): string => root + series.slice(0, -1),
+    dueAt: (atMs: number, name: string): string => `${root}due/${time(atMs)}/${name}`,
+    startsOf: (group: string): string => `${root}starts/${escape(group)}/`,
+    runningLimitOf: (worker: string, jobs: number): string => `${root}limit-running/${padded(jobs)}/${worker}`,
+    limitedBy: (limit: string): string => `${root}limited/${limit.slice(`${root}limits/`.length)}/`,
+    groupLimitOf: (worker: string, jobs: number): string => `${root}group-limits/${padded(jobs)}/${worker}`,
+    worker: (worker: string): string => `${root}workers/${worker}`,
+    hostOf: (worker: string): string => `${root}hosts/${worker}`
+  } as const
+}
+
+export type QueueKeys = ReturnType<typeof makeKeys>
+
+let latestKeys: QueueKeys | undefined
+
+/** Returns the keys of a queue. Reuses the latest ones, because each command needs them twice. */
+export const keysOf = (name: string): QueueKeys => {
+  if (latestKeys === undefined || latestKeys.name !== name) latestKeys = makeKeys(name)
+  return latestKeys
+}
+
+/** The ids of debounced jobs begin with this. */
+export const debounced = (key: string): string => `debounce/${escape(key)}/`
+
+/** Returns the id of a debounced job. The ids of one key sort from the newest to the oldest. */
+export const debouncedId = (key: string, revision: number): string => debounced(key) + padded(timeMax - revision)
+
+/** Returns the start that the id of a debounced job shares with the others of its key. */
+export const seriesOf = (id: string): string | undefined =>
+  id.startsWith("debounce/") ? /^debounce\/[^/]*\/(?=\d{16}$)/.exec(id)?.[0] : undefined
+
+/** Returns the same for a key that ends with the id. */
+export const seriesIn = (key: string): string | undefined => /\/(debounce\/[^/]*\/)\d{16}$/.exec(key)?.[1]
+
+/** Returns the id of the job that a schedule adds for a time. */
+export const scheduledId = (name: string, dueMs: number): string => `schedule/${name}/${dueMs}`
+
+/** Returns the root of the queue to which a key belongs. */
+export const rootOf = (key: string): string => key.slice(0, key.indexOf("/", allQueues.length) + 1)
+
+/** Splits the rest of a key, behind a prefix such as `waiting`, into its first part and the id. */
+export const splitKey = (prefix: string, key: string): { readonly part: string; readonly id: string } => {
+  const end = key.indexOf("/", prefix.length)
+  return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
+}
+
+/** Returns a text that sorts suspects and other waiting jobs in one order. */
+export const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
+
+/** Returns the id in a key below a prefix that stands for a state. */
+export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
+  if (prefix === keys.ended) return key.slice(prefix.length)
+  const { id, part } = splitKey(prefix, key)
+  return prefix === keys.waitingInGroups ? splitKey(`${prefix}${part}/`, key).id : id
+}
+
+/** Returns the time in a key below a prefix such as `delayed`. A damaged key is due at once. */
+export const timeIn = (prefix: string, key: string): number =>
+  Number(/^\d{16}(?=\/)/.exec(key.slice(prefix.length))?.[0] ?? 0)
+
+/** The name of a worker is at most as long as a place, so that a running job fits into a key. */
+export const workerPattern = /^[\w-]{1,23}$/
+
+/** The name of a worker ends with this if it reads format 2 of `StepRecords.ts`. */
+export const readsHistories = "_2"
+
+/** Returns the longest key that a job can get. */
+export const longestKey = (keys: QueueKeys, id: string, group?: string): string =>
+  `${group === undefined ? keys.waiting : keys.waitingIn(group)}${longestPlace}/${id}`
+
+const longestPlace = placeAfter(0, 0, 1)
+
+/** Returns true if a key is short enough for the store. */
+export const fits = (key: string): boolean => 3 * key.length <= keyBytesMax || Buffer.byteLength(key) <= keyBytesMax

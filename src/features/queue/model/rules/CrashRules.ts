@@ -1,0 +1,99 @@
+/**
+ * Finds the job that crashes its process, from feature level 4 on, so that the jobs beside it keep
+ * their attempts. Every job of a dead worker is a suspect. Most crashes have another cause, so
+ * suspects first run together again. After a second crash, and for its last attempt, a suspect runs
+ * apart: its process runs no other suspect meanwhile, of any queue.
+ *
+ * Suspects wait below their own prefix, so that other jobs can pass them. Each running one has a
+ * mark, `_titan/suspects/PROCESS/REVISION/ID`, which has its worker's lease. A key below
+ * `expiring` ends it after five minutes.
+ */
+import { hasFeature } from "../../../../domain/Features.ts"
+import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
+import { allSuspects, prefixOf } from "../../../../layers/kv/ReservedPrefixes.ts"
+import type { JobHeader } from "../Job.ts"
+import { markMs, marksMax } from "../Limits.ts"
+import { type QueueKeys, rankOf, splitKey } from "../QueueKeys.ts"
+import { decodeHeader, decodeMark, decodeTimed, encodeMark, textOf } from "../QueueRecords.ts"
+import type { Keys, Stored } from "./JobMoves.ts"
+
+type Company = "apart" | "together"
+
+const crashesOf = ({ options }: Pick<JobHeader, "options">): number =>
+  typeof options?.crashes === "number" ? options.crashes : 0
+
+const withCrashes = (header: JobHeader, crashes: number | undefined): JobHeader => (
+  { ...header, options: { ...header.options, crashes } }
+)
+
+export const afterCrash = (header: JobHeader): JobHeader => withCrashes(header, crashesOf(header) + 1)
+
+/** Returns the header of a suspect whose attempt has ended without a crash. */
+export const cleared = (header: JobHeader): JobHeader => withCrashes(header, undefined)
+
+const companyOf = ({ attempts, maxAttempts, options }: JobHeader): Company =>
+  crashesOf({ options }) > 1 || attempts + 1 >= maxAttempts ? "apart" : "together"
+
+const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
+  prefixOf("suspects", textOf(store.get(keys.hostOf(worker))?.value.subarray(0, 300)) || worker)
+
+const markOf = (store: Keys, keys: QueueKeys, worker: string, revision: number, id: string): string =>
+  `${marksOf(store, keys, worker)}${revision}/${id.slice(-200).toWellFormed()}`
+
+/** An operator may have deleted the running key since. */
+const readMark = (store: Keys, { createRevision, key, value }: Stored) => {
+  const { company, running } = decodeMark(value)
+  return { key, company, running, isLive: store.get(running)?.createRevision === createRevision }
+}
+
+const marksAt = (store: Keys, keys: QueueKeys, worker: string) =>
+  store.first(marksOf(store, keys, worker), marksMax).map((mark) => readMark(store, mark))
+
+/** One attempt of a suspect. */
+interface Attempt {
+  readonly worker: string
+  readonly id: string
+  readonly beganMs: number
+}
+
+/** Notes that a suspect begins in this command. `header` is the one with which it has waited. */
+export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, header: JobHeader): void => {
+  for (const { isLive, key } of marksAt(store, keys, worker)) if (!isLive) store.delete(key)
+  const key = markOf(store, keys, worker, store.revision, id)
+  store.put(key, encodeMark(companyOf(header), keys.runningAt(worker, id)), store.get(keys.worker(worker))?.lease)
+  store.put(keys.expiringAt(beganMs + markMs, id), key)
+}
+
+/** Deletes the mark of an attempt that has ended. `running` is its key. */
+export const unmark = (store: Keys, keys: QueueKeys, running: Stored): void => {
+  const { id, part: worker } = splitKey(keys.running, running.key)
+  store.delete(markOf(store, keys, worker, running.createRevision, id))
+  store.delete(keys.expiringAt((decodeTimed(running.value).timeMs ?? 0) + markMs, id))
+}
+
+/** Deletes the mark that a key below `expiring` names, if it belongs to this queue. */
+export const expire = (store: Keys, keys: QueueKeys, { value }: Stored): void => {
+  const key = !hasFeature(store, "suspects") || value.length > keyBytesMax ? "" : textOf(value)
+  const mark = key.startsWith(allSuspects) ? store.get(key) : undefined
+  if (mark !== undefined && readMark(store, mark).running.startsWith(keys.root)) store.delete(key)
+}
+
+/** Returns up to `count` suspects that a worker may begin now. None passes an earlier one. */
+export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {
+  const company = marksAt(store, keys, worker).find(({ isLive }) => isLive)?.company
+  if (company === "apart") return []
+  const suspects = store.first(keys.suspects, count)
+  const apart = suspects.findIndex(({ value }) => companyOf(decodeHeader(value)) === "apart")
+  if (apart === -1) return suspects
+  return suspects.slice(0, apart === 0 && company === undefined ? 1 : apart)
+}
+
+/** Returns the next waiting jobs for a worker, without the suspects that it may not begin now. */
+export const nextJobs = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {
+  const first = store.first(keys.waiting, count)
+  if (!hasFeature(store, "suspects") || first[0]?.key.startsWith(keys.suspects) !== true) return first
+  return [...allowed(store, keys, worker, count), ...store.first(keys.waiting, count, keys.behindSuspects)]
+    .map((job) => ({ job, rank: rankOf(keys, job.key) }))
+    .toSorted((a, b) => Number(a.rank > b.rank) - Number(a.rank < b.rank))
+    .slice(0, count).map(({ job }) => job)
+}

@@ -1,0 +1,62 @@
+/**
+ * Limits the jobs of each group that begin in a time, from feature level 4 on. Each start has a
+ * key, and a group with too many gets no turn. The leader adds its time to a start with `Keep`,
+ * because a worker's command can be applied long after its sender has read the clock.
+ */
+import { hasFeature } from "../../../../domain/Features.ts"
+import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
+import { unescape } from "../../../../layers/kv/ReservedPrefixes.ts"
+import { clockStepMs, rateLimitsReadMax } from "../Limits.ts"
+import { type QueueKeys, splitKey } from "../QueueKeys.ts"
+import { textOf } from "../QueueRecords.ts"
+import type { Keys, Moves, Stored } from "./JobMoves.ts"
+import { countsMs } from "./RateLimitRules.ts"
+import { hasCoordinator } from "./RuleContext.ts"
+
+export interface Rate {
+  readonly jobs: number
+  readonly perMs: number
+}
+
+/** Returns the lowest rate that a worker has. */
+export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined => {
+  const rates: Array<Rate> = []
+  let [next] = hasFeature(store, "groupRates") ? store.first(keys.groupRates, 1) : []
+  while (next !== undefined && rates.length < rateLimitsReadMax && !hasCoordinator(store, keys)) {
+    const { part } = splitKey(keys.groupRates, next.key)
+    const [jobs, perMs] = part.split("-").map(Number)
+    rates.push({ jobs: jobs || 1, perMs: perMs || 1 })
+    next = store.first(keys.groupRates, 1, `${keys.groupRates}${part}0`)[0]
+  }
+  return rates.toSorted((a, b) => a.jobs / a.perMs - b.jobs / b.perMs)[0]
+}
+
+/** A rate with another time counts from 0. */
+const startsOf = (keys: QueueKeys, group: string, { perMs }: Rate): string => `${keys.startsOf(group)}${perMs}-`
+
+/** Returns the number of jobs of a group that may begin now. */
+export const left = (store: Keys, keys: QueueKeys, group: string, rate: Rate | undefined): number =>
+  rate === undefined ? Infinity : rate.jobs - store.count(startsOf(keys, group, rate))
+
+/** Counts a start, or returns false if the group must wait. `position` is unique in the command. */
+export const start = (store: Keys, keys: QueueKeys, group: string, rate: Rate, position: number): boolean => {
+  if (left(store, keys, group, rate) <= 0) return false
+  store.put(`${startsOf(keys, group, rate)}${store.revision}-${position}`, "")
+  return true
+}
+
+/** Gives a start its time, and a new one after the clock was set back. */
+export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, timeMs: number): void => {
+  if (!hasFeature(store, "groupRates") || (value.length > 0 && !(Number(textOf(value)) > timeMs + clockStepMs))) return
+  const { id } = splitKey(keys.starts, key)
+  store.put(key, String(timeMs))
+  store.put(keys.expiringAt(timeMs + countsMs(Number.parseInt(id) || 0), `start/${id}`), key)
+}
+
+/** Deletes the start that a key below `expiring` names. */
+export const expire = (store: Keys, keys: QueueKeys, moves: Moves, { value }: Stored): void => {
+  const key = !hasFeature(store, "groupRates") || value.length > keyBytesMax ? "" : textOf(value)
+  if (!key.startsWith(keys.starts)) return
+  store.delete(key)
+  moves.groups.add(unescape(splitKey(keys.starts, key).part))
+}

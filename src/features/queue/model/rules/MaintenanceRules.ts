@@ -1,0 +1,95 @@
+/** Executes `Keep`: moves due jobs, deletes expired records, and recovers jobs of dead workers. */
+import { unescape } from "../../../../layers/kv/ReservedPrefixes.ts"
+import { clockStepMs } from "../Limits.ts"
+import { splitKey, timeIn } from "../QueueKeys.ts"
+import * as Records from "../QueueRecords.ts"
+import * as Attempts from "./AttemptRules.ts"
+import * as Suspects from "./CrashRules.ts"
+import * as DebounceOrder from "./DebounceOrder.ts"
+import * as GroupRates from "./GroupRateRules.ts"
+import type { Stored } from "./JobMoves.ts"
+import * as Logs from "./LogRules.ts"
+import * as RateLimits from "./RateLimitRules.ts"
+import type { RuleContext } from "./RuleContext.ts"
+import * as Stuck from "./StuckRules.ts"
+import { wokenPlace } from "./WakeRules.ts"
+
+export const maintain = (context: RuleContext, toCheck: ReadonlyArray<string>, seen: number | undefined): void => {
+  const { keys, moves, store, timeMs } = context
+  RateLimits.maintain(store, keys, timeMs, seen)
+  for (const { key, value } of takeDue(context, keys.delayed)) {
+    const { id } = splitKey(keys.delayed, key)
+    const header = Records.decodeHeader(value)
+    moves.wait(id, header, wokenPlace(store, keys, id, header) ?? Stuck.lastPlace(context, header))
+  }
+  for (const due of takeDue(context, keys.expiring)) expire(context, due)
+  for (const key of toCheck) if (context.budget > 0) correct(context, key)
+}
+
+/** Takes the keys below `prefix` whose time has come, and leaves room for other work. */
+const takeDue = (context: RuleContext, prefix: string): ReadonlyArray<Stored> => {
+  const { store, timeMs } = context
+  const rest = Math.ceil(context.budget / 2)
+  const isDue = ({ key }: Stored): boolean => timeIn(prefix, key) <= timeMs
+  const due = store.first(prefix, 1).some(isDue) ? store.first(prefix, rest).filter(isDue) : []
+  return due.filter(({ key, value }) => {
+    if (context.budget <= rest) return false
+    context.take(key, value)
+    return true
+  })
+}
+
+const expire = ({ keys, moves, store }: RuleContext, due: Stored): void => {
+  const { id } = splitKey(keys.expiring, due.key)
+  Suspects.expire(store, keys, due)
+  GroupRates.expire(store, keys, moves, due)
+  // After a worker of an earlier version, the parent may still lack the result.
+  store.follow?.(id)
+  const ended = store.get(keys.endOf(id))
+  // Otherwise, the record belongs to a later job with this id.
+  if (ended?.createRevision === due.createRevision) store.delete(ended.key)
+}
+
+/** Corrects a key that the leader has named, if it still needs that. */
+const correct = (context: RuleContext, key: string): void => {
+  const { keys, store, timeMs } = context
+  const found = store.get(key)
+  if (key.startsWith(keys.groups)) return correctGroup(context, key, found)
+  if (key.startsWith(keys.orders)) return DebounceOrder.settle(context, key)
+  if (found === undefined) return
+  if (key === keys.receiver) context.take(key)
+  else if (key.startsWith(keys.starts)) GroupRates.stamp(store, keys, found, timeMs)
+  else if (key.startsWith(keys.logs)) Logs.sweep(store, keys, key.slice(keys.logs.length))
+  else if (key.startsWith(keys.running)) recover(context, found)
+  else if (key.startsWith(keys.delayed)) correctDelay(context, found)
+}
+
+/** Lets a group give out its turns again, and frees the turn of a job that has ended. */
+const correctGroup = (context: RuleContext, key: string, found: Stored | undefined): void => {
+  const { keys, moves, store } = context
+  const isTurn = key.startsWith(keys.turns)
+  const { id, part: group } = splitKey(isTurn ? keys.turns : keys.waitingInGroups, key)
+  moves.groups.add(unescape(group))
+  if (found === undefined || !isTurn) return
+  // Workers of version 0.1.0 end a job without its turn.
+  if (store.get(keys.job(id)) === undefined || store.get(keys.endOf(id)) !== undefined) context.take(key)
+}
+
+/** Restarts a delay after the clock was set back. */
+const correctDelay = (context: RuleContext, { key, value }: Stored): void => {
+  const { keys, store, timeMs } = context
+  const delayMs = Records.decodeTimed(value).timeMs ?? Infinity
+  const beganMs = timeIn(keys.delayed, key) - Math.max(0, delayMs)
+  if (beganMs > timeMs + clockStepMs) {
+    context.take(key)
+    store.put(keys.delayedUntil(timeMs + delayMs, splitKey(keys.delayed, key).id), value)
+  }
+}
+
+/** Takes a job from a dead worker once there is another one. Until then, the first may return. */
+const recover = (context: RuleContext, running: Stored): void => {
+  const { keys, store } = context
+  const { id, part: worker } = splitKey(keys.running, running.key)
+  if (store.get(keys.worker(worker)) !== undefined || store.count(keys.hosts) === 0) return
+  Attempts.endAfterCrash(context, id, running)
+}

@@ -1,0 +1,83 @@
+/**
+ * Schedules that add jobs, from feature level 4 on. A schedule's value has four lines: its
+ * `Progress`, its expression and time zone as JSON, the header of its jobs, and their payload.
+ */
+import { Buffer } from "node:buffer"
+import { valueBytesMax } from "../../../../layers/kv/model/Limits.ts"
+import type { Firing, NewJob } from "../JobCommands.ts"
+import { clockJumpMs, timeMax } from "../Limits.ts"
+import { type QueueKeys, scheduledId, splitKey, timeIn } from "../QueueKeys.ts"
+import { textOf } from "../QueueRecords.ts"
+import type { Keys } from "./JobMoves.ts"
+
+/** The schedule has added a job for each of its times from `sinceMs` until before `nextMs`. */
+interface Progress {
+  readonly nextMs: number
+  readonly sinceMs: number
+  /** Pairs of `nextMs` and `sinceMs` from before the clock was set back, the latest first. */
+  readonly former: ReadonlyArray<number>
+}
+
+/** The greatest length of `former`, so that a wrong clock can't make a schedule grow for ever. */
+const formerMax = 16
+
+export interface ScheduleRecord extends Progress {
+  readonly times: string
+  readonly header: string
+  readonly payload: string
+}
+
+export const encodeSchedule = ({ former, header, nextMs, payload, sinceMs, times }: ScheduleRecord): string =>
+  [[nextMs, sinceMs, ...former].join(" "), times, header, payload].join("\n")
+
+/** The longest header, times and payload, with which a schedule fits whatever its progress. */
+export const contentBytesMax = valueBytesMax - (2 + formerMax) * `${timeMax} `.length - 2
+
+export const decodeSchedule = (value: Uint8Array): ScheduleRecord => {
+  const [progress = "", times = "", header = "", ...payload] = textOf(value).split("\n")
+  const [nextMs = 0, sinceMs = 0, ...former] = progress.split(" ", 2 + formerMax).map(Number)
+  return { nextMs, sinceMs, former, times, header, payload: payload.join("\n") }
+}
+
+/** Returns the progress after a firing, and whether that adds a job. */
+const advance = (before: Progress, nextMs: number, isEarly: boolean, timeMs: number): readonly [Progress, boolean] => {
+  if (isEarly) {
+    const former = [before.nextMs, before.sinceMs, ...before.former].slice(0, formerMax)
+    return [{ nextMs, sinceMs: timeMs, former }, false]
+  }
+  if (timeMs - before.nextMs <= clockJumpMs) return [{ ...before, nextMs }, true]
+  for (let i = 0; i < before.former.length; i += 2) {
+    const [untilMs = 0, sinceMs = 0, ...former] = before.former.slice(i)
+    // The clock that was behind is right again.
+    if (sinceMs <= timeMs && timeMs < untilMs) return [{ nextMs: untilMs, sinceMs, former }, false]
+  }
+  return [{ ...before, nextMs, sinceMs: timeMs }, true]
+}
+
+/** Moves schedules on to their next time, and returns their jobs. */
+export const fire = (
+  store: Keys,
+  keys: QueueKeys,
+  firings: ReadonlyArray<Firing>,
+  timeMs: number
+): ReadonlyArray<NewJob> =>
+  firings.flatMap(({ isEarly, key, nextMs, revision }) => {
+    const dueMs = timeIn(keys.due, key)
+    const name = splitKey(keys.due, key).id
+    const stored = store.get(keys.schedules + name)
+    // The schedule has changed since the leader has read it.
+    if ((stored?.revision ?? 0) !== revision || !key.startsWith(keys.due)) return []
+    store.delete(key)
+    const schedule = stored && decodeSchedule(stored.value)
+    if (schedule?.nextMs !== dueMs || nextMs === undefined) return []
+    const [progress, addsJob] = advance(schedule, nextMs, isEarly, timeMs)
+    const moved = Buffer.from(encodeSchedule({ ...schedule, ...progress }))
+    // A damaged schedule must not block the others.
+    if (moved.length > valueBytesMax) return []
+    store.put(keys.schedules + name, moved)
+    if (progress.nextMs < timeMax) store.put(keys.dueAt(progress.nextMs, name), "")
+    const id = scheduledId(name, dueMs)
+    // A schedule that was stored anew, or a clock that was set back, can repeat a time.
+    if (!addsJob || store.get(keys.job(id)) || store.get(keys.endOf(id))) return []
+    return [{ id, element: Buffer.from(schedule.payload), ticket: Buffer.from(schedule.header) }]
+  })

@@ -1,0 +1,159 @@
+/**
+ * Proposes `Follow` commands while this server leads. It reads the history for changes of jobs that
+ * belong to flows, so that other jobs cost nothing while the store has no flow.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Result from "effect/Result"
+import { firstLevel } from "../../../domain/Features.ts"
+import { allFlows, allQueues, unescape } from "../../../layers/kv/ReservedPrefixes.ts"
+import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
+import type { LocalStore } from "../../../layers/kv/store/LocalStore.ts"
+import type { Leader } from "../../../services/StateMachine.ts"
+import { decodeChild, flowKeysOf, ownerOf } from "../model/FlowRecords.ts"
+import type { Followed, JobRef } from "../model/JobCommands.ts"
+import { flowLevelsMax, flowOpenMs, flowPartMax } from "../model/Limits.ts"
+import { FlowRules } from "../model/rules/FlowRules.ts"
+import { findJob, firstKeys, keysIn } from "./JobExecution.ts"
+import { keysBelow, propose, retryMs, wouldChange } from "./QueueMaintenance.ts"
+
+/** The maintainer lets other work go first after so many steps. */
+const sliceSteps = 128
+
+const endPattern = new RegExp(`^${allQueues}([^/]*)/(jobs|ended)/(.*)$`, "s")
+
+const hasFlows = (store: LocalStore): boolean =>
+  store.level() >= firstLevel.flows && firstKeys(store.state, allFlows, 1).length > 0
+
+class Maintainer {
+  readonly #store: LocalStore
+  /** The first unread change in the history, or -1 if the maintainer must check every flow. */
+  position = -1
+  /** The jobs to check, and those whose children need a check as well. */
+  readonly toCheck = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
+
+  /** The time that each incomplete flow has waited for a part, in this round and the last. */
+  #silent = new Map<string, number>()
+  #silentBefore = new Map<string, number>()
+  #lastMs = 0
+  /** The time since the last round that counts as waiting. Outages and pauses don't. */
+  #passedMs = 0
+
+  constructor(store: LocalStore) {
+    this.#store = store
+  }
+
+  checkLater(job: JobRef, isDeep: boolean): void {
+    const { member } = flowKeysOf(job)
+    if (!this.#store.state.keys.get(ByteKeys.ofText(member)) || this.toCheck.get(member)?.isDeep === true) return
+    this.toCheck.set(member, { job, isDeep })
+  }
+
+  *#readAll(): Generator<undefined, void> {
+    this.position = this.#store.changes.endPosition
+    for (const { key } of keysBelow(this.#store, allFlows, (key) => flowKeysOf(ownerOf(key)).all)) {
+      const job = ownerOf(key)
+      this.checkLater(job, firstKeys(this.#store.state, flowKeysOf(job).pending, 1).length > 0)
+      yield
+    }
+  }
+
+  *#readChanges(): Generator<undefined, void> {
+    for (const { changes } = this.#store; this.position < changes.endPosition; yield) {
+      const change = this.position < changes.firstPosition ? undefined : changes.at(this.position++)
+      const key = change === undefined ? "" : ByteKeys.toText(change.key) ?? ""
+      const [, queue, kind, id = ""] = endPattern.exec(key) ?? []
+      if (change === undefined) yield* this.#readAll()
+      else if (queue !== undefined && (kind === "ended" || change.current === undefined)) {
+        this.checkLater({ queue: unescape(queue), id }, kind === "jobs")
+      } else if (key.startsWith(allFlows)) {
+        const isMember = key.endsWith("/member")
+        // New jobs get their check through the root, so that they begin in their order.
+        if (!isMember || change.previous !== undefined) this.checkLater(ownerOf(key), isMember)
+      }
+    }
+  }
+
+  #isAbandoned(part: string): boolean {
+    const waitedMs = (this.#silentBefore.get(part) ?? 0) + this.#passedMs
+    this.#silent.set(part, waitedMs)
+    return waitedMs > flowOpenMs
+  }
+
+  /** Tries the rules on a job, and returns it if they change something. */
+  #try(job: JobRef, timeMs: number): { readonly due: Followed | undefined; readonly isOpen: boolean } {
+    const { state } = this.#store
+    const found = new FlowRules(keysIn(state), timeMs).find(job)
+    const open = found?.state === "present" ? found.member.open : undefined
+    if (open !== undefined && !this.#isAbandoned(`${flowKeysOf(job).member} ${open.token} ${open.atMs}`)) {
+      return { due: undefined, isOpen: true }
+    }
+    const key = found?.state === "present" ? findJob(state, job.queue, job.id) : undefined
+    const place = key === undefined ? undefined : ByteKeys.toText(key)
+    const followed = { queue: job.queue, id: job.id, ...(place !== undefined && { place }) }
+    const step = { _tag: "Follow", jobs: [followed] } as const
+    const isDue = wouldChange(this.#store, (keys) => new FlowRules(keys, timeMs).execute("", step))
+    return { due: isDue ? followed : undefined, isOpen: open !== undefined }
+  }
+
+  /** Checks a job, and its descendants on so many levels. */
+  *#check(job: JobRef, levels: number, timeMs: number): Generator<Followed | undefined, void> {
+    // A damaged value must not stop the other flows.
+    const { due, isOpen = false } = Result.getOrUndefined(Result.try(() => this.#try(job, timeMs))) ?? {}
+    // The root of a flow that is being added is checked again, because its program may die.
+    if (isOpen) this.checkLater(job, false)
+    yield due
+    if (levels === 0 || isOpen) return
+    for (const { value } of keysBelow(this.#store, flowKeysOf(job).pending)) {
+      const child = Result.try(() => ownerOf(flowKeysOf(decodeChild(value)).all))
+      if (Result.isSuccess(child)) yield* this.#check(child.success, levels - 1, timeMs)
+    }
+  }
+
+  /** Returns the jobs that need a command, with `undefined` for each other step. */
+  *round(timeMs: number): Generator<Followed | undefined, void> {
+    this.#passedMs = Math.min(Math.max(0, timeMs - this.#lastMs), 2 * retryMs)
+    this.#lastMs = timeMs
+    this.#silentBefore = this.#silent
+    this.#silent = new Map()
+    yield* this.#readChanges()
+    const toCheck = [...this.toCheck.values()].toSorted((a, b) => Number(b.isDeep) - Number(a.isDeep))
+    this.toCheck.clear()
+    for (const { isDeep, job } of toCheck) yield* this.#check(job, isDeep ? flowLevelsMax : 0, timeMs)
+  }
+}
+
+export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<never> => {
+  const maintainer = new Maintainer(store)
+  const isDue = Latch.makeUnsafe(true)
+  const follow = Effect.fnUntraced(function*(jobs: ReadonlyArray<Followed>, timeMs: number) {
+    yield* propose(leader, { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } })
+    // The command may have had no room for all of them.
+    for (const job of jobs) maintainer.checkLater(job, false)
+    isDue.openUnsafe()
+  })
+  const round = Effect.gen(function*() {
+    if (maintainer.toCheck.size === 0) yield* isDue.await
+    else yield* Effect.timeoutOption(isDue.await, retryMs)
+    // The latch opens while the server applies a batch.
+    yield* Effect.yieldNow
+    isDue.closeUnsafe()
+    if (store.level() < firstLevel.flows) return
+    const timeMs = Math.max(0, Math.floor(yield* Clock.currentTimeMillis))
+    const jobs: Array<Followed> = []
+    let steps = 0
+    for (const job of maintainer.round(timeMs)) {
+      if (job !== undefined && jobs.push(job) === flowPartMax) yield* follow(jobs.splice(0), timeMs)
+      else if (++steps % sliceSteps === 0) yield* Effect.yieldNow
+    }
+    if (jobs.length > 0) yield* follow(jobs, timeMs)
+  })
+  const listen = () =>
+    store.changes.onChanged((isRestored) => {
+      if (!hasFlows(store)) return void (maintainer.position = store.changes.endPosition)
+      if (isRestored) maintainer.position = -1
+      isDue.openUnsafe()
+    })
+  return Effect.acquireUseRelease(Effect.sync(listen), () => Effect.forever(round), (stop) => Effect.sync(stop))
+}

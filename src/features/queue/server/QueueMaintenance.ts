@@ -1,0 +1,245 @@
+/**
+ * Proposes `Keep` commands while this server leads: when a delay or a record ends, and after
+ * changes that no rule has followed, such as the end of a lease or a client's transaction. It tries
+ * each command first, and proposes only those that change something. It also fires schedules.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Iterable from "effect/Iterable"
+import * as Latch from "effect/Latch"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import { firstLevel, hasFeature } from "../../../domain/Features.ts"
+import { allQueues, nameIn } from "../../../layers/kv/ReservedPrefixes.ts"
+import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
+import type { LocalStore } from "../../../layers/kv/store/LocalStore.ts"
+import type { Leader } from "../../../services/StateMachine.ts"
+import * as TestHooks from "../../../services/time/TestHooks.ts"
+import { protocol } from "../model/JobCodecs.ts"
+import { type JobCommand, type JobRef, toCommands, weightOf } from "../model/JobCommands.ts"
+import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
+import { keysOf, type QueueKeys, rootOf, seriesIn, splitKey, timeIn } from "../model/QueueKeys.ts"
+import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
+import { FlowRules } from "../model/rules/FlowRules.ts"
+import type { Keys, Stored } from "../model/rules/JobMoves.ts"
+import { Rules } from "../model/rules/JobRules.ts"
+import * as RateLimits from "../model/rules/RateLimitRules.ts"
+import { correction, dueSchedules } from "./DueSchedules.ts"
+import { firstKeys, keysIn } from "./JobExecution.ts"
+import type { WorkerConnections } from "./WorkerConnections.ts"
+
+interface Maintainer {
+  readonly store: LocalStore
+  readonly workers: WorkerConnections
+  readonly leader: Leader
+  readonly queues: Map<string, Chores>
+  /** Lets other work go first, also if thousands of queues are due at the same moment. */
+  readonly pace: Semaphore.Semaphore
+}
+
+interface Chores {
+  readonly keys: QueueKeys
+  /** Keys to check. Those that end with a slash also stand for all keys below them. */
+  readonly toCheck: Set<string>
+  readonly isDue: Latch.Latch
+  /** The next time at which something is due, if `watchClock` must wake the queue before. */
+  farMs?: number | undefined
+}
+
+/** The wall clock can be set, so the leader reads it so often. */
+const watchMs = 1000
+
+export const retryMs = 500
+
+/** Walks through keys that may change meanwhile. With `folderOf`, it returns one per folder. */
+export function* keysBelow(store: LocalStore, prefix: string, folderOf?: (key: string) => string): Generator<Stored> {
+  for (let from = prefix;;) {
+    const [next] = firstKeys(store.state, prefix, 1, from)
+    if (next === undefined) return
+    yield next
+    const folder = folderOf?.(next.key)
+    from = folder && next.key.startsWith(folder) ? `${folder.slice(0, -1)}0` : `${next.key}\0`
+  }
+}
+
+/** Tries rules on the local state, which stays as it is. */
+export const wouldChange = (store: LocalStore, rules: (keys: Keys) => void): boolean => {
+  let isChanged = false
+  const change = (): void => void (isChanged = true)
+  rules({ ...keysIn(store.state), put: change, delete: change })
+  return isChanged
+}
+
+/** Pauses after a command that has failed. Returns false if it has got no answer. */
+export const propose = Effect.fnUntraced(function*(leader: Leader, command: JobCommand) {
+  const client = protocol.on({ ...leader, read: () => Effect.never })
+  const answer = yield* Effect.option(client.propose({ _tag: "Jobs", ...command }))
+  if (answer._tag === "None" || answer.value._tag !== "Jobs") yield* Effect.sleep(retryMs)
+  return answer._tag === "Some"
+})
+
+/** Returns the root of each queue. It reads bytes, so that damaged keys hide no later queue. */
+function* allRoots(store: LocalStore): Generator<string> {
+  for (let from = allQueues;;) {
+    const [[key] = [""]] = store.state.keys.entries(from)
+    if (!key.startsWith(allQueues)) return
+    const root = rootOf(key)
+    yield ByteKeys.toText(root) ?? ""
+    from = root === "" ? `${key}\0` : `${root.slice(0, -1)}0`
+  }
+}
+
+/** Returns the keys to check after a key has changed. */
+const toCheckAfter = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
+  if (key.startsWith(keys.workers)) return [keys.runningAt(key.slice(keys.workers.length), ""), keys.turns]
+  if (key.startsWith(keys.hosts)) return [keys.running]
+  if (key.startsWith(keys.logs) || key.startsWith(keys.starts)) return [key]
+  if (key === keys.coordinator || key.startsWith(keys.groupRates)) return [keys.groups]
+  if (key === keys.receiver || key.startsWith(keys.groups) || key.startsWith(keys.delayed)) return [key]
+  const series = seriesIn(key)
+  return series === undefined ? [] : [keys.orderOf(series)]
+}
+
+function* expand({ workers, store }: Maintainer, keys: QueueKeys, toCheck: Iterable<string>): Generator<string> {
+  for (const checked of toCheck) {
+    const worker = checked === keys.receiver ? workerOfReceiver(textOf(keysIn(store.state).get(checked)?.value)) : ""
+    if (!workers.has(keys.root, worker)) yield checked
+    if (checked.endsWith("/")) yield* Iterable.map(keysBelow(store, checked), ({ key }) => key)
+  }
+}
+
+/** Wakes the queues whose time is near. A timer for each would keep the leader busy. */
+const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
+  const clock = yield* Clock.Clock
+  const hooks = yield* TestHooks.Current
+  // A queue whose time is near can choose a later one at any moment.
+  const firstMs = (): number => Iterable.reduce(queues.values(), Infinity, (ms, { farMs = 0 }) => Math.min(ms, farMs))
+  const pause = hooks.pause(watchMs, () => firstMs() - watchMs - clock.currentTimeMillisUnsafe())
+  for (let latestMs = 0, woken = 0;; yield* pause) {
+    const nowMs = clock.currentTimeMillisUnsafe()
+    const isSetBack = nowMs < latestMs - clockStepMs / 2
+    for (const { farMs = Infinity, isDue, keys, toCheck } of queues.values()) {
+      if (isSetBack) toCheck.add(keys.delayed).add(keys.starts).add(keys.due)
+      if ((isSetBack || farMs <= nowMs + watchMs) && isDue.openUnsafe() && ++woken % 64 === 0) yield* Effect.yieldNow
+    }
+    latestMs = nowMs
+  }
+})
+
+/**
+ * Returns a command that saves the results which the next `Keep` would delete although a parent
+ * needs them. From feature level 4 on, `Keep` does that itself.
+ */
+const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs: number): JobCommand | undefined => {
+  const isNeeded = (job: JobRef): boolean =>
+    Result.getOrElse(Result.try(() => wouldChange(store, (all) => new FlowRules(all, timeMs).follow(job))), () => false)
+  const jobs = (store.level() >= firstLevel.followAtOnce ? [] : firstKeys(store.state, expiring, jobsMax))
+    .filter(({ key }) => timeIn(expiring, key) <= timeMs)
+    .map(({ key }) => ({ queue: name, id: splitKey(expiring, key).id }))
+    .filter(isNeeded).slice(0, flowPartMax)
+  return jobs.length === 0 ? undefined : { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } }
+}
+
+/** Proposes commands until nothing is due, and these keys need no change. */
+const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: QueueKeys, keys: ReadonlyArray<string>) {
+  const { name, receiver } = queue
+  const seen = maintainer.store.state.revision
+  // With a later time in each command, steady delays would keep the other chores waiting.
+  const timeMs = Math.max(0, yield* Clock.currentTimeMillis)
+  while (true) {
+    yield* maintainer.pace.withPermit(Effect.yieldNow)
+    const command = { queue: name, timeMs, action: { _tag: "Keep", keys, seen } } as const
+    const trial = Result.try(() =>
+      wouldChange(maintainer.store, (all) => new Rules(all, command).execute(command.action))
+    )
+    // An exception must not stop the leader. The command would end with the same one.
+    if (Result.isFailure(trial)) return yield* Effect.sleep(retryMs)
+    if (!trial.success) return
+    const saving = savingResults(maintainer.store, queue, timeMs)
+    if (saving !== undefined) yield* propose(maintainer.leader, saving)
+    // The worker may be connected again.
+    else if (yield* propose(maintainer.leader, command)) keys = keys.filter((key) => key !== receiver)
+  }
+})
+
+const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Maintainer, keys: QueueKeys) {
+  // It may be this clock that is wrong, as after a boot. Schedules would then repeat a time.
+  yield* Effect.sleep("5 minutes")
+  for (const { key } of keysBelow(store, keys.due)) {
+    const command = correction(keysIn(store.state), keys, yield* Clock.currentTimeMillis, key)
+    yield* command === undefined ? pace.withPermit(Effect.yieldNow) : propose(leader, command)
+  }
+})
+
+/** Looks after a queue until it has nothing to wait for. */
+const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores) {
+  for (const { isDue, keys, toCheck } = chores;;) {
+    isDue.closeUnsafe()
+    if (toCheck.delete(keys.due)) yield* Effect.forkChild(correctSchedules(maintainer, keys))
+    const some = [...toCheck]
+    toCheck.clear()
+    for (const chunk of Iterable.chunksOf(expand(maintainer, keys, some), jobsMax)) {
+      for (const part of toCommands(chunk, () => 0, weightOf)) yield* maintain(maintainer, keys, part)
+    }
+    yield* maintain(maintainer, keys, [])
+    const firing = dueSchedules(keysIn(maintainer.store.state), keys, yield* Clock.currentTimeMillis)
+    if (firing !== undefined) yield* propose(maintainer.leader, firing)
+    const store = keysIn(maintainer.store.state)
+    const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
+    const timed = hasFeature(store, "schedules")
+      ? [keys.delayed, keys.expiring, keys.due]
+      : [keys.delayed, keys.expiring]
+    const dueMs = Math.min(...timed.flatMap(firstMs), ...RateLimits.endsMs(store, keys))
+    const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
+    if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)
+    const nowMs = yield* Clock.currentTimeMillis
+    chores.farMs = mayLoseTurns || dueMs <= nowMs + watchMs ? undefined : dueMs
+    if (chores.farMs !== undefined) yield* isDue.await
+    else {
+      const changed = yield* Effect.timeoutOption(isDue.await, Math.max(1, Math.min(dueMs - nowMs, clockStepMs / 2)))
+      if (changed._tag === "None" && mayLoseTurns) toCheck.add(keys.turns)
+    }
+  }
+})
+
+export const maintainQueues = (store: LocalStore, workers: WorkerConnections, leader: Leader): Effect.Effect<never> =>
+  Effect.scoped(Effect.gen(function*() {
+    const maintainer: Maintainer = { store, workers, leader, queues: new Map(), pace: Semaphore.makeUnsafe(16) }
+    const fibers = yield* FiberSet.make<void, never>()
+    const fork = yield* FiberSet.runtime(fibers)()
+    /** Lets the queue of a key check some of its keys soon. */
+    const check = (key: string, toCheck = toCheckAfter): void => {
+      const root = rootOf(key)
+      const known = maintainer.queues.get(root)
+      const chores = known ?? { keys: keysOf(nameIn(allQueues, root)), toCheck: new Set(), isDue: Latch.makeUnsafe() }
+      if (chores.keys.root !== root) return
+      for (const checked of toCheck(chores.keys, key)) chores.toCheck.add(checked)
+      chores.isDue.openUnsafe()
+      maintainer.queues.set(root, chores)
+      if (known === undefined) fork(Effect.andThen(Effect.yieldNow, serve(maintainer, chores)))
+    }
+    const hasLevel = Latch.makeUnsafe(store.level() >= firstLevel.queueCommands)
+    const stop = store.onJobs((news) => {
+      if (store.level() < firstLevel.queueCommands) return
+      hasLevel.openUnsafe()
+      for (const key of news?.changed ?? []) check(ByteKeys.toText(key) ?? "")
+    })
+    workers.onLeft = ({ receiver }) => check(receiver)
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        stop()
+        workers.onLeft = undefined
+        workers.endAll()
+      })
+    )
+    yield* hasLevel.await
+    yield* FiberSet.run(fibers, watchClock(maintainer))
+    // The changes under earlier leaders are not known.
+    for (const root of allRoots(store)) {
+      check(root, (keys) => [keys.receiver, keys.running, keys.groups, keys.delayed, keys.logs, keys.starts, keys.due])
+      check(root, (keys) => [keys.orders])
+      yield* Effect.yieldNow
+    }
+    return yield* Effect.andThen(FiberSet.join(fibers), Effect.never)
+  }))

@@ -1,0 +1,348 @@
+/**
+ * Transactions. The first attempt of a short one holds no turn, because most touch different rows.
+ * After a conflict it holds the turn from its first statement on. `begin` takes the write lock.
+ *
+ * A first attempt that has written takes the lock if it exceeds 4 statements, 16 KiB or 100 ms in
+ * SQLite. It also does if it uses time or random numbers. Others then wait 1 second for its next
+ * statement. After a conflict they wait 0.5 seconds, doubling with each attempt up to 5.
+ *
+ * Reads begin without a snapshot, and the attempt runs again with one if a write changes their
+ * results. Time, random numbers, pragmas, `explain` and `savepoint` get a snapshot at once. If five
+ * attempts can't keep one state, the next takes the lock.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Struct from "effect/Struct"
+import { malformed } from "../../../layers/kv/client/StoreAccess.ts"
+import * as Txn from "../../../layers/kv/client/Txn.ts"
+import { OutcomeUnknown } from "../../../services/errors/RaftErrors.ts"
+import { lockHoldMs, transactionAttemptsMax } from "../model/Limits.ts"
+import { type Failure, isCatchable, type Outcome, type Statement, type StatementResult } from "../model/Messages.ts"
+import { Savepoints } from "../model/Savepoints.ts"
+import { savepointOf, type SavepointStatement } from "../model/StatementSplitter.ts"
+import { TextCache } from "../model/TextCache.ts"
+import { type Access, unexpected } from "./Access.ts"
+import { CallOrder } from "./CallOrder.ts"
+import { Contention } from "./Contention.ts"
+import { conflict, type DatabaseError, fromFailure, lostLock, outdated, type SqlFailure } from "./DatabaseError.ts"
+import * as Nesting from "./Nesting.ts"
+import { OpenTransaction, type Options } from "./OpenTransaction.ts"
+import type * as Service from "./Service.ts"
+import * as Statements from "./Statements.ts"
+import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
+import * as UnusedLockWarning from "./UnusedLockWarning.ts"
+
+const ended = "this transaction has ended with a commit or a rollback; "
+  + "begin another one, or await all its statements before it ends"
+
+const takenBack = "a rollback to an earlier savepoint, or a release, has ended this savepoint; create it again"
+
+interface Savepoint {
+  readonly name: string
+  /** Its position in the part of the store. */
+  readonly mark: number
+}
+
+class Attempt {
+  readonly #steps: OpenTransaction
+  readonly #toConflict: () => DatabaseError
+  readonly #store = new StorePart()
+  readonly #order = new CallOrder()
+  /** The savepoints that SQLite still has, whether a statement or `savepoint` has made them. */
+  readonly #savepoints = new Savepoints<Savepoint>()
+  /** True after a statement such as `insert or rollback` has failed. */
+  #isRolledBack = false
+  #committed: Exit.Exit<void, SqlFailure> | undefined
+  #isOver = false
+  /** `begin` has no errors, so the first statement reports why it has got no lock. */
+  #lockFailure: SqlFailure | undefined
+  hasConflict = false
+  hasFailedToConfirm = false
+
+  constructor(steps: OpenTransaction, toConflict: () => DatabaseError) {
+    this.#steps = steps
+    this.#toConflict = toConflict
+  }
+
+  readonly state: Nesting.Outer["state"] = () => this.#isOver ? "Over" : this.#steps.lockState
+
+  readonly hasUnusedLock = (): boolean =>
+    !this.#isOver && this.#steps.lockState !== "None" && !this.#steps.isWrite && this.#store.mark() === 0
+
+  /** Waits for the write lock. Returns false if the token has no right to it. */
+  lock(mode: "Locked" | "Reserved"): Effect.Effect<boolean> {
+    return Effect.match(mode === "Locked" ? Effect.asVoid(this.#steps.lock) : this.#steps.reserve, {
+      onSuccess: () => true,
+      onFailure: (error) => {
+        this.#lockFailure = error
+        return error._tag !== "Unauthorized"
+      }
+    })
+  }
+
+  #run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
+    const failure = this.#lockFailure
+    this.#lockFailure = undefined
+    return failure === undefined ? this.#steps.run(statement) : Effect.fail(failure)
+  }
+
+  #confirm(): Effect.Effect<void, SqlFailure> {
+    return Effect.map(this.#steps.confirm(), (outcome) => {
+      // Only a failure of the statement itself proves that the earlier steps have run.
+      this.hasFailedToConfirm = outcome._tag === "Conflict" || (outcome._tag === "Failed" && !isCatchable(outcome))
+      this.hasConflict ||= this.hasFailedToConfirm
+    })
+  }
+
+  /** A function that ends without a commit may have decided so from tentative results. */
+  confirm(): Effect.Effect<void, SqlFailure> {
+    const isNeeded = (): boolean => this.#steps.isUnconfirmed && !this.hasConflict
+    if (!isNeeded()) return Effect.void
+    return this.#order.run((turn) =>
+      Effect.andThen(turn, () => {
+        if (!isNeeded()) return Effect.void
+        // After the function's own rollback, nothing else would free the lock again.
+        return this.#isOver ? Effect.ensuring(this.#confirm(), this.#steps.release) : this.#confirm()
+      })
+    )
+  }
+
+  #ifOpen<A>(run: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
+    return this.#isOver ? Effect.fail(malformed(ended)) : this.hasConflict ? Effect.fail(this.#toConflict()) : run()
+  }
+
+  #inOrder<A>(run: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
+    return this.#order.run((turn) => Effect.andThen(turn, () => this.#ifOpen(run)))
+  }
+
+  #conflict(): Effect.Effect<never, DatabaseError> {
+    this.hasConflict = true
+    return Effect.andThen(this.#steps.release, Effect.fail(this.#toConflict()))
+  }
+
+  /** After SQLite's own rollback, each later request repeats the statement that has caused it. */
+  #toError(failure: Failure): DatabaseError {
+    if (!this.#isRolledBack || failure.reason !== "Constraint") return fromFailure(failure)
+    const message = `an earlier statement has rolled back this transaction: ${failure.message}`
+    return fromFailure({ ...failure, message })
+  }
+
+  /** Does to jobs and keys what a statement does to rows. */
+  #follow({ kind, name }: SavepointStatement): void {
+    if (kind === "savepoint") return this.#savepoints.add({ name, mark: this.#store.mark() })
+    const savepoint = this.#savepoints.unwind(kind, name)
+    if (savepoint !== undefined && kind === "rollback to") this.#store.rollbackTo(savepoint.mark)
+  }
+
+  #record(statement: Statement, result: StatementResult): Service.Result {
+    const control = savepointOf(statement.sql)
+    if (control !== undefined) this.#follow(control)
+    const step = this.#steps.transcript.addResult(statement, result)
+    // Every other insert changes the rowid, so it counts only if the program looks at it.
+    return Object.defineProperty(Statements.toResult(result, 0), "lastInsertRowid", {
+      get: () => {
+        step.seen = { ...step.seen, lastInsertRowid: step.rowid ?? 0 }
+        return step.rowid
+      }
+    })
+  }
+
+  execute(statement: Statement): Effect.Effect<Service.Result, SqlFailure> {
+    return this.#inOrder(() =>
+      Effect.flatMap(this.#run(statement), (outcome) => {
+        if (outcome._tag === "Conflict") return this.#conflict()
+        const failure = outcome._tag === "Failed" ? outcome : outcome._tag === "Open" ? outcome.failure : undefined
+        if (failure !== undefined) {
+          // The program may go on, and then depends on this failure.
+          if (outcome._tag === "Open" || isCatchable(failure)) {
+            this.#steps.transcript.add(statement, { code: failure.code })
+          }
+          const error = this.#toError(failure)
+          // Any other violation leaves the transaction open.
+          this.#isRolledBack ||= outcome._tag === "Failed" && failure.reason === "Constraint"
+          return Effect.fail(error)
+        }
+        const result = outcome._tag === "Open" || outcome._tag === "Done" ? outcome.results.at(-1) : undefined
+        return result === undefined ? unexpected(outcome) : Effect.succeed(this.#record(statement, result))
+      })
+    )
+  }
+
+  /** Adds to the part of the store, at the place of this call, however long `make` takes. */
+  include<A, E>(
+    make: Effect.Effect<A, E>,
+    toTxn: (made: A) => Txn.Operation<unknown>
+  ): Effect.Effect<A, E | SqlFailure> {
+    return this.#order.run((turn) =>
+      Effect.gen({ self: this }, function*() {
+        const made = yield* make
+        const part = yield* toStorePart(toTxn(made))
+        yield* turn
+        return yield* this.#ifOpen(() => {
+          this.#store.include(part)
+          return Effect.succeed(made)
+        })
+      })
+    )
+  }
+
+  /** These statements have no result, so they travel with the next one. */
+  #append(control: SavepointStatement): void {
+    this.#steps.transcript.add({ sql: `${control.kind} ${control.name}`, values: [] }, {})
+    this.#follow(control)
+  }
+
+  readonly savepoint: Effect.Effect<Service.Savepoint, SqlFailure> = Effect.suspend(() =>
+    this.#inOrder(() => {
+      const at = this.#savepoints.all.length
+      const name = `savepoint_${at + 1}`
+      this.#append({ kind: "savepoint", name })
+      const savepoint = this.#savepoints.all[at]
+      const rollback = this.#inOrder(() =>
+        this.#savepoints.all[at] === savepoint
+          ? Effect.succeed(this.#append({ kind: "rollback to", name }))
+          : Effect.fail(malformed(takenBack))
+      )
+      return Effect.succeed({ rollback })
+    })
+  )
+
+  #commit(store: Uint8Array | undefined): Effect.Effect<void, SqlFailure> {
+    // The leader has confirmed all results at one moment, which is enough for reads.
+    if (store === undefined && !this.#steps.needsCommit) return this.#steps.release
+    const wasUnconfirmed = this.#steps.isUnconfirmed
+    return Effect.flatMap(this.#steps.commit(store), (outcome) => {
+      if (outcome._tag === "Conflict") return this.#conflict()
+      if (outcome._tag === "Failed") return Effect.fail(this.#toError(outcome))
+      if (outcome._tag !== "StoreRefused") return outcome._tag === "Done" ? Effect.void : unexpected(outcome)
+      if (!wasUnconfirmed) return storeRefusal(outcome.reply)
+      // The leader checks conditions on the applied keys, which may be older than tentative rows.
+      return Effect.andThen(this.#confirm(), () => this.hasConflict ? this.#conflict() : this.#commit(store))
+    })
+  }
+
+  /** A second commit must not claim that nothing was applied, so it repeats the first result. */
+  readonly commit: Effect.Effect<void, SqlFailure> = this.#order.run((turn) =>
+    Effect.andThen(turn, () =>
+      this.#committed ?? this.#ifOpen(() => {
+        this.#isOver = true
+        return Effect.onExit(this.#commit(this.#store.command()), (exit) =>
+          Effect.sync(() => {
+            this.#committed = Exit.hasInterrupts(exit) ? Exit.fail(new OutcomeUnknown()) : exit
+          }))
+      }))
+  )
+
+  /** Calls that are still running end first. Later ones fail. */
+  readonly rollback: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.#isOver) return Effect.void
+    this.#isOver = true
+    const released = this.#order.run((turn) => Effect.andThen(turn, this.#steps.release))
+    return Effect.asVoid(Effect.forkDetach(released, { startImmediately: true }))
+  })
+}
+
+const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
+  ...Statements.make<never>((statement, options) =>
+    options === undefined
+      ? attempt.execute(statement)
+      : Effect.fail(malformed("the statements of a transaction take no options"))
+  ),
+  add: (queue, payload, options) =>
+    typeof queue?.adding === "function"
+      ? Effect.map(attempt.include(queue.adding(payload, options), (job) => Txn.all(job)), ({ id }) => ({ id }))
+      : Effect.fail(malformed("the first argument of add must be a queue, not its name")),
+  store: (operation) => attempt.include(Effect.void, () => Txn.all(operation)),
+  require: (condition) => attempt.include(Effect.void, () => Txn.if(condition).then()),
+  savepoint: attempt.savepoint,
+  commit: attempt.commit,
+  rollback: attempt.rollback
+})
+
+/** Others wait so long for the next statement of a function's second attempt. */
+const secondHoldMs = 500
+
+/** A function that can't keep a snapshot in so many attempts would starve without the lock. */
+const readingAttemptsMax = 5
+
+/** So many attempts ask for no tentative results after a leader of level 4 has refused them. */
+const plainAttemptsMax = 1000
+
+/**
+ * - `Locked` has the write lock until its end.
+ * - `Snapshot` reads a snapshot, and takes the lock at its first write, like SQLite's `begin`.
+ * - `Reserved` is a `Snapshot` that has the lock for its first second. Programs call both updates
+ *   and reports "deferred". An update must not conflict, and a report must not keep the lock.
+ */
+export type Mode = "Locked" | "Reserved" | "Snapshot"
+
+const BeginMode = Context.Reference<Mode>("titan/sql/BeginMode", { defaultValue: () => "Locked" })
+
+type Begin = Service.Database["begin"]
+
+export const beginAs = ({ begin }: Service.Database, mode: Mode): Begin => Effect.provideService(begin, BeginMode, mode)
+
+export const beginDeferred = (database: Service.Database): Begin => beginAs(database, "Snapshot")
+
+/** A token for reading gets a snapshot, because libraries begin all their transactions alike. */
+const beginOnce: (access: Access, wanted: Mode, observe: UnusedLockWarning.Observe) => Begin = Effect.fnUntraced(
+  function*(access, wanted, observe) {
+    const { isLockedOut, isNested } = yield* Nesting.of(access)
+    const mode = isNested ? "Snapshot" : wanted
+    const usesSnapshot = mode !== "Locked"
+    const options: Options = { holdMs: lockHoldMs, usesSnapshot, isTiedToConnection: true, isLockedOut }
+    const steps = new OpenTransaction(access, yield* access.circumstances, options)
+    const attempt = new Attempt(steps, usesSnapshot ? outdated : lostLock)
+    const tx = Nesting.mark(toTransaction(attempt), { access, state: attempt.state })
+    if (mode === "Snapshot") return tx
+    const mayWrite = yield* attempt.lock(mode)
+    return yield* mayWrite ? observe(tx, attempt.hasUnusedLock) : beginOnce(access, "Snapshot", observe)
+  }
+)
+
+export const make = (access: Access, name: string): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
+  const observe = UnusedLockWarning.make(name)
+  let plainAttempts = 0
+  const contentions = new TextCache<Contention>()
+  const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
+    const { isLockedOut, isNested } = yield* Nesting.of(access)
+    // A replay may never have the same results, and must not hide the error of the function.
+    let hasFailedToConfirm = false
+    // A function that meets a conflict before its first write may never need the lock.
+    let attemptsWithoutLock = 1
+    for (let count = 1; count <= transactionAttemptsMax; count++) {
+      // A function that is slow between its statements gets more time with each attempt.
+      const holdMs = secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
+      let takesNoLock = count === attemptsWithoutLock
+      let contention: Contention | undefined
+      const onFirst = ({ sql }: Statement): number | undefined => {
+        contention = contentions.get(sql) ?? contentions.set(sql, new Contention())
+        takesNoLock = isNested || !contention.needsLock()
+        return takesNoLock ? undefined : holdMs
+      }
+      const acceptsTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
+      const options: Options = takesNoLock
+        ? { holdMs: 0, onFirst, usesSnapshot: count > 1, acceptsTentative, isLockedOut }
+        : { holdMs, acceptsTentative, isLockedOut }
+      const steps = new OpenTransaction(access, yield* access.circumstances, options)
+      const attempt = new Attempt(steps, () => conflict(1))
+      const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
+      // After an abort, a function with promises goes on, and its next call has to fail.
+      const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
+      if (steps.isTentativeRefused) plainAttempts = plainAttemptsMax
+      hasFailedToConfirm ||= attempt.hasFailedToConfirm
+      if (count < readingAttemptsMax && attempt.hasConflict && steps.isReading) attemptsWithoutLock++
+      else if (takesNoLock) contention?.note(attempt.hasConflict)
+      if (attempt.hasConflict) continue
+      if (contention !== undefined && Exit.isSuccess(exit) && !steps.isWrite) contention.hasReaders = true
+      return yield* exit
+    }
+    return yield* conflict(transactionAttemptsMax)
+  })
+  return {
+    attempts,
+    transaction: (body) => attempts((open) => Effect.tap(body(Struct.omit(open, ["commit", "rollback"])), open.commit)),
+    begin: Effect.flatMap(BeginMode, (mode) => beginOnce(access, mode, observe))
+  }
+}

@@ -1,0 +1,191 @@
+/** Keeps the transactions of the writer within the limit of the database, and the free space. */
+import { statfsSync } from "node:fs"
+import { count, flag, struct, type TypeOf } from "../../../layers/wire/Encoding.ts"
+import { phrases } from "../../../services/errors/ReleasedTexts.ts"
+import { noRows, type Recorded } from "../model/Changes.ts"
+import type { Work } from "../model/Messages.ts"
+import { codeOf } from "../model/SqlText.ts"
+import { pageBytes } from "../pages/ChangedPages.ts"
+import type { Connection } from "./Connection.ts"
+import { exhausted, Refusal } from "./Failures.ts"
+import type { PageDiff } from "./PageDiff.ts"
+
+export const diskFull =
+  "the leader's disk has no room for this write; delete rows in smaller steps, drop tables, or free some space on every server"
+
+/** The node's `Budget`, and the sizes of the database from which it was computed. */
+export const budget = struct({
+  heldBytes: count,
+  reserveBytes: count,
+  isFull: flag,
+  isOverdrawn: flag,
+  fileBytes: count,
+  usedBytes: count
+})
+type Budget = TypeOf<typeof budget>
+
+/** A larger database must be emptied in several steps. */
+const reserveBytesMax = 384 << 20
+
+/**
+ * Returns the room to keep for deletes. One that changes every page needs three copies of them, and
+ * a fourth in SQLite's statement journal. It borrows the snapshot's room for one. Free pages lower
+ * the reserve, so that deletes make room.
+ */
+export const reserveOf = (usedBytes: number, fileBytes: number): number =>
+  Math.min(3 * usedBytes, Math.max(reserveBytesMax - (fileBytes - usedBytes), reserveBytesMax / 2))
+
+/** Statements may exceed the limit by this much, because any change can split a few pages. */
+const slackBytes = 64 << 10
+
+/** Even a delete leaves so much of the disk to the server's copy and to the store. */
+const spareBytes = 2 << 20
+
+/** Changed pages in SQLite's cache can't be counted, so it holds only few when room is short. */
+const tightBytes = 128 << 20
+const tightCachePages = 128
+
+/** The writer's WAL, the log and the server's WAL each get a changed page. */
+const copies = 3
+
+/** A quick transaction can't use so much room, so it needs no check. */
+const ampleBytes = 512 << 20
+
+/** SQLite itself stops a statement so far beyond the room, which is more than its cache holds. */
+const overrunBytes = 64 << 20
+
+const growing = /\b(?:insert|update|create|analyze|replace\s+into)\b/i
+
+/** Returns false for statements that only read, delete or drop. A migration may add a little. */
+const isAdding = ({ isMigration, statements }: Work): boolean =>
+  isMigration !== true && statements.some(({ sql }) => growing.test(codeOf(sql)))
+
+/** The client has the words for this failure, because it knows the name of the database. */
+const overLimit = (): Refusal => new Refusal("Full", phrases.overLimit)
+
+export class SpaceLimit {
+  readonly #folder: string
+  readonly #bytesMax: number
+  readonly #connection: Connection
+  readonly #differences: PageDiff
+  /** True if the disk stops a statement before the limit does. */
+  readonly #isDiskTighter: boolean
+  readonly #usualCache: number
+  #budget: Budget | undefined
+  #isTight = false
+  /** The room that the open transaction leaves for its recorded rows. */
+  #leftBytes = Infinity
+  #freeBytes = 0
+  /** True if the disk had no room for the present task. */
+  hasRefused = false
+
+  constructor(folder: string, bytesMax: number, connection: Connection, differences: PageDiff) {
+    this.#folder = folder
+    this.#bytesMax = bytesMax
+    this.#connection = connection
+    this.#differences = differences
+    const fileBytes = differences.size * pageBytes
+    const byLimit = Math.max(fileBytes, bytesMax)
+    const byDisk = fileBytes + this.measure() / (copies + 1)
+    this.#usualCache = this.#pragma("cache_size")
+    this.#isDiskTighter = byDisk < byLimit
+    const pagesMax = Math.ceil((Math.min(byLimit, byDisk) + overrunBytes) / pageBytes)
+    connection.database.exec(`pragma max_page_count = ${pagesMax}`)
+  }
+
+  measure(): number {
+    const { bavail, bsize } = statfsSync(this.#folder)
+    return this.#freeBytes = bavail * bsize
+  }
+
+  #pragma(name: string): number {
+    return Number(this.#connection.own(`pragma ${name}`).get()?.[name])
+  }
+
+  /** The free space that growth may use. */
+  get #roomBytes(): number {
+    return this.#freeBytes - (this.#budget?.heldBytes ?? 0) - (this.#budget?.reserveBytes ?? 0)
+  }
+
+  /** The size from which the writer's WAL takes too much of the room. */
+  get walBytesMax(): number {
+    return Math.max(this.#roomBytes / 8, spareBytes / 2)
+  }
+
+  /** Called before each task. */
+  begin(given: Budget | undefined): void {
+    this.#budget = given ?? this.#budget
+    this.#leftBytes = Infinity
+    this.hasRefused = false
+    const isTight = this.#roomBytes < tightBytes
+    if (isTight === this.#isTight) return
+    this.#isTight = isTight
+    this.#connection.database.exec(`pragma cache_size = ${isTight ? tightCachePages : this.#usualCache}`)
+  }
+
+  /** True if neither the limit nor the end of the disk is near. */
+  get isAmple(): boolean {
+    return Math.min(this.#bytesMax - this.#differences.usedBytes, this.#roomBytes) > ampleBytes
+  }
+
+  /** Throws if the open transaction doesn't fit. */
+  check(work: Work, isQuick: boolean): void {
+    const before = this.#differences
+    const roomBytes = this.#bytesMax - before.usedBytes
+    if (isQuick && this.isAmple) return
+    const fileBytes = this.#pragma("page_count") * pageBytes
+    const usedBytes = fileBytes - this.#pragma("freelist_count") * pageBytes
+    const growth = usedBytes - before.usedBytes
+    if (growth > slackBytes ? growth > roomBytes : roomBytes <= 0 && isAdding(work)) throw overLimit()
+    const isGrowing = growth > slackBytes || (growth > 0 && isAdding(work))
+    this.#checkDisk({ fileBytes, usedBytes }, Math.max(growth, before.uncommittedBytes), isGrowing)
+  }
+
+  /** The temporary file of `vacuum` is gone before the log gets the pages. */
+  checkVacuum(): void {
+    const { usedBytes } = this.#differences
+    this.#checkDisk({ fileBytes: usedBytes, usedBytes }, usedBytes, false)
+  }
+
+  /** A transaction must fit while it is written, and must leave the budget's room afterwards. */
+  #checkDisk(after: Pick<Budget, "fileBytes" | "usedBytes">, changedBytes: number, isGrowing: boolean): void {
+    const given = this.#budget
+    const freeBytes = this.measure() + this.#differences.uncommittedBytes
+    const addedBytes = after.fileBytes - (given?.fileBytes ?? this.#differences.size * pageBytes)
+    const atPeak = freeBytes - spareBytes - copies * changedBytes - Math.max(0, addedBytes)
+    // The log keeps the changed pages. New ones also get into the file and the next snapshot.
+    const afterwards = freeBytes - (given?.heldBytes ?? 0) - changedBytes - 2 * addedBytes
+    this.#leftBytes = Math.min(atPeak, afterwards)
+    if (atPeak < 0) throw this.#refusal()
+    if (given === undefined) return
+    const addedReserve = reserveOf(after.usedBytes, after.fileBytes) - reserveOf(given.usedBytes, given.fileBytes)
+    const fits = isGrowing
+      ? !given.isFull && afterwards >= given.reserveBytes + addedReserve
+      : afterwards >= 0 || given.isOverdrawn
+    if (!fits) throw this.#refusal()
+  }
+
+  #refusal(): Refusal {
+    this.hasRefused = true
+    return new Refusal("Full", diskFull)
+  }
+
+  /** Returns the recorded rows of the checked transaction, or gaps if they don't fit beside it. */
+  fitting(recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> {
+    if (this.#leftBytes === Infinity) return recorded
+    const bytes = recorded.reduce((sum, { rows }) => sum + rows.length, 0)
+    // The log, the file of the history and the next snapshot each get them.
+    if (bytes <= slackBytes || copies * bytes <= this.#leftBytes) return recorded
+    const tables = new Set(recorded.map(({ shape }) => shape.table))
+    return [...tables].map((table) => ({ shape: { table, columns: [] }, rows: noRows }))
+  }
+
+  /** Explains SQLite's error "database or disk is full", after which temporary files are gone. */
+  readonly explainFull = (): Refusal => {
+    const isOverrun = this.#differences.uncommittedBytes >= overrunBytes / 4
+    if (isOverrun && !this.#isDiskTighter && this.measure() >= ampleBytes) return overLimit()
+    return isOverrun || this.measure() < ampleBytes
+      ? this.#refusal()
+      : new Refusal("Limit", `temporary files have filled the leader's disk, or ${exhausted}`)
+  }
+}

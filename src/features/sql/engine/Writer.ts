@@ -1,0 +1,415 @@
+/**
+ * Runs writes on the leader, before the log. It opens the server's main file under a second name,
+ * so it has a WAL of its own, which no reader sees and no checkpoint copies. The server's own copy
+ * gets the pages from the log, like all others.
+ */
+import { closeSync, openSync, truncateSync, writeSync } from "node:fs"
+import { dirname } from "node:path"
+import { pathToFileURL } from "node:url"
+import { bytes, count, flag, list, struct, type TypeOf, union } from "../../../layers/wire/Encoding.ts"
+import { GroupChanges, type Recorded, toPieces } from "../model/Changes.ts"
+import { resultBytesMax } from "../model/Limits.ts"
+import {
+  codecOf,
+  decodeWork,
+  groups,
+  noResult,
+  orUndefined,
+  type Outcome,
+  replies,
+  version,
+  type Work
+} from "../model/Messages.ts"
+import { codeOf, keywordOf } from "../model/SqlText.ts"
+import type { Stamp } from "../pages/PageLedger.ts"
+import { Authorizer } from "./Authorizer.ts"
+import { ChangePacker } from "./ChangePacker.ts"
+import { ChangeRecorder } from "./ChangeRecorder.ts"
+import { Connection, tooMuch } from "./Connection.ts"
+import type { Executed } from "./Execution.ts"
+import { toFailure } from "./Failures.ts"
+import { forLog, goesOnAfter, toOutcome, withDigest } from "./Outcomes.ts"
+import { PageDiff } from "./PageDiff.ts"
+import { SeededFunctions } from "./SeededFunctions.ts"
+import { canShareCommit, inSharedCommit } from "./SharedCommit.ts"
+import { budget, SpaceLimit } from "./SpaceLimit.ts"
+import * as ThreadTimeLimit from "./ThreadTimeLimit.ts"
+import { type Parts, Transaction } from "./Transaction.ts"
+import type { Additions, WithOptions } from "./UserFunctions.ts"
+import { findDifference } from "./WriterProof.ts"
+
+const task = struct({ work: bytes }, {
+  /** Continues the open transaction, after so many statements of `work`. */
+  skip: count,
+  /** Leaves the transaction open, and names this turn in the reply. */
+  open: struct({ turn: version, revision: count, isHeld: flag }, {
+    outlastsRefusal: flag,
+    /** Commits, and leaves the transaction open only if a constraint fails that. */
+    commits: flag
+  }),
+  /** Takes the statements back, and replies as servers of level 3 do. */
+  isRehearsal: flag,
+  hasStorePart: flag,
+  /** Holds for this task and the later ones. */
+  budget,
+  /** `work` is a group, which begins no further write after so many milliseconds. */
+  groupMs: count
+})
+export type Task = TypeOf<typeof task>
+
+const answer = union({
+  /** The transaction has ended without a change. */
+  Unchanged: struct({ reply: bytes }, { lacksRoom: flag }),
+  /** Its statements only read, so the log needs no record of them. */
+  Read: struct({ reply: bytes }),
+  Open: struct({ reply: bytes, isHeld: flag }),
+  /** With `hasMore`, `next` returns the further parts. */
+  Committed: struct({ part: bytes, hasMore: flag })
+})
+export type Answer = TypeOf<typeof answer>
+
+export const tasks = codecOf(1, list(task))
+
+/** With `isWorn`, the server should give the writer a new WAL. */
+export const answers = codecOf(1, struct({ answers: list(answer), isWorn: flag }))
+
+export interface Options {
+  readonly path: string
+  /** The pages that the database has. */
+  readonly size: number
+  readonly freePages: number
+  readonly bytesMax: number
+  readonly isRecorded: boolean
+  /** True if all servers read packed changes. */
+  readonly isPacked: boolean
+  /** Takes the time and the random numbers from each request, so that a second run equals it. */
+  readonly isSeeded: boolean
+  /** False in simulations, where nothing may depend on how long a statement takes. */
+  readonly isTimed: boolean
+}
+
+/** A call begins no further task after so many milliseconds, or bytes of answers. */
+const callMs = 10
+const callBytes = 1 << 20
+
+/** A transaction keeps its turn once it has taken so long, because a second run would too. */
+const slowMs = 100
+
+/** The WAL is replaced when it has grown by so much, or earlier if room is short. */
+const wornBytes = 128 << 20
+
+const unreadable = Uint8Array.of(1)
+
+const isVacuum = ({ statements: [first, second] }: Work): boolean =>
+  first !== undefined && second === undefined && first.isScript !== true && keywordOf(first.sql) === "vacuum"
+  && /^[\s;]*vacuum(?:\s+main)?[\s;]*$/i.test(codeOf(first.sql))
+
+const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: replies.encode(outcome) })
+
+/** The revision of `Done` is 0, because it is known only when the command is applied. */
+interface Ended {
+  readonly outcome: Outcome
+  readonly changes: ReadonlyArray<Recorded> | undefined
+}
+
+interface EndedGroup {
+  readonly all: ReadonlyArray<Uint8Array>
+  readonly changes: GroupChanges
+}
+
+export class Writer {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #differences: PageDiff
+  /** Has the position of the running task, so that the server knows which one was too slow. */
+  readonly #progress: number
+  readonly #firstBytes: number
+  #open: Transaction | undefined
+  #more: Iterator<Uint8Array, Uint8Array> | undefined
+
+  constructor(options: Options, additions?: Additions) {
+    this.#options = options
+    const { bytesMax, freePages, isRecorded, isSeeded, path, size } = options
+    // The readers have locks on the same file, and this connection needs none.
+    const url = Object.assign(pathToFileURL(path), {
+      search: `vfs=${process.platform === "win32" ? "win32" : "unix"}-none`
+    })
+    const connection = new Connection(
+      url,
+      new Authorizer(true),
+      `
+      pragma locking_mode = exclusive; pragma synchronous = off; pragma wal_autocheckpoint = 0;
+      pragma cache_size = -16384; pragma temp.journal_mode = memory; pragma schema_version`,
+      additions
+    )
+    if (!options.isPacked) connection.refuseLongRows()
+    const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
+    const packer = options.isPacked ? new ChangePacker() : undefined
+    this.#differences = new PageDiff(path, size, freePages, committed, packer)
+    this.#firstBytes = this.#differences.walBytes
+    this.#progress = openSync(`${path}-task`, "w")
+    this.#parts = {
+      connection,
+      functions: isSeeded ? new SeededFunctions(connection.database, true) : undefined,
+      recorder: isRecorded ? new ChangeRecorder(connection) : undefined,
+      room: new SpaceLimit(dirname(path), bytesMax, connection, this.#differences)
+    }
+  }
+
+  #end(): void {
+    this.#open?.end()
+    this.#open = undefined
+  }
+
+  #committed(changes: ReadonlyArray<Recorded>, reply: Uint8Array, hasSeveral = false): Answer {
+    const end = { reply, ...(this.#options.isRecorded ? {} : { isUnrecorded: true }) }
+    this.#more = this.#differences.parts(toPieces(changes), end, hasSeveral)
+    return { _tag: "Committed", ...this.next() }
+  }
+
+  /** Runs outside of a transaction and of the authorizer, because it attaches a temporary file. */
+  #vacuum(): Answer {
+    const { connection, room } = this.#parts
+    this.#end()
+    try {
+      room.checkVacuum()
+      connection.database.exec("vacuum")
+    } catch (error) {
+      return unchanged({ _tag: "Failed", ...toFailure(error, 0) })
+    }
+    connection.reload()
+    return this.#committed([], replies.encode({ _tag: "Done", revision: 0, results: [noResult] }))
+  }
+
+  /** Runs statements in the open transaction, and then `finish` unless one has failed. */
+  #execute(transaction: Transaction, work: Work, skip = 0, finish?: (resultBytes: number) => void): Executed {
+    const beganMs = performance.now()
+    return transaction.run(work.statements.slice(skip), this.#parts.connection.bytesMax, (resultBytes) => {
+      transaction.spentMs += performance.now() - beganMs
+      if (transaction.mayWrite) this.#parts.room.check(work, transaction.spentMs < callMs)
+      finish?.(resultBytes)
+    })
+  }
+
+  /** Takes the transaction back, after a conflict or a failure. */
+  #abandon(executed: Executed, work: Work, skip = 0): Answer {
+    this.#end()
+    return unchanged(toOutcome(executed, work, skip))
+  }
+
+  #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
+    transaction.undoesLargeResults = open.outlastsRefusal === true || work.keepsResults === true
+    const executed = this.#execute(transaction, work, skip)
+    if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) {
+      return this.#abandon(executed, work, skip)
+    }
+    const { failure } = executed
+    // The client of a stream is a server, whose heartbeats would wait for the hash of many rows.
+    const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
+    // A program can catch the error of a statement, and go on.
+    if (failure !== undefined && !goesOnAfter(failure, transaction)) return this.#abandon(executed, work, skip)
+    const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
+    const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
+    const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }
+    return {
+      _tag: "Open",
+      isHeld,
+      reply: replies.encode({ _tag: "Open", ...outcome, ...(skipped > 0 && { skipped }) })
+    }
+  }
+
+  #rehearse(transaction: Transaction, work: Work): Answer {
+    const executed = this.#execute(transaction, work)
+    if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed, work)
+    this.#end()
+    const results = executed.results.map((one, i) => withDigest(one, work.statements[i]))
+    const { mayChangeSchema, mayWrite: isWrite, spentMs } = transaction
+    const isBrief = isWrite && !mayChangeSchema && work.isMigration !== true &&
+      !(this.#options.isTimed && spentMs > callMs)
+    return unchanged({ _tag: "Rehearsed", results, proof: { schema: 0, sqlite: 0 }, isBrief, isWrite })
+  }
+
+  /** Ends the transaction. It has `changes` if it has committed. */
+  #commit(transaction: Transaction, work: Work, { hasStorePart = false, skip }: Partial<Task> = {}): Ended {
+    let changes: Ended["changes"]
+    const executed = this.#execute(transaction, work, skip, (resultBytes) => {
+      if (!transaction.mayWrite && !hasStorePart) return
+      if (resultBytes > resultBytesMax) throw tooMuch(`${resultBytesMax} bytes`)
+      const recorded = this.#parts.room.fitting(this.#parts.recorder?.end() ?? [])
+      transaction.commit(work)
+      changes = recorded
+    })
+    this.#end()
+    return { outcome: forLog(toOutcome(executed, work, skip)), changes }
+  }
+
+  /** The recorder ends after the commit, because the transaction goes on if that fails. */
+  #tryCommit(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>): Answer {
+    const { connection, recorder, room } = this.#parts
+    const executed = this.#execute(transaction, work, 0, () => transaction.commit(work))
+    if (executed._tag === "Conflict") return this.#abandon(executed, work)
+    const { failure } = executed
+    if (failure === undefined) {
+      const changes = room.fitting(recorder?.end() ?? [])
+      this.#end()
+      return this.#committed(changes, replies.encode({ _tag: "Done", revision: 0, results: [] }))
+    }
+    if (failure.reason !== "Constraint" || !connection.database.isTransaction) return this.#abandon(executed, work)
+    const reply = replies.encode({ _tag: "Open", ...open, results: [], isWrite: true, failure })
+    return { _tag: "Open", isHeld: true, reply }
+  }
+
+  #begin(work: Work, isLast: boolean, sharesCommit = false): Transaction {
+    this.#end()
+    const [first, second] = work.statements
+    const isSingle = isLast && second === undefined && first?.isScript !== true && first?.seen === undefined
+    this.#open = new Transaction(this.#parts, work, isSingle, sharesCommit)
+    this.#parts.functions?.begin(work)
+    return this.#open
+  }
+
+  #commitEach(works: ReadonlyArray<Work>, endMs: number, sharesCommit: boolean): EndedGroup {
+    const { database } = this.#parts.connection
+    const all: Array<Uint8Array> = []
+    const changes = new GroupChanges()
+    for (const work of works) {
+      if (performance.now() > endMs || (sharesCommit && !database.isTransaction)) break
+      const { changes: own = [], outcome } = this.#commit(this.#begin(work, true, sharesCommit), work)
+      changes.add(own)
+      // Other failures may depend on the group, or make the write wait for migrations.
+      const isFinal = !("reason" in outcome) || outcome.reason === "Constraint"
+      all.push(isFinal ? replies.encode(outcome) : new Uint8Array())
+    }
+    return { all, changes }
+  }
+
+  /** Each write of a group succeeds or fails by itself. The log gets their pages together. */
+  #performGroup(encoded: ReadonlyArray<Uint8Array>, groupMs: number): Answer {
+    const { connection, room } = this.#parts
+    const endMs = this.#options.isTimed ? performance.now() + groupMs : Infinity
+    const works: Array<Work> = []
+    for (const work of encoded.map(decodeWork)) {
+      if (work === undefined) break
+      works.push(work)
+    }
+    const shared = room.isAmple && canShareCommit(connection, works)
+      ? inSharedCommit(connection, () => this.#commitEach(works, endMs, true))
+      : undefined
+    const { all, changes } = shared ?? this.#commitEach(works, endMs, false)
+    return this.#committed(changes.all, replies.encode({ _tag: "Several", revision: 0, replies: all }), true)
+  }
+
+  #perform(task: Task): Answer {
+    const { groupMs, isRehearsal = false, open, skip } = task
+    if (groupMs !== undefined) {
+      this.#end()
+      return this.#performGroup(orUndefined(() => groups.decode(task.work)) ?? [], groupMs)
+    }
+    const work = decodeWork(task.work)
+    if (work === undefined) return { _tag: "Unchanged", reply: unreadable }
+    const isLast = open === undefined && !isRehearsal
+    if (skip === undefined && isLast && isVacuum(work) && task.hasStorePart !== true) return this.#vacuum()
+    // An owner that turns foreign keys off sends all its statements again, and keeps its lock.
+    const restarts = work.isMigration === true && this.#open?.isMigration === false
+    const transaction = skip === undefined || restarts ? this.#begin(work, isLast) : this.#open
+    if (transaction === undefined) return unchanged({ _tag: "Again" })
+    if (open?.commits === true) return this.#tryCommit(transaction, work, open)
+    if (open !== undefined) return this.#step(transaction, work, open, skip)
+    if (isRehearsal) return this.#rehearse(transaction, work)
+    const { changes, outcome } = this.#commit(transaction, work, task)
+    if (outcome._tag !== "Done") return unchanged(outcome)
+    const reply = replies.encode(outcome)
+    return changes === undefined ? { _tag: "Read", reply } : this.#committed(changes, reply)
+  }
+
+  /** Runs the first tasks, at least one. It stops after a task that holds the turn. */
+  run(encoded: Uint8Array): Uint8Array {
+    const all = [] as Array<Answer>
+    const endMs = performance.now() + callMs
+    let size = 0
+    const { room } = this.#parts
+    room.measure()
+    for (const one of tasks.decode(encoded)) {
+      if (all.length > 0) writeSync(this.#progress, Uint32Array.of(all.length), 0, 4, 0)
+      room.begin(one.budget)
+      ThreadTimeLimit.restart()
+      const last = this.#perform(one)
+      all.push(last._tag === "Unchanged" && room.hasRefused ? { ...last, lacksRoom: true } : last)
+      size += last._tag === "Committed" ? last.part.length : last.reply.length
+      if (last._tag === "Open" ? last.isHeld : this.#more !== undefined) break
+      if (size > callBytes || (this.#options.isTimed && performance.now() > endMs)) break
+    }
+    if (all.length > 1) writeSync(this.#progress, Uint32Array.of(0), 0, 4, 0)
+    const growth = this.#differences.walBytes - this.#firstBytes
+    return answers.encode({
+      answers: all,
+      isWorn: growth > Math.min(wornBytes + this.#firstBytes, room.walBytesMax)
+    })
+  }
+
+  /** Returns the next part of a large transaction. */
+  next(): { readonly part: Uint8Array; readonly hasMore: boolean } {
+    const next = this.#more?.next()
+    if (next?.done !== false) this.#more = undefined
+    return { part: next?.value ?? new Uint8Array(), hasMore: this.#more !== undefined }
+  }
+
+  check(): void {
+    this.#differences.check()
+  }
+
+  close(): void {
+    this.#differences.close()
+    closeSync(this.#progress)
+    this.#parts.functions?.close()
+    this.#parts.connection.database.close()
+  }
+}
+
+/** Keeps one process for the writers of a leader, which follow each other. */
+export class Writers {
+  readonly #additions: Additions | undefined
+  #present: Writer | undefined
+
+  constructor({ additions }: WithOptions["options"]) {
+    this.#additions = additions
+  }
+
+  /** Opens no writer, and returns the reason, if the files are not the database with this stamp. */
+  open(options: Options, stamp: Stamp): string | undefined {
+    this.close()
+    try {
+      const difference = findDifference(options.path, stamp)
+      if (difference === undefined) this.#present = new Writer(options, this.#additions)
+      return difference
+    } catch (error) {
+      // The garbage collector closes the connection, which then must find nothing to copy.
+      truncateSync(`${options.path}-wal`)
+      throw error
+    }
+  }
+
+  #writer(): Writer {
+    if (this.#present === undefined) throw new Error("the process of SQLite has ended")
+    return this.#present
+  }
+
+  run(encoded: Uint8Array): Uint8Array {
+    return this.#writer().run(encoded)
+  }
+
+  next(): ReturnType<Writer["next"]> {
+    const writer = this.#writer()
+    return writer.next()
+  }
+
+  check(): void {
+    this.#writer().check()
+  }
+
+  close(): void {
+    const present = this.#present
+    this.#present = undefined
+    present?.close()
+  }
+}

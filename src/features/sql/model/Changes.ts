@@ -1,0 +1,122 @@
+/**
+ * The changed rows of tables, as files keep them and as watches get them.
+ *
+ * ```
+ * rows = (kind u8 · the values before, unless it is an insert · those after, unless a delete)…
+ * ```
+ */
+import { bytes, count, list, struct, text, type TypeOf, union } from "../../../layers/wire/Encoding.ts"
+import { answerBytesMax, historyBytesMax } from "./Limits.ts"
+import { codecOf } from "./Messages.ts"
+
+/** The kinds of changes, by their byte. */
+export const kinds = ["insert", "update", "delete"] as const
+
+/** Empty `rows` stand for a gap: the changes of the command are not recorded. */
+const run = struct({ revision: count, rows: bytes })
+export type Run = TypeOf<typeof run>
+
+/**
+ * Changes of one table with the same columns, in order. A section without runs ends a transaction
+ * that shares its revision with others.
+ */
+const section = struct({ table: text, columns: list(text), runs: list(run) })
+export type Section = TypeOf<typeof section>
+
+const format = 1
+
+export const chunks = codecOf(format, list(section))
+
+const event = union({
+  Started: struct({ clusterId: text }),
+  /** The revisions up to `reached` are complete. The sections may begin before the watch does. */
+  Changed: struct({ reached: count, sections: list(section) }),
+  Compacted: struct({ revision: count })
+})
+export type WatchEvent = TypeOf<typeof event>
+
+export const events = codecOf(format, event)
+
+/**
+ * Returns the key of the chunk that completes a revision. The keys just below it belong to earlier
+ * chunks of the same revision. The first one of them also has earlier revisions.
+ */
+export const keyOf = (revision: number): bigint => (BigInt(revision + 1) << 12n) - 1n
+
+/** Returns the last revision that is complete with the chunk `key`. */
+export const reachedBy = (key: bigint): number => Number((key + 1n) >> 12n) - 1
+
+/** A table with the columns that it has at some time. */
+export interface Shape {
+  readonly table: string
+  readonly columns: ReadonlyArray<string>
+}
+
+/** The changes of one command to one table, or a part of them. */
+export interface Recorded {
+  readonly shape: Shape
+  readonly rows: Uint8Array
+  /** Stands for the end of a transaction in a group. */
+  readonly isEnd?: boolean
+}
+
+export const noRows = new Uint8Array()
+
+/** Collects the changes of a group. Those that the history could not hold become gaps. */
+export class GroupChanges {
+  readonly all: Array<Recorded> = []
+  #bytes = 0
+
+  add(transaction: ReadonlyArray<Recorded>): void {
+    for (const { rows, shape } of transaction) {
+      this.#bytes += rows.length
+      this.all.push({ shape, rows: this.#bytes > historyBytesMax ? noRows : rows })
+    }
+    for (const table of new Set(transaction.map(({ shape }) => shape.table))) {
+      this.all.push({ shape: { table, columns: [] }, rows: noRows, isEnd: true })
+    }
+  }
+}
+
+export interface Chunk {
+  readonly key: bigint
+  readonly previous: bigint
+  readonly sections: ReadonlyArray<Section>
+}
+
+/** The changes of a transaction travel in pieces of about this size. */
+const pieceBytes = 128 << 10
+
+/**
+ * The most bytes of one change with its names, and of all. Longer ones would not fit the history.
+ */
+const sectionBytesMax = answerBytesMax - 2 * pieceBytes
+const totalBytesMax = 2 * historyBytesMax
+
+/** A character of a name takes up to three bytes. */
+const namedSize = ({ rows, shape }: Recorded, bytesPerCharacter = 1): number =>
+  rows.length + bytesPerCharacter * shape.columns.reduce((sum, name) => sum + name.length, shape.table.length)
+
+/** Each change of the table repeats its names, so long names can outgrow the limits of the rows. */
+const withinLimits = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> => {
+  const total = recorded.reduce((sum, one) => sum + namedSize(one), 0)
+  if (total < pieceBytes) return recorded
+  if (total <= totalBytesMax && recorded.every((one) => namedSize(one, 3) <= sectionBytesMax)) return recorded
+  const tables = new Set(recorded.map(({ shape }) => shape.table))
+  return Array.from(tables, (table) => ({ shape: { table, columns: [] }, rows: noRows }))
+}
+
+/** Encodes the changes of a transaction as `chunks`. Their revision is still 0. */
+export const toPieces = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Uint8Array> => {
+  const pieces: Array<Array<Section>> = []
+  let size = pieceBytes
+  for (const { isEnd, rows, shape } of withinLimits(recorded)) {
+    if (size >= pieceBytes) {
+      pieces.push([])
+      size = 0
+    }
+    pieces.at(-1)?.push({ ...shape, runs: isEnd === true ? [] : [{ revision: 0, rows }] })
+    size += namedSize({ rows, shape })
+  }
+  return pieces.map(chunks.encode)
+}

@@ -1,0 +1,19 @@
+/** Hashes the rows that a transaction has read, so that a second run can be compared with them. */
+import { Buffer } from "node:buffer"
+import { createHash } from "node:crypto"
+import { Output } from "../../../layers/wire/MessageBytes.ts"
+import { codeOf } from "./SqlText.ts"
+import { type Value, value } from "./Values.ts"
+
+const rowBytes = (row: ReadonlyArray<Value>): Uint8Array => {
+  const out = new Output()
+  for (const one of row) value.write(out, one)
+  return out.done()
+}
+
+/** Without `order by`, versions of SQLite may return rows in different orders. */
+export const digestOf = (sql: string, rows: ReadonlyArray<ReadonlyArray<Value>>): Uint8Array => {
+  const encoded = rows.map(rowBytes)
+  if (rows.length > 1 && !/\border\s+by\b/i.test(codeOf(sql))) encoded.sort(Buffer.compare)
+  return encoded.reduce((hash, row) => hash.update(row), createHash("sha256")).digest().subarray(0, 16)
+}

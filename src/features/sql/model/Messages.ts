@@ -1,0 +1,354 @@
+/**
+ * The messages of a database. Each format declares a type and its encoding (`wire/Encoding.ts`).
+ *
+ * ```
+ * command = 16 · Command | 17 · a command of the store, as bytes · Command
+ * query   = 16 · Query
+ * reply   = 0 · Outcome
+ * subscription = 16 · Subscription, whose case decides the format of the messages
+ * ```
+ *
+ * The process that runs SQLite loads this module, so it imports nothing from Effect.
+ */
+import {
+  bytes,
+  count,
+  flag,
+  type Format,
+  list,
+  literals,
+  struct,
+  text,
+  type TypeOf,
+  union
+} from "../../../layers/wire/Encoding.ts"
+import { Input, malformed, Output } from "../../../layers/wire/MessageBytes.ts"
+import { value } from "./Values.ts"
+
+/** The result that the function of a transaction has got. The statement must have it again. */
+const seen = struct({}, {
+  digest: bytes,
+  changes: count,
+  lastInsertRowid: value,
+  /** The code of the error with which the statement has failed. */
+  code: count
+})
+export type Seen = TypeOf<typeof seen>
+
+const statementOptions = {
+  /** The name of each value, if the parameters have names. */
+  names: list(text),
+  /** Returns only the first row. */
+  isFirst: flag,
+  /** The text may have several statements. */
+  isScript: flag,
+  seen
+}
+
+const statement = struct({ sql: text, values: list(value) }, {
+  ...statementOptions,
+  /** The result gets `types`, and values beyond `names` belong to parameters without a name. */
+  isTyped: flag,
+  /** The positions of values such as 2.0, which must not become integers. Needs `isTyped`. */
+  wholeReals: list(count),
+  /** Returns only columns, `types` and `isWrite`, and doesn't run the statement. */
+  isDescribed: flag,
+  /** Imports an uploaded file instead of running `sql`. It must be alone in a migration. */
+  upload: struct({ id: text, mayOverwrite: flag })
+})
+export type Statement = TypeOf<typeof statement>
+
+const workOptions = {
+  /** Checks foreign keys only at the end, so that tables can be rebuilt. Has more time. */
+  isMigration: flag,
+  /** This migration is a step of an import, and a later step checks the foreign keys. */
+  isUnchecked: flag
+}
+
+/** Statements of one transaction. Only tests and clients of level 3 use the time and the seed. */
+const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
+  ...workOptions,
+  /** The counters that earlier transactions of a libSQL stream have left. */
+  stream: struct({ changes: count, lastInsertRowid: value }),
+  /** A failure after other statements gets the outcome `Stopped`. Needs feature level 5. */
+  keepsResults: flag
+})
+export type Work = TypeOf<typeof work>
+
+/** Logs of level 3 have this format, so a command with a later field must stay unreadable. */
+const workOfLevel3: Format<Work> = struct({
+  timeMs: count,
+  seed: bytes,
+  statements: list(struct({ sql: text, values: list(value) }, statementOptions))
+}, workOptions)
+
+/** The circumstances of a rehearsal, on which a write relies up to feature level 3. */
+const proof = struct({
+  /** A number that changes with the schema. */
+  schema: count,
+  /** The version of SQLite, such as 3053004. */
+  sqlite: count
+}, {
+  /** The statements are recursive, so they are known to end only at this revision. */
+  revision: count
+})
+export type Proof = TypeOf<typeof proof>
+
+/** Names a state of a database. A leader never uses a serial twice. */
+export const version = struct({ term: count, serial: count })
+export type Version = TypeOf<typeof version>
+
+export const isSame = (a: Version, b: Version | undefined): boolean => a.serial === b?.serial && a.term === b.term
+
+/** `work` is encoded, because only the process of SQLite reads it. */
+const run = struct({ work: bytes }, {
+  /** Leaves the transaction open. Others wait for its next statement for so many milliseconds. */
+  holdMs: count,
+  /** The turn in which the earlier statements of the transaction have run. */
+  turn: version,
+  /** `work` has all statements, and so many ran in `turn`. Without it, it has only new ones. */
+  skip: count,
+  /** A revision that the database has had since the transaction began. */
+  revision: count,
+  /** The statements get the time of a migration. */
+  isLong: flag,
+  /** The client understands `Reply.running`. */
+  isPolled: flag,
+  /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
+  isGroup: flag,
+  /** `Open` may show rows that the log lacks, because a later request confirms them. */
+  isTentative: flag,
+  /** If a constraint fails this commit of the lock's owner, the reply is `Open`. */
+  staysOpen: flag
+})
+export type Run = TypeOf<typeof run>
+
+const command = union({
+  /** Clients of level 3 send it. Up to that level, the log has it, and every server runs it. */
+  Write: struct({ work: workOfLevel3, proof }),
+  /** Asks the leader to run statements. The log never has it. */
+  Run: run,
+  /** Only leaders write it (`ChangedPages.ts`). Its version is `serial` with its entry's term. */
+  Pages: struct({ base: version, serial: count, part: bytes }, { isForLevel3: flag })
+})
+export type Command = TypeOf<typeof command>
+
+const query = union({
+  Read: struct({ statement }),
+  /** Runs statements and takes them back. Clients of level 3 send it before their writes. */
+  Rehearse: struct({ work }),
+  /** Asks for the outcome of a slow query. */
+  Fetch: struct({ ticket: text }),
+  /** Asks for the revision, without waiting for a process. */
+  Revision: struct({}),
+  /**
+   * Reads from one state, which is `snapshot` or the latest. The first `repeated` statements have
+   * run before. `keeps` asks for a snapshot for later reads. The reply is `Read` or `Again`.
+   */
+  Reads: struct({ statements: list(statement), repeated: count, keeps: literals("Never", "IfTaken", "Always") }, {
+    snapshot: text
+  })
+})
+export type Query = TypeOf<typeof query>
+
+const subscription = union({
+  /** Delivers the changes of a table from revision `from`, which belongs to `clusterId`. */
+  Watch: struct({ table: text, from: count }, { clusterId: text }),
+  /** Delivers one of `exportHeads`, and then a SQLite file with all commands up to `revision`. */
+  Export: struct({ revision: count }),
+  /** Ties the write lock of the transaction with this turn to the subscriber's connection. */
+  Lock: struct({ turn: version })
+})
+export type Subscription = TypeOf<typeof subscription>
+
+const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
+  /** The hash of the rows, for clients of level 3 and for streams. */
+  digest: bytes,
+  /** See `wholeRealsOf`. */
+  wholeReals: list(count),
+  /** The declared type of each column, or "". */
+  types: list(text),
+  isWrite: flag
+})
+export type StatementResult = TypeOf<typeof result>
+
+export const noResult: StatementResult = { columns: [], rows: [], changes: 0, lastInsertRowid: 0 }
+
+/** The reasons why a statement fails. */
+export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimit", "Full", "Migration"] as const
+
+const messageBytes = 400
+
+/** Sessions evict results by size, so the size must not depend on the wording of SQLite. */
+const fixedText: Format<string> = {
+  write: (out, message) => {
+    const padded = new Uint8Array(messageBytes).fill(0x20)
+    new TextEncoder().encodeInto(message, padded)
+    out.bytes(padded)
+  },
+  read: (input) => text.read(input).trimEnd()
+}
+
+/** `position` counts the statements. `code` is SQLite's extended result code, or 0. */
+const failureFields = { reason: literals(...reasons), code: count, message: fixedText, position: count }
+const failure = struct(failureFields)
+export type Failure = TypeOf<typeof failure>
+
+/** Returns true if a transaction can go on after this failure, and would have it again. */
+export const isCatchable = ({ reason }: Failure): boolean => reason === "Constraint" || reason === "Statement"
+
+const results = list(result)
+
+const outcome = union({
+  /** Statements with `seen` have no rows here. */
+  Done: struct({ revision: count, results }),
+  Rehearsed: struct({
+    results,
+    proof,
+    /** The client need not rehearse the same texts again. */
+    isBrief: flag,
+    isWrite: flag
+  }),
+  Failed: failure,
+  /** A statement has another result than the one that was seen. */
+  Conflict: struct({}),
+  /** The store has refused its command with this reply, so the statements were taken back. */
+  StoreRefused: struct({ reply: bytes }),
+  /** The statement of a read would write. */
+  IsWrite: struct({}),
+  /** The statement is still running. */
+  Slow: struct({ ticket: text }),
+  /** The ticket is from another server, or has ended. */
+  NoTicket: struct({}),
+  /** The transaction is open. With `isHeld`, others wait. `skipped` statements follow a failure. */
+  Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure, skipped: count }),
+  /** The leader has taken the statements back without a failure. The client sends all again. */
+  Again: struct({}),
+  /** The replies to a group. A transaction whose reply is empty or missing has had no effect. */
+  Several: struct({ revision: count, replies: list(bytes) }),
+  /** Like `Failed`, with the results of the earlier statements that have no `seen`. */
+  Stopped: struct({ ...failureFields, results }),
+  /** The replies to `Reads`, up to the first new statement that has failed. */
+  Read: struct({ revision: count, replies: list(bytes) }, {
+    snapshot: text,
+    /** No statement has looked at the database, so the transaction has no state to keep yet. */
+    isUnused: flag
+  })
+})
+export type Outcome = TypeOf<typeof outcome>
+
+const plainKind = 16
+const jointKind = 17
+
+/**
+ * The first byte of a reply to a request that was readable, as in
+ * `services/machine/encoding/Reply.ts`.
+ */
+const understood = 0
+
+/** Returns the codec of messages whose first byte is `kind`. `decode` throws for other bytes. */
+export const codecOf = <T>(kind: number, format: Format<T>) => ({
+  encode: (message: T): Uint8Array => {
+    const out = new Output()
+    out.byte(kind)
+    format.write(out, message)
+    return out.done()
+  },
+  decode: (encoded: Uint8Array): T =>
+    encoded[0] === kind ? readWhole(format, new Input(encoded, 1)) : malformed("the kind is unknown")
+})
+
+const readWhole = <T>(format: Format<T>, input: Input): T => {
+  const message = format.read(input)
+  return input.left === 0 ? message : malformed("bytes follow the message")
+}
+
+const plain = codecOf(plainKind, command)
+const joint = codecOf(jointKind, struct({ store: bytes, command }))
+
+/**
+ * Tells all servers that their leader is about to hand over, so that they check their pages. It is
+ * no `Command`, so it changes nothing at any feature level.
+ */
+export const transferNotice = Uint8Array.of(254)
+
+export const isTransferNotice = (encoded: Uint8Array): boolean =>
+  encoded.length === 1 && encoded[0] === transferNotice[0]
+
+export const queries = codecOf(plainKind, query)
+export const subscriptions = codecOf(plainKind, subscription)
+export const exportHeads = codecOf(understood, struct({ revision: count, bytes: count }))
+export const replies = codecOf(understood, outcome)
+export const groups = codecOf(1, list(bytes))
+
+export const encodeWork = (given: Work): Uint8Array => {
+  const out = new Output()
+  work.write(out, given)
+  return out.done()
+}
+
+export const decodeWork = (encoded: Uint8Array): Work | undefined =>
+  orUndefined(() => readWhole(work, new Input(encoded, 0)))
+
+export const failed = (reason: Failure["reason"], message: string): Uint8Array =>
+  replies.encode({ _tag: "Failed", reason, code: 0, position: 0, message })
+
+export const timeLimit = (limitMs: number): Uint8Array =>
+  failed(
+    "TimeLimit",
+    `the statement took longer than ${limitMs} ms; add an index, use fewer rows at once, or raise statementMsMax`
+  )
+
+/** Returns the kind of a reply's outcome, which is its second byte. */
+export const kindOf = (given: Outcome): number | undefined => replies.encode(given)[1]
+
+export const doneKind = kindOf({ _tag: "Done", revision: 0, results: [] })
+export const isWriteKind = kindOf({ _tag: "IsWrite" })
+export const stoppedKind = kindOf({ _tag: "Stopped", reason: "Full", code: 0, message: "", position: 0, results: [] })
+export const severalKind = kindOf({ _tag: "Several", revision: 0, replies: [] })
+
+/** Fills in the revision of a reply that has 0 in its place, without decoding its rows. */
+export const withRevision = (reply: Uint8Array, revision: number): Uint8Array => {
+  if (reply[0] !== understood || (reply[1] !== doneKind && reply[1] !== severalKind)) return reply
+  const head = replies.encode({ _tag: "Done", revision, results: [] })
+  const whole = new Uint8Array(head.length + reply.length - 4)
+  whole.set(head)
+  whole.set(reply.subarray(0, 2))
+  whole.set(reply.subarray(3), head.length - 1)
+  return whole
+}
+
+/** Encodes a command. With `store`, it takes effect together with that command of the store. */
+export const encodeCommand = (given: Command, store?: Uint8Array): Uint8Array =>
+  store === undefined ? plain.encode(given) : joint.encode({ store, command: given })
+
+/** Returns `undefined` instead of throwing for bytes that are no such message. */
+export const orUndefined = <T>(decode: () => T): T | undefined => {
+  try {
+    return decode()
+  } catch {
+    return undefined
+  }
+}
+
+export const decodeCommand = (encoded: Uint8Array): Command | undefined =>
+  orUndefined(() => encoded[0] === jointKind ? joint.decode(encoded).command : plain.decode(encoded))
+
+/** Returns the command of the store that a command contains, without reading the rest. */
+export const storeCommandOf = (encoded: Uint8Array): Uint8Array | undefined =>
+  encoded[0] === jointKind ? orUndefined(() => new Input(encoded, 1).bytes()) : undefined
+
+/** Replaces the command of the store in a command that has one. The rest stays as it is. */
+export const withStoreCommand = (encoded: Uint8Array, store: Uint8Array): Uint8Array => {
+  const input = new Input(encoded, 1)
+  const out = new Output()
+  input.bytes()
+  out.byte(jointKind)
+  out.bytes(store)
+  const head = out.done()
+  const rest = encoded.subarray(encoded.length - input.left)
+  const whole = new Uint8Array(head.length + rest.length)
+  whole.set(head)
+  whole.set(rest, head.length)
+  return whole
+}

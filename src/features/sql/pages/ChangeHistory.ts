@@ -1,0 +1,216 @@
+/**
+ * The recent changes of rows, for watches. They are in blocks, which a file keeps as a ring. Each
+ * start writes the file anew from the snapshot and the log, so it needs no sync. From feature level
+ * 6 on, most blocks are compressed with Brotli.
+ *
+ * ```
+ * block = (revision number · later pieces of that revision number · piece bytes)…
+ * ```
+ */
+import { Buffer } from "node:buffer"
+import { closeSync, ftruncateSync, openSync, readSync, rmSync } from "node:fs"
+import { brotliCompressSync, brotliDecompressSync, constants, crc32 } from "node:zlib"
+import { countBytes } from "../../../layers/wire/Buffers.ts"
+import { Input, Output } from "../../../layers/wire/MessageBytes.ts"
+import { type Chunk, chunks, keyOf, reachedBy, type Section } from "../model/Changes.ts"
+import { historyBytesMax } from "../model/Limits.ts"
+import { orUndefined } from "../model/Messages.ts"
+import { pageBytes } from "./ChangedPages.ts"
+import { writeAll } from "./Wal.ts"
+
+const blockBytes = 32 << 10
+
+/** Leaves room for two of the largest blocks, so that none overwrites one that is kept. */
+const ringBytes = historyBytesMax + (16 << 20)
+
+/** Each chunk takes time to read, however small it is. */
+const chunkCost = 256
+
+/** The changes of a larger transaction stay as they are, so that it delays no heartbeat. */
+const compressibleBytesMax = 1 << 20
+
+const fastCompression = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
+
+export interface Span {
+  /** The keys of a block's last chunk, and of the chunk before it. */
+  readonly key: bigint
+  readonly previous: bigint
+  /** The original length of a compressed block. Other blocks have none. */
+  readonly plainLength?: number
+}
+
+export interface Block extends Span {
+  readonly length: number
+  /** Returns `undefined` if the ring has moved on, or the file is damaged. */
+  readonly read: () => Uint8Array | undefined
+}
+
+const inMemory = (span: Span, bytes: Uint8Array): Block => ({ ...span, length: bytes.length, read: () => bytes })
+
+/** A snapshot stores whole pages, which matters for blocks as short as compressed ones. */
+const diskBytesOf = ({ length, plainLength }: Block): number =>
+  plainLength === undefined ? length : pageBytes * Math.ceil(length / pageBytes)
+
+const readPlain = ({ plainLength, read }: Block): Uint8Array | undefined => {
+  const stored = read()
+  return stored === undefined || plainLength === undefined ? stored : brotliDecompressSync(stored)
+}
+
+const numbered = (sections: ReadonlyArray<Section>, revision: number): ReadonlyArray<Section> =>
+  sections.map((one) => ({ ...one, runs: one.runs.map((run) => run.revision === 0 ? { ...run, revision } : run) }))
+
+export class ChangeHistory {
+  readonly #path: string
+  #file: number | undefined
+  #blocks: Array<Block> = []
+  /** The size of the blocks in a snapshot, and without compression. */
+  #bytes = 0
+  #plainBytes = 0
+  #at = 0
+  #fileBytes = 0
+  /** The key of the last chunk. */
+  last = 0n
+  /** The next block, and the key of the chunk before it. */
+  #open: Array<Uint8Array> = []
+  #openBytes = 0
+  #beforeOpen = 0n
+  /** True once all servers can read compressed blocks in a snapshot. */
+  mayCompress = false
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  /** Forgets all changes. A watch that has not reached `key` ends with `Compacted`. */
+  clear(key: bigint): void {
+    this.#blocks = []
+    this.#open = []
+    this.#bytes = this.#plainBytes = this.#openBytes = 0
+    this.last = this.#beforeOpen = key
+  }
+
+  /** Keeps a block in memory if the disk is full. */
+  #store(span: Span, bytes: Uint8Array): Block {
+    const at = this.#at
+    const file = orUndefined(() => {
+      writeAll(this.#file ??= openSync(this.#path, "w+", 0o600), bytes, at)
+      return this.#file
+    })
+    if (file === undefined) return inMemory(span, new Uint8Array(bytes))
+    this.#fileBytes = Math.max(this.#fileBytes, at + bytes.length)
+    this.#at = at + bytes.length < ringBytes ? at + bytes.length : 0
+    return this.#inFile(span, file, at, bytes.length, crc32(bytes))
+  }
+
+  /** Must not see the block's bytes, because all closures of a function share their variables. */
+  #inFile(span: Span, file: number, at: number, length: number, checksum: number): Block {
+    const read = (): Uint8Array | undefined => {
+      const stored = Buffer.allocUnsafe(length)
+      const count = this.#file === file ? orUndefined(() => readSync(file, stored, 0, length, at)) : 0
+      return count === length && crc32(stored) === checksum ? stored : undefined
+    }
+    return { ...span, length, read }
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Returns the room that `shorten` frees. It is 0 unless that is more than it must copy. */
+  excessOver(bytesMax: number): number {
+    const bytes = Math.max(this.#fileBytes, this.#bytes)
+    return bytes > 2 * bytesMax ? bytes - bytesMax : 0
+  }
+
+  #dropOldest(): void {
+    const block = this.#blocks.shift()
+    if (block === undefined) return
+    this.#bytes -= diskBytesOf(block)
+    this.#plainBytes -= block.plainLength ?? block.length
+  }
+
+  /** Keeps only the latest blocks, and moves them to the beginning of a shorter file. */
+  shorten(bytesMax: number): void {
+    if (this.excessOver(bytesMax) === 0) return
+    while (this.#bytes > bytesMax) this.#dropOldest()
+    const contents = this.#blocks.map((block) => block.read())
+    orUndefined(() => this.#file === undefined || ftruncateSync(this.#file))
+    this.#at = this.#fileBytes = 0
+    this.#blocks = this.#blocks.map((block, i) => contents[i] === undefined ? block : this.#store(block, contents[i]))
+  }
+
+  /** Adds a block of a snapshot. */
+  addBlock(span: Span, bytes: Uint8Array): void {
+    const block = this.#store(span, bytes)
+    this.#blocks.push(block)
+    this.last = this.#beforeOpen = span.key
+    this.#bytes += diskBytesOf(block)
+    this.#plainBytes += block.plainLength ?? block.length
+    while (this.#plainBytes > historyBytesMax) this.#dropOldest()
+  }
+
+  add(key: bigint, piece: Uint8Array, compresses = false): void {
+    const out = new Output()
+    const revision = reachedBy(key - 1n) + 1
+    out.number(revision)
+    out.number(Number(keyOf(revision) - key))
+    out.bytes(piece)
+    this.#open.push(out.done())
+    this.last = key
+    if ((this.#openBytes += out.length) < blockBytes) return
+    this.#openBytes = 0
+    const span: Span = { key, previous: this.#beforeOpen }
+    const plain = Buffer.concat(this.#open.splice(0))
+    const compressed = compresses ? brotliCompressSync(plain, fastCompression) : plain
+    if (compressed.length + pageBytes > plain.length) this.addBlock(span, plain)
+    else this.addBlock({ ...span, plainLength: plain.length }, compressed)
+  }
+
+  /** Adds the changes of a transaction. */
+  addAll(revision: number, pieces: ReadonlyArray<Uint8Array>): void {
+    const compresses = this.mayCompress && countBytes(pieces) <= compressibleBytesMax
+    for (const [i, piece] of pieces.entries()) {
+      this.add(keyOf(revision) - BigInt(pieces.length - 1 - i), piece, compresses)
+    }
+  }
+
+  /** Returns the blocks that have chunks after `key`. */
+  blocksAfter(key: bigint): ReadonlyArray<Block> {
+    const closed = this.#blocks.slice(this.#blocks.findLastIndex((block) => block.key <= key) + 1)
+    if (this.#open.length === 0) return closed
+    if (this.#open.length > 1) this.#open = [Buffer.concat(this.#open)]
+    return [...closed, inMemory({ key: this.last, previous: this.#beforeOpen }, this.#open[0] as Uint8Array)]
+  }
+
+  /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
+  chunksAfter(after: bigint, bytesMin: number): readonly [Array<Chunk>, number] {
+    const found: Array<Chunk> = []
+    let size = 0
+    for (const block of this.blocksAfter(after)) {
+      const bytes = readPlain(block)
+      if (bytes === undefined || (found.length > 0 && found.at(-1)?.key !== block.previous)) {
+        return found.length > 0 ? [found, size] : [[{ key: block.key, previous: block.key, sections: [] }], chunkCost]
+      }
+      let { previous } = block
+      for (const input = new Input(bytes, 0); input.left > 0;) {
+        const revision = input.number()
+        const key = keyOf(revision) - BigInt(input.number())
+        const piece = input.bytes()
+        if (key > after) {
+          // Watches keep the chunk, and a view would keep its whole block.
+          found.push({ key, previous, sections: numbered(chunks.decode(new Uint8Array(piece)), revision) })
+          if ((size += chunkCost + piece.length) >= bytesMin) return [found, size]
+        }
+        previous = key
+      }
+    }
+    const isCleared = found.length === 0 && after < this.last
+    return isCleared ? [[{ key: this.last, previous: this.last, sections: [] }], chunkCost] : [found, size]
+  }
+
+  close(): void {
+    if (this.#file !== undefined) closeSync(this.#file)
+    this.#file = undefined
+    orUndefined(() => rmSync(this.#path, { force: true }))
+  }
+}

@@ -1,0 +1,72 @@
+/** Reads the migrations of a database from a directory, or from texts by name. */
+import { createHash } from "node:crypto"
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs"
+import { join, resolve } from "node:path"
+import { fileURLToPath } from "node:url"
+import * as TextFile from "../../../../layers/wire/TextFile.ts"
+import type { DatabaseOptions } from "../../model/Options.ts"
+
+export interface Migration {
+  /** The key in `titan_migrations`: the name of the file without `.sql`, or of its directory. */
+  readonly name: string
+  /** The path of the file, or else the name. */
+  readonly source: string
+  readonly script: string
+  readonly checksum: string
+}
+
+/** dbmate, goose and sql-migrate keep the way back in the same file, after such a line. */
+const wayBack = /^--\s*(?:migrate:down|\+goose down|\+migrate down)\b/im
+
+/** Ignores the changes that Git and editors make by themselves: line endings, and the last one. */
+const checksumOf = (script: string): string =>
+  createHash("sha256").update(script.replaceAll("\r\n", "\n").trim()).digest("hex").slice(0, 16)
+
+const toMigration = (name: string, source: string, text: string): Migration => {
+  const [script = ""] = text.replace(/^\ufeff/, "").split(wayBack)
+  return { name: name.replace(/\.sql$/i, ""), source, script, checksum: checksumOf(script) }
+}
+
+/** Pads numbers, so that 2 sorts before 10. `localeCompare` could differ between servers. */
+const sortKey = (name: string): string => `${name.replaceAll(/\d+/g, (digits) => digits.padStart(30, "0"))}\0${name}`
+
+/** Returns true if the migration with the name `first` runs before the other. */
+export const isBefore = (first: string, second: string): boolean => sortKey(first) < sortKey(second)
+
+const readText = (path: string): string => {
+  const text = TextFile.decodeStrictly(readFileSync(path))
+  if (text === undefined || text.includes("\0")) throw new Error(`${path} is no text in UTF-8; save it as UTF-8`)
+  // SQLite ends a comment only at a line feed, so it would ignore the rest of such a file.
+  return text.includes("\n") ? text : text.replaceAll("\r", "\n")
+}
+
+/** Returns the file of an entry of the directory, if the entry is a migration. */
+const fileOf = (path: string): string | undefined => {
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) {
+    return /(?<!\.down)\.sql$/i.test(path) ? path : undefined
+  }
+  return ["migration.sql", "up.sql"].map((name) => join(path, name)).find((file) => existsSync(file))
+}
+
+const fromDirectory = (directory: string): ReadonlyArray<Migration> => {
+  if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) {
+    throw new Error(`${directory} is no directory; create it, or give the path of the directory with the .sql files`)
+  }
+  return readdirSync(directory).flatMap((name) => {
+    const file = name.startsWith(".") ? undefined : fileOf(join(directory, name))
+    return file === undefined ? [] : [toMigration(name, file, readText(file))]
+  })
+}
+
+/** Returns the migrations in their order. Throws an error that says what is wrong. */
+export const read = (given: NonNullable<DatabaseOptions["migrations"]>): ReadonlyArray<Migration> => {
+  const all = typeof given === "string" || given instanceof URL
+    ? fromDirectory(resolve(typeof given === "string" ? given : fileURLToPath(given)))
+    : Object.entries(given).map(([name, text]) => toMigration(name, name, text))
+  const sorted = all.toSorted((a, b) => isBefore(a.name, b.name) ? -1 : 1)
+  for (const [i, { name, source }] of sorted.entries()) {
+    const next = sorted[i + 1]
+    if (next?.name === name) throw new Error(`${source} and ${next.source} have the same name; rename one of them`)
+  }
+  return sorted
+}

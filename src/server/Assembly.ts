@@ -1,0 +1,71 @@
+/** Derives the options of a node and its store from the settings, for servers and test clusters. */
+import * as Effect from "effect/Effect"
+import type { Settings } from "../domain/Settings.ts"
+import type { Limits, Machines } from "../features/KeyValueStore.ts"
+import { machinePrefix } from "../features/sql/model/Limits.ts"
+import { keyBytesMax } from "../layers/kv/model/Limits.ts"
+import * as RaftNode from "../services/RaftNode.ts"
+import * as ByteSize from "../support/ByteSize.ts"
+import { invalid } from "./ServerError.ts"
+import type { Complete, Values } from "./settings/ServerSettings.ts"
+
+export interface Options {
+  readonly settings: Partial<Settings>
+  /** The longest value of the key-value store. Absent if the server has another state machine. */
+  readonly valueBytesMax?: number | undefined
+  /** The longest command of another state machine. */
+  readonly commandBytesMax?: number | undefined
+  readonly holdUpgrades?: boolean | undefined
+  readonly ignoreMemory?: boolean | undefined
+  readonly limits: Pick<Complete, "waitingBytesMax" | "waitingRequestsMax">
+}
+
+export type NodeOptions = Omit<RaftNode.Options, "configuration">
+
+/** An upper bound for the size of an encoded command without its key and value. */
+const commandOverheadBytes = 256
+
+/**
+ * Returns the longest command. Clients of `/rpc` send encoded commands, so the limit for values
+ * becomes a limit for commands there.
+ */
+const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
+  valueBytesMax === undefined
+    ? commandBytesMax ?? RaftNode.defaults.commandBytesMax
+    : valueBytesMax + keyBytesMax + commandOverheadBytes
+
+export const nodeOptions = (options: Options): NodeOptions => ({
+  settings: options.settings,
+  holdUpgrades: options.holdUpgrades ?? false,
+  commandBytesMax: longestCommand(options),
+  ignoreMemory: options.ignoreMemory ?? false,
+  waitingRequestsMax: options.limits.waitingRequestsMax,
+  waitingBytesMax: options.limits.waitingBytesMax
+})
+
+export const storeLimits = ({ historyBytesMax, quotas, storeBytesMax }: Values): Limits => ({
+  storeBytesMax,
+  historyBytesMax,
+  quotas
+})
+
+/** Parses the option `commandBytesMax`. */
+export const commandBytes = (
+  size: number | string | undefined
+): Effect.Effect<number | undefined, RaftNode.SettingsError> =>
+  Effect.try({
+    try: () => ByteSize.ofOption("commandBytesMax", size),
+    catch: (error) => invalid(Object(error).message)
+  })
+
+/** Returns the reason why the server can't have these databases beside its own machines. */
+export const databasesProblem = (names: ReadonlyArray<string>, machines: Machines | "NoStore"): string | undefined => {
+  if (machines === "NoStore") {
+    return names.length === 0
+      ? undefined
+      : "not possible with stateMachine, which replaces the key-value store; list your state machine in machines instead"
+  }
+  const name = names.find((one) => Object.hasOwn(machines, machinePrefix + one))
+  return name &&
+    `the database ${name} needs the name ${machinePrefix}${name}, which machines has too; rename one of them`
+}

@@ -1,0 +1,160 @@
+/** Builds the server of a program from its options: its node, its clients and its routes. */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import type { ServeError } from "effect/http/HttpServerError"
+import * as Layer from "effect/Layer"
+import type { Machines } from "../features/KeyValueStore.ts"
+import type * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
+import * as ConnectionLimits from "../layers/http/ConnectionLimits.ts"
+import * as RequestBody from "../layers/http/RequestBody.ts"
+import { wrongListAdvice } from "../layers/peer/ClusterMismatch.ts"
+import type { OtherCluster } from "../layers/peer/connections/PeerInbox.ts"
+import { lostDataAdvice } from "../layers/peer/LostData.ts"
+import * as OpenTelemetry from "../services/observation/OpenTelemetry.ts"
+import { ProgramTracer } from "../services/observation/ServerSpans.ts"
+import * as Spans from "../services/observation/Spans.ts"
+import { RaftClient } from "../services/RaftClient.ts"
+import type { RaftNode } from "../services/RaftNode.ts"
+import type { StateMachine } from "../services/StateMachine.ts"
+import * as Assembly from "./Assembly.ts"
+import type * as Options from "./Options.ts"
+import * as EmbeddedClient from "./ports/EmbeddedClient.ts"
+import { listenProblem } from "./ports/Listener.ts"
+import * as ProgramServers from "./ports/ProgramServers.ts"
+import * as UserRoutes from "./ports/UserRoutes.ts"
+import * as QuickStart from "./QuickStart.ts"
+import { invalid, ServerError } from "./ServerError.ts"
+import * as ServerLayer from "./ServerLayer.ts"
+import * as ServerTransport from "./ServerTransport.ts"
+import type { Cluster } from "./settings/ClusterSettings.ts"
+import { type Name, SettingNames } from "./settings/SettingNames.ts"
+import * as SqlDatabases from "./SqlDatabases.ts"
+import { beforeStop, describeOtherCluster, type Failure, runUntilStopped, Server } from "./start/RunningServer.ts"
+import * as Startup from "./start/Startup.ts"
+
+/** The options that only programs have, whatever the state machine is. */
+export interface Given extends Pick<Options.Options, "client">, Pick<ServerLayer.Options, "storage" | "transport"> {
+  readonly commandBytesMax?: number | string | undefined
+  /** State machines beside the store. */
+  readonly machines?: Machines | undefined
+  /** `Server.layer` has the types of their errors and of the services that they need. */
+  readonly routes?: Layer.Layer<never> | undefined
+}
+
+/** The settings of a server, and their names for messages. */
+export interface Settings extends Pick<Options.Options, "token"> {
+  readonly description: Startup.Description
+  readonly name: Name
+}
+
+/** Without a token, this program could not call the other servers. */
+const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) => {
+  const hasOthers = cluster.begins._tag === "Join" || cluster.urls.size > 1
+  return tokens !== undefined && token === undefined && hasOthers
+    ? Effect.fail(invalid(
+      "token: missing; with tokens, this program needs one to call the other servers (titan token new --name app --role write)"
+    ))
+    : Effect.void
+}
+
+const prepare = Effect.fnUntraced(function*({ description, name, token }: Settings, machines: Machines | "NoStore") {
+  const checked = yield* Startup.check(description)
+  const problem = Assembly.databasesProblem(checked.databases.map((one) => one.name), machines)
+  if (problem !== undefined) return yield* invalid(`${name("databases")}: ${problem}`)
+  yield* checkToken(checked, token)
+  return yield* Startup.prepare(checked, Effect.succeed(token))
+})
+
+/** The client of this program. */
+const client = (
+  { composition: { cluster, security: { tls } } }: Startup.Prepared,
+  options: Omit<RaftClientHttp.Options, "endpoints">,
+  { forProgram }: SqlDatabases.SqlDatabases
+) =>
+  Layer.provide(
+    Layer.effect(RaftClient, Effect.map(RaftClient, (plain) => forProgram(plain, options.deadlineMs))),
+    Layer.unwrap(Effect.map(ServerTransport.urlOf, (urlOf) => EmbeddedClient.layer(cluster, tls, urlOf, options)))
+  )
+
+const otherCluster = (cluster: Cluster, found: OtherCluster): ServerError => {
+  const { id, urls } = cluster
+  const advice = found.isMember
+    ? `that cluster has a member ${id} already. ${wrongListAdvice(id)}; you need not empty its directory. ${
+      lostDataAdvice(id)
+    }`
+    : `to add it to that cluster, start it with the option join: ["${urls.get(found.member) ?? "URL"}"], and with ` +
+      `only its own URL in peers. If ${found.member} has only leftover data that you do not need, stop it, empty its ` +
+      "directory, and start all servers again"
+  const message = `${describeOtherCluster(cluster, found)}. ${id} takes no part: ${advice}`
+  return new ServerError({ reason: "OtherCluster", message })
+}
+
+/** Watches the server, and hands over its leadership before anything closes. */
+const watched = ({ composition: { cluster, security }, isNew, membership }: Startup.Prepared) =>
+  Layer.effect(
+    Server,
+    Effect.gen(function*() {
+      const stopped = yield* Deferred.make<never, Failure>()
+      const untilStopped = Effect.flatMap(
+        runUntilStopped(membership, isNew, security.follow),
+        (found) => Effect.fail(otherCluster(cluster, found))
+      )
+      yield* untilStopped.pipe(Deferred.into(stopped), Effect.forkScoped)
+      yield* Effect.addFinalizer(() => Deferred.isDoneUnsafe(stopped) ? Effect.void : beforeStop(membership.directory))
+      return Server.of({ id: cluster.id, url: cluster.url, running: Deferred.await(stopped) })
+    })
+  )
+
+const served = (composition: ServerLayer.Options, routes: Given["routes"], name: Name) =>
+  ServerLayer.served(
+    composition,
+    (connections) =>
+      routes === undefined
+        ? Layer.empty
+        : UserRoutes.layer(routes, ConnectionLimits.layerGuard(connections, RequestBody.drain)),
+    routes === undefined ? undefined : UserRoutes.upgrades
+  ).pipe(
+    Layer.catchTag("ServeError", ({ cause }: ServeError) => {
+      const message = listenProblem(composition.cluster.listen, cause, name)
+      return Layer.effectDiscard(Effect.fail(new ServerError({ reason: "Listen", message })))
+    })
+  )
+
+/**
+ * The whole server. `machine` returns its state machine, and `clients` has further clients of this
+ * program.
+ */
+export const layer = <A, E>(
+  { client: options, commandBytesMax: commandSize, machines, routes, storage, transport }: Given,
+  settings: Effect.Effect<Settings, E>,
+  machine: Layer.Layer<StateMachine> | undefined,
+  clients: Layer.Layer<A, never, RaftClient>
+): Layer.Layer<Server | RaftNode | RaftClient | A, Failure | E> =>
+  Layer.unwrap(Effect.gen(function*() {
+    const given = yield* settings
+    const commandBytesMax = yield* Assembly.commandBytes(commandSize)
+    const names = Layer.succeed(SettingNames, given.name)
+    const prepared = yield* Effect.provide(prepare(given, machine === undefined ? machines ?? {} : "NoStore"), names)
+    const composition = {
+      ...prepared.composition,
+      ...(machine === undefined ? {} : { valueBytesMax: undefined, commandBytesMax }),
+      storage,
+      transport,
+      programServers: yield* ProgramServers.Current
+    }
+    const sql = yield* SqlDatabases.open(prepared.composition)
+    const beside = { ...machines, ...sql.machines }
+    const fiber = yield* Effect.fiber
+    const tracer = fiber.cache.tracerEnabled ? Spans.tracerOf(fiber) ?? OpenTelemetry.registered() : undefined
+    return QuickStart.layer(prepared.composition, (verifying) =>
+      watched(prepared).pipe(
+        Layer.provide(sql.migrating),
+        Layer.provideMerge(served(composition, routes, given.name)),
+        // Two servers in one program must not share these.
+        Layer.provideMerge(Layer.fresh(clients)),
+        Layer.provideMerge(client(prepared, { ...options, token: given.token }, sql)),
+        Layer.provideMerge(ServerLayer.node(composition, verifying)),
+        Layer.provide(machine === undefined ? ServerLayer.store(prepared.composition, beside) : Layer.fresh(machine)),
+        Layer.provide([names, sql.local, Layer.succeed(ProgramTracer, tracer)])
+      ))
+  }))

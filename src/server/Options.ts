@@ -1,0 +1,284 @@
+/** The options of `Server.layer`, and the settings that they describe. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Redacted from "effect/Redacted"
+import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
+import { defaults, type Settings } from "../domain/Settings.ts"
+import type { Databases } from "../features/sql/model/Options.ts"
+import { shown } from "../layers/kv/Arguments.ts"
+import * as NamedLayers from "../layers/kv/machine/NamedLayers.ts"
+import * as OwnLayers from "../services/adapters/OwnLayers.ts"
+import type { Archive, ArchiveError } from "../services/Archive.ts"
+import type { SettingsError } from "../services/errors/RaftErrors.ts"
+import * as KnownOptions from "../services/options/KnownOptions.ts"
+import type { Options as ClientOptions } from "../services/RaftClient.ts"
+import * as ByteSize from "../support/ByteSize.ts"
+import * as SecretFile from "./security/SecretFile.ts"
+import { invalid } from "./ServerError.ts"
+import type { PeerProtocol } from "./ServerLayer.ts"
+import * as DatabaseSettings from "./settings/DatabaseSettings.ts"
+import * as OptionNames from "./settings/OptionNames.ts"
+import * as SettingNames from "./settings/SettingNames.ts"
+import type { Description } from "./start/Startup.ts"
+
+/** The options whose types differ from those of their flags. */
+type WithOtherTypes = "peers" | "databases" | "backupEvery" | "archive" | "archiveKeep"
+
+/**
+ * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
+ * flag of `titan serve` that configures the server is an option too, in camel case: `heartbeatMs`
+ * is `--heartbeat-ms`. A setting may be given under only one of its names. A size is a number of
+ * bytes, or text such as `"64MiB"`.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | keyof StoreLimits> {
+  /** The id of this server, such as `n1`. */
+  readonly id: string
+  /**
+   * The base URL of every server of a new cluster, by id, including this one. One entry makes a
+   * single server. Ignored once the server has data.
+   */
+  readonly peers?: Readonly<Record<string, string>> | undefined
+  /** The directory of the log and the snapshots. Each server needs a directory of its own. */
+  readonly directory: string
+  /** With `backupDir`: the time between backups, such as "6h", or milliseconds. Default: "1h". */
+  readonly backupEvery?: string | number | undefined
+  /**
+   * The archive, from which any moment can be restored: a directory, `s3://BUCKET/PREFIX`, or your
+   * own Layer. All servers need the same one. A start waits for a Layer, so connect on first use.
+   */
+  readonly archive?: string | Layer.Layer<Archive, ArchiveError> | undefined
+  /** With `archive`: how far back it can restore, such as "7d", or milliseconds. Default: "30d". */
+  readonly archiveKeep?: string | number | undefined
+  /**
+   * Base URLs of servers of an existing cluster, which this server joins. Then `peers` has only
+   * this server.
+   */
+  readonly join?: ReadonlyArray<string> | undefined
+  /** With `join`: the server gets the log, but never votes. */
+  readonly learner?: boolean | undefined
+  /** The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. */
+  readonly listen?: string | undefined
+  /** The address on which clients of etcd can use this server, as `HOST:PORT`. Default: none. */
+  readonly etcdListen?: string | undefined
+  /**
+   * The name of the cluster. Servers with different names refuse each other, even if their URLs are
+   * the same. Default `titan`.
+   */
+  readonly cluster?: string | undefined
+  /**
+   * The certificate of this server, its key, and the CAs of all servers, each as PEM text or as the
+   * path of a PEM file. Files are read again when they change.
+   */
+  readonly tls?: { readonly certificate: string; readonly key: string; readonly ca: string } | undefined
+  /** Accepts connections of other machines even without TLS. */
+  readonly allowPlaintext?: boolean | undefined
+  /** A file with the hashes of the tokens that clients may use. Without it, clients need none. */
+  readonly tokens?: string | undefined
+  /** The token with which this program calls the other servers, if they need one. */
+  readonly token?: string | Redacted.Redacted | undefined
+  /** A file with that token, instead of `token`. */
+  readonly tokenFile?: string | undefined
+  /** Other host names that clients use for this server, such as the name of a load balancer. */
+  readonly allowedHosts?: ReadonlyArray<string> | undefined
+  /** Forwards HTTP requests without a token to the leader too, instead of redirecting them. */
+  readonly forwardAll?: boolean | undefined
+  /**
+   * Keeps the cluster at its feature levels and versions of machines, so that the previous program
+   * can come back. One member with this option is enough. Default false.
+   */
+  readonly holdUpgrades?: boolean | undefined
+  /** Leadership moves to the healthy voter with the highest priority. Default 0, the lowest. */
+  readonly leaderPriority?: number | undefined
+  /** Settings of Raft, such as the election timeout. */
+  readonly settings?: ByteSize.WithUnits<Partial<Settings>> | undefined
+  /** Time limits of the clients in this program. */
+  readonly client?: Omit<ClientOptions, "endpoints"> | undefined
+  /** The most connections of clients. Default 12,000. */
+  readonly connectionsMax?: number | undefined
+  /** The most unanswered requests. Default 100,000. */
+  readonly waitingRequestsMax?: number | undefined
+  /** The most bytes of unanswered requests. Default 256 MiB. */
+  readonly waitingBytesMax?: number | string | undefined
+  /** The size of a file of the log, in bytes. */
+  readonly logSegmentBytes?: number | string | undefined
+  /** The protocol for calls to other servers. Default `frames`. */
+  readonly peerProtocol?: PeerProtocol | undefined
+}
+
+/**
+ * Further options of a server with the key-value store.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface StoreLimits {
+  /** The longest value, in bytes. Default 1 MiB. */
+  readonly valueBytesMax?: number | string | undefined
+  /** Turns off the refusals for lack of memory, so that a large state can end the process. */
+  readonly ignoreMemory?: boolean | undefined
+  /** The most memory for keys, values and history. Default: 5/8 of the heap's limit. */
+  readonly storeBytesMax?: number | string | undefined
+  /** The most memory for the history alone. */
+  readonly historyBytesMax?: number | string | undefined
+  /** Limits for parts of the store, such as `["shop/=100MiB", "queue:emails=1GiB"]`. */
+  readonly quotas?: ReadonlyArray<string> | string | undefined
+}
+
+/** The limits and times of a server and its client, which test clusters take too. */
+export interface SharedOptions
+  extends Omit<OptionNames.SharedFlagOptions, "databases">, Pick<Options, "client" | "settings">
+{}
+
+const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = {
+  tls: true,
+  token: true,
+  tokenFile: true,
+  settings: true,
+  client: true
+}
+
+/** The options that only `Server.ts` uses. */
+const otherNames = {
+  stateMachine: true,
+  machines: true,
+  commandBytesMax: true,
+  routes: true,
+  ...OwnLayers.names
+} as const
+
+/** Options of a program, which may have others from elsewhere. */
+export type Given = Partial<Options> & StoreLimits & {
+  readonly machines?: NamedLayers.Machines | undefined
+  readonly databases?: Databases | undefined
+  readonly stateMachine?: unknown
+  readonly storage?: unknown
+  readonly transport?: unknown
+}
+
+const tlsNames = { certificate: true, key: true, ca: true } as const
+
+/** A server whose certificates come from unset variables must not start without TLS. */
+const tlsProblem = (tls: Options["tls"]): string | undefined => {
+  if (tls === undefined) return undefined
+  if (tls === null) return "tls must be an object with certificate, key and ca, but is null"
+  const missing = Object.keys(tlsNames).filter((name) => tls[name as keyof typeof tls] === undefined)
+  return KnownOptions.problem<object>(tls, tlsNames, "tls")
+    ?? (missing.length === 0
+      ? undefined
+      : `tls: ${missing.join(", ")} missing; a server with TLS needs certificate, key and ca`)
+}
+
+const machineProblem = ({ machines, stateMachine }: Given): string | undefined => {
+  if (machines === undefined) return undefined
+  if (machines === null) return "machines must be an object with the state machines by name, but is null"
+  return stateMachine === undefined
+    ? NamedLayers.problem(machines)
+    : "machines: not possible with stateMachine, which replaces the key-value store; list all of them as machines"
+}
+
+/** Returns true for a list as `TITAN_PEERS` has it. */
+const isPeerList = (peers: unknown): boolean =>
+  [peers].flat().every((one) => typeof one === "string" && one.includes("="))
+
+const peersProblem = (peers: unknown): string | undefined => {
+  if (peers === undefined || isPeerList(peers)) return undefined
+  if (typeof peers !== "object" || Array.isArray(peers)) {
+    return `peers must be an object with the id and URL of every server, such as { n1: "http://127.0.0.1:7101" }, but is ${
+      shown(peers)
+    }`
+  }
+  const wrong = Object.keys(peers ?? {}).find((id) => !isNodeId(id))
+  return wrong === undefined ? undefined : `peers ${JSON.stringify(wrong)}: an id has ${nodeIdRule}`
+}
+
+const noDirectory = "directory: missing; give each server a directory of its own"
+
+const tokenProblem = ({ token, tokenFile }: Given): string | undefined => {
+  if (tokenFile === undefined) return undefined
+  if (token !== undefined) return "token and tokenFile set the same thing; give only one of them"
+  return typeof tokenFile === "string" ? undefined : "tokenFile: expected the path of a file"
+}
+
+const findProblem = (options: Given): string | undefined =>
+  peersProblem(options.peers)
+    ?? (options.directory === "" || options.dataDir === "" ? noDirectory : undefined)
+    ?? KnownOptions.problem<object>(options, { ...OptionNames.names, ...names, ...otherNames }, "a server")
+    ?? tlsProblem(options.tls)
+    ?? tokenProblem(options)
+    ?? machineProblem(options)
+    ?? OwnLayers.problem(options)
+    ?? DatabaseSettings.problem(options)
+
+/** Reads the token in the file that the setting `name` gives. */
+export const readToken = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>
+  Effect.map(SecretFile.readSecret(name, path), (text) => Redacted.make(Redacted.value(text).trim()))
+
+/** The settings that options describe. */
+export interface Described {
+  readonly description: Description
+  readonly token: Options["token"]
+  /** Returns the name under which the program has given a setting, or could give it. */
+  readonly name: SettingNames.Name
+}
+
+/** Checks the names and types of the options, and reads `tokenFile`. */
+export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.Return<Described, SettingsError> {
+  const problem = findProblem(options)
+  if (problem !== undefined) return yield* invalid(problem)
+  const { peers, settings, token, tokenFile } = options
+  const listed = isPeerList(peers) ? peers : peers && Object.entries(peers).map(([id, url]) => `${id}=${url}`)
+  const databases = DatabaseSettings.isList(options.databases) ? undefined : options.databases
+  const archive = typeof options.archive !== "string" && Layer.isLayer(options.archive) ? options.archive : undefined
+  const found = OptionNames.find({
+    ...options,
+    archive: archive === undefined ? options.archive : undefined,
+    peers: listed,
+    databases: databases === undefined ? options.databases : Object.keys(databases)
+  })
+  if ("problem" in found) return yield* invalid(found.problem)
+  return {
+    description: {
+      values: found.values,
+      raft: settings && ByteSize.allNormalized<Partial<Settings>>(settings),
+      databases,
+      archive
+    },
+    token: tokenFile === undefined ? token : yield* readToken("tokenFile", tokenFile),
+    name: SettingNames.asGiven(found.givenAs)
+  }
+})
+
+/**
+ * A `heartbeatMs` that is too slow for the default election timeout brings its own, with the same
+ * ratio as the defaults have.
+ */
+const withElectionTimeout = ({ heartbeatMs }: Given, described: Described): Described => {
+  const { description } = described
+  const settings = description.raft ?? {}
+  const given = description.values.electionTimeoutMs ?? settings.electionTimeoutMsMin ?? settings.electionTimeoutMsMax
+  if (heartbeatMs === undefined || given !== undefined || 2 * heartbeatMs <= defaults.electionTimeoutMsMin) {
+    return described
+  }
+  const scaled = (ms: number): number => Math.ceil(ms * heartbeatMs / defaults.heartbeatIntervalMs)
+  const raft = {
+    ...settings,
+    electionTimeoutMsMin: scaled(defaults.electionTimeoutMsMin),
+    electionTimeoutMsMax: scaled(defaults.electionTimeoutMsMax)
+  }
+  return { ...described, description: { ...description, raft } }
+}
+
+/** Like `describe`, for options that no variables add to. */
+export const describeAlone = (options: Given): Effect.Effect<Described, SettingsError> =>
+  Effect.map(describe(options), (described) => withElectionTimeout(options, described))
+
+/** Returns the settings of a server that reads nothing but its options. */
+export const read = (options: Given): Effect.Effect<Described, SettingsError> =>
+  Effect.filterOrFail(
+    describeAlone(options),
+    ({ description }) => description.values.directory !== undefined,
+    () => invalid(noDirectory)
+  )

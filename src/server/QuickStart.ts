@@ -1,0 +1,25 @@
+/** Starts a server with databases without reading all of its snapshot, which holds their pages. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Verifying } from "../layers/storage/SnapshotBlocks.ts"
+import { StorageError } from "../services/Storage.ts"
+
+const isDamagedSnapshot = (error: unknown): boolean =>
+  error instanceof StorageError && error.path.endsWith(".snapshot")
+  && (error.reason === "Corrupt" || error.reason === "Failed")
+
+/**
+ * Returns the server that `make` creates, with its storage and its state machines.
+ *
+ * A restore that meets damage leaves the machines with a part of the state. So a second attempt
+ * builds them again, and verifies the whole snapshot before it chooses one.
+ */
+export const layer = <A, E, R>(
+  { databases = [] }: { readonly databases?: ReadonlyArray<unknown> | undefined },
+  make: (verifying: Verifying) => Layer.Layer<A, E, R>
+): Layer.Layer<A, E, R> =>
+  databases.length === 0 ? make("Whole") : Layer.catch(
+    make("Blocks"),
+    (error) =>
+      isDamagedSnapshot(error) ? make("BlocksAfterWhole") : Layer.effectContext<A, E, never>(Effect.fail(error))
+  )

@@ -1,0 +1,203 @@
+/**
+ * Access control of the HTTP API: decides which role a request needs, and refuses requests of web
+ * pages. A request needs the role `admin` unless this module names a lower one. The routes for
+ * servers and for `/rpc` have their own access control.
+ *
+ * A web page could use its reader's machine to reach this server. Two signs reveal such a request:
+ * an `Origin` header, which browsers always send and programs do not; and a `Host` header that is
+ * not a server's name, if the page's own name was made to resolve to this server.
+ */
+import * as Effect from "effect/Effect"
+import { isIP } from "node:net"
+import * as RequestBody from "../../layers/http/RequestBody.ts"
+import { requestPath } from "../../layers/http/RequestUrl.ts"
+import * as RpcPaths from "../../layers/http/RpcPaths.ts"
+import type * as Tokens from "../../layers/http/Tokens.ts"
+import * as GuardedNode from "../../services/client/GuardedNode.ts"
+import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
+import type { Role } from "../../services/errors/RaftErrors.ts"
+import { RaftNode } from "../../services/node/NodeService.ts"
+import * as Api from "./Api.ts"
+import type { Node } from "./RequestOptions.ts"
+import { type Answer, forbiddenAnswer, type Request } from "./Responses.ts"
+
+/** Open to monitoring without a token, because these paths reveal nothing of the stored data. */
+const publicPaths: ReadonlySet<string> = new Set(["/livez", "/readyz"])
+
+const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.has(path)
+
+/**
+ * The tokens that may use a route. "all": those with the role for all data. "part": also limited
+ * ones, because the route gets its node from `nodes`. "status": also limited ones, because the
+ * route reveals no data, and servers without the store have it too.
+ */
+type Reach = "all" | "part" | "status"
+
+type Route = readonly [methods: ReadonlyArray<string>, path: RegExp, role: Role, reach: Reach]
+
+const reading = ["GET", "HEAD"]
+
+/** The first matching row counts. Other requests need the role `admin` for all data. */
+const routes: ReadonlyArray<Route> = [
+  [reading, /^\/v1\/(?:kv(?:\/.*)?|watch|store|leases(?:\/\d+)?)$/, "read", "part"],
+  [["PUT", "DELETE"], /^\/v1\/kv\//, "write", "part"],
+  [["DELETE"], /^\/v1\/(?:kv|leases\/\d+)$/, "write", "part"],
+  [["POST"], /^\/v1\/(?:sessions|leases(?:\/\d+\/keep-alive)?)$/, "write", "part"],
+  // `Transactions.ts` and `Sql.ts` require the role `write` if the body may change something.
+  [["POST"], /^\/v1\/(?:txn|sql\/[^/]+)$/, "read", "part"],
+  // The client of a libSQL stream sends the token with each statement.
+  [["POST"], /^\/v1\/sql\/(?:(?:[^/]+\/)?v[23]\/pipeline|[^/]+\/v3\/cursor)$/, "read", "part"],
+  [reading, /^\/v1\/sql\/[^/]+\/v[23]$/, "read", "part"],
+  // These paths are invalid, or belong to a program's own routes.
+  [["POST", "DELETE"], /^\/v1\/leases\//, "write", "all"],
+  [["POST"], /^\/v1\/sql\//, "read", "all"],
+  [["POST"], /^\/v1\/compaction$/, "write", "all"],
+  [reading, /^\/v1\/(?:status|members)$/, "read", "status"],
+  // A backup has all keys, and the results stored for sessions. Other spellings of the path are
+  // refused (`UrlCheck.ts`).
+  [reading, /^\/v1\/snapshot$/, "admin", "all"],
+  [reading, /^/, "read", "all"]
+]
+
+const otherRoute: Route = [[], /^/, "admin", "all"]
+
+/** `path` must be as it was sent, so that an unusual spelling needs the highest role. */
+const routeOf = (method: string, path: string): Route | undefined =>
+  isOpen(path)
+    ? undefined
+    : routes.find(([methods, pattern]) => methods.includes(method) && pattern.test(path)) ?? otherRoute
+
+/** Returns the role that a request needs, or `undefined` if it needs none. */
+export const requiredRole = (method: string, path: string): Role | undefined => routeOf(method, path)?.[2]
+
+type Refuse = (request: Request) => Answer
+
+/** Returns a function with the response to refused requests. */
+const refusal = (error: Api.Unauthenticated | Api.Forbidden, headers?: Record<string, string>): Refuse => (request) =>
+  ErrorResponse.json({ ...error, message: error.message, outcome: ErrorResponse.refusedOutcome(request) }, headers)
+
+const unauthenticated = refusal(
+  new Api.Unauthenticated({
+    message: "a token is needed: send a valid one in the header Authorization: Bearer …, also after a redirect"
+  }),
+  { "www-authenticate": "Bearer" }
+)
+
+/** Returns the token that a request sends, or "" if it has none. */
+export const tokenOf = ({ headers }: Pick<Request, "headers">): string =>
+  /^Bearer +(\S+)$/i.exec(headers["authorization"] ?? "")?.[1] ?? ""
+
+const admitted = new WeakMap<Request["headers"], Tokens.Grant>()
+
+/** Returns the grant with which a request was admitted. It may have been revoked since. */
+export const grantOf = (tokens: Tokens.Tokens, { headers }: Request): Tokens.Grant | undefined =>
+  admitted.get(headers) ?? tokens.grantOf(headers["authorization"])
+
+/**
+ * Returns the refusal of a request whose token lacks the role, or `undefined` if the request is
+ * allowed. Unless `reach` is "all", the role for any part of the data is enough.
+ */
+export const refuseRole = (
+  tokens: Tokens.Tokens,
+  request: Request,
+  role: Role,
+  reach: Reach = "all"
+): Effect.Effect<Answer> | undefined => {
+  const grant = tokens.grantOf(request.headers["authorization"])
+  if (grant === undefined) return Effect.as(RequestBody.drain(request), unauthenticated(request))
+  const refused = reach === "all"
+    ? GuardedNode.refusalOfAll(grant, role)
+    : GuardedNode.hasSomewhere(grant, role)
+    ? undefined
+    : GuardedNode.lacksRole(grant, role)
+  if (refused !== undefined) return Effect.as(RequestBody.drain(request), forbiddenAnswer(request, refused))
+  admitted.set(request.headers, grant)
+  return undefined
+}
+
+/**
+ * Returns the refusal of a request whose token may not use its route. On a server without the
+ * store, the paths of the store may belong to a program's own routes.
+ */
+export const refuseRoute = (
+  tokens: Tokens.Tokens,
+  request: Request,
+  hasStore: boolean
+): Effect.Effect<Answer> | undefined => {
+  const route = routeOf(request.method, requestPath(request))
+  if (route === undefined) return undefined
+  const [, , role, reach] = route
+  return refuseRole(tokens, request, role, reach === "part" && !hasStore ? "all" : reach)
+}
+
+/**
+ * Returns a function that gives each request the node as its token may use it. The routes of the
+ * store have no other access to the node. `refuseRole` has decided about tokens without limits.
+ */
+export const nodes = (tokens: Tokens.Tokens | undefined): Effect.Effect<(request: Request) => Node, never, RaftNode> =>
+  Effect.map(RaftNode, (node) => (request: Request): Node => {
+    if (tokens === undefined) return node
+    const grant = grantOf(tokens, request)
+    if (grant !== undefined && grant.rights === undefined) return node
+    return { ...GuardedNode.make(node, () => grant?.isRevoked() === false ? grant : undefined), roleFor: node.roleFor }
+  })
+
+/** Returns the host of a URL or `Host` header without its port, spelled as browsers spell it. */
+export const parseHost = (authority: string): string =>
+  (/^(\[[^\]]*\]|[^:]*)(?::\d*)?$/.exec(authority)?.[1] ?? authority).toLowerCase().replace(/\.$/, "")
+
+/**
+ * Returns true for hosts that no web page can claim: IP addresses, and names of the machine itself.
+ */
+export const isLocal = (host: string): boolean =>
+  host === "" || host === "localhost" || host.endsWith(".localhost") || isIP(host.replace(/^\[|\]$/g, "")) !== 0
+
+/** Returns the hosts of URLs. */
+export const parseHosts = (urls: Iterable<string | undefined>): ReadonlySet<string> =>
+  new Set(Array.from(urls, (url) => url === undefined ? "" : parseHost(URL.parse(url)?.host ?? "")))
+
+const webPage = refusal(
+  new Api.Forbidden({ message: "this API is for programs, not web pages: a request with an Origin header is refused" })
+)
+
+const pageFetch = refusal(
+  new Api.Forbidden({
+    message: "this API is for programs, not web pages: the Sec-Fetch-Site header shows that a page sent this request"
+  })
+)
+
+/**
+ * Returns true if a web page asks for a snapshot or a watch as a picture or a frame. Browsers send
+ * no `Origin` then. The page could not read the response, but the server would have to write all
+ * its data, or to keep the connection.
+ */
+const isPageFetch = ({ headers, url }: Request): boolean =>
+  (url.startsWith(Api.snapshotPath) || url.startsWith("/v1/watch")) && (headers["sec-fetch-site"] ?? "none") !== "none"
+
+/** `JSON.stringify` makes sure that the client's text stays plain text. */
+const foreignHost = (host: string) =>
+  refusal(
+    new Api.Forbidden({
+      message:
+        `Host ${
+          JSON.stringify(host.slice(0, 255))
+        } is not a name of this server, and without tokens a web page may have sent it. Use the server's address or the name in ` +
+        "its URL (--peer, titan member add), or allow the name with --allowed-host (TITAN_ALLOWED_HOSTS), as for a load balancer"
+    })
+  )
+
+/**
+ * Returns the refusal of a request that may come from a web page. `isKnown` returns true for hosts
+ * of the cluster's servers; without it every host is accepted.
+ */
+export const refuseWebPage = (
+  request: Request,
+  isKnown: ((host: string) => boolean) | undefined
+): Effect.Effect<Answer> | undefined => {
+  if (isOpen(requestPath(request))) return undefined
+  if (request.headers["origin"] !== undefined) return Effect.as(RequestBody.drain(request), webPage(request))
+  if (isPageFetch(request)) return Effect.as(RequestBody.drain(request), pageFetch(request))
+  if (isKnown === undefined) return undefined
+  const host = parseHost(request.headers["host"] ?? "")
+  return isLocal(host) || isKnown(host) ? undefined : Effect.as(RequestBody.drain(request), foreignHost(host)(request))
+}

@@ -1,0 +1,150 @@
+/**
+ * The bodies of the HTTP API's errors, for the routes and for `/openapi.json`. The classes are the
+ * errors that the API creates itself. `ErrorTable.ts` has the statuses.
+ */
+import * as Effect from "effect/Effect"
+import * as HttpApiMiddleware from "effect/http-api/HttpApiMiddleware"
+import * as Schema from "effect/Schema"
+import { Revision } from "../../layers/kv/model/Limits.ts"
+import * as ErrorTable from "../../services/errors/ErrorTable.ts"
+import { roles } from "../../services/errors/RaftErrors.ts"
+
+const message = Schema.String
+const notApplied = { outcome: Schema.tag("not-applied") }
+const explained = { message, ...notApplied }
+
+/**
+ * The outcome of a write that this request did not make. It is "unknown" if the write has a number
+ * in a session, so that an earlier request may have made it.
+ */
+const refused = {
+  outcome: Schema.Literals(["not-applied", "unknown"]).pipe(
+    Schema.withConstructorDefault(Effect.succeed("not-applied" as const))
+  )
+}
+
+const status = (tag: ErrorTable.Tag) => ({ httpApiStatus: ErrorTable.rows[tag].status })
+
+/** The request is invalid. `message` names the parameter. */
+export class BadRequest extends Schema.TaggedError<BadRequest>()("BadRequest", explained, status("BadRequest")) {}
+/** There is no such route. The status is 405 if the path accepts other methods. */
+export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", explained, status("NotFound")) {}
+/** The key does not exist. `revision` is the revision of the store's last mutation. */
+export class KeyNotFound
+  extends Schema.TaggedError<KeyNotFound>()("KeyNotFound", { revision: Revision }, status("KeyNotFound"))
+{}
+/** The key has another revision, so nothing changed: `revision`, or 0 if the key does not exist. */
+export class RevisionMismatch extends Schema.TaggedError<RevisionMismatch>()(
+  "RevisionMismatch",
+  { revision: Revision, ...notApplied },
+  status("RevisionMismatch")
+) {}
+/**
+ * A condition in the headers does not hold, so nothing changed. `revision` is the key's, or 0 if it
+ * does not exist.
+ */
+export class PreconditionFailed extends Schema.TaggedError<PreconditionFailed>()("PreconditionFailed", {
+  message,
+  revision: Revision,
+  ...notApplied
+}, status("PreconditionFailed")) {}
+/** The request does not declare the length of its body, so the body may have been lost. */
+export class LengthRequired
+  extends Schema.TaggedError<LengthRequired>()("LengthRequired", explained, status("LengthRequired"))
+{}
+export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
+  message,
+  limitBytes: Schema.Int,
+  ...notApplied
+}, status("TooLarge")) {}
+/** The request comes from a web page, or its token lacks the role `role`, perhaps for `part`. */
+export class Forbidden extends Schema.TaggedError<Forbidden>()("Forbidden", {
+  message,
+  role: Schema.optionalKey(Schema.Literals(roles)),
+  part: Schema.optionalKey(Schema.String),
+  ...refused
+}, status("Forbidden")) {}
+/**
+ * This server requires a token, and the request has none or an unknown one. The error does not
+ * reveal which.
+ */
+export class Unauthenticated extends Schema.TaggedError<Unauthenticated>()("Unauthenticated", {
+  message,
+  ...refused
+}, status("Unauthenticated")) {}
+export class NotReady extends Schema.TaggedError<NotReady>()("NotReady", { message }, status("NotReady")) {}
+export class NotAlive extends Schema.TaggedError<NotAlive>()("NotAlive", { message }, status("NotAlive")) {}
+
+/**
+ * Describes the response to an error of the node or of the store, which writes that response itself
+ * (`ErrorResponse.ts`). The decoding step gives the body the name that a class has in OpenAPI, such
+ * as `NoLeaderEncoded`. Generated clients know it by that name.
+ */
+const body = <Tag extends ErrorTable.Tag, Fields extends Schema.Struct.Fields>(tag: Tag, fields: Fields) => {
+  const json = Schema.TaggedStruct(tag, fields)
+  return json.pipe(Schema.decodeTo(Schema.toType(json))).annotate({ identifier: tag, ...status(tag) })
+}
+
+/**
+ * Has a `Location` header with the same request at the leader. Every HTTP client can follow it with
+ * method and body.
+ */
+export const NotLeader = body("NotLeader", { leader: Schema.String, ...refused })
+export const NoLeader = body("NoLeader", { message: Schema.optionalKey(Schema.String), ...refused })
+/** The leader has no room: on its disk, or, with `isStoreFull`, in the store or its `quota`. */
+export const DiskFull = body("DiskFull", {
+  message,
+  isStoreFull: Schema.optionalKey(Schema.Boolean),
+  quota: Schema.optionalKey(Schema.String),
+  ...refused
+})
+export const Overloaded = body("Overloaded", refused)
+export const ReadUnconfirmed = body("ReadUnconfirmed", notApplied)
+export const Stopped = body("Stopped", refused)
+/** This server did not apply `minIndex` in time, so it did not answer the query. */
+export const Behind = body("Behind", { minIndex: Schema.Int, ...notApplied })
+export const OutcomeUnknown = body("OutcomeUnknown", { outcome: Schema.tag("unknown") })
+/**
+ * The command was not executed by this request. Whether an earlier attempt was executed is unknown.
+ */
+export const SessionExpired = body("SessionExpired", { message, outcome: Schema.Literals(["not-applied", "unknown"]) })
+/**
+ * The server changed nothing, and `message` explains why. The response has a `Retry-After` header
+ * if the reason is temporary: "NotReady", "Pending" or "NotCaughtUp".
+ */
+export const ChangeRefused = body("ChangeRefused", {
+  reason: Schema.Literals(["NotReady", "Pending", "NotCaughtUp", "QuorumLost", "Invalid"]),
+  message,
+  ...notApplied
+})
+/** The previous snapshot is still there. */
+export const SnapshotFailed = body("SnapshotFailed", explained)
+/** History up to and including `revision` no longer exists, so no read or watch can begin there. */
+export const Compacted = body("Compacted", { message, revision: Revision, ...notApplied })
+/** The requested revision is later than the store's last one, which is `revision`. */
+export const FutureRevision = body("FutureRevision", { message, revision: Revision, ...notApplied })
+/** The lease has ended, or never existed. */
+export const LeaseNotFound = body("LeaseNotFound", { message, lease: Schema.String, ...notApplied })
+export const LeaseExists = body("LeaseExists", { message, lease: Schema.String, ...notApplied })
+/** Some servers of the cluster run a version that does not support this request. */
+export const Malformed = body("Malformed", explained)
+
+const DatabaseError = body("DatabaseError", {
+  reason: Schema.String,
+  message,
+  code: Schema.optionalKey(Schema.Int),
+  position: Schema.optionalKey(Schema.Int),
+  ...notApplied
+})
+/** A database has refused the statements. The status depends on `reason`. */
+export const databaseErrors = [
+  DatabaseError,
+  ...[...new Set(Object.values(ErrorTable.rows.DatabaseError.statusIf))].map((httpApiStatus) =>
+    DatabaseError.annotate({ httpApiStatus })
+  )
+]
+
+/** Converts Schema errors about parameters into `BadRequest`. */
+export class NamesParameter extends HttpApiMiddleware.Service<NamesParameter>()("titan/kv/NamesParameter", {
+  error: BadRequest
+}) {}

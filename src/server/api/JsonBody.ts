@@ -1,0 +1,64 @@
+/** Decodes the JSON bodies of requests that change something. */
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as RequestBody from "../../layers/http/RequestBody.ts"
+import * as Conditions from "./Conditions.ts"
+import * as Errors from "./Errors.ts"
+import { jsonDepthMax, jsonValuesMax } from "./Limits.ts"
+import { badRequest, type Request } from "./Responses.ts"
+
+/**
+ * Refuses unknown properties, because a misspelled one may have been meant to make the change
+ * harmless.
+ */
+export const decode = <A>(schema: Schema.Codec<A, unknown>, value: unknown): Effect.Effect<A, Errors.BadRequest> =>
+  Effect.mapError(Schema.decodeUnknownEffect(schema)(value, { onExcessProperty: "error" }), badRequest)
+
+/** Reads a short body. A missing one counts as `{}`. */
+export const read = Effect.fnUntraced(function*<A>(
+  request: Request,
+  schema: Schema.Codec<A, unknown>
+): Effect.fn.Return<A, Errors.BadRequest | Errors.LengthRequired> {
+  const parsed = yield* RequestBody.json(request)
+  yield* Conditions.refuseAll(request)
+  if (parsed === "NoLength") return yield* new Errors.LengthRequired({ message: RequestBody.noLength })
+  if ("problem" in parsed) return yield* new Errors.BadRequest({ message: parsed.problem })
+  return yield* decode(schema, parsed.value)
+})
+
+/** Returns true if decoding the value would take too long, or need too deep a stack. */
+const isExcessive = (value: unknown): boolean => {
+  const open = [{ value, depth: 0 }]
+  let count = 0
+  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+    if (typeof next.value !== "object" || next.value === null) continue
+    const inside: ReadonlyArray<unknown> = Object.values(next.value)
+    count += inside.length
+    if (count > jsonValuesMax || next.depth > jsonDepthMax) return true
+    for (const value of inside) open.push({ value, depth: next.depth + 1 })
+  }
+  return false
+}
+
+/** Reads a body that may contain stored values. */
+export const readLong = Effect.fnUntraced(function*<A>(
+  request: Request,
+  schema: Schema.Codec<A, unknown>,
+  limitBytes: number
+): Effect.fn.Return<A, Errors.BadRequest | Errors.LengthRequired | Errors.TooLarge> {
+  const body = yield* Effect.orDie(RequestBody.read(request, limitBytes))
+  yield* Conditions.refuseAll(request)
+  if (body._tag === "NoLength") return yield* new Errors.LengthRequired({ message: RequestBody.noLength })
+  if (body._tag === "TooLong") {
+    return yield* new Errors.TooLarge({
+      message: `the body of this request has at most ${limitBytes} bytes`,
+      limitBytes
+    })
+  }
+  const parsed = RequestBody.parseJson(body.bytes)
+  if ("problem" in parsed) return yield* new Errors.BadRequest({ message: parsed.problem })
+  if (isExcessive(parsed.value)) {
+    return yield* new Errors.BadRequest({ message: "body: has too many operations, or nests them too deeply" })
+  }
+  return yield* decode(schema, parsed.value)
+})

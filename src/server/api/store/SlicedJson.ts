@@ -1,0 +1,114 @@
+/**
+ * Responses with keys and values as JSON, which are written in slices. One request can return
+ * 160,000 keys or 10 MiB. Turning them into JSON at once takes longer than an election timeout, in
+ * which a leader must send heartbeats.
+ */
+import * as Effect from "effect/Effect"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import type { KeyValue, Operation, OperationResult } from "../../../layers/kv/v2/Operations.ts"
+import { run, type Steps } from "../../../services/scheduling/SlicedWork.ts"
+import type { Answer } from "../Responses.ts"
+import { encodeBase64, keyJson } from "./KeyRanges.ts"
+
+/** JSON in pieces. */
+type Text = Iterable<string>
+
+/** The length of text after which a slice ends. Writing it takes one or two milliseconds. */
+const sliceLength = 64 << 10
+
+/** Returns an object. Fields that are `undefined` are absent. */
+export function* object(
+  fields: Readonly<Record<string, string | number | boolean | Exclude<Text, string> | undefined>>
+): Generator<string> {
+  let separator = ""
+  yield "{"
+  for (const [name, value] of Object.entries(fields)) {
+    if (value === undefined) continue
+    yield `${separator}"${name}":`
+    if (typeof value === "object") yield* value
+    else yield JSON.stringify(value)
+    separator = ","
+  }
+  yield "}"
+}
+
+export function* list<T>(items: ReadonlyArray<T>, textOf: (item: T, i: number) => Text): Generator<string> {
+  yield "["
+  for (const [i, item] of items.entries()) {
+    if (i > 0) yield ","
+    yield* textOf(item, i)
+  }
+  yield "]"
+}
+
+/** Returns the fields of a key without their braces. */
+export const keyText = (key: Uint8Array): string => JSON.stringify(keyJson(key)).slice(1, -1)
+
+/** Base64 needs no escapes, and `JSON.stringify` would take 100 ms to find none in 10 MiB. */
+export const valueText = (value: Uint8Array): string => `"value":"${encodeBase64(value)}"`
+
+/** Returns the fields of an `Item` without their braces, and without one of them. */
+export const itemText = (
+  { createRevision, key, lease, revision, value, version }: KeyValue,
+  without?: "value" | "revision"
+): string =>
+  keyText(key)
+  + (without === "value" ? "" : `,${valueText(value)}`)
+  + (without === "revision" ? "" : `,"revision":${revision}`)
+  + `,"createRevision":${createRevision},"version":${version}`
+  + (lease === 0 ? "" : `,"lease":"${lease}"`)
+
+const itemList = (items: ReadonlyArray<KeyValue>, without?: "value") =>
+  list(items, (item) => [`{${itemText(item, without)}}`])
+
+/**
+ * Returns the result of `operation`, as `TxnJson.ts` declares it. A response also has the revision
+ * of the store.
+ */
+export const result = (
+  operation: Operation | undefined,
+  given: OperationResult,
+  revision?: number
+): Generator<string> => {
+  switch (given._tag) {
+    case "Got": {
+      const { count, items, more } = given
+      const keysOnly = operation?._tag === "Get" && operation.keysOnly === true
+      return object({ items: itemList(items, keysOnly ? "value" : undefined), count, revision, more })
+    }
+    case "Wrote":
+      return object({ previous: given.previous && [`{${itemText(given.previous)}}`] })
+    case "Deleted":
+      return object({ revision, deleted: given.deleted, previous: given.previous && itemList(given.previous) })
+    case "Ran": {
+      const { results, succeeded } = given
+      const operations = operation?._tag === "Txn" ? operation[succeeded ? "then" : "else"] : []
+      return object({ succeeded, revision, results: list(results, (each, i) => result(operations[i], each)) })
+    }
+  }
+}
+
+function* encoded(text: Text): Steps<ReadonlyArray<Uint8Array>> {
+  const slices: Array<Buffer> = []
+  let slice = ""
+  for (const piece of text) {
+    slice += piece
+    if (slice.length < sliceLength) continue
+    slices.push(Buffer.from(slice))
+    slice = ""
+    yield
+  }
+  return [...slices, Buffer.from(slice)]
+}
+
+export const respond = (text: Text, headers: Readonly<Record<string, string>> = {}): Effect.Effect<Answer> =>
+  Effect.map(run(encoded(text)), (slices) => {
+    const options = { contentType: "application/json", headers }
+    const [first, ...others] = slices
+    if (first !== undefined && others.length === 0) return HttpServerResponse.uint8Array(first, options)
+    // One array of 13 MB would take 40 ms, because the system provides new memory page by page.
+    const contentLength = slices.reduce((sum, { length }) => sum + length, 0)
+    return HttpServerResponse.stream(Stream.fromIterable(slices, { chunkSize: 1 }), { ...options, contentLength })
+  })

@@ -1,0 +1,65 @@
+/** Warns while a server has no leader for long, which usually means that others are missing. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Configuration from "../../domain/Configuration.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
+import { majority } from "../../domain/Quorum.ts"
+import { absentVoterMsDefault } from "../../layers/peer/PeerLimits.ts"
+import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import * as Readiness from "../../services/status/Readiness.ts"
+import type { UrlOf } from "../../services/status/ServerStatus.ts"
+import { listed } from "../../services/text/Wording.ts"
+import { type Name, SettingNames } from "../settings/SettingNames.ts"
+
+const checkEveryMs = 1000
+
+/** Servers that start together have a leader after this time. */
+const quietMs = 5000
+
+/** Example: "2 of n1, n2 and n3". During a joint change, both majorities are needed. */
+const describeNeeded = ({ outgoing, voters }: Configuration.Configuration): string =>
+  [voters, outgoing]
+    .filter((ids) => ids.length > 0)
+    .map((ids) => `${majority(ids.length)} of ${listed(ids)}`)
+    .join(", and ")
+
+const describe = (status: Status, urlOf: UrlOf, name: Name): string => {
+  const { configuration, configurationIndex, lastLogIndex, peers } = status
+  const withUrl = (id: NodeId): string => {
+    const url = urlOf(id)
+    return url === undefined ? id : `${id} (${url})`
+  }
+  const isMissing = peers.some(({ id, problem }) => problem !== undefined && Configuration.isVoter(configuration, id))
+  const advice = isMissing
+    ? `start the servers that are down, and check the addresses in ${name("peers")}`
+    : "the logs of these servers may say why they elect none"
+  const isNew = lastLogIndex === 0 && configurationIndex === 0
+  return [
+    `${Readiness.describeLeaderless(status, withUrl)}. A leader needs ${describeNeeded(configuration)}: ${advice}`,
+    isMissing && isNew ? `. A new cluster first waits ${absentVoterMsDefault / 1000} seconds for all voters` : "",
+    Readiness.refusalAdvice(status)
+  ].join("")
+}
+
+/**
+ * Warns when this server has had no leader for a few seconds, and again each time that this has
+ * lasted twice as long. Servers that have stopped or are no members have messages of their own.
+ */
+export const watch = Effect.fnUntraced(function*(
+  { status }: Pick<RaftNode["Service"], "status">,
+  urlOf: UrlOf
+): Effect.fn.Return<void, never, Scope.Scope> {
+  const name = yield* SettingNames
+  let warnedMs = 0
+  const check = Effect.flatMap(status, (current) => {
+    const { configuration, electionTimeoutMsMax, id, isStopped, leaderless } = current
+    const forMs = leaderless?.forMs ?? 0
+    // There was a leader in between, perhaps only between two checks.
+    if (forMs < warnedMs) warnedMs = 0
+    if (forMs < Math.max(quietMs, Readiness.electionsMax * electionTimeoutMsMax, 2 * warnedMs)) return Effect.void
+    if (isStopped || !Configuration.isMember(configuration, id)) return Effect.void
+    warnedMs = forMs
+    return Effect.annotateLogs(Effect.logWarning(describe(current, urlOf, name)), { node: id })
+  })
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(checkEveryMs), check)))
+})

@@ -1,0 +1,167 @@
+/**
+ * Measures the limits of a server that its node doesn't know, such as those of its process, and
+ * logs every limit that is nearly reached.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { statfs } from "node:fs/promises"
+import type * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
+import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import { lagEntriesWarn, measureLag } from "../../services/status/FollowerLag.ts"
+import * as Limits from "../../services/status/LimitAdvice.ts"
+import { nextSnapshotBytes } from "../../services/status/MachineStatus.ts"
+import { processUse } from "../metrics/ProcessUse.ts"
+import { SettingNames } from "../settings/SettingNames.ts"
+
+export interface Options {
+  readonly directory: string
+  readonly connections: Pick<ConnectionLimits.Connections, "counts" | "limits">
+  /** The certificates of this server and when they expire, if it uses TLS. */
+  readonly certificates: () => Status["certificates"]
+}
+
+const measureEveryMs = 5000
+
+/** The least usage in this many measurements is what garbage collection leaves. */
+const memoryMeasurements = 12
+
+/** Memory of one kind: the latest measurements, and the limit. */
+interface Memory {
+  readonly used: ReadonlyArray<number>
+  readonly max: number
+}
+
+const noMemory: Memory = { used: [], max: 0 }
+
+const added = ({ used }: Memory, now: number, max: number): Memory => ({
+  used: [...used, now].slice(-memoryMeasurements),
+  max
+})
+
+const memoryLimit = (name: string, { max, used }: Memory): Limits.Limit => ({ name, used: Math.min(...used), max })
+
+interface Disk {
+  readonly usedBytes: number
+  readonly bytes: number
+}
+
+/** Returns `undefined` if the file system doesn't tell. */
+const measureDisk = (directory: string): Effect.Effect<Disk | undefined> =>
+  Effect.promise(() =>
+    statfs(directory).then(
+      ({ bavail, blocks, bsize }) => ({ usedBytes: (blocks - bavail) * bsize, bytes: blocks * bsize }),
+      () => undefined
+    )
+  )
+
+class Measured {
+  #heap = noMemory
+  #memory = noMemory
+  #files: Limits.Limit | undefined
+  #disk: Disk | undefined
+
+  readonly measure = (directory: string): Effect.Effect<void> =>
+    Effect.map(Effect.all([processUse, measureDisk(directory)], { concurrency: 2 }), ([use, disk]) => {
+      this.#heap = added(this.#heap, use.memory.heapUsed, use.heapBytesMax)
+      this.#memory = added(this.#memory, use.memory.rss, use.memoryBytesMax)
+      const { openFiles: used, openFilesMax: max } = use
+      this.#files = used === undefined || max === undefined ? undefined : { name: "open-files", used, max }
+      this.#disk = disk
+    })
+
+  limits(snapshotBytes: number): ReadonlyArray<Limits.Limit> {
+    if (this.#heap.used.length === 0) return []
+    const disk = this.#disk
+    return [
+      memoryLimit("heap-bytes", this.#heap),
+      memoryLimit("memory-bytes", this.#memory),
+      ...(this.#files === undefined ? [] : [this.#files]),
+      ...(disk === undefined ? [] : [{
+        name: "disk-bytes",
+        used: Math.min(disk.bytes, disk.usedBytes + 2 * snapshotBytes),
+        max: disk.bytes
+      }])
+    ]
+  }
+}
+
+/**
+ * Returns a function that logs limits that come near, that are reached, and that have room again.
+ */
+export const makeReport = (node: string) => {
+  const said = new Map<string, "near" | "reached">()
+  return (limits: ReadonlyArray<Limits.Limit>): Effect.Effect<void> =>
+    Effect.forEach(limits, (limit) => {
+      const { name } = limit
+      const before = said.get(name)
+      const now = Limits.isReached(limit) && Limits.isNear(limit)
+        ? "reached"
+        : Limits.isNear(limit)
+        ? "near"
+        : undefined
+      const { advice, warnFrom } = Limits.findKind(limit)
+      // Limits whose usage goes up and down around the threshold are reported once.
+      if (now === before || (now === "near" && before === "reached")) return Effect.void
+      if (now === undefined && Limits.usedShare(limit) > 0.9 * warnFrom) return Effect.void
+      if (now === undefined) said.delete(name)
+      else said.set(name, now)
+      const line = now === undefined
+        ? Effect.logInfo(`${Limits.describe(limit)} and has room again`)
+        : Effect.flatMap(SettingNames, (name) =>
+          Effect.logWarning(`${Limits.describe(limit)}: ${Limits.withParts(advice(name), limit.parts)}`))
+      return Effect.annotateLogs(line, { node, limit: name, used: limit.used, max: limit.max })
+    }, { discard: true })
+}
+
+/** A member that has just joined or started needs this long to catch up. */
+const lagMeasurements = 12
+
+/**
+ * Returns a function that logs members that stay far behind the leader. It doesn't repeat the
+ * message until they have caught up.
+ */
+export const makeLagReport = () => {
+  const lasting = new Map<string, number>()
+  return (status: Status): Effect.Effect<void> => {
+    const lags = new Map(status.followers.map((follower) => [follower.id, measureLag(follower, status) ?? 0]))
+    for (const id of lasting.keys()) if ((lags.get(id) ?? 0) < lagEntriesWarn) lasting.delete(id)
+    return Effect.forEach(lags, ([peer, entries]) => {
+      if (entries < lagEntriesWarn) return Effect.void
+      const times = (lasting.get(peer) ?? 0) + 1
+      lasting.set(peer, times)
+      if (times !== lagMeasurements) return Effect.void
+      const text = "a member stays far behind the leader: its disk or its network may be too slow"
+      return Effect.annotateLogs(Effect.logWarning(text), { node: status.id, peer, entries })
+    }, { discard: true })
+  }
+}
+
+/**
+ * Returns the node with all limits of this server in its status, and reports them while it runs.
+ */
+export const watched = Effect.fnUntraced(function*(
+  node: RaftNode["Service"],
+  { certificates, connections, directory }: Options
+): Effect.fn.Return<RaftNode["Service"], never, Scope.Scope> {
+  const measured = new Measured()
+  const status = Effect.map(node.status, (status): Status => ({
+    ...status,
+    certificates: certificates(),
+    limits: [
+      ...status.limits ?? [],
+      { name: "connections", used: connections.counts.client, max: connections.limits.clientsMax },
+      ...measured.limits(nextSnapshotBytes(status.snapshot.sizeBytes, status.machines, status.sharedBytes))
+    ]
+  }))
+  const report = makeReport((yield* node.status).id)
+  const reportLag = makeLagReport()
+  const measure = Effect.gen(function*() {
+    yield* measured.measure(directory)
+    const current = yield* status
+    yield* report(current.limits ?? [])
+    yield* reportLag(current)
+    yield* Effect.sleep(measureEveryMs)
+  })
+  yield* Effect.forkScoped(Effect.forever(measure))
+  return { ...node, status }
+})

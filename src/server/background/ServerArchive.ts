@@ -1,0 +1,105 @@
+/** Connects a server to its archive. A server without one loads none of the archive's code. */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { Origin } from "../../layers/storage/backups/Origin.ts"
+import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
+import { Archive, type ArchiveError } from "../../services/Archive.ts"
+import type { SettingsError } from "../../services/errors/RaftErrors.ts"
+import { ArchiveClock } from "../../services/node/own-entries/BatchTimes.ts"
+import * as Durations from "../../services/options/Durations.ts"
+import { RaftNode } from "../../services/RaftNode.ts"
+import type { Archiving } from "../../services/status/NodeStatus.ts"
+import type { Upload } from "../api/routes/ArchiveUpload.ts"
+import { invalid } from "../ServerError.ts"
+import { type Complete, complete } from "../settings/ServerSettings.ts"
+import type { Name } from "../settings/SettingNames.ts"
+import { placeProblem } from "./AutomaticBackups.ts"
+
+export interface Options {
+  readonly layer: Layer.Layer<Archive, ArchiveError | SettingsError>
+  readonly keepMs: number
+  /** Present if the server was restored from an archive. */
+  readonly origin?: Origin | undefined
+  /** Present if the archive is a directory. */
+  readonly directory?: string | undefined
+}
+
+interface Uploading {
+  /** Returns the state of the uploads, or `undefined` if this server has no archive. */
+  readonly status: () => Archiving | undefined
+  readonly uploadBase?: Upload
+}
+
+export class ServerArchive extends Context.Service<ServerArchive, Uploading>()("titan/layers/server/ServerArchive") {}
+
+const keepMsMin = 3_600_000
+
+const checked = OwnLayers.checked("archive", Archive, {
+  location: true,
+  put: true,
+  get: true,
+  list: true,
+  folders: true,
+  remove: true
+})
+
+const locate = Effect.fnUntraced(function*(location: string, values: Complete, name: Name) {
+  const ArchiveLocation = yield* Effect.promise(() => import("../../features/archive/places/ArchiveLocation.ts"))
+  const problem = ArchiveLocation.problem(location, process.env)
+  if (problem !== undefined) return yield* invalid(`${name("archive")}: ${problem}`)
+  const directory = /^\s*s3:/i.test(location) ? undefined : location
+  const misplaced = directory && placeProblem("archive", values, name)
+  if (misplaced !== undefined) return yield* invalid(misplaced)
+  return { layer: ArchiveLocation.layer(location, process.env, { dataDirectory: values.directory }), directory }
+})
+
+/**
+ * Returns the options in the settings, or `undefined` if they have no archive. `own` is the Layer
+ * of a program. Sends no request, so that an unreachable archive never prevents a start.
+ */
+export const parse = Effect.fnUntraced(function*(
+  values: Complete,
+  own: Layer.Layer<Archive, ArchiveError> | undefined,
+  name: Name
+): Effect.fn.Return<Options | undefined, SettingsError> {
+  const { archive, archiveKeep } = values
+  const place = own === undefined
+    ? archive === undefined ? undefined : yield* locate(archive, values, name)
+    : { layer: checked(own) }
+  if (place === undefined) {
+    // The output of --print-config has the default, and must work as a file of settings.
+    if (archiveKeep === complete({}).archiveKeep) return undefined
+    return yield* invalid(`${name("archiveKeep")} needs ${name("archive")}, a directory or s3://BUCKET/PREFIX`)
+  }
+  const keepMs = Durations.toMs(archiveKeep)
+  if (keepMs >= keepMsMin && Number.isFinite(keepMs)) return { ...place, keepMs }
+  return yield* invalid(`${name("archiveKeep")} ${archiveKeep}: expected a duration of at least 1h, such as 12h or 30d`)
+})
+
+/**
+ * Returns `node` with its uploads, which end before the node closes. All loading comes before the
+ * node starts, because the node could otherwise compact entries that the archive lacks.
+ */
+export const layer = <E, R>(
+  options: Options | undefined,
+  node: Layer.Layer<RaftNode, E, R>
+): Layer.Layer<ServerArchive | RaftNode, E | SettingsError, R> =>
+  Layer.unwrap(Effect.gen(function*() {
+    if (options === undefined) {
+      return Layer.provideMerge(Layer.succeed(ServerArchive, { status: () => undefined }), node)
+    }
+    const Archiver = yield* Effect.promise(() => import("../../features/archive/uploading/Archiver.ts"))
+    const context = yield* Effect.mapError(
+      Layer.build(options.layer),
+      (error) => error._tag === "ArchiveError" ? invalid(`archive: ${error.message}`) : error
+    )
+    const running = Effect.flatMap(
+      RaftNode,
+      (started) => Archiver.run(started, Context.get(context, Archive), options)
+    )
+    const clock = yield* Clock.Clock
+    const dated = Layer.provide(node, Layer.succeed(ArchiveClock, () => clock.currentTimeMillisUnsafe()))
+    return Layer.provideMerge(Layer.effect(ServerArchive, running), dated)
+  }))

@@ -1,0 +1,90 @@
+/**
+ * Counts the recent events by which `health/Judge.ts` judges a server, and logs clocks that differ
+ * from this server's.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { clockOffset } from "../../services/health/Judge.ts"
+import { type Counted, problems, slowWriteMs, windowMinutes } from "../../services/health/Problems.ts"
+import * as Histogram from "../../services/observation/Histogram.ts"
+import type { Measures } from "../../services/observation/Measures.ts"
+import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import type { EventLoop } from "../metrics/EventLoop.ts"
+
+/** Facts that the node doesn't know. The counters begin at the start. */
+export interface Sources {
+  readonly eventLoop: Pick<EventLoop, "blocked" | "longPauses">
+  readonly connectionsRefused: () => number
+  readonly backups?: () => Status["backups"]
+  readonly archive?: () => Status["archive"]
+}
+
+type Totals = Readonly<Record<Counted, number>>
+
+const sampleEveryMs = 5000
+const samplesPerMinute = 60_000 / sampleEveryMs
+const samplesMax = samplesPerMinute * Math.max(...Object.values(windowMinutes))
+
+const countSlow = ({ bounds, counts }: Histogram.Histogram): number =>
+  counts.reduce((sum, count, i) => (bounds[i] ?? Infinity) > slowWriteMs / 1000 ? sum + count : sum, 0)
+
+const readTotals = ({ counts, writes }: Measures, sources: Sources): Totals => ({
+  leaderChanges: counts.leaderChanges,
+  logWrites: writes === undefined ? 0 : Histogram.total(writes.seconds).count,
+  slowLogWrites: writes === undefined ? 0 : countSlow(writes.seconds),
+  eventLoopBlocks: sources.eventLoop.blocked(),
+  longPauses: sources.eventLoop.longPauses(),
+  snapshotsFailed: counts.snapshotsFailed,
+  outcomesUnknown: counts.unknown,
+  overloaded: counts.refused.Overloaded,
+  connectionsRefused: sources.connectionsRefused(),
+  sessionsRefused: counts.sessionsRefused
+})
+
+/** Returns how much each counter has risen within its window. `samples` has the oldest first. */
+const countRecent = (now: Totals, samples: ReadonlyArray<Totals>): Readonly<Record<string, number>> =>
+  Object.fromEntries((Object.keys(windowMinutes) as ReadonlyArray<Counted>).map((name) => {
+    const before = samples[Math.max(0, samples.length - samplesPerMinute * windowMinutes[name])] ?? now
+    return [name, now[name] - before[name]]
+  }))
+
+/** Returns a function that logs when a clock begins to differ, and when it agrees again. */
+const makeClockReport = () => {
+  const differing = new Set<string>()
+  return ({ id: node, peers }: Status): Effect.Effect<void> =>
+    Effect.forEach(peers, ({ clockAheadMs, id: peer }) => {
+      if (clockAheadMs === undefined) return Effect.void
+      // A difference that goes up and down around the threshold is reported once.
+      const differs = Math.abs(clockAheadMs) >= problems.clocksDiffer.threshold / (differing.has(peer) ? 2 : 1)
+      if (differs === differing.has(peer)) return Effect.void
+      if (differs) differing.add(peer)
+      else differing.delete(peer)
+      const { advice, text } = clockOffset(peer, clockAheadMs, node)
+      const line = differs
+        ? Effect.logWarning(`${text}; ${advice}`)
+        : Effect.logInfo(`the clocks of ${peer} and ${node} agree again`)
+      return Effect.annotateLogs(line, { node, peer, aheadMs: clockAheadMs })
+    }, { discard: true })
+}
+
+/** Adds recent events, backups and the archive to the status. Samples while the scope lasts. */
+export const watched = Effect.fnUntraced(function*(
+  node: RaftNode["Service"],
+  sources: Sources
+): Effect.fn.Return<RaftNode["Service"], never, Scope.Scope> {
+  const totals = Effect.map(node.measures, (measures) => readTotals(measures, sources))
+  let samples: ReadonlyArray<Totals> = [yield* totals]
+  const reportClocks = makeClockReport()
+  const sample = Effect.gen(function*() {
+    yield* Effect.sleep(sampleEveryMs)
+    samples = [...samples, yield* totals].slice(-samplesMax)
+    yield* reportClocks(yield* node.status)
+  })
+  yield* Effect.forkScoped(Effect.forever(sample))
+  const status = Effect.zipWith(node.status, totals, (status, now) => {
+    const backups = sources.backups?.()
+    const archive = sources.archive?.()
+    return { ...status, recent: countRecent(now, samples), ...(backups && { backups }), ...(archive && { archive }) }
+  })
+  return { ...node, status }
+})

@@ -1,0 +1,83 @@
+/** This server and the caller, as the services of the etcd v3 protocol see them. */
+import type * as Effect from "effect/Effect"
+import { createHash } from "node:crypto"
+import type { NodeId } from "../../domain/NodeId.ts"
+import type { Grant, Tokens } from "../../layers/http/Tokens.ts"
+import type { StoreAccess } from "../../layers/kv/client/StoreAccess.ts"
+import type { StoreAnswer } from "../../layers/kv/v2/Messages.ts"
+import type { Keys } from "../../layers/kv/v2/Operations.ts"
+import type { GuardedNode } from "../../services/client/GuardedNode.ts"
+import type { RaftClient } from "../../services/RaftClient.ts"
+import type { RaftNode, Role } from "../../services/RaftNode.ts"
+import type { UrlOf } from "../../services/status/ServerStatus.ts"
+import type { EtcdError } from "./Errors.ts"
+import type { ResponseHeader } from "./Messages.ts"
+import type { Given, TypeOf } from "./Protobuf.ts"
+import type { Places } from "./WaitingCalls.ts"
+
+export type Header = Given<TypeOf<typeof ResponseHeader>>
+
+export type Description = Extract<StoreAnswer, { readonly _tag: "Description" }>
+
+/** The permission that a caller needs. A plain role must count for all data. */
+export type Need = Role | {
+  readonly role: Role
+  /** The data for which a limited token needs the role. */
+  readonly scope: "some" | "all"
+  /** The error for limited tokens, because etcd's services word it differently. */
+  readonly refusal: () => EtcdError
+}
+
+/** This server. */
+export interface Here {
+  readonly node: RaftNode["Service"]
+  readonly urlOf: UrlOf
+  /** The URL at which clients of etcd reach this server. */
+  readonly url: string | undefined
+  readonly tokens: Tokens | undefined
+  /** Returns the header of a response. `revision` is the last one that the response knows. */
+  readonly header: (revision: number) => Header
+  /** Returns the highest revision that a response of this server has had. */
+  readonly told: () => number
+  /** Waits until this server has caught up with a leader since its start. See `LocalState.ts`. */
+  readonly caughtUp: Effect.Effect<void, EtcdError>
+  /** Waits for everything that was acknowledged before, if there is a leader. */
+  readonly catchUp: Effect.Effect<void>
+  /** The size and the last revision of this server's store, which every caller may learn. */
+  readonly described: Effect.Effect<Description, EtcdError>
+  /** The calls that wait in a queue. */
+  readonly places: Places
+}
+
+/** One call. It reaches the data only with the permissions of its caller. */
+export interface Call extends Omit<Here, "node"> {
+  /** `undefined` on a server without tokens, and for a caller that has sent none. */
+  readonly grant: Grant | undefined
+  /** This server, with the caller's permissions. Every caller may learn its status. */
+  readonly node: Omit<GuardedNode, "status"> & Pick<Here["node"], "status">
+  /** Returns this server without a guard, if the caller has the role for all data. */
+  readonly unguarded: (needed: Role) => Effect.Effect<Here["node"], EtcdError>
+  /**
+   * Returns true if the caller may read all these keys. etcd refuses a partly visible range,
+   * whereas the guard would leave out the hidden keys.
+   */
+  readonly mayRead: (keys: Keys) => boolean
+  /** Sends commands and queries to the leader, with the caller's permissions. */
+  readonly store: StoreAccess
+  readonly client: RaftClient["Service"]
+  /** The revision of the store's last change, for responses that need no other. */
+  readonly revision: Effect.Effect<number, EtcdError>
+  /** Fails if the caller does not have the permission. */
+  readonly require: (needed: Need) => Effect.Effect<void, EtcdError>
+  /** Fails when this server has lost the leader. Only for callers whose streams must end then. */
+  readonly lostLeader?: Effect.Effect<never, EtcdError>
+}
+
+const hashId = (text: string): bigint => createHash("sha256").update(text).digest().readBigUInt64BE() || 1n
+
+/** Returns the number that stands for a server. */
+export const memberId = (id: NodeId): bigint => hashId(`member ${id}`)
+
+/** Returns the number that stands for a cluster, whose id usually has 16 hexadecimal digits. */
+export const clusterNumber = (clusterId: string): bigint =>
+  /^[0-9a-f]{16}$/.test(clusterId) ? BigInt(`0x${clusterId}`) : hashId(`cluster ${clusterId}`)

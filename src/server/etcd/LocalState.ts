@@ -1,0 +1,144 @@
+/** The state of this server itself, for methods that report about one server. */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Schedule from "effect/Schedule"
+import type * as Scope from "effect/Scope"
+import * as StoreAccess from "../../layers/kv/client/StoreAccess.ts"
+import { noQuery } from "../../services/node/reads/NoQuery.ts"
+import type { RaftNode } from "../../services/RaftNode.ts"
+import type { Call, Description, Header } from "./Call.ts"
+import * as Errors from "./Errors.ts"
+import { codes, EtcdError } from "./Errors.ts"
+
+type Node = Pick<RaftNode["Service"], "read" | "readStale">
+
+const notReady = new EtcdError({
+  code: codes.unavailable,
+  message: "etcdserver: the store is not ready until all members of the cluster have run this version; "
+    + "try again, or run titan status to see which ones to start or to upgrade"
+})
+
+/** Reads this server's store, and waits for it in a cluster that has just begun. */
+export const read = <A, E extends { readonly _tag: string; readonly message: string }>(
+  asked: Effect.Effect<{ readonly answer: A }, E>
+): Effect.Effect<A, EtcdError> =>
+  asked.pipe(
+    Effect.retry({ while: StoreAccess.isNotReady, schedule: StoreAccess.untilReady }),
+    Effect.map(({ answer }) => answer),
+    Effect.mapError((error) => StoreAccess.isNotReady(error) ? notReady : Errors.from(error))
+  )
+
+/**
+ * The time limit for a read that waits for a leader, or for changes which clients of this server
+ * know.
+ */
+const patience = "1 second"
+
+/**
+ * Returns an effect that waits until this server has caught up with a leader since its start. It
+ * fails after `patience`. A server that has just started can't tell which entries of its log are
+ * committed, and its store may lack keys that clients have read here before. etcd's server also
+ * answers no request until then.
+ */
+export const untilCaughtUp = (
+  node: Pick<Node, "read">
+): Effect.Effect<Effect.Effect<void, EtcdError>, never, Scope.Scope> => {
+  const isCaughtUp = Latch.makeUnsafe()
+  const caughtUp = Effect.retry(node.read(noQuery, { consistency: "follower" }), Schedule.spaced("50 millis"))
+  const waited = Effect.timeoutOrElse(isCaughtUp.await, {
+    duration: patience,
+    orElse: () => Effect.fail(Errors.noLeader())
+  })
+  return Effect.as(
+    Effect.forkScoped(Effect.andThen(caughtUp, isCaughtUp.open)),
+    Effect.suspend(() => Latch.isOpen(isCaughtUp) ? Effect.void : waited)
+  )
+}
+
+/**
+ * Reads this server's store, with everything that earlier responses of this server have told.
+ * Clients expect to find their own writes at the same server. `ask` takes the revision that the
+ * store must have reached. Without a leader, the store may stay behind, and answers as it is.
+ */
+export const readTold = <
+  A extends { readonly revision: number },
+  E extends { readonly _tag: string; readonly message: string }
+>(
+  { caughtUp, told }: Pick<Call, "caughtUp" | "told">,
+  ask: (options: { readonly minIndex: number }) => Effect.Effect<{ readonly answer: A }, E>
+): Effect.Effect<A, EtcdError> =>
+  Effect.flatMap(caughtUp, () => {
+    const minIndex = told()
+    // Most answers are new enough at once, and a time limit would cost more than the read.
+    return Effect.filterOrElse(
+      read(ask({ minIndex: 0 })),
+      (answer) => answer.revision >= minIndex,
+      (answer) =>
+        Effect.timeoutOrElse(read(ask({ minIndex })), { duration: patience, orElse: () => Effect.succeed(answer) })
+    )
+  })
+
+/**
+ * Reads this server's store at a past revision. If an earlier response of this server has told that
+ * revision, the store waits for it instead of refusing it as a future one. Clients send the request
+ * again after the error "request timed out".
+ */
+export const readAt = <A, E extends { readonly _tag: string; readonly message: string }>(
+  { caughtUp, told }: Pick<Call, "caughtUp" | "told">,
+  revision: number,
+  ask: (options: { readonly minIndex: number }) => Effect.Effect<{ readonly answer: A }, E>
+): Effect.Effect<A, EtcdError> =>
+  Effect.flatMap(caughtUp, () =>
+    Effect.timeoutOrElse(read(ask({ minIndex: Math.min(revision, told()) })), {
+      duration: patience,
+      orElse: () => Effect.fail(Errors.timedOut())
+    }))
+
+const nothing: Description = {
+  _tag: "Description",
+  revision: 0,
+  compactedRevision: 0,
+  keys: 0,
+  leases: 0,
+  bytes: 0,
+  historyBytes: 0
+}
+
+/**
+ * Returns the size and the last revision of this server's store. Operators also ask a server that
+ * has restarted without a leader, whose store may still be empty.
+ */
+export const describe = (node: RaftNode["Service"]): Effect.Effect<Description, EtcdError> =>
+  Effect.catch(
+    read(StoreAccess.direct(node).readStale({ _tag: "Describe" }, ["Description"])),
+    (error) =>
+      Effect.flatMap(
+        node.status,
+        ({ leaderId }) => leaderId === undefined ? Effect.succeed(nothing) : Effect.fail(error)
+      )
+  )
+
+/**
+ * Returns the description for answers that are not about keys. They must not wait for the last
+ * member of a new cluster, because operators use them to find out which member is missing.
+ */
+export const summary = ({ described }: Pick<Call, "described">): Effect.Effect<Description, EtcdError> =>
+  Effect.catchIf(described, (error) => error === notReady, () => Effect.succeed(nothing))
+
+/** Returns a header with the last revision of this server's store. */
+export const header = (call: Pick<Call, "described" | "header">): Effect.Effect<Header, EtcdError> =>
+  Effect.map(summary(call), ({ revision }) => call.header(revision))
+
+/** The time limit for the leader's confirmation. Clients often wait for 5 seconds. */
+const confirmationPatience = "2 seconds"
+
+/**
+ * Waits until this server has applied everything that was acknowledged before. Without a leader, it
+ * goes on with the state that it has, because operators need it most when a majority has failed.
+ */
+export const catchUp = (node: Node): Effect.Effect<void> =>
+  Effect.ignore(Effect.timeout(node.read(noQuery, { consistency: "follower" }), confirmationPatience))
+
+/** Does the same, but fails if this server has not caught up with any leader since its start. */
+export const catchUpOrFail = (call: Pick<Call, "caughtUp" | "catchUp">): Effect.Effect<void, EtcdError> =>
+  Effect.andThen(call.caughtUp, call.catchUp)

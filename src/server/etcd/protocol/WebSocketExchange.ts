@@ -1,0 +1,94 @@
+/**
+ * Calls of the JSON gateway over WebSockets, as etcd takes them. A connection carries one call, and
+ * each message is one request or one response. Programs use it if their HTTP client can't send
+ * requests while it reads responses.
+ */
+import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import type { IncomingMessage, Server } from "node:http"
+import type { Duplex } from "node:stream"
+import * as NodeWS from "ws"
+import { requestPath } from "../../../layers/http/RequestUrl.ts"
+import { isFull } from "../../../layers/http/WebSocketRoute.ts"
+import { type Exchange, headerIn, type Serve } from "./GatewayExchange.ts"
+import * as JsonRequests from "./JsonRequests.ts"
+
+/** Returns the head of the `POST` that a WebSocket stands for. */
+export const headOf = (request: IncomingMessage): Pick<Exchange, "method" | "path" | "header"> => {
+  const header = headerIn(request)
+  // The standard client can't set headers, so it offers the protocols `Bearer` and the token.
+  const token = /^Bearer, *(\S+)$/.exec(header("sec-websocket-protocol") ?? "")?.[1]
+  return {
+    method: "POST",
+    path: requestPath(request),
+    header: (name) => header(name) ?? (name === "authorization" ? token : undefined)
+  }
+}
+
+const normalClosure = 1000
+
+const serveSocket = (socket: NodeWS.WebSocket, request: IncomingMessage, serve: Serve): void => {
+  const messages = Effect.runSync(Queue.unbounded<Uint8Array>())
+  let queued = 0
+  let isReading = true
+  // The client may send further messages only when the call has taken the earlier ones.
+  socket.on("message", (message: Buffer) => {
+    if (!isReading) return
+    queued++
+    socket.pause()
+    Queue.offerUnsafe(messages, message)
+  })
+  const body = Stream.tap(Stream.fromQueue(messages), () => Effect.sync(() => --queued === 0 && socket.resume()))
+  // The end of the connection must still be noticed.
+  const discardRest = (): void => {
+    isReading = false
+    socket.resume()
+  }
+  const cancel = serve({
+    ...headOf(request),
+    request: Effect.ensuring(JsonRequests.readOne(Stream.take(body, 1)), Effect.sync(discardRest)),
+    requests: JsonRequests.readAll(body),
+    write: (line) => Effect.callback((resume) => socket.send(line.trimEnd(), () => resume(Effect.void))),
+    end: (_status, text) => {
+      if (text !== "") socket.send(text.trimEnd())
+      discardRest()
+      socket.close(normalClosure)
+    },
+    abort: () => false
+  })
+  // Answers to pings would pile up if the client does not read.
+  socket.on("ping", (data) => isFull(request.socket) ? undefined : socket.pong(data))
+  socket.on("error", cancel).once("close", cancel)
+}
+
+/** Gives a connection back to `server`, with its request as an ordinary one. */
+const serveAsHttp = (server: Server, request: IncomingMessage, stream: Duplex, rest: Buffer): void => {
+  const { upgrade: _, ...headers } = request.headersDistinct
+  const lines = Object.entries(headers).flatMap(([name, values = []]) => values.map((one) => `${name}: ${one}\r\n`))
+  const head = `${request.method} ${request.url} HTTP/${request.httpVersion}\r\n${lines.join("")}\r\n`
+  stream.unshift(Buffer.concat([Buffer.from(head, "latin1"), rest]))
+  server.emit("connection", stream)
+}
+
+/**
+ * Lets `server` take WebSockets for the calls that `isCall` accepts. Any other request for an
+ * upgrade, such as curl's `h2c`, gets the answer to an ordinary request.
+ */
+export const accept = (server: Server, serve: Serve, isCall: (head: ReturnType<typeof headOf>) => boolean): void => {
+  const sockets = new NodeWS.WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    autoPong: false,
+    maxPayload: JsonRequests.requestBytesMax
+  })
+  const isTaken = (request: IncomingMessage): boolean =>
+    request.method === "GET" && request.headers.upgrade?.toLowerCase() === "websocket" && isCall(headOf(request))
+  Object.assign(server, { shouldUpgradeCallback: isTaken })
+  server.on("upgrade", (request, stream, rest) => {
+    // Node 22.19 has no `shouldUpgradeCallback`.
+    if (!isTaken(request)) return serveAsHttp(server, request, stream, rest)
+    sockets.handleUpgrade(request, stream, rest, (socket) => serveSocket(socket, request, serve))
+  })
+}

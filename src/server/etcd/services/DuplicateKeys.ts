@@ -1,0 +1,38 @@
+/**
+ * Refuses transactions that may change a key twice, exactly where etcd does. Programs rely on the
+ * error, and also on its exceptions: etcd overlooks deletes up to the end of all keys, and those in
+ * a nested transaction that follows the one with the put.
+ */
+import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
+import { contains, type Range, toRange } from "../../../layers/kv/store/Reads.ts"
+import type { Operation } from "../../../layers/kv/v2/Operations.ts"
+import * as Errors from "../Errors.ts"
+
+/** The keys that operations put, and the ranges that they delete. */
+interface Changes {
+  readonly puts: ReadonlySet<string>
+  readonly deletes: ReadonlyArray<Range>
+}
+
+/** Throws if one of `operations` puts a key that another one also puts or deletes. */
+export const check = (operations: ReadonlyArray<Operation>): Changes => {
+  const puts = new Set<string>()
+  const deletes = operations.flatMap((one) =>
+    one._tag === "Delete" && one.keys.to?.length !== 0 ? [toRange(one.keys)] : []
+  )
+  const add = (key: string, isAllowedTwice = false): void => {
+    if ((puts.has(key) && !isAllowedTwice) || deletes.some((keys) => contains(keys, key))) throw Errors.duplicateKey()
+    puts.add(key)
+  }
+  for (const one of operations) {
+    if (one._tag !== "Txn") continue
+    const chosen = check(one.then)
+    const other = check(one.else)
+    for (const key of chosen.puts) add(key)
+    // Only one of the two branches runs.
+    for (const key of other.puts) add(key, chosen.puts.has(key))
+    for (const range of [...chosen.deletes, ...other.deletes]) deletes.push(range)
+  }
+  for (const one of operations) if (one._tag === "Put") add(ByteKeys.ofBytes(one.key))
+  return { puts, deletes }
+}

@@ -1,0 +1,138 @@
+/**
+ * The service `Election` of the etcd v3 protocol. The leader is the owner of the election's name.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as Watch from "../../../layers/kv/client/Watch.ts"
+import type { KeyValue } from "../../../layers/kv/v2/Operations.ts"
+import type { Call } from "../Call.ts"
+import * as Errors from "../Errors.ts"
+import { codes, EtcdError } from "../Errors.ts"
+import * as Messages from "../Messages.ts"
+import { type Method, somewhere, streaming, unary } from "../Method.ts"
+import { run } from "./Kv.ts"
+import * as LockQueue from "./LockQueue.ts"
+import * as Operations from "./Operations.ts"
+
+const failure = (message: string) => (): EtcdError => new EtcdError({ code: codes.unknown, message })
+
+const noLeader = failure("election: no leader")
+const notLeader = failure("election: not leader")
+const missingLeader = failure("\"leader\" field must be provided")
+
+/** Changes the value of a leader, or of a candidate. Returns the revision. */
+const proclaimAs = (
+  call: Call,
+  place: LockQueue.Place,
+  value: Uint8Array
+): Effect.Effect<number, EtcdError> => {
+  const { key, lease } = place
+  const put = { _tag: "Put", key, value, lease } as const
+  return Effect.flatMap(
+    run(call, { _tag: "Txn", compare: [LockQueue.isStill(place)], then: [put], else: [] }, "Ran"),
+    ({ result: { succeeded }, revision }) => succeeded ? Effect.succeed(revision) : Effect.fail(notLeader())
+  )
+}
+
+const campaign = unary({
+  path: "/v3electionpb.Election/Campaign",
+  routes: ["/v3/election/campaign"],
+  request: Messages.CampaignRequest,
+  response: Messages.CampaignResponse,
+  needs: somewhere("write", LockQueue.denied)
+}, (request, call) =>
+  LockQueue.acquire(call, request).pipe(
+    Effect.map(({ place: { createRevision, key, lease }, revision }) => ({
+      header: call.header(revision),
+      leader: { name: request.name, key, rev: BigInt(createRevision), lease: BigInt(lease) }
+    })),
+    Effect.mapError(LockQueue.toError)
+  ))
+
+/** Returns the key that a request names. */
+const keyOf = (leader: Messages.LeaderKey | undefined): Effect.Effect<Messages.LeaderKey, EtcdError> => {
+  if (leader === undefined) return Effect.fail(missingLeader())
+  return leader.key.length === 0 ? Effect.fail(Errors.emptyKey()) : Effect.succeed(leader)
+}
+
+const proclaim = unary({
+  path: "/v3electionpb.Election/Proclaim",
+  routes: ["/v3/election/proclaim"],
+  request: Messages.ProclaimRequest,
+  response: Messages.ProclaimResponse,
+  needs: somewhere("write", LockQueue.denied)
+}, ({ leader, value }, call) =>
+  keyOf(leader).pipe(
+    Effect.flatMap(({ key, lease: given, rev }) =>
+      LockQueue.withLease(call, given, (lease) =>
+        proclaimAs(call, { key, lease, createRevision: Operations.toNumber(rev) }, value))
+    ),
+    Effect.map((revision) => ({ header: call.header(revision) })),
+    Effect.mapError(LockQueue.toError)
+  ))
+
+const resign = unary({
+  path: "/v3electionpb.Election/Resign",
+  routes: ["/v3/election/resign"],
+  request: Messages.ResignRequest,
+  response: Messages.ResignResponse,
+  needs: somewhere("write", LockQueue.denied)
+}, ({ leader }, call) =>
+  keyOf(leader).pipe(
+    Effect.flatMap(({ key, rev }) => LockQueue.leave(call, { key, createRevision: Operations.toNumber(rev) })),
+    Effect.map((revision) => ({ header: call.header(revision) })),
+    Effect.mapError(LockQueue.toError)
+  ))
+
+const leader = unary({
+  path: "/v3electionpb.Election/Leader",
+  routes: ["/v3/election/leader"],
+  request: Messages.LeaderRequest,
+  response: Messages.LeaderResponse,
+  needs: somewhere("read", LockQueue.denied)
+}, ({ name }, call) =>
+  LockQueue.owner(call, name).pipe(
+    Effect.flatMap(({ item, revision }) =>
+      item === undefined
+        ? Effect.fail(noLeader())
+        : Effect.succeed({ header: call.header(revision), kv: Operations.toKeyValue(item) })
+    ),
+    Effect.mapError(LockQueue.toError)
+  ))
+
+interface Leading {
+  readonly item: KeyValue
+  readonly revision: number
+}
+
+/** Returns the values of the present leader, from the first one until it no longer leads. */
+const valuesOf = (call: Call, first: Leading): Stream.Stream<Leading, EtcdError> =>
+  Stream.succeed(first).pipe(
+    Stream.concat(
+      Watch.changes(call.client, { key: first.item.key }, { from: first.revision + 1 }).pipe(
+        Stream.takeWhile((change) => change.type === "put"),
+        Stream.map((change) => ({ item: { ...change, key: change.keyBytes }, revision: change.revision })),
+        Stream.catchTag("Compacted", () => Stream.empty),
+        Stream.mapError(Errors.from)
+      )
+    )
+  )
+
+const observe = streaming({
+  kind: "serverStream",
+  path: "/v3electionpb.Election/Observe",
+  routes: ["/v3/election/observe"],
+  request: Messages.LeaderRequest,
+  response: Messages.LeaderResponse,
+  needs: somewhere("read", LockQueue.denied)
+}, (requests, call) =>
+  requests.pipe(
+    Stream.flatMap(({ name }) =>
+      Stream.forever(Stream.unwrap(Effect.map(LockQueue.nextOwner(call, name), (first) => valuesOf(call, first)))).pipe(
+        Stream.mapError(LockQueue.toError)
+      )
+    ),
+    Stream.map(({ item, revision }) => ({ header: call.header(revision), kv: Operations.toKeyValue(item) }))
+  ))
+
+export const methods: ReadonlyArray<Method> = [campaign, proclaim, leader, observe, resign]

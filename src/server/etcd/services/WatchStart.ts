@@ -1,0 +1,42 @@
+/**
+ * Finds the first events of a watch that begins at the revision of the latest compaction. The store
+ * has no changes of that revision any more. But etcd still delivers them, and its clients rely on
+ * this when they connect again.
+ */
+import * as Effect from "effect/Effect"
+import * as StoreAccess from "../../../layers/kv/client/StoreAccess.ts"
+import type { WatchRequest } from "../../../layers/kv/v2/Messages.ts"
+import type { Call } from "../Call.ts"
+import * as Errors from "../Errors.ts"
+import type { EtcdError } from "../Errors.ts"
+import { type EtcdEvent, toEvent } from "./WatchUpdates.ts"
+
+/**
+ * Returns `undefined` if the watch begins at another revision, or if this server can't tell all
+ * events. In the second case, the store ends the watch as compacted.
+ */
+export const keptEvents = (
+  node: Call["node"],
+  { from: revision, keys, only }: WatchRequest
+): Effect.Effect<ReadonlyArray<EtcdEvent> | undefined, EtcdError> =>
+  Effect.gen(function*() {
+    if (revision === undefined) return undefined
+    const store = StoreAccess.direct(node)
+    const { answer: { compactedRevision } } = yield* store.readStale({ _tag: "Describe" }, ["Description"])
+    if (compactedRevision !== revision) return undefined
+    const deleted = only === "put"
+      ? []
+      : (yield* store.readStale({ _tag: "CompactedDeletions", keys, revision }, ["CompactedDeletions"])).answer.keys
+    if (deleted === undefined) return undefined
+    // A key that the revision has both deleted and put exists only if the put came last.
+    const deletions = deleted.map((key) => toEvent({ _tag: "Delete", key }, revision))
+    if (only === "delete") return deletions
+    const operation = { _tag: "Get", keys, revision, minRevision: revision, maxRevision: revision } as const
+    const { answer: { result } } = yield* store.readStale({ _tag: "Run", operation }, ["Done"])
+    if (result._tag !== "Got" || result.more) return undefined
+    return [...deletions, ...result.items.map((item) => toEvent({ _tag: "Put", item }, revision))]
+  }).pipe(
+    // Another compaction has followed.
+    Effect.catchTag("Compacted", () => Effect.undefined),
+    Effect.mapError(Errors.from)
+  )

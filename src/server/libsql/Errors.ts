@@ -1,0 +1,48 @@
+/** The errors of the protocol. Libraries map SQLite's codes to their own errors. */
+import * as Data from "effect/Data"
+import type { DatabaseError, SqlFailure } from "../../features/sql/client/DatabaseError.ts"
+import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
+
+export class LibsqlError extends Data.TaggedError("LibsqlError")<{ readonly code: string; readonly message: string }> {}
+
+/** Shortens the message, because it may repeat a name from the request. */
+export const problem = (code: string, message: string) => new LibsqlError({ code, message: message.slice(0, 1000) })
+
+/** By SQLite's primary result code. */
+const ofSqlite: Readonly<Record<number, string>> = { 6: "LOCKED", 20: "MISMATCH", 25: "RANGE" }
+
+const ofReason: Readonly<Record<DatabaseError["reason"], string>> = {
+  Statement: "ERROR",
+  Constraint: "CONSTRAINT",
+  Condition: "CONSTRAINT",
+  Refused: "AUTH",
+  Limit: "TOOBIG",
+  TimeLimit: "INTERRUPT",
+  Full: "FULL",
+  Migration: "ERROR",
+  Conflict: "BUSY",
+  NoDatabase: "CANTOPEN"
+}
+
+/** The other errors pass by themselves, so a client may retry them like a locked file. */
+const ofTag: Readonly<Record<string, string>> = {
+  Forbidden: "AUTH",
+  Unauthorized: "AUTH",
+  TooLarge: "TOOBIG",
+  DiskFull: "FULL",
+  Malformed: "ERROR"
+}
+
+export const unknownOutcome = (cause: string): LibsqlError =>
+  problem("OUTCOME_UNKNOWN", `the outcome is unknown, so read before you write again: ${cause}`)
+
+export const fromError = (error: SqlFailure | LibsqlError): LibsqlError => {
+  if (error._tag === "LibsqlError") return error
+  if (error._tag === "DatabaseError") {
+    // Libraries read the names of constraints and columns from SQLite's own words.
+    const message = error.code === undefined ? error.message : withoutOutcome(error.message)
+    return problem(`SQLITE_${ofSqlite[(error.code ?? 0) & 0xff] ?? ofReason[error.reason]}`, message)
+  }
+  const isUnknown = "outcome" in error && error.outcome === "unknown"
+  return isUnknown ? unknownOutcome(error.message) : problem(`SQLITE_${ofTag[error._tag] ?? "BUSY"}`, error.message)
+}

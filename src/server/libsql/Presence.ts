@@ -1,0 +1,55 @@
+/**
+ * Tells a program that has gone from one that is slow. The protocol has no heartbeat, so the only
+ * sign is the early end of connections that the program wanted to keep.
+ */
+import { type Server, ServerResponse } from "node:http"
+import * as NodeHttpServerRequest from "../../layers/http/platform/NodeHttpServerRequest.ts"
+import type { Request } from "../api/Responses.ts"
+import { goneMs } from "./Limits.ts"
+
+/** The HTTP connection of a request. */
+export interface Link {
+  readonly socket: { readonly destroyed: boolean }
+  /** The idle time for which a running program keeps it open. */
+  readonly keptMs: number
+}
+
+/** Pools close a connection up to so many milliseconds before the server's announced timeout. */
+const marginMs = 3000
+
+/** Returns `undefined` if the connection ends with its request, as after forwarding. */
+export const linkOf = (request: Request): Link | undefined => {
+  const response = NodeHttpServerRequest.toServerResponse(request)
+  if (!(response instanceof ServerResponse) || !response.shouldKeepAlive) return undefined
+  const { socket } = response.req
+  const { server } = socket as { readonly server?: Server }
+  return { socket, keptMs: (server?.keepAliveTimeout ?? 0) - marginMs }
+}
+
+export class Presence {
+  /** The connections of a stream's requests, each with the rest of its `keptMs`. */
+  readonly #links = new Map<Link["socket"], number>()
+  #absentMs = 0
+
+  get isGone(): boolean {
+    return this.#absentMs >= goneMs
+  }
+
+  /** A request proves that the program has outlived the connections that have closed so far. */
+  onRequest(link: Link | undefined): void {
+    this.#absentMs = 0
+    for (const [socket, leftMs] of this.#links) {
+      if (socket.destroyed || leftMs <= 0) this.#links.delete(socket)
+    }
+    if (link !== undefined) this.#links.set(link.socket, link.keptMs)
+  }
+
+  onIdle(elapsedMs: number): void {
+    let endedEarly = 0
+    for (const [socket, leftMs] of this.#links) {
+      if (!socket.destroyed) this.#links.set(socket, leftMs - elapsedMs)
+      else if (leftMs > 0) endedEarly++
+    }
+    if (endedEarly > 0 && endedEarly === this.#links.size) this.#absentMs += elapsedMs
+  }
+}

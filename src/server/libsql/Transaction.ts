@@ -1,0 +1,246 @@
+/** One transaction of a stream. It reads a snapshot until it needs the write lock. */
+import * as Effect from "effect/Effect"
+import { type Access, unexpected } from "../../features/sql/client/Access.ts"
+import { fromFailure, lostLock, type SqlFailure } from "../../features/sql/client/DatabaseError.ts"
+import { OpenTransaction } from "../../features/sql/client/OpenTransaction.ts"
+import { lockHoldMs } from "../../features/sql/model/Limits.ts"
+import {
+  isCatchable,
+  noResult,
+  type Outcome,
+  type Statement,
+  type StatementResult,
+  type Work
+} from "../../features/sql/model/Messages.ts"
+import { Savepoints } from "../../features/sql/model/Savepoints.ts"
+import { changesRows, codeOf, keywordOf } from "../../features/sql/model/SqlText.ts"
+import { fromError, type LibsqlError, problem } from "./Errors.ts"
+import { keptBytesMax } from "./Limits.ts"
+import type { ReadPhase } from "./ReadPhase.ts"
+import { writes } from "./Statements.ts"
+
+/** The results of the first statements, and the error of the next one. */
+export interface Ran {
+  readonly results: ReadonlyArray<StatementResult>
+  readonly error?: SqlFailure | LibsqlError
+}
+
+export type Running = Effect.Effect<Ran, SqlFailure | LibsqlError>
+
+export const done: Running = Effect.succeed({ results: [noResult] })
+
+export interface Savepoint {
+  readonly name: string
+  readonly statement: Statement
+}
+
+type Statements = ReadonlyArray<Statement>
+
+const mayCascade = ({ sql }: Statement): boolean =>
+  (changesRows(sql) || keywordOf(sql) === "with") && /\b(?:delete|update|replace)\b/i.test(codeOf(sql))
+
+const readOnly = (): LibsqlError => problem("SQLITE_READONLY", "attempt to write a readonly database")
+
+/** Programs retry by the primary code, so only the message has the extended one. */
+const outdated = (): LibsqlError =>
+  problem(
+    "SQLITE_BUSY",
+    "not applied: other writes changed what this transaction had read (SQLITE_BUSY_SNAPSHOT); " +
+      "roll back and run it again, or use begin immediate"
+  )
+
+/** Stands for reads that can't be compared, so that no later leader repeats the transaction. */
+const unrepeatable: Statement = { sql: "select randomblob(16)", values: [] }
+
+/** Stands for a statement that runs again alone, because results may be too large only together. */
+const placeholder: Statement = { sql: "select 1", values: [] }
+
+const send = (steps: OpenTransaction, [first, ...others]: Statements): Effect.Effect<Outcome, SqlFailure> =>
+  first === undefined ? steps.lock : steps.run(first, ...others)
+
+export class Transaction {
+  readonly #access: Access
+  readonly #reading: ReadPhase
+  readonly #isReadOnly: boolean
+  #circumstances: Omit<Work, "statements">
+  /** Present from the moment at which it has the lock. */
+  #steps: OpenTransaction | undefined
+  /** An action of a foreign key may have run, so the steps can't run again without them. */
+  #mayCascade = false
+  readonly savepoints = new Savepoints<Savepoint>()
+  /** True if the first savepoint has begun it. */
+  isOfSavepoint = false
+  /** The reason why it was taken back. Its further statements must not commit one by one. */
+  failure: string | undefined
+
+  constructor(access: Access, circumstances: Omit<Work, "statements">, reading: ReadPhase, isReadOnly: boolean) {
+    this.#access = access
+    this.#circumstances = circumstances
+    this.#reading = reading
+    this.#isReadOnly = isReadOnly
+  }
+
+  get hasLock(): boolean {
+    return this.#steps !== undefined
+  }
+
+  yieldLock(): void {
+    this.#steps?.yieldLock()
+  }
+
+  readonly #unlock: Effect.Effect<void> = Effect.suspend(() => {
+    const steps = this.#steps
+    this.#steps = undefined
+    return steps?.release ?? Effect.void
+  })
+
+  readonly close: Effect.Effect<void> = Effect.suspend(() => Effect.andThen(this.#unlock, this.#reading.close))
+
+  /** Takes the whole transaction back. */
+  abort(error: SqlFailure | LibsqlError, results: Ran["results"] = []): Effect.Effect<Ran> {
+    this.failure = error.message
+    return Effect.as(this.close, { results, error })
+  }
+
+  #addResults(steps: OpenTransaction, given: Statements, results: Ran["results"]): void {
+    for (const [i, result] of results.entries()) {
+      const step = steps.transcript.addResult(given[i] as Statement, result)
+      // The client has got the rowid, so a second run must have the same.
+      if (result.changes > 0) step.seen = { ...step.seen, lastInsertRowid: result.lastInsertRowid }
+    }
+  }
+
+  /** Notes the leader's answer to `given`. */
+  #note(steps: OpenTransaction, given: Statements, outcome: Outcome): Effect.Effect<Ran> {
+    this.#mayCascade ||= given.some(mayCascade)
+    if (this.#isReadOnly && steps.isWrite) return this.abort(readOnly())
+    if (outcome._tag === "Failed" || outcome._tag === "Stopped") {
+      const results = outcome._tag === "Stopped" ? outcome.results : []
+      const error = fromFailure(outcome)
+      // The leader gives up after an ordinary error only if SQLite has rolled back.
+      if (outcome.reason === "TimeLimit" || isCatchable(outcome)) return this.abort(error, results)
+      this.#addResults(steps, given, results)
+      // The results may be too large only together.
+      return Effect.succeed(outcome.reason === "Limit" && results.length > 0 ? { results } : { results, error })
+    }
+    if (outcome._tag !== "Open") return this.abort(lostLock())
+    const { failure, skipped = 0 } = outcome
+    const count = given.length - skipped - Number(failure !== undefined)
+    const results = outcome.results.slice(outcome.results.length - count)
+    this.#addResults(steps, given, results)
+    if (failure === undefined) return Effect.succeed({ results })
+    if (failure.reason === "Limit" && failure.code === 0 && results.length > 0) {
+      steps.transcript.add(placeholder, {})
+      return Effect.succeed({ results })
+    }
+    steps.transcript.add(given[count] as Statement, { code: failure.code })
+    return Effect.succeed({ results, error: fromFailure(failure) })
+  }
+
+  #underLock(steps: OpenTransaction, given: Statements): Effect.Effect<Ran> {
+    return Effect.matchEffect(send(steps, given), {
+      onSuccess: (outcome) => this.#note(steps, given, outcome),
+      onFailure: (error) => error._tag === "TooLarge" ? Effect.succeed({ results: [], error }) : this.abort(error)
+    })
+  }
+
+  #newSteps(reads: ReadPhase["reads"] = []): OpenTransaction {
+    const steps = new OpenTransaction(this.#access, this.#circumstances, {
+      holdMs: lockHoldMs,
+      keptBytes: keptBytesMax,
+      // Otherwise the crash of this server would block all writes until the idle timeout.
+      isTiedToConnection: true
+    })
+    for (const { seen, statement } of reads) steps.transcript.add(statement, seen)
+    for (const { statement } of this.savepoints.all) steps.transcript.add(statement, {})
+    return this.#steps = steps
+  }
+
+  /** SQLite compiles a write first, so it reports a mistake even with an outdated snapshot. */
+  #refuseOutdated([first]: Statements): Running {
+    const compiled = first === undefined ? Effect.undefined : this.#reading.read({ ...first, isDescribed: true })
+    return Effect.flatMap(
+      compiled,
+      (outcome) =>
+        Effect.fail(outcome?._tag === "Failed" && isCatchable(outcome) ? fromError(fromFailure(outcome)) : outdated())
+    )
+  }
+
+  readonly #lock = Effect.fnUntraced(function*(this: Transaction, given: Statements) {
+    const { isCurrent, reads } = this.#reading
+    if (reads !== undefined) {
+      const steps = this.#newSteps(reads)
+      const outcome = yield* send(steps, given)
+      if (outcome._tag !== "Conflict") return yield* this.#note(steps, given, outcome)
+      yield* this.#unlock
+    }
+    // Reads of the clock differ in each run, but are valid if nobody has written since.
+    if (!(yield* isCurrent)) return yield* this.#refuseOutdated(given)
+    const steps = this.#newSteps()
+    const { error } = yield* this.#underLock(steps, [unrepeatable])
+    if (error !== undefined) return yield* error
+    return (yield* isCurrent) ? yield* this.#underLock(steps, given) : yield* this.#refuseOutdated(given)
+  })
+
+  /** Takes the lock, and runs statements. If the effect fails, it keeps its snapshot instead. */
+  lock(given: Statements): Running {
+    return Effect.onError(this.#lock(this.#together(given)), () => this.#unlock)
+  }
+
+  /** A leader of level 4 doesn't always tell which of several statements has failed. */
+  #together(given: Statements): Statements {
+    return this.#circumstances.keepsResults === true ? given : given.slice(0, 1)
+  }
+
+  /** Runs the first statements at the leader. */
+  write(given: Statements): Running {
+    if (this.#steps !== undefined) return this.#underLock(this.#steps, this.#together(given))
+    const locked = Effect.catchIf(
+      this.lock(given),
+      ({ _tag }) => _tag !== "LibsqlError" && _tag !== "TooLarge",
+      (error) => this.abort(error)
+    )
+    return Effect.tap(locked, ({ results }) => {
+      // A statement that SQLite can't compile takes no lock.
+      const hasRun = results.length > 0 || this.#steps?.isWrite === true
+      return hasRun ? this.#reading.close : this.#unlock
+    })
+  }
+
+  /** Runs the first statements. */
+  run(given: Statements): Running {
+    const first = given[0] as Statement
+    const isWrite = first.isDescribed !== true && writes(first.sql)
+    if (this.hasLock || (isWrite && !this.#isReadOnly)) return this.write(given)
+    return Effect.flatMap(this.#reading.read(first), (outcome): Running => {
+      if (outcome?._tag === "Done") return Effect.succeed(outcome)
+      if (outcome?._tag === "Failed") return Effect.fail(fromFailure(outcome))
+      return outcome !== undefined && this.#isReadOnly ? Effect.fail(readOnly()) : this.write(given)
+    })
+  }
+
+  /** Goes on without foreign keys, unless one may have acted, or the steps can't run again. */
+  migrate(): Running {
+    const steps = this.#steps
+    if (this.#isReadOnly || this.#mayCascade || this.#circumstances.isMigration === true) return done
+    if (steps?.canRunAgain === false) return done
+    this.#circumstances = { ...this.#circumstances, isMigration: true }
+    if (steps === undefined) return done
+    const relocked = Effect.andThen(steps.migrate, () => this.#underLock(steps, []))
+    return Effect.flatMap(relocked, ({ error }) => error === undefined ? done : Effect.fail(error))
+  }
+
+  /** An error in the result leaves the transaction open, as SQLite does for a deferred key. */
+  commit(): Running {
+    if (this.#steps?.needsCommit !== true) return done
+    return Effect.flatMap(this.#steps.commit(undefined), (outcome): Running => {
+      if (outcome._tag === "Done") return done
+      if (outcome._tag === "Open" && outcome.failure !== undefined) {
+        return Effect.succeed({ results: [], error: fromFailure(outcome.failure) })
+      }
+      if (outcome._tag !== "Failed") return outcome._tag === "Conflict" ? lostLock() : unexpected(outcome)
+      const error = fromFailure(outcome)
+      return outcome.reason === "Constraint" ? Effect.succeed({ results: [], error }) : Effect.fail(error)
+    })
+  }
+}

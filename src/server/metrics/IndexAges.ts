@@ -1,0 +1,48 @@
+/**
+ * Tells how long ago a log index was applied. Keys have revisions, which are log indices, but no
+ * times. Every server remembers when it had reached which index, so a new leader knows the ages,
+ * too. They are never too high, and begin at 0 when the server starts.
+ */
+import { firstAfter } from "../../layers/kv/store/History.ts"
+
+interface Mark {
+  readonly index: number
+  readonly atMs: number
+}
+
+/** Old marks are thinned out until their distance is this share of their age. */
+const precision = 1 / 50
+
+/** The number of new marks after which old ones are thinned out. */
+const thinEvery = 256
+
+export class IndexAges {
+  /** In ascending order. */
+  #marks: Array<Mark> = []
+  #added = 0
+
+  /** Records that all entries up to `index` are applied at this time of a monotonic clock. */
+  mark(index: number, atMs: number): void {
+    if (index <= (this.#marks.at(-1)?.index ?? -1)) return
+    this.#marks.push({ index, atMs })
+    if (++this.#added % thinEvery !== 0) return
+    let keptMs = -Infinity
+    this.#marks = this.#marks.filter((mark, i, all) => {
+      // The next mark would take over the indices of this one.
+      const nextMs = all[i + 1]?.atMs ?? Infinity
+      if (nextMs - keptMs <= (atMs - nextMs) * precision) return false
+      keptMs = mark.atMs
+      return true
+    })
+  }
+
+  ageMs(index: number, nowMs: number): number {
+    const marks = this.#marks
+    const position = firstAfter(0, marks.length, (at) => marks[at]?.index ?? 0, index - 1)
+    return nowMs - (marks[position]?.atMs ?? nowMs)
+  }
+
+  get size(): number {
+    return this.#marks.length
+  }
+}

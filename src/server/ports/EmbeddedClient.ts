@@ -1,0 +1,54 @@
+/** A client of the cluster in the process of a server. */
+import * as Layer from "effect/Layer"
+import { OwnGuard } from "../../layers/client-protocol/client/EmbeddedAccess.ts"
+import * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
+import type { Grant } from "../../layers/http/Tokens.ts"
+import * as GuardedNode from "../../services/client/GuardedNode.ts"
+import type { RaftClient } from "../../services/RaftClient.ts"
+import type { RaftNode, SettingsError } from "../../services/RaftNode.ts"
+import type { UrlOf } from "../../services/status/ServerStatus.ts"
+import type * as Security from "../security/Security.ts"
+import type { Cluster } from "../settings/ClusterSettings.ts"
+
+/** Returns the CAs of the cluster. They are read for each connection, because they are renewed. */
+export const authorities = (tls: Security.ServerTls | undefined): { readonly ca: string } | undefined =>
+  tls && {
+    get ca() {
+      return String(tls.options().ca)
+    }
+  }
+
+/** Calls this server directly, and others when they lead. */
+export const layer = (
+  cluster: Cluster,
+  tls: Security.ServerTls | undefined,
+  urlOf: UrlOf,
+  options: Omit<RaftClientHttp.Options, "endpoints">
+): Layer.Layer<RaftClient, SettingsError, RaftNode> =>
+  RaftClientHttp.layerEmbedded({
+    ...options,
+    url: cluster.url,
+    urlOf,
+    endpoints: cluster.begins._tag === "Join" ? cluster.begins.servers : [...cluster.urls.values()],
+    tls: authorities(tls)
+  })
+
+/** Returns the client for the requests of a caller, who has only the permissions of its token. */
+export const ofCaller = (
+  cluster: Cluster,
+  { tls, tokens }: Pick<Security.Open, "tls" | "tokens">,
+  urlOf: UrlOf,
+  token: string | undefined
+): Layer.Layer<RaftClient, SettingsError, RaftNode> =>
+  Layer.provide(
+    layer(cluster, tls, urlOf, { token }),
+    Layer.succeed(OwnGuard, (node) => {
+      if (tokens === undefined) return node
+      let grant: Grant | undefined
+      // The client outlives a change of its token's rights.
+      return GuardedNode.make(
+        node,
+        () => grant?.isRevoked() === false ? grant : grant = tokens.grantOf(`Bearer ${token ?? ""}`)
+      )
+    })
+  )

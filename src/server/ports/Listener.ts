@@ -1,0 +1,135 @@
+/** The port of a server, with or without TLS. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http"
+import { createServer as createTlsServer } from "node:https"
+import type { TLSSocket } from "node:tls"
+import * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
+import * as NodeHttpServer from "../../layers/http/platform/NodeHttpServer.ts"
+import * as RaftHttp from "../../layers/peer/RaftHttp.ts"
+import * as ErrorTable from "../../services/errors/ErrorTable.ts"
+import { maxHeaderSize } from "../api/Limits.ts"
+import type * as Security from "../security/Security.ts"
+import { type Place, placeText } from "../settings/ClusterSettings.ts"
+import type * as SettingNames from "../settings/SettingNames.ts"
+import * as LocalhostListener from "./LocalhostListener.ts"
+
+/** Answers a request while there are no routes. */
+export const answerEarly = ({ headers }: IncomingMessage, response: ServerResponse): void => {
+  response.writeHead(ErrorTable.rows.NoLeader.status, {
+    "content-type": "application/json",
+    "cache-control": "no-store",
+    "retry-after": "1",
+    connection: "close"
+  })
+  // An earlier request with the same number in a session may have been applied.
+  const outcome = headers["titan-session"] === undefined ? "not-applied" : "unknown"
+  response.end(JSON.stringify({ _tag: "NoLeader", outcome }))
+}
+
+/** Returns true if a request may switch its connection to another protocol. */
+export type Upgrades = (request: IncomingMessage) => boolean
+
+/** The time limit for a TLS handshake. */
+const handshakeTimeoutMs = 10_000
+
+/**
+ * Creates the HTTP server, with or without TLS. It requests a client certificate, which servers
+ * have and clients don't need. `RaftHttp.ts` checks it where only servers are allowed.
+ */
+const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Server => {
+  const limits = {
+    ...ConnectionLimits.serverOptions,
+    maxHeaderSize: maxHeaderSize,
+    shouldUpgradeCallback: upgrades
+  }
+  if (tls === undefined) return createServer(limits)
+  const server = createTlsServer({
+    ...limits,
+    ...tls.options(),
+    requestCert: true,
+    rejectUnauthorized: false,
+    handshakeTimeout: handshakeTimeoutMs
+  })
+  tls.onRenewed((options) => server.setSecureContext(options))
+  server.on("tlsClientError", (error, socket: TLSSocket) => tls.failed(socket.remoteAddress, error))
+  return server
+}
+
+/**
+ * Creates a server that answers from its first connection on. It listens before its routes are
+ * attached, and a request without a listener would never get an answer.
+ */
+export const listener = (
+  tls?: Security.ServerTls,
+  upgrades: Upgrades = ConnectionLimits.serverOptions.shouldUpgradeCallback
+): Server => {
+  const server = httpServer(tls, upgrades)
+  const onNewListener = (event: string | symbol): void => {
+    if (event !== "request") return
+    server.off("newListener", onNewListener)
+    server.off("request", answerEarly)
+  }
+  server.on("request", answerEarly)
+  server.on("newListener", onNewListener)
+  return server
+}
+
+/** The address that stands for all addresses of a machine, of IPv6 and IPv4. */
+const everywhere = "::"
+
+/** Makes `listen` succeed without a port. */
+const withoutPort = (server: Server): Server =>
+  Object.assign(server, {
+    listen: (_: unknown, onListening: () => void) => {
+      onListening()
+      return server
+    },
+    address: () => ({ address: "127.0.0.1", family: "IPv4", port: 0 })
+  })
+
+/**
+ * Handles the requests that a server emits, without a port of its own. They come from servers of
+ * the program.
+ */
+export const withoutListening = (make: () => Server) =>
+  NodeHttpServer.layer(() => withoutPort(make()), { websocket: RaftHttp.websocket })
+
+/** Listens for HTTP requests. `localhost` stands for two addresses. */
+export const listening = ({ host, port }: Place, make: () => Server) => {
+  const isLocal = LocalhostListener.isLocalhost(host)
+  let server: Server | undefined
+  const second = isLocal ? LocalhostListener.listenOnSecond(port, () => server) : Effect.void
+  const first = NodeHttpServer.layer(() => server = make(), {
+    // Without a host, Node listens on all addresses, also on a machine that has no IPv6.
+    ...(host === everywhere ? {} : { host: isLocal ? "127.0.0.1" : host }),
+    port,
+    // At this point every request has been answered. Only idle connections remain, and nothing else
+    // would close them.
+    gracefulShutdownTimeout: "200 millis",
+    websocket: RaftHttp.websocket
+  })
+  return Layer.provideMerge(first, Layer.effectDiscard(second))
+}
+
+/** Returns why the address cannot be used. */
+export const listenProblem = (
+  place: Place,
+  cause: unknown,
+  name: SettingNames.Name,
+  setting: "listen" | "etcdListen" = "listen"
+): string => {
+  const { code, message } = cause as { readonly code?: string; readonly message?: string }
+  const problem = code === "EADDRINUSE"
+    ? `the port is in use, perhaps by another server${
+      setting === "listen" ? `. If that has the same ${name("id")}, give this one an id of its own. Otherwise` : ";"
+    } stop that program, or choose another port with ${
+      setting === "listen" ? `${name(setting)} and ${name("peers")}` : name(setting)
+    }`
+    : code === "EADDRNOTAVAIL" && setting === "listen"
+    ? `this machine does not have that address. Check that ${name("id")} names this machine's entry in ${
+      name("peers")
+    }; if a proxy or NAT forwards that address, set ${name("listen")} to an address of this machine`
+    : String(message)
+  return `cannot listen on ${placeText(place)}: ${problem}`
+}

@@ -1,0 +1,14 @@
+/** Connects the libSQL streams of a server with its databases, and with its planned stop. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { LocalDatabase } from "../../features/sql/server/reads/LocalDatabase.ts"
+
+export class LocalSql extends Context.Service<LocalSql, {
+  readonly databases: ReadonlyMap<string, LocalDatabase>
+  /** Lets open transactions finish. The routes replace it when they load. */
+  drain: Effect.Effect<void>
+}>()("titan/LocalSql") {}
+
+export const layer = (databases: ReadonlyMap<string, LocalDatabase>): Layer.Layer<LocalSql> =>
+  Layer.fresh(Layer.sync(LocalSql, () => ({ databases, drain: Effect.void })))

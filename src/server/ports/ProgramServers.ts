@@ -1,0 +1,155 @@
+/**
+ * Answers Titan's requests on HTTP servers of the program, beside the program's own.
+ *
+ * Frameworks pass on ordinary requests only. Connections of other servers and of clients begin with
+ * an upgrade, so those are taken from the program's server directly, before other listeners such as
+ * a WebSocket server could refuse them.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { Buffer } from "node:buffer"
+import { type IncomingMessage, type Server, ServerResponse } from "node:http"
+import { Server as NetServer, type Socket } from "node:net"
+import { TLSSocket } from "node:tls"
+import * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
+import { isLoopbackAddress } from "../../layers/http/LoopbackAddress.ts"
+import { answerEarly } from "./Listener.ts"
+import { isOwnPath } from "./UserRoutes.ts"
+
+/**
+ * Handles a request, as a function for Express or `node:http`. Calls `next` for a request that is
+ * not for Titan.
+ */
+export type Handler = (request: IncomingMessage, response: ServerResponse, next?: (error?: unknown) => void) => void
+
+export interface Options {
+  /** Titan has no port of its own. */
+  readonly isOnly: boolean
+  readonly hasTls: boolean
+  /** Accepts connections of other machines even without TLS. */
+  readonly allowPlaintext: boolean
+}
+
+const forbidden = "without TLS, only programs on this machine may connect; " +
+  "see the options tls and allowPlaintext of serve\n"
+
+/** The arguments of an event: a request, and where its answer goes. */
+type Request = readonly [IncomingMessage, ServerResponse | Socket, rest?: Buffer]
+
+/** Returns true for a request that must open a connection of servers or clients. */
+const opensConnection = (request: IncomingMessage): boolean =>
+  request.headers.upgrade !== undefined && ConnectionLimits.serverOptions.shouldUpgradeCallback(request)
+
+/**
+ * Serves a request for another protocol as an ordinary one, as Node does if nobody listens for
+ * upgrades. Node has read its head already, so the connection gets it a second time.
+ */
+const ignoreUpgrade = (server: Server, request: IncomingMessage, stream: Socket, rest: Buffer): void => {
+  const { httpVersion, method, rawHeaders, url } = request
+  const lines = [`${method} ${url} HTTP/${httpVersion}`]
+  for (let i = 0; i < rawHeaders.length; i += 2) {
+    if (!/^upgrade$/i.test(rawHeaders[i] ?? "")) lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`)
+  }
+  // Node reads headers as Latin-1.
+  stream.unshift(Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), rest]))
+  server.emit(stream instanceof TLSSocket ? "secureConnection" : "connection", stream)
+}
+
+interface Titan {
+  readonly server: Server
+  readonly connections: ConnectionLimits.Connections
+}
+
+export class ProgramServers {
+  readonly options: Options
+  #titan: Titan | undefined
+  /** The events that are taken from each server, and the function that gives them back. */
+  readonly #taken = new Map<Server, { readonly events: Set<string>; readonly release: () => void }>()
+
+  constructor(options: Options) {
+    this.options = options
+  }
+
+  /** Passes requests to `server` from now on. It need not listen. */
+  answerWith(server: Server, connections: ConnectionLimits.Connections): void {
+    this.#titan = { server, connections }
+  }
+
+  readonly handler: Handler = (request, response, next) => {
+    const { server } = request.socket as { readonly server?: Server }
+    const isOpen = this.#titan !== undefined && request.httpVersionMajor === 1
+    if (server !== undefined && isOpen) this.#take(server, ["upgrade"])
+    if (next !== undefined && !isOwnPath(request.url ?? "")) next()
+    // Node had no listener for upgrades when this request arrived. The next one is taken.
+    else if (opensConnection(request)) answerEarly(request, response)
+    else this.#answer("request", [request, response])
+  }
+
+  /** Takes all requests for Titan from a server of the program. */
+  readonly attach = (server: Server): void => {
+    if (!(server instanceof NetServer)) {
+      throw new TypeError("attach needs an HTTP server, such as the result of app.listen() or createServer()")
+    }
+    this.#take(server, ["request", "checkContinue", "upgrade"])
+  }
+
+  /** Leaves the program's servers as they were. */
+  release(): void {
+    this.#titan = undefined
+    for (const { release } of this.#taken.values()) release()
+    this.#taken.clear()
+  }
+
+  #take(server: Server, names: ReadonlyArray<string>): void {
+    const known = this.#taken.get(server)
+    if (known !== undefined) return names.forEach((name) => known.events.add(name))
+    const events = new Set(names)
+    const { emit } = server
+    const take = (name: string, ...request: Request): boolean => {
+      if (!events.has(name) || !isOwnPath(request[0].url ?? "")) return Reflect.apply(emit, server, [name, ...request])
+      this.#answer(name, request)
+      return true
+    }
+    const onUpgrade = (request: IncomingMessage, stream: Socket, rest: Buffer): void => {
+      if (server.listenerCount("upgrade") === 1) ignoreUpgrade(server, request, stream, rest)
+    }
+    server.emit = take as Server["emit"]
+    server.on("upgrade", onUpgrade)
+    const release = (): void => {
+      events.clear()
+      server.off("upgrade", onUpgrade)
+      if (server.emit === take) server.emit = emit
+    }
+    this.#taken.set(server, { events, release })
+  }
+
+  #answer(name: string, request: Request): void {
+    const [message, to] = request
+    if (!this.#admits(message.socket)) {
+      if (to instanceof ServerResponse) to.writeHead(403, { connection: "close" }).end(forbidden)
+      else ConnectionLimits.refuseUpgrade(to, `HTTP/1.1 403 Forbidden\r\nconnection: close\r\n\r\n${forbidden}`)
+      return
+    }
+    this.#titan?.connections.adopt(message.socket)
+    const isAnswered = this.#titan?.server.emit(name, ...request) === true
+    if (!isAnswered && to instanceof ServerResponse) answerEarly(message, to)
+  }
+
+  /** The address of the program's server is not known, so each connection is checked. */
+  #admits(socket: Socket): boolean {
+    const { allowPlaintext, hasTls } = this.options
+    const { remoteAddress } = socket
+    return allowPlaintext || (hasTls && socket instanceof TLSSocket) || remoteAddress === undefined ||
+      isLoopbackAddress(remoteAddress)
+  }
+}
+
+/** The servers of the program, if it can pass on requests. */
+export const Current = Context.Reference<ProgramServers | undefined>("titan/layers/server/ProgramServers", {
+  defaultValue: () => undefined
+})
+
+/** Provides `servers`, and leaves them as they were when Titan's server has closed. */
+export const layer = (servers: ProgramServers): Layer.Layer<never> =>
+  Layer.effect(Current, Effect.acquireRelease(Effect.succeed(servers), () => Effect.sync(() => servers.release())))

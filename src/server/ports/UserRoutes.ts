@@ -1,0 +1,138 @@
+/**
+ * Routes of the program that embeds a server, on the server's port.
+ *
+ * They have a router of their own. So Titan's tokens and other checks don't apply to them, and
+ * their middleware doesn't apply to Titan's routes. A path belongs to Titan if its first segment
+ * does.
+ */
+import type * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as HttpRouter from "effect/http/HttpRouter"
+import * as HttpServerError from "effect/http/HttpServerError"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import type * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Layer from "effect/Layer"
+import type * as Scope from "effect/Scope"
+import type * as Types from "effect/Types"
+import type { IncomingMessage } from "node:http"
+import * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
+import { requestPath } from "../../layers/http/RequestUrl.ts"
+import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
+import type { SettingsError } from "../../services/errors/RaftErrors.ts"
+import type { RaftNode } from "../../services/RaftNode.ts"
+import { invalid } from "../ServerError.ts"
+import * as ServerTransport from "../ServerTransport.ts"
+import type { listening } from "./Listener.ts"
+
+const ownPath = /^\/+(?:v1|raft|rpc|livez|readyz|metrics|openapi\.json)(?:[/?#;]|$)/i
+
+/** Returns true if the path of a URL, without its host, belongs to Titan. */
+export const isOwnPath = (url: string): boolean => ownPath.test(url)
+
+/** The path of the dashboard. A program's own routes there take precedence. */
+const dashboardPath = /^\/ui(?:[/?]|$)/
+
+export const isDashboardPath = (url: string): boolean => dashboardPath.test(url)
+
+/** Lets requests for the program's own paths open WebSockets. */
+export const upgrades = (request: IncomingMessage): boolean =>
+  ConnectionLimits.serverOptions.shouldUpgradeCallback(request) ||
+  (request.method === "GET" && !isOwnPath(request.url ?? "") &&
+    request.headers.upgrade?.toLowerCase() === "websocket")
+
+/** Adds paths that belong to Titan to `clashes`, because routes there would never be called. */
+const noting = (router: HttpRouter.HttpRouter, prefix: string, clashes: Array<string>): HttpRouter.HttpRouter => {
+  const note = (path: string): void => {
+    const whole = prefix === "" ? path : HttpRouter.prefixPath(path, prefix)
+    if (isOwnPath(whole)) clashes.push(whole)
+  }
+  return {
+    ...router,
+    prefixed: (more) =>
+      noting(router.prefixed(more), prefix === "" ? more : HttpRouter.prefixPath(more, prefix), clashes),
+    add: (method, path, handler, options) => {
+      note(path)
+      return router.add(method, path, handler, options)
+    },
+    addAll: (routes) => {
+      for (const { path } of routes) note(path)
+      return router.addAll(routes)
+    }
+  }
+}
+
+const isUnknownRoute = (error: unknown): boolean =>
+  HttpServerError.isHttpServerError(error) && error.reason._tag === "RouteNotFound"
+
+/** Logs the failures that are answered with a 500. */
+const logFailure = (cause: Cause.Cause<unknown>) =>
+  Effect.gen(function*() {
+    const [{ status }] = yield* HttpServerError.causeResponse(cause)
+    if (status !== 500) return
+    const { method, url } = yield* HttpServerRequest.HttpServerRequest
+    yield* Effect.annotateLogs(Effect.logError("a route has failed", cause), { method, path: requestPath({ url }) })
+  })
+
+type Routes<E, R> = Layer.Layer<never, E, R>
+
+/** The services that every HTTP server of Effect provides, for example to an `HttpApi`. */
+type HttpServices = Layer.Success<ReturnType<typeof listening>>
+
+/** The services that routes need, in their layers or in their handlers. */
+export type Needs<R> = Exclude<
+  | HttpRouter.Request.Without<R>
+  | HttpRouter.Request.Only<"Requires", R>
+  | HttpRouter.Request.Only<"GlobalRequires", R>,
+  HttpRouter.HttpRouter | HttpRouter.Provided | HttpServices
+>
+
+/** A request gets the services of the layer in which the HTTP server was built. */
+type Served = Effect.Effect<HttpServerResponse.HttpServerResponse, Types.unhandled>
+
+/**
+ * Builds the routes with a router of their own. Fails if one of them has a path of Titan.
+ * `HttpRouter.toHttpEffect` would reuse Titan's router with some versions of Effect.
+ */
+const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.HttpRouter>) =>
+  Effect.gen(function*() {
+    const clashes: Array<string> = []
+    const router = yield* HttpRouter.make
+    const own = Layer.succeed(HttpRouter.HttpRouter, noting(router, "", clashes))
+    yield* Layer.build(Layer.provide(guarding, own))
+    yield* Layer.build(Layer.provide(routes, own))
+    if (clashes.length === 0) {
+      const served = ErrorResponse.redirecting(yield* ServerTransport.urlOf)(router.asHttpEffect())
+      return { answer: Effect.tapCause(served, logFailure) as unknown as Served }
+    }
+    return yield* invalid(
+      `routes: ${
+        clashes.join(" and ")
+      } belong to Titan, as do all paths that begin with /v1, /raft, /rpc, /livez, /readyz, /metrics ` +
+        "or /openapi.json; choose another path, such as /api/…"
+    )
+  }) as Effect.Effect<
+    { readonly answer: Served },
+    E | SettingsError,
+    Needs<R> | HttpServices | RaftNode | ServerTransport.Peers | Scope.Scope
+  >
+
+/** Serves `routes` for every path that isn't Titan's. `guarding` has middleware for all of them. */
+export const layer = <E, R>(
+  routes: Routes<E, R>,
+  guarding: Routes<never, HttpRouter.HttpRouter>
+): Routes<
+  E | SettingsError,
+  HttpRouter.HttpRouter | HttpServices | RaftNode | ServerTransport.Peers | Exclude<Needs<R>, Scope.Scope>
+> =>
+  Layer.effectDiscard(Effect.gen(function*() {
+    const { answer } = yield* build(routes, guarding)
+    const router = yield* HttpRouter.HttpRouter
+    yield* router.addGlobalMiddleware((titan) =>
+      Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ url }) =>
+        isOwnPath(url)
+          ? titan
+          : isDashboardPath(url)
+          ? Effect.catchIf(answer, isUnknownRoute, () => titan)
+          : answer)
+    )
+  }))

@@ -1,0 +1,253 @@
+/**
+ * Secures a server with TLS and tokens, and checks the address where it listens without them. The
+ * content of the files is checked before anything is opened, and reloaded while the server runs
+ * (`FileReload.ts`).
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
+import * as Redacted from "effect/Redacted"
+import { lookup } from "node:dns/promises"
+import { isIP } from "node:net"
+import type { SecureContext, SecureContextOptions } from "node:tls"
+import type { NodeId } from "../../domain/NodeId.ts"
+import { isLoopbackAddress } from "../../layers/http/LoopbackAddress.ts"
+import * as TokenFile from "../../layers/http/TokenFile.ts"
+import * as Tokens from "../../layers/http/Tokens.ts"
+import * as PemText from "../../layers/wire/PemText.ts"
+import type { SettingsError } from "../../services/errors/RaftErrors.ts"
+import { makeLogGate } from "../../services/observation/LogGate.ts"
+import type { Certificate } from "../../services/status/NodeStatus.ts"
+import { invalid } from "../ServerError.ts"
+import { type Cluster, type Place, placeText } from "../settings/ClusterSettings.ts"
+import { type Name, SettingNames } from "../settings/SettingNames.ts"
+import * as Certificates from "./Certificates.ts"
+import * as FileReload from "./FileReload.ts"
+import * as SecretFile from "./SecretFile.ts"
+
+/** The files and switches that secure a server. */
+export interface Given {
+  readonly certificate?: string | undefined
+  readonly key?: string | undefined
+  readonly ca?: string | undefined
+  readonly tokens?: string | undefined
+  readonly allowPlaintext?: boolean
+}
+
+/**
+ * Returns the three TLS files, or `undefined` without TLS. Fails if only some of them are given.
+ */
+export const tlsFiles = Effect.fnUntraced(function*(
+  { ca, certificate, key }: Pick<Given, "ca" | "certificate" | "key">
+): Effect.fn.Return<Certificates.Files | undefined, SettingsError> {
+  if (certificate !== undefined && key !== undefined && ca !== undefined) return { certificate, key, ca }
+  const name = yield* SettingNames
+  const all = { certificate, key, ca }
+  const missing = (["certificate", "key", "ca"] as const).filter((one) => all[one] === undefined)
+  if (missing.length === 3) return undefined
+  return yield* invalid(
+    `${missing.map(name).join(" and ")}: missing; a server with TLS needs ${name("certificate")}, ${name("key")} and ${
+      name("ca")
+    }`
+  )
+})
+
+/**
+ * Returns true if only this machine can reach the host. For a name, checks all of its addresses.
+ */
+const isLoopback = (host: string): Effect.Effect<boolean> =>
+  isIP(host) !== 0 ? Effect.succeed(isLoopbackAddress(host)) : Effect.promise(() =>
+    lookup(host, { all: true }).then(
+      (found) => found.every(({ address }) => isLoopbackAddress(address)),
+      () => false
+    )
+  )
+
+/**
+ * Refuses an address that other machines can reach if there is no TLS, unless the operator allows
+ * it.
+ */
+const checkPlace = Effect.fnUntraced(function*(
+  id: NodeId,
+  setting: "listen" | "etcdListen",
+  listen: Place,
+  given: Given
+) {
+  if (yield* isLoopback(listen.host)) return
+  const place = placeText(listen)
+  if (given.allowPlaintext === true) {
+    const text =
+      "other machines can reach this server, and it has no TLS: anyone on the network path can read and change everything, and anyone who reaches it can pass for a server of the cluster"
+    return yield* Effect.annotateLogs(Effect.logWarning(text), { node: id, place })
+  }
+  const name = yield* SettingNames
+  return yield* invalid(
+    `${
+      name(setting)
+    } ${place}: other machines can reach this address, and without TLS they could read and change everything, and pass for a server of the cluster. ` +
+      `Give ${name("certificate")}, ${name("key")} and ${
+        name("ca")
+      } (titan certs dev creates test certificates), or listen on 127.0.0.1, or add ${name("allowPlaintext")}`
+  )
+})
+
+/**
+ * TLS options for incoming and outgoing connections. Ask for them each time, because they are
+ * renewed.
+ */
+export interface ServerTls {
+  readonly context: () => SecureContext
+  readonly options: () => SecureContextOptions
+  /** The certificates in use. */
+  readonly certificates: () => ReadonlyArray<Certificate>
+  /** Calls `listener` whenever the options change. */
+  readonly onRenewed: (listener: (options: SecureContextOptions) => void) => void
+  /** Reports a failed TLS handshake. */
+  readonly failed: (address: string | undefined, error: Error) => void
+}
+
+/** The security settings in force. */
+export interface Open {
+  readonly tls: ServerTls | undefined
+  readonly tokens: Tokens.Tokens | undefined
+  /** Reloads the files for as long as it runs. */
+  readonly follow: Effect.Effect<never>
+}
+
+interface Handshake {
+  readonly address: string
+  readonly code: string
+}
+
+const failedMax = 64
+
+/** Clients of HTTP/1.1 and of gRPC without TLS lead to different codes. */
+const callerProblem = (code: string, name: Name): string =>
+  /HTTP_REQUEST|WRONG_VERSION_NUMBER/.test(code)
+    ? "it did not use TLS: change its URL to https://"
+    : /ALERT_(?:BAD_CERTIFICATE|UNKNOWN_CA)/.test(code)
+    ? `it does not trust the certificate of this server: give it the file of the CA (${code})`
+    : code.endsWith("ALERT_CERTIFICATE_EXPIRED")
+    ? "it takes the certificate of this server or its CA for expired: renew it, or check the caller's clock"
+    : code === "ERR_SSL_NO_APPLICATION_PROTOCOL"
+    ? `it speaks only HTTP/2, which this port does not have: clients of etcd need the address of ${name("etcdListen")}`
+    : code
+
+/**
+ * Logs callers that don't speak TLS, or have no version or cipher in common with this server.
+ * Ignores connections that close during the handshake.
+ */
+const makeHandshakes = Effect.fnUntraced(function*(node: NodeId) {
+  const failures = yield* Queue.dropping<Handshake>(failedMax)
+  const isNews = makeLogGate()
+  const name = yield* SettingNames
+  const log = Effect.forever(Effect.gen(function*() {
+    const { address, code } = yield* Queue.take(failures)
+    if (!isNews(address, code, yield* Clock.currentTimeMillis)) return
+    const problem = callerProblem(code, name)
+    yield* Effect.annotateLogs(Effect.logWarning("a TLS handshake failed"), {
+      node,
+      peer: address,
+      problem
+    })
+  }))
+  const failed = (address: string | undefined, error: Error & { readonly code?: string }): void => {
+    const { code = "" } = error
+    if (code.startsWith("ERR_SSL_")) Queue.offerUnsafe(failures, { address: address ?? "unknown", code })
+  }
+  return { failed, log }
+})
+
+const openTls = Effect.fnUntraced(function*(files: Certificates.Files, id: NodeId) {
+  const paths = [files.certificate, files.key, files.ca].filter((given) => PemText.textIn(given) === undefined)
+  const seen = yield* SecretFile.fingerprint(paths)
+  let current = yield* Certificates.load(files, id)
+  const report = Certificates.makeReport(id)
+  yield* report(current)
+  const listeners: Array<(options: SecureContextOptions) => void> = []
+  const { failed, log } = yield* makeHandshakes(id)
+  const renewal = FileReload.follow<Certificates.Loaded>({
+    what: "certificates",
+    paths,
+    load: Effect.flatMap(Certificates.load(files, id), (loaded) => Certificates.refuseExpired(loaded, files)),
+    apply: (loaded) =>
+      Effect.sync(() => {
+        current = loaded
+        for (const renewed of listeners) renewed(loaded.options)
+      }),
+    always: Effect.suspend(() => report(current))
+  }, seen)
+  const tls: ServerTls = {
+    context: () => current.context,
+    options: () => current.options,
+    certificates: () => [
+      { name: "server", validUntilMs: current.validUntil.getTime() },
+      { name: "ca", validUntilMs: current.caValidUntil.getTime() }
+    ],
+    onRenewed: (listener) => void listeners.push(listener),
+    failed
+  }
+  return { tls, follow: Effect.raceFirst(renewal, log) }
+})
+
+const loadTokens = Effect.fnUntraced(function*(
+  path: string,
+  parse: typeof Tokens.parse
+): Effect.fn.Return<ReadonlyArray<Tokens.Entry>, SettingsError> {
+  const tokens = (yield* SettingNames)("tokens")
+  if (TokenFile.looksLikeToken(path) || /\ssha256:[0-9a-f]{64}/.test(path)) {
+    return yield* invalid(`${tokens}: expected the path of the file with the lines that titan token new prints`)
+  }
+  const parsed = parse(Redacted.value(yield* SecretFile.readSecret(tokens, path)))
+  return "problem" in parsed ? yield* invalid(`${tokens} ${path}: ${parsed.problem}`) : parsed
+})
+
+/** Warns if an edit has deleted the last right of a token, which gives it all data. */
+const replaceTokens = (tokens: Tokens.Tokens, entries: ReadonlyArray<Tokens.Entry>): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const limited = new Set(tokens.grants().flatMap(({ name, rights }) => rights === undefined ? [] : [name]))
+    tokens.replace(entries)
+    const widened = entries.filter(({ name, rights }) => rights === undefined && limited.has(name))
+    return Effect.forEach(widened, ({ name, role }) =>
+      Effect.logWarning(
+        `the line of the token ${name} no longer lists rights, so it has the role ${role} for all data; ` +
+          "to revoke the token, delete its whole line"
+      ), { discard: true })
+  })
+
+const openTokens = Effect.fnUntraced(function*(path: string) {
+  const seen = yield* SecretFile.fingerprint([path])
+  const load = loadTokens(path, TokenFile.makeParser())
+  const tokens = new Tokens.Tokens(yield* load)
+  const follow = FileReload.follow({
+    what: "tokens",
+    paths: [path],
+    load,
+    apply: (entries) => replaceTokens(tokens, entries)
+  }, seen)
+  return { tokens, follow }
+})
+
+/** Loads and checks the files. */
+export const open = Effect.fnUntraced(function*(cluster: Cluster, given: Given): Effect.fn.Return<Open, SettingsError> {
+  const files = yield* tlsFiles(given)
+  if (files === undefined) {
+    yield* checkPlace(cluster.id, "listen", cluster.listen, given)
+    if (cluster.etcd !== undefined) yield* checkPlace(cluster.id, "etcdListen", cluster.etcd, given)
+  }
+  const secured = files === undefined ? undefined : yield* openTls(files, cluster.id)
+  const known = given.tokens === undefined ? undefined : yield* openTokens(given.tokens)
+  const places = cluster.etcd === undefined ? [cluster.listen] : [cluster.listen, cluster.etcd]
+  const areLocal = yield* Effect.forEach(places, ({ host }) => isLoopback(host))
+  if (known === undefined && areLocal.includes(false)) {
+    const text = `${
+      (yield* SettingNames)("tokens")
+    } is not set: anyone who reaches this server can read and write data and change the cluster`
+    yield* Effect.annotateLogs(Effect.logWarning(text), { node: cluster.id })
+  }
+  return {
+    tls: secured?.tls,
+    tokens: known?.tokens,
+    follow: Effect.raceFirst(secured?.follow ?? Effect.never, known?.follow ?? Effect.never)
+  }
+})

@@ -1,0 +1,63 @@
+/**
+ * Warns of `peers` and `join` that a server with data ignores, because operators expect them to
+ * change the members.
+ */
+import * as Effect from "effect/Effect"
+import * as Configuration from "../../domain/Configuration.ts"
+import { isSame } from "../../layers/peer/membership/Addresses.ts"
+import { RaftNode } from "../../services/RaftNode.ts"
+import { listed } from "../../services/text/Wording.ts"
+import * as ClusterName from "../ClusterName.ts"
+import type { Cluster, Joining } from "./ClusterSettings.ts"
+import { type Name, SettingNames } from "./SettingNames.ts"
+
+const peersText = ({ url, urls }: Cluster, members: ReadonlyArray<string>, name: Name): string | undefined => {
+  const added = [...urls.keys()].filter((id) => !members.includes(id))
+  const left = members.filter((id) => !urls.has(id))
+  if (added.length + left.length === 0) return undefined
+  const toAdd = `To add ${listed(added)}, start each with an empty data directory, ${name("join")} ${url}, ` +
+    `and only its own URL in ${name("peers")}`
+  const toRemove = `To remove ${listed(left)}, run titan member remove ID for each while a majority of the members ` +
+    "runs; if a majority is gone for good, see titan recover"
+  return [
+    `${name("peers")} differs from the members in force and is ignored, because this server has data`,
+    ...(added.length > 0 ? [toAdd] : []),
+    ...(left.length > 0 ? [toRemove] : []),
+    `If the members are right, run titan member list and copy them into ${name("peers")}`,
+    "To begin a new cluster without the data, stop all servers and empty their data directories"
+  ].join(". ")
+}
+
+/**
+ * A server that has joined is restarted with the same `join`, which may name a load balancer or
+ * servers that have left. So only a server that is alone, or has begun its cluster, is warned.
+ */
+const joinText = (
+  { servers }: Joining,
+  configuration: Configuration.Configuration,
+  hasBegun: boolean,
+  name: Name
+): string | undefined => {
+  const isAlone = Configuration.members(configuration).length === 1
+  const namesMember = [...configuration.addresses.values()].some((url) => servers.some((one) => isSame(one, url)))
+  return namesMember || !(isAlone || hasBegun)
+    ? undefined
+    : `${name("join")} is ignored, because this server has data of a cluster in which no member has that URL. ` +
+      `If you do not need that data, stop this server, empty its data directory, and start it again; ` +
+      `otherwise leave out ${name("join")}`
+}
+
+/** Logs the warning for a server with data in `directory`, if there is one. */
+export const report = Effect.fnUntraced(function*(cluster: Cluster, directory: string) {
+  const { configuration } = yield* (yield* RaftNode).status
+  if (Configuration.isUnknown(configuration)) return
+  const { begins, id, urls } = cluster
+  const name = yield* SettingNames
+  const members = Configuration.members(configuration).toSorted()
+  const text = begins._tag === "Bootstrap"
+    ? peersText(cluster, members, name)
+    : joinText(begins, configuration, (yield* ClusterName.read(directory)) !== undefined, name)
+  if (text === undefined) return
+  const peers = [...urls.keys()].toSorted().join(" ")
+  yield* Effect.annotateLogs(Effect.logWarning(text), { node: id, members: members.join(" "), peers, directory })
+})

@@ -1,0 +1,67 @@
+/** Checks the limits and times among the settings of a server. */
+import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
+import * as Raft from "../../domain/Settings.ts"
+import type { Databases } from "../../features/sql/model/Options.ts"
+import * as Quota from "../../layers/kv/rights/Quota.ts"
+import type { Archive, ArchiveError } from "../../services/Archive.ts"
+import type { SettingsError } from "../../services/errors/RaftErrors.ts"
+import { invalid } from "../ServerError.ts"
+import { describe, givenIn, keys, type Values } from "./ServerSettings.ts"
+import { type Name, SettingNames } from "./SettingNames.ts"
+
+/** A server as its flags, variables or options describe it. */
+export interface Description {
+  readonly values: Values
+  /** Settings of Raft in a program, which may have no flag. */
+  readonly raft?: Partial<Raft.Settings> | undefined
+  /** The databases of a program, with options that have no flag. */
+  readonly databases?: Databases | undefined
+  /** The program's own archive, which replaces the one in `values`. */
+  readonly archive?: Layer.Layer<Archive, ArchiveError> | undefined
+}
+
+const rangeProblem = (values: Values, name: Name): string | undefined => {
+  for (const key of keys) {
+    const { max, min } = describe(key)
+    const value = values[key]
+    if (value === undefined || min === undefined) continue
+    if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= (max ?? Infinity)) continue
+    return `${name(key)} ${value}: expected ${max === undefined ? "a whole number above 0" : `${min} to ${max}`}`
+  }
+  const { historyBytesMax: history, storeBytesMax: most } = values
+  return most !== undefined && history !== undefined && history >= most
+    ? `${name("historyBytesMax")} ${history}: expected less than ${
+      name("storeBytesMax")
+    } ${most}, which includes the history`
+    : undefined
+}
+
+const electionTimeout = (text: string, name: Name): Effect.Effect<Partial<Raft.Settings>, SettingsError> => {
+  const [, min, max] = /^(\d{1,9})-(\d{1,9})$/.exec(text) ?? []
+  return min === undefined
+    ? Effect.fail(
+      invalid(`${name("electionTimeoutMs")} ${text}: expected MIN-MAX in milliseconds, such as 150-300`)
+    )
+    : Effect.succeed({ electionTimeoutMsMin: Number(min), electionTimeoutMsMax: Number(max) })
+}
+
+/**
+ * Checks the numbers, and returns the settings of Raft that aren't defaults, if all of them are
+ * valid together.
+ */
+export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Description) {
+  const name = yield* SettingNames
+  const problem = rangeProblem(values, name)
+  if (problem !== undefined) return yield* invalid(problem)
+  const quotas = Quota.parseAll(values.quotas ?? [])
+  if ("problem" in quotas) return yield* invalid(`${name("quotas")} ${quotas.problem}`)
+  const { electionTimeoutMs } = values
+  const overrides: Partial<Raft.Settings> = {
+    ...Object.fromEntries(Object.entries(givenIn(values)).filter(([key]) => Object.hasOwn(Raft.defaults, key))),
+    ...(electionTimeoutMs === undefined ? {} : yield* electionTimeout(electionTimeoutMs, name)),
+    ...raft
+  }
+  const made = Raft.make(overrides, name)
+  return "problems" in made ? yield* invalid(made.problems.join("; ")) : overrides
+})

@@ -1,0 +1,135 @@
+/**
+ * The names under which a program can give a setting: its flag in camel case, its name in
+ * `ServerSettings.ts`, and its place in `tls` or `settings`.
+ */
+import * as Raft from "../../domain/Settings.ts"
+import { shown } from "../../layers/kv/Arguments.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
+import type { Names } from "../../support/KnownOptions.ts"
+import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
+import * as ValidValues from "./ValidValues.ts"
+
+type Table = typeof settings
+
+type CamelCase<Flag> = Flag extends `${infer First}-${infer Rest}` ? `${First}${Capitalize<CamelCase<Rest>>}`
+  : Flag & string
+
+type NamesOf<K extends Key> =
+  | CamelCase<Table[K]["flag"]>
+  | (Table[K] extends { readonly plural: infer Plural } ? CamelCase<Plural> : never)
+  | (Table[K] extends { readonly option: string } ? never : K)
+
+/** The options that the table of settings describes. A list or a size may also be a text. */
+export type FlagOptions = {
+  readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" | "size" ? string : never)
+}
+
+/** The settings of addresses, files and credentials. */
+export const deploymentKeys = [
+  "id",
+  "listen",
+  "etcdListen",
+  "peers",
+  "directory",
+  "backupDir",
+  "backupEvery",
+  "backupKeep",
+  "archive",
+  "archiveKeep",
+  "join",
+  "learner",
+  "allowedHosts",
+  "forwardAll",
+  "cluster",
+  "certificate",
+  "key",
+  "ca",
+  "tokens",
+  "allowPlaintext"
+] as const satisfies ReadonlyArray<Key>
+
+/** Test clusters take all other settings. */
+const realKeys = [...deploymentKeys, "peerProtocol"] as const
+
+/** The options that test clusters take too. */
+export type SharedFlagOptions = Omit<FlagOptions, NamesOf<typeof realKeys[number]>>
+
+const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
+
+/** Returns all names of a setting. A name with a dot is inside of another option. */
+const namesOf = (key: Key): ReadonlyArray<string> => {
+  const { flag, option = key, plural = flag } = describe(key)
+  const inSettings = key === "electionTimeoutMs" ? ["electionTimeoutMsMin", "electionTimeoutMsMax"] : [key]
+  const nested = inSettings.filter((name) => Object.hasOwn(Raft.defaults, name)).map((name) => `settings.${name}`)
+  return [...new Set([option, camelCase(flag), camelCase(plural), ...nested])]
+}
+
+const outerNames = (some: ReadonlyArray<Key>): Readonly<Record<string, true>> =>
+  Object.fromEntries(some.flatMap(namesOf).filter((name) => !name.includes(".")).map((name) => [name, true]))
+
+/** The names of all `FlagOptions`. */
+export const names = outerNames(keys)
+
+export const sharedNames = outerNames(keys.filter((key) => !realKeys.some((one) => one === key))) as Names<
+  SharedFlagOptions
+>
+
+const valueAt = (options: object, name: string): unknown =>
+  name.split(".").reduce<unknown>((outer, part) => Reflect.get(Object(outer), part), options)
+
+/** Programs have always been able to give these with other types, such as 1 for true. */
+const untyped: ReadonlySet<string> = new Set(["learner", "allowPlaintext", "cluster"])
+
+/** Settings that are text, although programs often try a number. */
+const examples: { readonly [K in Key]?: string } = {
+  id: "n1",
+  listen: "127.0.0.1:7101",
+  etcdListen: "127.0.0.1:2379",
+  backupEvery: "6h",
+  archive: "s3://bucket/prefix",
+  archiveKeep: "30d",
+  electionTimeoutMs: "1000-2000"
+}
+
+/** Describes the valid values of a setting if `value` is invalid. */
+const expected = (key: Key, value: unknown): string | undefined => {
+  const { flag, type } = describe(key)
+  if (typeof type !== "string") return type.includes(value as string) ? undefined : ValidValues.oneOf(type)
+  if (type === "number") return typeof value === "number" ? undefined : ValidValues.wholeNumberOf(flag)
+  if (type === "size") return typeof value === "number" ? undefined : ByteSize.expected
+  if (type === "switch") return typeof value === "boolean" ? undefined : ValidValues.trueOrFalse
+  if (type === "list") return [value].flat().every((one) => typeof one === "string") ? undefined : "a list of texts"
+  if (typeof value === "string") return undefined
+  return Object.hasOwn(examples, key) ? `text, such as "${examples[key]}"` : "text"
+}
+
+/** Programs may give sizes with units, durations in milliseconds, and unset host names. */
+const normalized = (key: Key, value: unknown): unknown => {
+  if (describe(key).type === "size") return ByteSize.normalized(value)
+  if ((key === "backupEvery" || key === "archiveKeep") && typeof value === "number") return `${value}ms`
+  return key === "allowedHosts" && Array.isArray(value) ? value.filter((one) => one !== undefined) : value
+}
+
+/** The settings among the options of a program, and the name under which each was given. */
+export interface Found {
+  readonly values: Values
+  readonly givenAs: ReadonlyMap<string, string>
+}
+
+/** Finds the settings in `options`. Those in `settings` are checked together later. */
+export const find = (options: object): Found | { readonly problem: string } => {
+  const values = new Map<Key, unknown>()
+  const givenAs = new Map<string, string>()
+  for (const key of keys) {
+    const [name, other] = namesOf(key).filter((one) => (valueAt(options, one) ?? undefined) !== undefined)
+    if (name === undefined || name.startsWith("settings.")) continue
+    if (other !== undefined) return { problem: `${name} and ${other} set the same thing; give only one of them` }
+    const value = normalized(key, valueAt(options, name))
+    // `tls` may have the bytes of a key, which no message may show.
+    const wanted = untyped.has(name) || name.startsWith("tls.") ? undefined : expected(key, value)
+    if (wanted !== undefined) return { problem: `${name}: expected ${wanted}, but it is ${shown(value)}` }
+    values.set(key, describe(key).type === "list" ? [value].flat() : value)
+    givenAs.set(key, name)
+  }
+  return { values: Object.fromEntries(values), givenAs }
+}

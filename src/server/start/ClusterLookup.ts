@@ -1,0 +1,183 @@
+/**
+ * Finds out which cluster a server belongs to: the cluster in its data directory, the new cluster
+ * that its options describe, or the cluster that it joins.
+ */
+import * as Effect from "effect/Effect"
+import { existsSync } from "node:fs"
+import { resolve } from "node:path"
+import * as Configuration from "../../domain/Configuration.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
+import type { Security } from "../../layers/client-protocol/RaftClientHttp.ts"
+import { lostDataAdvice } from "../../layers/peer/LostData.ts"
+import * as LostQuorum from "../../layers/storage/backups/LostQuorum.ts"
+import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
+import * as ClusterIdCorrection from "../../layers/storage/wal/ClusterIdCorrection.ts"
+import * as Recovery from "../../layers/storage/wal/Recovery.ts"
+import * as Segment from "../../layers/storage/wal/Segment.ts"
+import { RaftNode } from "../../services/RaftNode.ts"
+import { StorageError } from "../../services/Storage.ts"
+import { shellWord } from "../../services/text/Wording.ts"
+import * as ClusterName from "../ClusterName.ts"
+import { invalid, ServerError } from "../ServerError.ts"
+import * as ServerStorage from "../ServerStorage.ts"
+import type * as ClusterSettings from "../settings/ClusterSettings.ts"
+import { type Name, SettingNames } from "../settings/SettingNames.ts"
+import * as Join from "./Join.ts"
+import * as RefusedCopy from "./RefusedCopy.ts"
+
+/** The options that decide to which cluster a server belongs. */
+export interface Options<E> {
+  readonly cluster: ClusterSettings.Cluster
+  readonly directory: string
+  /** The name of the cluster, or `undefined` if the operator has given none. */
+  readonly givenName: string | undefined
+  /** The name of a new cluster. */
+  readonly name: string
+  /** With `join`: the server never votes. */
+  readonly learner: boolean
+  /** Reads the CA and the token for the request to join. */
+  readonly credentials: Effect.Effect<Security, E>
+}
+
+/** Returns the request of a server that wants to join a cluster. */
+const joinRequest = <E>(
+  { cluster: { id, url }, credentials, learner }: Options<E>,
+  { servers }: ClusterSettings.Joining
+) =>
+  Effect.map(credentials, (read): Join.Request => ({
+    id,
+    url,
+    becomes: learner ? "learner" : "voter",
+    servers,
+    credentials: read
+  }))
+
+/**
+ * The cluster has a voter of this id, so a server without data can't be that voter: its votes and
+ * acknowledged entries are lost.
+ */
+const lostDisk = (id: NodeId, directory: string): ServerError =>
+  new ServerError({
+    reason: "Directory",
+    message: `${id} is already a voter of this cluster, but ${directory} has no data. ${lostDataAdvice(id)}`
+  })
+
+/**
+ * Refuses to start between the steps of a recovery. Otherwise this server would begin with an empty
+ * directory, and the next start would not show that it ever had data.
+ */
+const interruptedRecovery = (directory: string, found: string): ServerError =>
+  new ServerError({
+    reason: "Directory",
+    message:
+      `a recovery of ${directory} was interrupted, and its result is in ${found}: run titan recover --data-dir ${
+        shellWord(directory)
+      } --as-single-node ` +
+      `--yes again, or move ${found} away`
+  })
+
+/** A directory that a start with a wrong id has left behind holds nothing that could be lost. */
+const unusedOfOther = ({ message, path, reason }: StorageError, owner: NodeId): StorageError =>
+  new StorageError({
+    reason,
+    path,
+    message: `${message}. If this server was started as ${owner} by mistake, empty the directory: it has no data`
+  })
+
+/**
+ * Reads the cluster id from the data directory. `isCorrectable`: the log has no vote and no entry,
+ * and its cluster id comes from the server's own list, not from a cluster that is to add it.
+ */
+const identityIn = Effect.fnUntraced(function*(directory: string, nodeId: NodeId) {
+  if (!existsSync(directory)) return undefined
+  const mark = yield* ServerStorage.readMark(directory)
+  if (mark !== undefined) return { clusterId: mark.clusterId, isCorrectable: false }
+  const [first, ...rest] = (yield* Segment.list(directory)).segments
+  if (first === undefined) return undefined
+  const { clusterId, nodeId: owner } = (yield* Segment.readHeader(first)).identity
+  if (rest.length > 0) return { clusterId, isCorrectable: false }
+  const unusedBy = (id: NodeId) => Effect.flatMap(Recovery.readHeaders([first], id), ClusterIdCorrection.unused)
+  const unused = yield* Effect.catch(unusedBy(nodeId), (error) =>
+    Effect.flatMap(
+      owner === nodeId ? Effect.undefined : Effect.orElseSucceed(unusedBy(owner), () => undefined),
+      (found) => Effect.fail(found === undefined ? error : unusedOfOther(error, owner))
+    ))
+  if (unused === undefined) return { clusterId, isCorrectable: false }
+  const hasWaited = unused.configuration !== undefined && Configuration.isUnknown(unused.configuration)
+  return { clusterId, isCorrectable: !hasWaited || (yield* ClusterName.read(directory)) !== undefined }
+})
+
+const otherName = (directory: string, stored: string, given: string, name: Name): ServerError =>
+  new ServerError({
+    reason: "Directory",
+    message: `${directory} holds data of cluster "${stored}", and ${
+      name("cluster")
+    } says "${given}". Nothing was changed. Start this server with ${name("cluster")} ${stored}, or give it another ${
+      name("directory")
+    } for cluster "${given}"`
+  })
+
+/** Fails if a name was given and differs from the name that the data was created with. */
+const checkName = Effect.fnUntraced(function*(directory: string, givenName: string | undefined) {
+  if (givenName === undefined) return
+  const stored = yield* ClusterName.read(directory)
+  if (stored !== undefined && stored !== givenName) {
+    return yield* otherName(directory, stored, givenName, yield* SettingNames)
+  }
+})
+
+/** Without this line, a misspelled `--data-dir` would look like the loss of all data. */
+const reportNew = (id: NodeId, directory: string) =>
+  Effect.annotateLogs(Effect.logInfo(`${resolve(directory)} has no data yet: this is a new server`), { node: id })
+
+/**
+ * Returns the id of the server's cluster: from its data directory, or else from its options, or
+ * from the cluster that it joins.
+ */
+export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>) {
+  const { cluster: { begins, id }, directory, givenName } = options
+  const interrupted = yield* LostQuorum.findInterrupted(directory)
+  if (interrupted !== undefined) return yield* interruptedRecovery(directory, interrupted)
+  yield* RefusedCopy.check(directory, id)
+  // Check before asking to join, or the cluster would get a member that never starts.
+  const misplaced = DisposableFolders.problem(directory, (yield* SettingNames)("directory"))
+  if (misplaced !== undefined) return yield* invalid(misplaced)
+  const identity = yield* identityIn(directory, id)
+  if (identity !== undefined && !identity.isCorrectable) {
+    yield* checkName(directory, givenName)
+    return { clusterId: identity.clusterId, isNew: false }
+  }
+  const report = identity === undefined ? reportNew(id, directory) : Effect.void
+  if (begins._tag === "Bootstrap") return yield* Effect.as(report, { clusterId: begins.clusterId, isNew: true })
+  const { clusterId, members } = yield* Join.ask(yield* joinRequest(options, begins))
+  if (identity?.clusterId === clusterId) return { clusterId, isNew: false }
+  if (members.some((member) => member.id === id && member.role === "voter")) return yield* lostDisk(id, directory)
+  // The file has the name of the cluster that this server was about to create.
+  if (identity !== undefined) yield* ClusterName.remove(directory)
+  return yield* Effect.as(report, { clusterId, isNew: true })
+})
+
+/**
+ * Asks the cluster again if the server was stopped after it created its data directory and before
+ * it got the cluster's configuration.
+ */
+export const joinIfUnknown = Effect.fnUntraced(function*<E>(options: Options<E>) {
+  const { begins } = options.cluster
+  const { clusterId, configuration } = yield* (yield* RaftNode).status
+  if (begins._tag === "Bootstrap" || !Configuration.isUnknown(configuration)) return
+  const answer = yield* Join.ask(yield* joinRequest(options, begins))
+  if (answer.clusterId === clusterId) return
+  const name = yield* SettingNames
+  return yield* new ServerError({
+    reason: "Directory",
+    message: `the data directory belongs to cluster ${clusterId}, but the servers of ${
+      name("join")
+    } belong to ${answer.clusterId}: correct ${name("join")} or ${name("directory")}`
+  })
+})
+
+/** Stores the cluster name if the cluster id was made from it. */
+export const storeName = <E>({ cluster: { begins }, directory, name }: Options<E>, clusterId: string) =>
+  begins._tag === "Bootstrap" && begins.clusterId === clusterId
+    ? ClusterName.ifPossible(ClusterName.write(directory, name))
+    : Effect.void

@@ -1,0 +1,35 @@
+/**
+ * Marks a data directory that was refused as a copy, with the file `refused`. The original has made
+ * promises since the copy was taken. Without the mark, a supervisor would restart the copy until
+ * the original is down for a moment, and the others would take it for a server that has moved.
+ */
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import { existsSync } from "node:fs"
+import { join } from "node:path"
+import type { NodeId } from "../../domain/NodeId.ts"
+import type { DiskRefused } from "../../layers/peer/connections/PeerInbox.ts"
+import * as WholeFile from "../../layers/storage/wal/WholeFile.ts"
+import { ServerError } from "../ServerError.ts"
+
+/** Only its presence counts. Its text is for the operator. */
+const fileName = "refused"
+
+/** Marks the directory if it is a copy. A failure is only logged: the server stops anyway. */
+export const mark = (directory: string, { isCopy, message }: DiskRefused): Effect.Effect<void> =>
+  isCopy === true
+    ? Effect.catch(WholeFile.write(directory, fileName, Buffer.from(`${message}\n`)), (error) =>
+      Effect.logError(error.message))
+    : Effect.void
+
+/** Fails if the directory has the mark. */
+export const check = (directory: string, id: NodeId): Effect.Effect<void, ServerError> =>
+  Effect.suspend(() => {
+    const path = join(directory, fileName)
+    if (!existsSync(path)) return Effect.void
+    const message =
+      `${directory} was refused as a copy, because two processes ran as ${id} or because it has forgotten entries; ${path} has the details. ` +
+      `It lacks what ${id} has stored since, so it must not run. If another process runs as ${id}, keep that one, and delete this directory. ` +
+      `Otherwise start a server with a new id and --join, and run titan member replace ${id} NEW=URL`
+    return Effect.fail(new ServerError({ reason: "Directory", message }))
+  })

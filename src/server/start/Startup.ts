@@ -1,0 +1,117 @@
+/**
+ * Prepares the start of a server, for `titan serve` and for `Server.layer`: checks its settings,
+ * loads its certificates and tokens, and finds out which cluster it belongs to.
+ */
+import * as Effect from "effect/Effect"
+import type * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
+import * as Origin from "../../layers/storage/backups/Origin.ts"
+import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
+import { permissionProblem } from "../../layers/storage/wal/File.ts"
+import type { SettingsError } from "../../services/errors/RaftErrors.ts"
+import type { StorageError } from "../../services/Storage.ts"
+import * as Assembly from "../Assembly.ts"
+import * as AutomaticBackups from "../background/AutomaticBackups.ts"
+import * as ServerArchive from "../background/ServerArchive.ts"
+import * as OpenFileLimit from "../ports/OpenFileLimit.ts"
+import * as Security from "../security/Security.ts"
+import { invalid, type ServerError } from "../ServerError.ts"
+import type * as ServerLayer from "../ServerLayer.ts"
+import * as ClusterSettings from "../settings/ClusterSettings.ts"
+import * as DatabaseSettings from "../settings/DatabaseSettings.ts"
+import { checkNumbers, type Description } from "../settings/NumberChecks.ts"
+import { type Complete, complete } from "../settings/ServerSettings.ts"
+import { SettingNames } from "../settings/SettingNames.ts"
+import * as ClusterLookup from "./ClusterLookup.ts"
+import { awaitPredecessor } from "./Takeover.ts"
+
+export { checkNumbers, type Description } from "../settings/NumberChecks.ts"
+
+const parseCluster = Effect.fnUntraced(function*(values: Complete, isTls: boolean) {
+  const { id, join = [], learner, peers = [] } = values
+  const name = yield* SettingNames
+  if (id === undefined) return yield* invalid(`${name("id")}: missing; give each server an id, such as n1`)
+  const parsed = ClusterSettings.parse({ ...values, id, join, peers, isTls, name })
+  if ("problem" in parsed) return yield* invalid(parsed.problem)
+  if (learner && join.length === 0) {
+    return yield* invalid(
+      `${name("learner")} needs ${name("join")}, because the first servers of a cluster are its voters`
+    )
+  }
+  return parsed.value
+})
+
+/** Checks all settings, and reads the migrations. Changes nothing. */
+export const check = Effect.fnUntraced(function*(description: Description) {
+  const denied = permissionProblem()
+  if (denied !== undefined) return yield* invalid(denied)
+  const values = complete(description.values)
+  const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
+  const raft = yield* checkNumbers(description)
+  const backups = yield* AutomaticBackups.parse(values, yield* SettingNames)
+  const archive = yield* ServerArchive.parse(values, description.archive, yield* SettingNames)
+  const databases = yield* DatabaseSettings.check(values, description.databases)
+  return { cluster, values, givenName: description.values.cluster, raft, backups, archive, databases }
+})
+
+export type Checked = Effect.Success<ReturnType<typeof check>>
+
+/** A server that can start. */
+export interface Prepared<E = never> {
+  readonly composition: ServerLayer.StoreOptions & { readonly security: Security.Open }
+  readonly membership: ClusterLookup.Options<E>
+  /** The server has no data yet. */
+  readonly isNew: boolean
+}
+
+/**
+ * Loads the files. A server that joins a cluster asks it with the token, and waits for the answer.
+ */
+export const prepare = Effect.fnUntraced(function*<E = never>(
+  { archive, backups, cluster, databases, givenName, raft, values }: Checked,
+  token: Effect.Effect<RaftClientHttp.Security["token"], E>
+): Effect.fn.Return<Prepared<E>, StorageError | SettingsError | ServerError | E> {
+  const { connectionsMax, waitingBytesMax, waitingRequestsMax } = values
+  const limits = yield* OpenFileLimit.withinFileLimit(
+    { connectionsMax, waitingRequestsMax, waitingBytesMax },
+    cluster.id
+  )
+  const security = yield* Security.open(cluster, values)
+  const { allowedHosts = [], directory, learner, logSegmentBytes, peerProtocol, valueBytesMax } = values
+  const membership: ClusterLookup.Options<E> = {
+    cluster,
+    directory,
+    name: values.cluster,
+    givenName,
+    learner,
+    credentials: Effect.map(
+      token,
+      (token) => ({ tls: { ca: security.tls && String(security.tls.options().ca) }, token })
+    )
+  }
+  yield* awaitPredecessor(directory, cluster)
+  const { clusterId, isNew } = yield* ClusterLookup.findClusterId(membership)
+  for (const kept of [backups?.directory, archive?.directory]) {
+    if (kept !== undefined) yield* DisposableFolders.warn(kept)
+  }
+  const composition = {
+    cluster,
+    clusterId,
+    directory,
+    backups,
+    archive: archive && { ...archive, origin: yield* Origin.read(directory) },
+    databases,
+    token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
+    allowedHosts,
+    forwardAll: values.forwardAll,
+    ignoreMemory: values.ignoreMemory,
+    holdUpgrades: values.holdUpgrades,
+    settings: raft,
+    valueBytesMax,
+    logSegmentBytes,
+    peerProtocol,
+    limits,
+    storeLimits: Assembly.storeLimits(values),
+    security
+  }
+  return { composition, membership, isNew }
+})

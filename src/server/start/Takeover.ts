@@ -1,0 +1,33 @@
+/** Lets a server take over from a process that still has its data directory and its ports. */
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import { createServer } from "node:net"
+import { awaitFree } from "../../layers/storage/wal/DirectoryLock.ts"
+import type { StorageError } from "../../services/Storage.ts"
+import type { Cluster, Place } from "../settings/ClusterSettings.ts"
+
+/** The system frees the ports of a killed process shortly after its directory. */
+const portAttempts = { schedule: Schedule.spaced("50 millis"), times: 20 }
+
+const probe = ({ host, port }: Place): Effect.Effect<void, "InUse"> =>
+  Effect.callback((resume) => {
+    const server = createServer((socket) => socket.destroy())
+    server.once("error", ({ code }: NodeJS.ErrnoException) =>
+      resume(code === "EADDRINUSE" ? Effect.fail("InUse") : Effect.void))
+    // Without `exclusive`, a worker of node:cluster would ask its parent for the port.
+    server.listen({ host, port, exclusive: true }, () =>
+      server.close(() => resume(Effect.void)))
+  })
+
+/** Waits for the previous process, if there is one. Listening reports a port that stays in use. */
+export const awaitPredecessor = Effect.fnUntraced(
+  function*(
+    directory: string,
+    { etcd, listen }: Pick<Cluster, "etcd" | "listen">
+  ): Effect.fn.Return<void, StorageError> {
+    if (!(yield* awaitFree(directory))) return
+    for (const place of etcd === undefined ? [listen] : [listen, etcd]) {
+      yield* Effect.ignore(Effect.retry(probe(place), portAttempts))
+    }
+  }
+)

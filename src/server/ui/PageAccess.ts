@@ -1,0 +1,99 @@
+/**
+ * Access control of the dashboard, whose requests come from a web page. Other pages must not use
+ * it, so a request is refused unless the browser says that this server has sent its page.
+ *
+ * Without tokens, the dashboard also answers only on its own machine. The check of the `Host`
+ * header then keeps out pages whose own name was made to resolve to this server.
+ */
+import * as Effect from "effect/Effect"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Option from "effect/Option"
+import { isLoopbackAddress } from "../../layers/http/LoopbackAddress.ts"
+import * as RequestBody from "../../layers/http/RequestBody.ts"
+import { requestPath } from "../../layers/http/RequestUrl.ts"
+import type * as Tokens from "../../layers/http/Tokens.ts"
+import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
+import * as AccessControl from "../api/AccessControl.ts"
+import { type Answer, isRead, type Request } from "../api/Responses.ts"
+import * as PageFiles from "./PageFiles.ts"
+
+/** Other sites can't send this header, because no response of this server allows them to. */
+const changesHeader = "titan-changes"
+
+/** Returns true if a browser shows the answer instead of passing it to a program. */
+const isShown = ({ headers }: Request): boolean => headers["accept"]?.includes("text/html") === true
+
+/** `message` contains no text of the request, so it is safe in HTML. */
+const htmlOf = (message: string): string =>
+  `<!doctype html>
+<html lang="en">
+<head><meta charset="utf-8"><meta name="color-scheme" content="light dark"><title>Titan</title></head>
+<body><h1>Titan</h1><p>${message}</p></body>
+</html>
+`
+
+const refusal = (request: Request, message: string): Effect.Effect<Answer> => {
+  const answer = isShown(request)
+    ? HttpServerResponse.text(htmlOf(message), { status: 403, contentType: "text/html; charset=utf-8" })
+    : ErrorResponse.json({ _tag: "Forbidden", message, outcome: ErrorResponse.refusedOutcome(request) })
+  return Effect.as(RequestBody.drain(request), answer)
+}
+
+/**
+ * Returns true if the browser says that another site's page sends the request. Browsers leave out
+ * `Sec-Fetch-Site` without TLS, except on their own machine. `Origin` then has to match `Host`,
+ * which some proxies change.
+ */
+const isForeign = ({ headers }: Request): boolean => {
+  const { host = "", origin } = headers
+  const site = headers["sec-fetch-site"]
+  if (site !== undefined) return site !== "same-origin" && site !== "none"
+  if (origin === undefined) return false
+  const url = URL.parse(origin)
+  // Both have the same default port, which browsers leave out.
+  return url === null || url.host !== URL.parse(`${url.protocol}//${host}`)?.host
+}
+
+/**
+ * Returns true if a reader follows a link to the dashboard, for example from a wiki or from another
+ * server's dashboard. The files contain no data, and the other page can't read or frame them.
+ */
+const isLinkToPage = (request: Request): boolean =>
+  isRead(request) && (requestPath(request) === "/ui/" || PageFiles.isFile(requestPath(request))) &&
+  request.headers["sec-fetch-mode"] === "navigate" && request.headers["sec-fetch-dest"] === "document"
+
+const isLocalHost = (header: string): boolean => {
+  const host = AccessControl.parseHost(header)
+  return host === "localhost" || host.endsWith(".localhost") || isLoopbackAddress(host.replace(/^\[|\]$/g, ""))
+}
+
+/** Returns true if the request comes from this machine, and not through a proxy. */
+const isFromHere = ({ headers, remoteAddress }: Request): boolean =>
+  Option.exists(remoteAddress, isLoopbackAddress) &&
+  isLocalHost(headers["host"] ?? "") &&
+  !Object.keys(headers).some((name) => /^(?:forwarded|via|x-real-ip|x-forwarded-.*)$/.test(name))
+
+/**
+ * Returns the refusal of a request that the dashboard's own page has not sent, or may not send from
+ * its machine. Returns `undefined` if the request is allowed.
+ */
+export const refuse = (request: Request, tokens: Tokens.Tokens | undefined): Effect.Effect<Answer> | undefined => {
+  if (tokens === undefined && !isFromHere(request)) {
+    return refusal(
+      request,
+      "Without tokens, the dashboard opens only on the machine of the server, at 127.0.0.1 and the server's port. " +
+        "To open it from elsewhere, run titan token new --name operator --role admin --tokens FILE, and start all servers with --tokens FILE."
+    )
+  }
+  if (isForeign(request) && !isLinkToPage(request)) {
+    return refusal(
+      request,
+      "This request comes from a page of another site, which may not use the dashboard. " +
+        "If it comes from the dashboard through a proxy, the proxy must pass on the header Host."
+    )
+  }
+  if (!isRead(request) && request.headers[changesHeader] !== "enabled") {
+    return refusal(request, `A request below /ui that changes something needs the header ${changesHeader}: enabled.`)
+  }
+  return undefined
+}

@@ -1,0 +1,82 @@
+/**
+ * The messages from a server to the dashboard, which the server sends at `/ui/cluster` as
+ * server-sent events: `access` with the permissions of the token, if there is one, then `view`
+ * several times a second, `timeline` with all recent events at the beginning, and `events` whenever
+ * there are new ones.
+ */
+import type { Description } from "../../layers/kv/KeyValueClient.ts"
+import type { Obstacle } from "../../services/errors/Obstacle.ts"
+import type { Role } from "../../services/errors/RaftErrors.ts"
+import type { ServerEvent } from "../../services/status/ServerEvent.ts"
+import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
+
+/** The data for which a limited token has a role. */
+export interface Reach {
+  /** Prefixes of keys, with one character for each byte. They include those of queues and locks. */
+  readonly prefixes: ReadonlyArray<string>
+  readonly databases: ReadonlyArray<{ readonly name: string; readonly isPrefix: boolean }>
+}
+
+export interface Limits {
+  /** The name of the token. */
+  readonly name: string
+  /** The rights as the tokens file spells them. */
+  readonly rights: ReadonlyArray<string>
+  readonly read: Reach
+  readonly write: Reach
+}
+
+export interface TokenAccess {
+  readonly role: Role
+  /** Absent for a token without limits. */
+  readonly limits?: Limits
+}
+
+/** One server of the cluster, as another one sees it. */
+export interface ServerView {
+  readonly id: string
+  readonly url: string | null
+  /** Its part in the configuration, or null for a server that has been removed. */
+  readonly member: Member["role"] | null
+  /** The last status that it reported, or null if it has never answered. */
+  readonly status: ServerStatus | null
+  /** Why it doesn't answer, or null while it does. */
+  readonly problem: string | null
+  /** The kind of the problem, if it is known. */
+  readonly obstacle?: Obstacle
+  /** Milliseconds since its last answer: 0 while it answers, null if it never has. */
+  readonly silentMs: number | null
+}
+
+/** The size and the limit of the key-value store. */
+export interface StoreView
+  extends Pick<Description, "revision" | "compactedRevision" | "keys" | "leases" | "bytes" | "historyBytes">
+{
+  /** The limit of `bytes`. Null for a store without a limit. */
+  readonly bytesMax: number | null
+}
+
+export interface ClusterView {
+  readonly clusterId: string
+  /** The server that has collected this view. */
+  readonly viewedFrom: string
+  /** The wall clock of that server, in milliseconds since 1970. */
+  readonly timeMs: number
+  /** The leader of the latest term that a reachable server knows. */
+  readonly leader: string | null
+  readonly servers: ReadonlyArray<ServerView>
+  /** Committed entries per second, or null without a leader. */
+  readonly writesPerSecond: number | null
+  /** The mean time in which the leader committed an entry, or null if there was none. */
+  readonly commitMs: number | null
+  /** Null if the servers run another state machine, or if no leader answers. */
+  readonly store: StoreView | null
+}
+
+/**
+ * An event in the recent past of the cluster. It replaces an earlier event with the same `id`, for
+ * example when a candidate becomes the leader.
+ */
+export type ClusterEvent = ServerEvent
+
+export type ClusterEventKind = ServerEvent["kind"]

@@ -1,0 +1,152 @@
+/**
+ * The answers of the routes for scheduled jobs and queues, as JSON. Times are in milliseconds since
+ * 1970.
+ */
+import type { StoredJob } from "../../../features/queue/client/lookup/JobLookup.ts"
+import type { Counts } from "../../../features/queue/JobQueue.ts"
+import type { JobError } from "../../../features/queue/model/AttemptErrors.ts"
+import type { JobStep, Relatives, StoredOptions } from "../../../features/queue/model/Job.ts"
+
+/** The answer if nothing has changed since the answer with the `tag` that the page sends. */
+export interface Unchanged {
+  readonly isUnchanged: true
+}
+
+export interface Live {
+  readonly isUnchanged?: undefined
+  /** Goes into the parameter `since` of the next request. */
+  readonly tag: string
+  /** The clock of the server. */
+  readonly timeMs: number
+}
+
+export interface RunView {
+  readonly atMs: number
+  readonly status: "running" | "finished" | "failed" | "interrupted"
+  /** Names the program that has run it, or "". */
+  readonly label: string
+  readonly startedMs: number
+  readonly endedMs: number | null
+  readonly error: string | null
+  readonly starts: number
+}
+
+export interface ScheduledJobView {
+  readonly name: string
+  readonly schedule: string
+  readonly timeZone: string
+  readonly isPaused: boolean
+  readonly last: RunView | null
+  readonly nextMs: number | null
+  /** The latest time that has come without a run. */
+  readonly dueMs: number | null
+  /** The labels of the programs that have the job, or null if they are not known. */
+  readonly programs: ReadonlyArray<string> | null
+}
+
+export interface ScheduledJobs extends Live {
+  readonly jobs: ReadonlyArray<ScheduledJobView>
+}
+
+/** The answer for one job. `job` is null if somebody has deleted it. */
+export interface ScheduledJobRuns extends Live {
+  readonly job: ScheduledJobView | null
+  /** The latest first. */
+  readonly runs: ReadonlyArray<RunView>
+  readonly planned: ReadonlyArray<number>
+}
+
+export interface QueueView extends Counts {
+  readonly name: string
+}
+
+export interface Queues extends Live {
+  readonly queues: ReadonlyArray<QueueView>
+  /** The parameter `after` of the next page, or null at the end. */
+  readonly next: string | null
+}
+
+/** JSON has no `undefined`. */
+export type WithNulls<A> = { readonly [K in keyof A]: undefined extends A[K] ? Exclude<A[K], undefined> | null : A[K] }
+
+/** A job of a queue. Long payloads and results are null in lists. */
+export interface QueuedJobView extends WithNulls<Omit<StoredJob, "at" | "payload" | "header">> {
+  readonly attemptsMax: number | null
+  /** The options with which the job was added. */
+  readonly terms: StoredOptions | null
+  /** When a delayed job is due, when a running one has begun, or when the job has ended. */
+  readonly atMs: number | null
+  /** JSON. */
+  readonly payload: string | null
+  /** True if the payload or the result was left out because it is long. */
+  readonly isCut: boolean
+}
+
+export interface QueuedJobs extends Live {
+  readonly queue: QueueView
+  readonly jobs: ReadonlyArray<QueuedJobView>
+  /** The parameter `after` of the next page, or null at the end. */
+  readonly next: string | null
+}
+
+export interface QueueScheduleView {
+  readonly name: string
+  readonly schedule: string
+  readonly timeZone: string
+  /** JSON, or the start of it. */
+  readonly payload: string
+  /** Null if the schedule has no further time. */
+  readonly nextMs: number | null
+}
+
+export interface QueueSchedules extends Live {
+  readonly schedules: ReadonlyArray<QueueScheduleView>
+  /** The parameter `after` of the next page, or null at the end. */
+  readonly next: string | null
+}
+
+export interface StepView extends Omit<JobStep, "at" | "result"> {
+  readonly atMs: number | null
+  /** JSON, or the start of it. */
+  readonly result: string | null
+}
+
+/** The steps, the flow, the errors and the log of a job. */
+export interface JobActivity extends Live {
+  /** One page of the history, the oldest first. */
+  readonly steps: ReadonlyArray<StepView>
+  /** The position of the first of these steps, from 0. */
+  readonly stepsFrom: number
+  readonly stepCount: number
+  /** Names the open waits of all pages. */
+  readonly waitsFor: string | null
+  readonly parent: NonNullable<Relatives["parent"]> | null
+  /** Some of the children, those that have not completed first. */
+  readonly children: NonNullable<Relatives["children"]>
+  readonly childCount: number
+  /** The number of children that have completed. */
+  readonly completed: number
+  /** Names the failed job below this one that keeps it waiting. */
+  readonly failure: string | null
+  /** The errors of its attempts, the oldest first. */
+  readonly errors: ReadonlyArray<JobError & { readonly attempt: number; readonly atMs: number }>
+  readonly logs: ReadonlyArray<string>
+}
+
+/** The request that adds a job. */
+export interface NewJob {
+  readonly queue: string
+  /** JSON, as text, so that no digits of large numbers are lost. */
+  readonly payload: string
+  /** The options of `add`, and `groupLimit`. */
+  readonly options: Readonly<Record<string, unknown>>
+}
+
+/** The answer to a change of many jobs. */
+export interface JobsChanged {
+  readonly count: number
+  /** The workflows that can't be retried, including those of earlier answers. Absent if 0. */
+  readonly refused?: number
+  /** The field `upTo` of the next request, or null if all jobs are done. */
+  readonly upTo: string | null
+}

@@ -1,0 +1,169 @@
+/** Effect's own timers in the handler of a workflow. */
+import { assert, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as References from "effect/References"
+import * as Schedule from "effect/Schedule"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import * as Lock from "../../../../../../src/features/coordination/Lock.ts"
+import * as JobQueue from "../../../../../../src/features/queue/JobQueue.ts"
+import { KeyValueClient } from "../../../../../../src/layers/kv/KeyValueClient.ts"
+import * as TestCluster from "../../../../../../src/testing/TestCluster.ts"
+
+type Task = Effect.Effect<unknown, unknown, KeyValueClient>
+
+const start = Effect.fnUntraced(
+  function*(handler: (job: JobQueue.WorkflowJob, step: (name: string, ms?: number) => Task) => Task) {
+    const jobs = yield* JobQueue.make<string, unknown>({ name: "jobs", keep: "9 days", attempts: 2 })
+    const done: Array<string> = []
+    let runs = 0
+    yield* Effect.forkScoped(jobs.workflow((_, job) => {
+      runs++
+      return handler(job, (name, ms = 0) => job.step(name, Effect.delay(Effect.sync(() => done.push(name)), ms)))
+    }))
+    yield* jobs.add("", { id: "a" })
+    const stateAfter = (ms: number) =>
+      Effect.andThen(TestClock.adjust(ms), Effect.map(jobs.get("a"), (job) => Option.getOrThrow(job).state))
+    return { done, jobs, runs: () => runs, stateAfter }
+  }
+)
+
+const simulated = <A, E, R>(test: Effect.Effect<A, E, R>) =>
+  test.pipe(
+    Effect.scoped,
+    Effect.provide(TestCluster.layer({ seed: 1, size: 1 })),
+    Effect.provideService(References.MinimumLogLevel, "None")
+  )
+
+const hour = 3_600_000
+
+it.effect("no timeout overtakes a stored payment", () =>
+  simulated(Effect.gen(function*() {
+    const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      const report = Effect.timeoutOrElse(step("report", 60_000), { duration: 10_000, orElse: () => step("cache") })
+      const payments = Effect.forEach([1, 2, 3], (i) => Effect.timeoutOption(step(`pay ${i}`, 4000), 5000))
+      const [, paid] = yield* Effect.all([report, payments], { concurrency: 2 })
+      yield* job.sleep("settle", 5000)
+      yield* step(`ship ${paid.filter(Option.isSome).length}`)
+    }))
+    assert.deepStrictEqual([yield* stateAfter(60_000), done.at(-1)], ["completed", "ship 3"])
+  })))
+
+it.effect.each([[5000, false], [600_000, false], [5000, true], [60_000, true]] as const)(
+  "a retry goes on beside a deadline; pause and jitter: %j",
+  ([ms, hasJitter]) =>
+    simulated(Effect.gen(function*() {
+      let tries = 0
+      const { done, stateAfter } = yield* start((job, step) => {
+        const ship = job.step("ship", Effect.suspend(() => ++tries < 3 ? Effect.fail("busy") : Effect.void), {
+          attempts: 1
+        })
+        const pauses = hasJitter ? Schedule.jittered(Schedule.spaced(ms)) : Schedule.spaced(ms)
+        return Effect.raceFirst(
+          Effect.retry(ship, pauses),
+          Effect.andThen(job.sleep("deadline", 2.6 * ms), step("refund"))
+        )
+      })
+      assert.deepStrictEqual([yield* stateAfter(hour / 2), tries, done], ["completed", 3, []])
+    }))
+)
+
+it.effect("a long timeout holds no worker, and keeps its time through later runs", () =>
+  simulated(Effect.gen(function*() {
+    const { done, stateAfter } = yield* start((job, step) =>
+      Effect.timeoutOrElse(Effect.andThen(job.sleep("first", hour), job.waitFor("go")), {
+        duration: 2 * hour,
+        orElse: () => step("late")
+      })
+    )
+    assert.deepStrictEqual(yield* Effect.forEach([2 * hour - 5000, 10_000], stateAfter), ["delayed", "completed"])
+    assert.deepStrictEqual(done, ["late"])
+    const { items } = yield* (yield* KeyValueClient).range({ prefix: "_titan/" })
+    // Later versions must give the timer the same name.
+    assert.include(items.map(({ value }) => new TextDecoder().decode(value)).join(), `["fired","ZvHs6XGWRS05",`)
+  })))
+
+it.effect("a heartbeat wakes its waiting job less and less often", () =>
+  simulated(Effect.gen(function*() {
+    const { runs, stateAfter } = yield* start((job) =>
+      Effect.raceFirst(job.sleep("day", 24 * hour), Effect.repeat(job.progress("alive"), Schedule.spaced(3000)))
+    )
+    assert.deepStrictEqual(yield* Effect.forEach([23 * hour, hour + 20_000], stateAfter), ["delayed", "completed"])
+    assert.isBelow(runs(), 40)
+  })))
+
+it.effect("the timers of a lock neither keep nor wake its job", () =>
+  simulated(Effect.gen(function*() {
+    const { runs, stateAfter } = yield* start((job) => Lock.withLock("order", () => job.sleep("wait", hour)))
+    assert.deepStrictEqual([yield* stateAfter(3000), yield* stateAfter(hour), runs()], ["delayed", "completed", 2])
+  })))
+
+it.effect("a timeout that has failed an attempt begins again in the next one", () =>
+  simulated(Effect.gen(function*() {
+    const { done, stateAfter } = yield* start((job, step) =>
+      Effect.timeout(step("pay", job.attempt === 1 ? hour : 1000), 5000)
+    )
+    assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", ["pay"]])
+  })))
+
+it.effect("an outage neither times out a step nor fails a report", () =>
+  simulated(Effect.gen(function*() {
+    const cluster = yield* TestCluster.TestCluster
+    const { done, stateAfter } = yield* start((job, step) =>
+      Effect.all([
+        Effect.timeout(Effect.andThen(step("pay", 2000), step("ship", 1000)), 5000),
+        job.step("report", Effect.delay(job.progress(1), 2000), { attempts: 1 })
+      ], { concurrency: 2 })
+        .pipe(Effect.catch(() => step("refund")))
+    )
+    yield* Effect.all([TestClock.adjust(1000), cluster.crash("n1"), TestClock.adjust(15_000), cluster.restart("n1")])
+    assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", ["pay", "ship"]])
+  })))
+
+it.effect("a refused message reaches no `catch`", () =>
+  simulated(Effect.gen(function*() {
+    const { done, jobs, stateAfter } = yield* start((job, step) =>
+      Effect.catch(job.waitFor("go", { schema: Schema.Int }), () => step("refund"))
+    )
+    yield* Effect.all([jobs.send("a", "go", "one"), stateAfter(5000), jobs.send("a", "go", 1)])
+    assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", []])
+  })))
+
+it.effect("a replay skips a pause, so that the timeout around it has not run out", () =>
+  simulated(Effect.gen(function*() {
+    const { done, stateAfter } = yield* start((job, step) =>
+      Effect.timeoutOption(
+        Effect.all([step("pay"), Effect.sleep(40_000), job.sleep("nap", 5000), step("ship")]),
+        60_000
+      )
+    )
+    assert.deepStrictEqual([yield* stateAfter(50_000), done], ["completed", ["pay", "ship"]])
+  })))
+
+it.effect.each([Schedule.spaced, Schedule.fixed])(
+  "a schedule sees the time of the history: case %#",
+  (every) =>
+    simulated(Effect.gen(function*() {
+      let tries = 0
+      const { stateAfter } = yield* start((job) => {
+        const ship = job.step("ship", Effect.delay(Effect.failSync(() => ++tries), 300), { attempts: 1 })
+        const pauses = every(20_000).pipe(Schedule.upTo({ duration: 50_000 }))
+        return Effect.raceFirst(Effect.ignore(Effect.retry(ship, pauses)), job.sleep("deadline", hour))
+      })
+      assert.deepStrictEqual([yield* stateAfter(70_000), tries], ["completed", 4])
+    }))
+)
+
+it.effect("a replay shows the time at which a late run has got its outcome", () =>
+  simulated(Effect.gen(function*() {
+    const cluster = yield* TestCluster.TestCluster
+    const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      yield* Effect.timeout(job.sleep("offer", 5000), hour)
+      const isLate = (yield* Clock.currentTimeMillis) > 15_000
+      yield* Effect.andThen(job.sleep("nap", 5000), step(isLate ? "refund" : "ship"))
+    }))
+    yield* Effect.all([TestClock.adjust(3000), cluster.crash("n1"), TestClock.adjust(15_000), cluster.restart("n1")])
+    assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", ["refund"]])
+  })))

@@ -1,0 +1,75 @@
+import { DatabaseSync } from "node:sqlite"
+import { describe, expect, it } from "vitest"
+import type { Statement } from "../../../../src/features/sql/model/Messages.ts"
+import { brief, workOf } from "../engine/work.ts"
+import { committedOf } from "./copy.ts"
+import { opened } from "./opened.ts"
+
+const schema = "create table t (a unique)"
+const insert = (a: number, verb = "insert") => workOf([`${verb} into t values (${a}) returning a`])
+
+describe("the writer", () => {
+  it("runs a command at most twice, however many later ones roll back the transaction", () => {
+    const copy = opened(schema)
+    let asked = 0
+    copy.store = () => ({ isDone: ++asked > 0, reply: new Uint8Array() })
+    const works = [insert(1), ...Array.from({ length: 5 }, () => insert(1, "insert or rollback")), insert(2)]
+    const commands = copy.commands(...works).with(0, committedOf(2, insert(1), { schema: 1, sqlite: 0 }, Buffer.of(1)))
+    expect(copy.apply(commands).map(({ _tag }) => _tag)).toEqual(["Done", ...Array(5).fill("Failed"), "Done"])
+    expect([asked, copy.read("select * from t")]).toEqual([2, [[1], [2]]])
+  })
+
+  it("goes on after a rowid that is too large for a number", () => {
+    const copy = opened(schema)
+    expect(copy.commit(workOf([`insert into t (rowid) values (${2n ** 60n})`])))
+      .toMatchObject({ results: [{ lastInsertRowid: 2n ** 60n }] })
+    expect(copy.write("insert into t values (1) returning rowid")).toEqual([[2n ** 60n + 1n]])
+  })
+
+  it("keeps a reply that is longer than a row may be", () => {
+    const copy = opened(schema)
+    copy.store = () => ({ isDone: false, reply: new Uint8Array(9 << 20) })
+    const commands = [committedOf(2, insert(1), { schema: 1, sqlite: 0 }, Buffer.of(1))]
+    expect(copy.apply(commands).map(brief)).toEqual(["StoreRefused"])
+    copy.restart()
+    expect(copy.apply(commands).map(brief)).toEqual(["StoreRefused"])
+  })
+
+  it("throws an error of its machine, and applies the command at the next attempt", () => {
+    const copy = opened(schema)
+    const commands = copy.commands(insert(1))
+    using other = new DatabaseSync(copy.path)
+    other.exec("begin immediate")
+    expect(() => copy.apply(commands)).toThrow("locked")
+    other.exec("rollback")
+    expect(copy.apply(commands).map(brief)).toEqual([[[1]]])
+  })
+
+  it("begins again if its caller has given up a command that waited for the store", () => {
+    const copy = opened(schema)
+    const commands = [committedOf(2, insert(1), { schema: 1, sqlite: 0 }, Buffer.of(1))]
+    expect(copy.writer.apply(commands, 1, 0)._tag).toBe("Store")
+    expect(copy.apply(commands).map(brief)).toEqual([[[1]]])
+  })
+
+  it("stops for a file that belongs to another log", () => {
+    const copy = opened(schema)
+    expect(() => copy.apply([{ index: 1, term: 2, command: new Uint8Array() }])).toThrow("does not belong")
+  })
+
+  describe("with an older SQLite than the leader", () => {
+    const apply = (statement: Statement): unknown =>
+      opened("create virtual table f using fts5 (a)")
+        .apply([committedOf(2, workOf([statement]), { schema: 1, sqlite: 9_000_000 })]).map(brief)[0]
+
+    it("stops at a statement that it can't compile, also in a transaction", () => {
+      expect(() => apply({ sql: "upsert f", values: [] })).toThrow("newer version of SQLite")
+      expect(() => apply({ sql: "upsert f", values: [], seen: { changes: 1 } })).toThrow("newer version of SQLite")
+    })
+
+    it("goes on after errors that the leader has too", () => {
+      expect(apply({ sql: "select * from f where f match ?", values: ["a AND"] })).toMatch(/syntax error/)
+      expect(apply({ sql: "upsert f", values: [], seen: { code: 1 } })).toEqual([])
+    })
+  })
+})
