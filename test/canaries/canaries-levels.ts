@@ -96,7 +96,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "FL1i",
     rule: "levels",
     bug: "clients don't mark new commands, and earlier versions of a program execute them without their new fields",
-    file: "src/services/machine/versions/CommandLevels.ts",
+    file: "src/services/machine/compatibility/CommandLevels.ts",
     find: "return level === 0 ? content : marked(content, level)",
     replace: "return level >= 0 ? content : marked(content, level)",
     caughtBy: "tests",

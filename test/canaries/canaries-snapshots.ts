@@ -74,7 +74,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "B2d",
     rule: "snapshot",
     bug: "a snapshot of a reducer contains another state than that at the time of taking it",
-    file: "src/services/machine/typed/RunningVersion.ts",
+    file: "src/services/machine/versions/RunningVersion.ts",
     find: "const state = content.write(held.state,",
     replace: "const state = content.write(this.current.definition.reducer.initial,",
     caughtBy: "tests",

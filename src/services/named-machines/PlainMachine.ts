@@ -12,7 +12,7 @@ import * as JsonDraft from "../machine/json/JsonDraft.ts"
 import { asJsonText } from "../machine/state/StateContent.ts"
 import * as Definition from "../machine/typed/Definition.ts"
 import * as TypedGrowth from "../machine/typed/TypedGrowth.ts"
-import { calling } from "../machine/typed/VersionConversion.ts"
+import { calling } from "../machine/versions/VersionConversion.ts"
 import * as StateMachine from "../StateMachine.ts"
 import * as PlainContext from "./PlainContext.ts"
 

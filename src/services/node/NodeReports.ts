@@ -21,7 +21,7 @@ import * as ReadRequests from "./requests/ReadRequests.ts"
 import type { SnapshotWork } from "./snapshots/SnapshotWork.ts"
 import type { ApplyMonitor } from "./stalls/ApplyMonitor.ts"
 import type { DiskMonitor } from "./stalls/DiskMonitor.ts"
-import type { VersionSwitches } from "./versions/VersionSwitches.ts"
+import type { VersionSwitches } from "./upgrades/Upgrades.ts"
 import type { PendingRequests } from "./waiting/PendingRequests.ts"
 
 interface Parts {

@@ -12,7 +12,7 @@ import { isJsonText, unorderedJson } from "../../services/machine/state/StateCon
 import { encodingOf, eventConverter } from "../../services/machine/subscriptions/EventHistory.ts"
 import { commandConverter, type Definition } from "../../services/machine/typed/Definition.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
-import { calling } from "../../services/machine/typed/VersionConversion.ts"
+import { calling } from "../../services/machine/versions/VersionConversion.ts"
 import { attempted } from "../history/Replay.ts"
 import { ifOnPurpose, isBug, type IsRefusal } from "../rules/Bugs.ts"
 import { demand, Violation } from "../rules/Violation.ts"

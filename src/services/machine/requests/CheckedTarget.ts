@@ -7,8 +7,8 @@ import { isPassing } from "../encoding/Envelope.ts"
 import * as NamedRequests from "../encoding/NamedRequests.ts"
 import type { Malformed } from "../encoding/Reply.ts"
 import { isPositionQuery } from "../encoding/SubscriptionMessages.ts"
-import { finder } from "./Conversation.ts"
-import { type Dialects, nearest } from "./Terms.ts"
+import { finder } from "./LayoutNegotiation.ts"
+import { type Dialects, nearest } from "./Layouts.ts"
 
 interface Target<E1, E2, E3, E4> {
   readonly propose: (command: Uint8Array) => Effect.Effect<Uint8Array, E1>

@@ -7,7 +7,7 @@ import type { Service } from "../interface/Machine.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { RequestKind } from "../interface/Requests.ts"
 import { higher, namedRole } from "../interface/RequiredRoles.ts"
-import type { Addressee } from "./Terms.ts"
+import type { Addressee } from "./Layouts.ts"
 import { type Translated, Translator } from "./Translator.ts"
 
 export interface Received extends Translated {

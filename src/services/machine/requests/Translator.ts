@@ -12,8 +12,8 @@ import { isPositionQuery, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { RequestKind } from "../interface/Requests.ts"
 import { namedRole } from "../interface/RequiredRoles.ts"
-import * as Agreement from "./Agreement.ts"
-import * as Terms from "./Terms.ts"
+import * as Agreement from "./LayoutCheck.ts"
+import * as Terms from "./Layouts.ts"
 
 export interface Translated {
   readonly command: Uint8Array

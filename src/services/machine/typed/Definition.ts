@@ -8,7 +8,7 @@ import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { overBytes } from "../encoding/ValueCodec.ts"
 import type { Service } from "../interface/Machine.ts"
-import type { Dialects } from "../requests/Terms.ts"
+import type { Dialects } from "../requests/Layouts.ts"
 import type { StateContent } from "../state/StateContent.ts"
 import type { OwnLimit } from "./TypedGrowth.ts"
 

@@ -5,9 +5,9 @@
 import * as Effect from "effect/Effect"
 import type { Term } from "../../../domain/Entry.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
+import { refusing } from "../../machine/compatibility/StartupCheck.ts"
 import type { Leader } from "../../machine/interface/Extensions.ts"
 import type { StateMachine } from "../../machine/interface/Machine.ts"
-import { refusing } from "../../machine/versions/StartupCheck.ts"
 import type { StorageError } from "../../Storage.ts"
 
 /**

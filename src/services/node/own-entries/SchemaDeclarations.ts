@@ -2,7 +2,7 @@
  * Lets a new leader declare the schema of its commands before the first of them, if other servers
  * need that (`CommandGuard.ts`), and keeps commands that it can't read out of the log.
  */
-import type { Schemas } from "../../machine/versions/StartupCheck.ts"
+import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
 import type { Source } from "./OwnEntries.ts"
 
 export const make = ({ guard, refusalOf }: Schemas): Source => {

@@ -7,9 +7,9 @@
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { refusing } from "../../machine/compatibility/StartupCheck.ts"
+import { refused } from "../../machine/compatibility/StateRestoring.ts"
 import { isFailure } from "../../machine/encoding/Reply.ts"
-import { refusing } from "../../machine/versions/StartupCheck.ts"
-import { refused } from "../../machine/versions/StateRestoring.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import { unnamed } from "../../status/StateComparison.ts"
 import type { Recovered, Storage, StorageError } from "../../Storage.ts"

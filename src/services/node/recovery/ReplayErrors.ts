@@ -1,7 +1,7 @@
 /** Words the errors of a replay, which shares its checks with a running node. */
 import * as Effect from "effect/Effect"
+import { CommandUnreadable } from "../../machine/compatibility/CommandGuard.ts"
 import { describe } from "../../machine/encoding/Reply.ts"
-import { CommandUnreadable } from "../../machine/versions/CommandGuard.ts"
 import { StorageError } from "../../Storage.ts"
 
 const unsupported = (problem: string): StorageError =>

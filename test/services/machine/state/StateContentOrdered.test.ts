@@ -7,9 +7,9 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import { LostPart } from "../../../../src/services/machine/compatibility/StateRestoring.ts"
 import { depthOf } from "../../../../src/services/machine/json/DeepJson.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
-import { LostPart } from "../../../../src/services/machine/versions/StateRestoring.ts"
 import { type AnySchema, generate, observed } from "../generatedStates.ts"
 
 const { Int, String: Text, Struct } = Schema

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import type { MachineVersions, Trial } from "../../machine/interface/MachineVersions.ts"
+import type { MachineVersions, Trial } from "../../machine/interface/UpgradeHooks.ts"
 import type { Answer } from "./SwitchStep.ts"
 import type { Question, TrialNote } from "./TrialNotes.ts"
 

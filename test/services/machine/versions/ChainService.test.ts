@@ -13,7 +13,7 @@ import { Draws } from "../../../../src/testing/Draws.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { clientOf, start } from "../../../layers/soleServer.ts"
 import { imageOf, quietly, restore, temporaryDirectory } from "../../../layers/storageDirectory.ts"
-import { chainOf, commandOf, commandSchemaOf, convertAdd, convertTotal, rule } from "./versions.ts"
+import { chainOf, commandOf, commandSchemaOf, convertAdd, convertTotal, rule } from "../typed/versions.ts"
 
 const { whileTimePasses } = TestCluster
 

@@ -6,14 +6,14 @@ import type { Note } from "../../adapters/NodeTransport.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
-import { type Versioned, versionedIn } from "../../machine/interface/VersionedMachines.ts"
+import { type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { Checked } from "../NodeOptions.ts"
 import type { Source } from "../own-entries/OwnEntries.ts"
 import type { NodeRequests } from "../requests/NodeRequests.ts"
 import { StateWaiters } from "../waiting/StateWaiters.ts"
-import { MachineSwitch, type Parts as SwitchParts } from "./MachineSwitch.ts"
 import { topic, type TrialNote } from "./TrialNotes.ts"
+import { MachineSwitch, type Parts as SwitchParts } from "./UpgradeCoordinator.ts"
 
 interface Parts extends Omit<SwitchParts, "send"> {
   readonly machine: Service

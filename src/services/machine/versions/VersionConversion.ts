@@ -7,8 +7,8 @@ import * as Reply from "../encoding/Reply.ts"
 import { timerBytesMax } from "../Limits.ts"
 import * as StateContent from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
-import { commandConverter, type Definition } from "./Definition.ts"
-import { bytesOf, type Timer } from "./Timers.ts"
+import { commandConverter, type Definition } from "../typed/Definition.ts"
+import { bytesOf, type Timer } from "../typed/Timers.ts"
 
 /** Turns an exception into the text of a problem. */
 const explained = <A>(what: string, work: Effect.Effect<A>): Effect.Effect<A, string> =>

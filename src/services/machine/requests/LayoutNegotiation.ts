@@ -10,8 +10,8 @@ import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import { requests } from "../encoding/SubscriptionMessages.ts"
-import * as Agreement from "./Agreement.ts"
-import * as Terms from "./Terms.ts"
+import * as Agreement from "./LayoutCheck.ts"
+import * as Terms from "./Layouts.ts"
 
 /** Terms that the client has compared with its own. */
 interface Known extends Agreement.Agreement {

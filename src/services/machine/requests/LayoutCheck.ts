@@ -4,13 +4,13 @@
  */
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"
+import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
 import { codec } from "../encoding/ValueCodec.ts"
-import * as CommandLevels from "../versions/CommandLevels.ts"
-import * as Terms from "./Terms.ts"
+import * as Terms from "./Layouts.ts"
 
 /** Returns the reason why these bytes must not be used, if there is one. */
 type Check = (bytes: Uint8Array) => string | undefined

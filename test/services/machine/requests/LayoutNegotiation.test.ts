@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { passing } from "../../../../src/services/machine/encoding/Envelope.ts"
-import type { AnySchema } from "../../../../src/services/machine/requests/Terms.ts"
+import type { AnySchema } from "../../../../src/services/machine/requests/Layouts.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { refusalOf, run, serving, take } from "./programs.ts"
 

@@ -12,7 +12,7 @@ import * as VersionEntries from "../../../../src/services/machine/encoding/Versi
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { StorageError } from "../../../../src/services/Storage.ts"
-import { chainOf, commandOf, commandSchemaOf, conversionsTo, versionOf } from "./versions.ts"
+import { chainOf, commandOf, commandSchemaOf, conversionsTo, versionOf } from "../typed/versions.ts"
 
 const time = TimeEntries.encode
 const switchTo = VersionEntries.encode

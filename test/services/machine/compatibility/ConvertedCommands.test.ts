@@ -1,8 +1,8 @@
 import { assert, it } from "@effect/vitest"
 import * as Schema from "effect/Schema"
+import { isUnambiguous } from "../../../../src/services/machine/compatibility/ConvertedCommands.ts"
 import { describe } from "../../../../src/services/machine/encoding/SchemaLayout.ts"
 import { codec } from "../../../../src/services/machine/encoding/ValueCodec.ts"
-import { isUnambiguous } from "../../../../src/services/machine/versions/ConvertedCommands.ts"
 
 const commands = (value: Schema.Codec<unknown, unknown>) =>
   Schema.Union([

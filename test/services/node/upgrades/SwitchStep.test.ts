@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import * as SwitchStep from "../../../../src/services/node/versions/SwitchStep.ts"
+import * as SwitchStep from "../../../../src/services/node/upgrades/SwitchStep.ts"
 
 const { idle, onAnswer, onDrained, onTurn, retryMs } = SwitchStep
 

@@ -1,7 +1,7 @@
 /** Lists the machines of a node that have versions, alone or beside the store. */
 import { identity } from "effect/Function"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
-import type { MachineVersions } from "./MachineVersions.ts"
+import type { MachineVersions } from "./UpgradeHooks.ts"
 
 export interface Versioned extends Pick<MachineClock, "addressed" | "commandIn"> {
   /** Is empty for a machine that runs alone. */

@@ -5,7 +5,7 @@ import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Service } from "../interface/Machine.ts"
-import { type Versioned, versionedIn } from "../interface/VersionedMachines.ts"
+import { type Versioned, versionedIn } from "../interface/UpgradeTargets.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 import { refused } from "./StateRestoring.ts"
 

@@ -3,9 +3,9 @@ import * as Schema from "effect/Schema"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
-import type { AnySchema, Dialect, Dialects, ServedDialects } from "../interface/Dialects.ts"
+import type { AnySchema, Dialect, Dialects, ServedDialects } from "../interface/VersionSchemas.ts"
 
-export type * from "../interface/Dialects.ts"
+export type * from "../interface/VersionSchemas.ts"
 
 /** Returns the dialects of a machine with a single version. */
 export const only = (dialect: Dialect): ServedDialects => ({
