@@ -16,7 +16,18 @@ import {
   withoutDocstrings
 } from "./tidy/tree.ts"
 
-const floors = ["support", "domain", "services", "layers", "promise", "testing", "cli", "ui"] as const
+const floors = [
+  "support",
+  "domain",
+  "services",
+  "layers",
+  "features",
+  "server",
+  "promise",
+  "testing",
+  "cli",
+  "ui"
+] as const
 
 const floorOf = (file: string): number => {
   const folder = file.split("/")[1] ?? ""
@@ -28,7 +39,10 @@ const floorOf = (file: string): number => {
 }
 
 /** Returns the layer of a file: `src/server/api/KeyValueHttp.ts` belongs to the layer `api`. */
-const layerOf = (file: string): string | undefined => /^src\/layers\/([^/]+)/.exec(file)?.[1]
+const layerOf = (file: string): string | undefined =>
+  /^src\/(?:layers|features)\/([^/]+)/.exec(file)?.[1] ??
+    /^src\/server\/(api|etcd|http2|libsql|metrics|ui)\//.exec(file)?.[1] ??
+    (file.startsWith("src/server/") ? "server" : undefined)
 
 /** The encodings and the HTTP server, which all other layers may import. */
 const foundations = new Set(["wire", "http"])
@@ -79,7 +93,7 @@ describe("the tree is tidy", () => {
     assertNone(code.filter((file) => withoutDocstrings(file).split("\n").length > 401))
   })
 
-  it("imports go downward only: main, cli, promise, layers, services, domain, support", () => {
+  it("imports go downward only: main, cli, promise, server, features, layers, services, domain, support", () => {
     assertNone(sources.flatMap((file) =>
       importsOf(file)
         .filter((specifier) => specifier.startsWith(".") && floorOf(targetOf(file, specifier)) > floorOf(file))
@@ -89,7 +103,7 @@ describe("the tree is tidy", () => {
 
   it("a layer imports only its own folder, the encodings and the HTTP server", () => {
     assertNone(
-      [...importsWithin(sources.filter((file) => file.startsWith("src/layers/")))].flatMap(([file, targets]) =>
+      [...importsWithin(sources.filter((file) => layerOf(file) !== undefined))].flatMap(([file, targets]) =>
         targets.filter((target) => {
           const from = layerOf(file)
           const to = layerOf(target)
@@ -102,7 +116,7 @@ describe("the tree is tidy", () => {
 
   it("a test has the name of its module, and the same folder below test", () => {
     const mirrored = code.filter((file) =>
-      /^test\/(?:support|domain|services|layers|promise|testing|cli)\/.*\.test\.ts$/.test(file)
+      /^test\/(?:support|domain|services|layers|features|server|promise|testing|cli)\/.*\.test\.ts$/.test(file)
     )
     assertNone(mirrored.filter((file) => {
       const folder = dirname(file).replace(/^test/, "src")

@@ -22,7 +22,7 @@ describe("the architecture", () => {
   })
 
   it("explains every folder of the services, the layers and the test kit that has ten files or more", () => {
-    const folders = globSync("src/{services,layers,testing}/**/*.ts", { cwd: root }).map(dirname)
+    const folders = globSync("src/{services,layers,features,server,testing}/**/*.ts", { cwd: root }).map(dirname)
     const large = [...new Set(folders)].filter((folder) => folders.filter((other) => other === folder).length >= 10)
     assert.deepStrictEqual(large.filter((folder) => !mapped().includes(folder)), [])
   })

@@ -21,7 +21,7 @@ import * as ReadRequests from "./requests/ReadRequests.ts"
 import type { SnapshotWork } from "./snapshots/SnapshotWork.ts"
 import type { ApplyMonitor } from "./stalls/ApplyMonitor.ts"
 import type { DiskMonitor } from "./stalls/DiskMonitor.ts"
-import type { VersionSwitches } from "./upgrades/Upgrades.ts"
+import type { Upgrades } from "./upgrades/Upgrades.ts"
 import type { PendingRequests } from "./waiting/PendingRequests.ts"
 
 interface Parts {
@@ -38,7 +38,7 @@ interface Parts {
   readonly requests: PendingRequests
   readonly snapshots: SnapshotWork
   readonly subscriptions: Subscriptions
-  readonly switches: VersionSwitches
+  readonly switches: Upgrades
   readonly leaderless: LeaderlessClock
   readonly progress: LogProgress
   readonly state: () => NodeState

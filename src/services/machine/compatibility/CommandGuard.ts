@@ -12,7 +12,7 @@ import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
-import type { MachineVersions } from "../interface/UpgradeHooks.ts"
+import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 import { isUnambiguous } from "./ConvertedCommands.ts"
 
@@ -48,7 +48,7 @@ type Writers = ReadonlyArray<SchemaNotes.Writer>
 export class Reader {
   readonly #format: Format
   readonly #levelMax: number
-  readonly #versions: MachineVersions | undefined
+  readonly #versions: UpgradeHooks | undefined
   readonly #changes = new WeakMap<SchemaNotes.Writer, SchemaChanges.Changes>()
 
   constructor(format: Format, machine: StateMachine["Service"]) {

@@ -1,11 +1,11 @@
 /**
- * The envelope in which a typed client says what it expects of a server (`Terms.ts`). A node takes
- * it off, so it reaches neither the log nor a state machine. A server with other terms puts its own
- * before the reply.
+ * The envelope in which a typed client says what it expects of a server (`Layouts.ts`). A node
+ * takes it off, so it reaches neither the log nor a state machine. A server with other layouts puts
+ * its own before the reply.
  *
  * ```
  * request = "\0titan as " · client's version u32 · expected version u32 · fingerprint, 8 bytes · request
- * reply   = reply | "\u0006titan has " · length u32 · JSON of the terms · reply       (big-endian)
+ * reply   = reply | "\u0006titan has " · length u32 · JSON of the layouts · reply       (big-endian)
  * ```
  *
  * The name of a machine beside the store comes before the envelope.
@@ -76,17 +76,18 @@ export const stripAddressed = (bytes: Uint8Array): Uint8Array => {
   return beginsAt(bytes, at) ? join(bytes.subarray(0, at), strip(bytes.subarray(at))) : bytes
 }
 
-/** Returns the bytes that tell a client the server's terms. */
-export const notice = (terms: Uint8Array): Uint8Array => [replyMark, encodeNumber(terms.length), terms].reduce(join)
+/** Returns the bytes that tell a client the server's layouts. */
+export const notice = (layouts: Uint8Array): Uint8Array =>
+  [replyMark, encodeNumber(layouts.length), layouts].reduce(join)
 
 /** Returns `undefined` for a reply without a notice. */
 export const splitReply = (
   bytes: Uint8Array
-): { readonly terms: Uint8Array; readonly reply: Uint8Array } | undefined => {
+): { readonly layouts: Uint8Array; readonly reply: Uint8Array } | undefined => {
   if (!hasAt(bytes, 0, replyMark)) return undefined
   const start = replyMark.length + 4
   const end = start + numberAt(bytes, replyMark.length)
-  return { terms: bytes.subarray(start, end), reply: bytes.subarray(end) }
+  return { layouts: bytes.subarray(start, end), reply: bytes.subarray(end) }
 }
 
 /** Registered, because a program may load two copies of this module. */

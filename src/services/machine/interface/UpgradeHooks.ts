@@ -7,7 +7,7 @@ export type Trial =
   | { readonly _tag: "Converted"; readonly hash: string }
   | { readonly _tag: "Failed"; readonly problem: string }
 
-export interface MachineVersions {
+export interface UpgradeHooks {
   /** The program has all versions from `oldest` to `newest`. */
   readonly oldest: number
   readonly newest: number

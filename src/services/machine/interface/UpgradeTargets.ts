@@ -1,19 +1,19 @@
 /** Lists the machines of a node that have versions, alone or beside the store. */
 import { identity } from "effect/Function"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
-import type { MachineVersions } from "./UpgradeHooks.ts"
+import type { UpgradeHooks } from "./UpgradeHooks.ts"
 
 export interface Versioned extends Pick<MachineClock, "addressed" | "commandIn"> {
   /** Is empty for a machine that runs alone. */
   readonly name: string
-  readonly versions: MachineVersions
+  readonly versions: UpgradeHooks
   readonly isOpen: () => boolean
   /** Returns true from a switch until the log has the schema of the new commands. */
   readonly isUndeclared?: () => boolean
 }
 
 interface Machine {
-  readonly versions?: MachineVersions | undefined
+  readonly versions?: UpgradeHooks | undefined
   readonly versionedMachines?: ReadonlyArray<Versioned>
 }
 

@@ -7,7 +7,7 @@ import type { RequestKind } from "./Requests.ts"
 export type AnySchema = Schema.Codec<unknown, unknown>
 
 /** The schemas that one version of a machine shares with its clients. */
-export interface Dialect {
+export interface VersionSchema {
   readonly version: number
   readonly schemas: Readonly<Record<"command" | "result" | "query" | "answer", AnySchema>> & {
     readonly event?: AnySchema | undefined
@@ -18,20 +18,20 @@ export interface Dialect {
 }
 
 /** The versions that a program has. */
-export interface Dialects {
+export interface VersionSchemas {
   /** Oldest first, with consecutive numbers. */
-  readonly all: readonly [Dialect, ...Array<Dialect>]
+  readonly all: readonly [VersionSchema, ...Array<VersionSchema>]
   /** Converts a command to a later version, or throws the reason why it can't. */
   readonly convert: (command: Uint8Array, from: number, to: number) => Uint8Array
 }
 
-export interface ServedDialects extends Dialects {
+export interface ServedDialects extends VersionSchemas {
   readonly running: () => number
 }
 
 /** The members of a machine that decide how its requests are checked. */
 export interface Addressee {
-  readonly dialects?: ServedDialects
+  readonly versionSchemas?: ServedDialects
   readonly format?: { readonly command: unknown; readonly wrapper?: unknown } | undefined
   readonly query: object
 }

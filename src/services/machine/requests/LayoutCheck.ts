@@ -10,12 +10,12 @@ import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
 import { codec } from "../encoding/ValueCodec.ts"
-import * as Terms from "./Layouts.ts"
+import * as Layouts from "./Layouts.ts"
 
 /** Returns the reason why these bytes must not be used, if there is one. */
 type Check = (bytes: Uint8Array) => string | undefined
 
-export interface Agreement {
+export interface LayoutCheck {
   /** The server's version. */
   readonly version: number
   readonly request: Check
@@ -35,7 +35,7 @@ interface Direction {
   readonly from: SchemaLayout
   readonly to: SchemaLayout
   /** The client's schema, which shows the part of `from` that a value uses. */
-  readonly schema: Terms.AnySchema
+  readonly schema: Layouts.AnySchema
 }
 
 const checkOf = ({ from, name, schema, to }: Direction, conflict: Conflict, isWriter: boolean): Check | undefined => {
@@ -69,39 +69,54 @@ const replyCheck = (replies: Direction): Check | undefined => {
 }
 
 /** Without a word from `upgrade`, only a schema that refuses some values shows what is known. */
-const wasKnownBefore = (dialects: Terms.Dialects, next: Terms.Dialect, command: Uint8Array): boolean => {
+const wasKnownBefore = (
+  versionSchemas: Layouts.VersionSchemas,
+  next: Layouts.VersionSchema,
+  command: Uint8Array
+): boolean => {
   const isKnown = next.conversions?.isKnown
   if (isKnown !== undefined) return isKnown(next.codecs.command.decode(command)) === true
-  const { ast } = Terms.nearest(dialects, next.version - 1).schemas.command
+  const { ast } = Layouts.nearest(versionSchemas, next.version - 1).schemas.command
   return ast._tag !== "Unknown" && ast._tag !== "Any" &&
     ![Schema.Json, Schema.MutableJson].some((json) => json.ast === ast)
 }
 
 /** An earlier version means the same by a command if its conversion gives that command again. */
-const meansTheSame = (dialects: Terms.Dialects, client: Terms.Dialect, version: number, bytes: Uint8Array): boolean => {
-  if (version < dialects.all[0].version) return false
+const meansTheSame = (
+  versionSchemas: Layouts.VersionSchemas,
+  client: Layouts.VersionSchema,
+  version: number,
+  bytes: Uint8Array
+): boolean => {
+  if (version < versionSchemas.all[0].version) return false
   const { decode } = client.codecs.command
-  const earlier = Terms.nearest(dialects, version).codecs.command
+  const earlier = Layouts.nearest(versionSchemas, version).codecs.command
   try {
     const understood = earlier.encode(earlier.decode(bytes))
-    return Equal.equals(decode(dialects.convert(understood, version, client.version)), decode(bytes)) &&
-      dialects.all.every((next) =>
-        next.version <= version || wasKnownBefore(dialects, next, dialects.convert(understood, version, next.version))
+    return Equal.equals(decode(versionSchemas.convert(understood, version, client.version)), decode(bytes)) &&
+      versionSchemas.all.every((next) =>
+        next.version <= version ||
+        wasKnownBefore(versionSchemas, next, versionSchemas.convert(understood, version, next.version))
       )
   } catch {
     return false
   }
 }
 
-const requestCheck = (dialects: Terms.Dialects, client: Terms.Dialect, kind: Terms.Kind, terms: Terms.Terms): Check => {
-  const { request: to, version } = terms
+const requestCheck = (
+  versionSchemas: Layouts.VersionSchemas,
+  client: Layouts.VersionSchema,
+  kind: Layouts.Kind,
+  layouts: Layouts.Layouts
+): Check => {
+  const { request: to, version } = layouts
   const isEarly = kind === "command" && version < client.version
-  const writer = isEarly ? Terms.nearest(dialects, version) : client
-  const schema = Terms.requestSchema(writer, kind)
+  const writer = isEarly ? Layouts.nearest(versionSchemas, version) : client
+  const schema = Layouts.requestSchema(writer, kind)
   const conflict = version === client.version ? misread : misreadOrLost
   const check = checkOf({ name: kind, from: describe(schema), to, schema }, conflict, true)
   return (bytes) => {
-    if (isEarly && !meansTheSame(dialects, client, version, bytes)) {
+    if (isEarly && !meansTheSame(versionSchemas, client, version, bytes)) {
       return "the server may not know this command (see the option isKnown of upgrade)"
     }
     const problem = check?.(bytes)
@@ -116,44 +131,44 @@ const adviceFor = (client: number, server: number): string => {
 }
 
 export const make = (
-  dialects: Terms.Dialects,
-  client: Terms.Dialect,
-  kind: Terms.Kind,
-  terms: Terms.Terms
-): Agreement => {
-  const name = Terms.replyNames[kind]
-  const schema = Terms.replySchema(client, kind)
-  const replies: Direction = { name, from: terms.reply, to: describe(schema), schema }
+  versionSchemas: Layouts.VersionSchemas,
+  client: Layouts.VersionSchema,
+  kind: Layouts.Kind,
+  layouts: Layouts.Layouts
+): LayoutCheck => {
+  const name = Layouts.replyNames[kind]
+  const schema = Layouts.replySchema(client, kind)
+  const replies: Direction = { name, from: layouts.reply, to: describe(schema), schema }
   const advised = (problem: string | undefined): string | undefined =>
-    problem && `${problem}. ${adviceFor(client.version, terms.version)}`
+    problem && `${problem}. ${adviceFor(client.version, layouts.version)}`
   const ofReply = (problem: string | undefined): string | undefined =>
     advised(problem && `the client cannot read the ${name} (from server to client, ${problem})`)
   // The result is not known before the command is applied, so the whole schema counts.
   const ofResults = kind === "command" ? ofReply(SchemaChanges.obstacle(replies.from, replies.to, name)) : undefined
-  const request = requestCheck(dialects, client, kind, terms)
+  const request = requestCheck(versionSchemas, client, kind, layouts)
   const reply = replyCheck(replies)
   return {
-    version: terms.version,
+    version: layouts.version,
     request: (bytes) => ofResults ?? advised(request(bytes)),
     reply: reply && ((bytes) => ofReply(reply(bytes)))
   }
 }
 
 /** Checks a whole reply. Failures have the same form in all versions. */
-export const replyProblem = (agreement: Agreement, reply: Uint8Array): string | undefined =>
-  reply[0] === Reply.understood ? agreement.reply?.(reply.subarray(1)) : undefined
+export const replyProblem = (layoutCheck: LayoutCheck, reply: Uint8Array): string | undefined =>
+  reply[0] === Reply.understood ? layoutCheck.reply?.(reply.subarray(1)) : undefined
 
-export const answerProblem = (agreement: Agreement, query: Uint8Array, reply: Uint8Array): string | undefined =>
-  agreement.request(query) ?? replyProblem(agreement, reply)
+export const answerProblem = (layoutCheck: LayoutCheck, query: Uint8Array, reply: Uint8Array): string | undefined =>
+  layoutCheck.request(query) ?? replyProblem(layoutCheck, reply)
 
-export const kindOf = (request: Request): Terms.Kind => request._tag === "Events" ? "events" : "query"
+export const kindOf = (request: Request): Layouts.Kind => request._tag === "Events" ? "events" : "query"
 
 /** Checks a message of a subscription. */
-export const messageProblem = (agreement: Agreement, request: Request, bytes: Uint8Array): string | undefined => {
-  const ofQuery = request._tag === "Watch" ? agreement.request(request.query) : undefined
-  if (ofQuery !== undefined || agreement.reply === undefined) return ofQuery
+export const messageProblem = (layoutCheck: LayoutCheck, request: Request, bytes: Uint8Array): string | undefined => {
+  const ofQuery = request._tag === "Watch" ? layoutCheck.request(request.query) : undefined
+  if (ofQuery !== undefined || layoutCheck.reply === undefined) return ofQuery
   const message = messages.decode(bytes)
-  if (message._tag === "Answer") return replyProblem(agreement, message.reply)
+  if (message._tag === "Answer") return replyProblem(layoutCheck, message.reply)
   if (message._tag !== "Events") return undefined
-  return message.all.flatMap(({ events }) => events).map(agreement.reply).find((problem) => problem !== undefined)
+  return message.all.flatMap(({ events }) => events).map(layoutCheck.reply).find((problem) => problem !== undefined)
 }

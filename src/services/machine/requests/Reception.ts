@@ -38,9 +38,9 @@ const withoutSchemas: Route["translator"] = {
 type Router = (bytes: Uint8Array) => Route | undefined
 
 const routerTo = (machine: Addressee, addressed: Route["addressed"]): Router => {
-  const { dialects } = machine
-  const translator = dialects === undefined ? withoutSchemas : new Translator(dialects, machine)
-  const hasVersions = dialects !== undefined && dialects.all.length > 1
+  const { versionSchemas } = machine
+  const translator = versionSchemas === undefined ? withoutSchemas : new Translator(versionSchemas, machine)
+  const hasVersions = versionSchemas !== undefined && versionSchemas.all.length > 1
   return (request) =>
     hasVersions || Envelope.versionOf(request) !== undefined ? { translator, request, addressed } : undefined
 }
@@ -61,7 +61,8 @@ const routerOf = (machine: Service): Router => {
   }
 }
 
-const hasLaterVersion = ({ dialects }: Addressee): boolean => dialects?.all.some(({ version }) => version > 1) === true
+const hasLaterVersion = ({ versionSchemas }: Addressee): boolean =>
+  versionSchemas?.all.some(({ version }) => version > 1) === true
 
 /** Lets clients query a machine without a node. From version 2 on, they always send envelopes. */
 export const queriedDirectly = (machine: Service): Service => {

@@ -12,8 +12,8 @@ import { isPositionQuery, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { RequestKind } from "../interface/Requests.ts"
 import { namedRole } from "../interface/RequiredRoles.ts"
-import * as Agreement from "./LayoutCheck.ts"
-import * as Terms from "./Layouts.ts"
+import * as LayoutCheck from "./LayoutCheck.ts"
+import * as Layouts from "./Layouts.ts"
 
 export interface Translated {
   readonly command: Uint8Array
@@ -23,56 +23,58 @@ export interface Translated {
   readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
 }
 
-/** Terms, in the forms that requests need. */
+/** Layouts, in the forms that requests need. */
 interface Offer {
   readonly fingerprint: Uint8Array
   readonly tell: (reply: Uint8Array) => Uint8Array
   readonly tellIfUnreadable: (reply: Uint8Array) => Uint8Array
-  readonly withOldest: Agreement.Agreement
+  readonly withOldest: LayoutCheck.LayoutCheck
 }
 
-const offerOf = (dialects: Terms.Dialects, kind: Terms.Kind, terms: Terms.Terms): Offer => {
-  const encoded = Terms.json.encode(terms)
+const offerOf = (versionSchemas: Layouts.VersionSchemas, kind: Layouts.Kind, layouts: Layouts.Layouts): Offer => {
+  const encoded = Layouts.json.encode(layouts)
   const notice = Envelope.notice(encoded)
   const tell = (reply: Uint8Array): Uint8Array => Envelope.join(notice, reply)
   return {
-    fingerprint: Terms.fingerprint(encoded),
+    fingerprint: Layouts.fingerprint(encoded),
     tell,
     tellIfUnreadable: (reply) => Reply.isUnreadable(reply) ? tell(reply) : reply,
-    withOldest: Agreement.make(dialects, dialects.all[0], kind, terms)
+    withOldest: LayoutCheck.make(versionSchemas, versionSchemas.all[0], kind, layouts)
   }
 }
 
 type Messages = Stream.Stream<Uint8Array, SubscriptionFailed>
 
 export class Translator {
-  readonly #dialects: Terms.ServedDialects
-  readonly #oldest: Terms.Dialect
-  readonly #withRoles: ReadonlyArray<{ readonly dialect: Terms.Dialect; readonly rules: Pick<Service, "roleFor"> }>
-  readonly #isWrapped: Readonly<Record<Terms.Kind, boolean>>
-  readonly #offers: Readonly<Record<Terms.Kind, Array<Offer>>> = { command: [], query: [], events: [] }
+  readonly #versionSchemas: Layouts.ServedDialects
+  readonly #oldest: Layouts.VersionSchema
+  readonly #withRoles: ReadonlyArray<
+    { readonly versionSchema: Layouts.VersionSchema; readonly rules: Pick<Service, "roleFor"> }
+  >
+  readonly #isWrapped: Readonly<Record<Layouts.Kind, boolean>>
+  readonly #offers: Readonly<Record<Layouts.Kind, Array<Offer>>> = { command: [], query: [], events: [] }
 
-  constructor(dialects: Terms.ServedDialects, { format, query }: Terms.Addressee) {
-    this.#dialects = dialects
-    this.#oldest = dialects.all[0]
-    this.#withRoles = dialects.all
-      .map((dialect) => ({ dialect, rules: dialect.declared?.() ?? {} }))
+  constructor(versionSchemas: Layouts.ServedDialects, { format, query }: Layouts.Addressee) {
+    this.#versionSchemas = versionSchemas
+    this.#oldest = versionSchemas.all[0]
+    this.#withRoles = versionSchemas.all
+      .map((versionSchema) => ({ versionSchema, rules: versionSchema.declared?.() ?? {} }))
       .filter(({ rules }) => rules.roleFor !== undefined)
     this.#isWrapped = { command: format?.wrapper !== undefined, query: !Envelope.isTypedQuery(query), events: false }
   }
 
-  get #running(): Terms.Dialect {
-    return Terms.nearest(this.#dialects, this.#dialects.running())
+  get #running(): Layouts.VersionSchema {
+    return Layouts.nearest(this.#versionSchemas, this.#versionSchemas.running())
   }
 
-  #offer(kind: Terms.Kind, running: Terms.Dialect, reader: Terms.Dialect = running): Offer {
-    const { all } = this.#dialects
+  #offer(kind: Layouts.Kind, running: Layouts.VersionSchema, reader: Layouts.VersionSchema = running): Offer {
+    const { all } = this.#versionSchemas
     const place = all.length * all.indexOf(running) + all.indexOf(reader)
-    return this.#offers[kind][place] ??= offerOf(this.#dialects, kind, Terms.of(kind, running, reader))
+    return this.#offers[kind][place] ??= offerOf(this.#versionSchemas, kind, Layouts.of(kind, running, reader))
   }
 
   /** The wrapper of a machine without versions may itself convert the requests of other clients. */
-  #isUnchecked(kind: Terms.Kind, running: Terms.Dialect, client: number | undefined): boolean {
+  #isUnchecked(kind: Layouts.Kind, running: Layouts.VersionSchema, client: number | undefined): boolean {
     return client === undefined
       ? running === this.#oldest
       : client === 1 && running.version === 1 && this.#isWrapped[kind]
@@ -81,22 +83,24 @@ export class Translator {
   /** Returns the roles that later versions require, because a request may wait through a switch. */
   laterRoles(kind: RequestKind, bytes: Uint8Array): ReadonlyArray<Role | undefined> {
     const { version } = this.#running
-    return this.#withRoles.filter(({ dialect }) => dialect.version > version).map(({ dialect, rules }) =>
-      namedRole(rules, kind, kind === "command" ? this.command(bytes, dialect).command : Envelope.strip(bytes))
+    return this.#withRoles.filter(({ versionSchema }) => versionSchema.version > version).map((
+      { versionSchema, rules }
+    ) =>
+      namedRole(rules, kind, kind === "command" ? this.command(bytes, versionSchema).command : Envelope.strip(bytes))
     )
   }
 
-  command(bytes: Uint8Array, running: Terms.Dialect = this.#running): Translated {
+  command(bytes: Uint8Array, running: Layouts.VersionSchema = this.#running): Translated {
     const client = Envelope.versionOf(bytes)
     const command = Envelope.strip(bytes)
     if (this.#isUnchecked("command", running, client)) return { command }
-    const readerFor = ({ version }: Terms.Dialect): Terms.Dialect =>
-      Terms.nearest(this.#dialects, Math.min(client ?? 1, version))
+    const readerFor = ({ version }: Layouts.VersionSchema): Layouts.VersionSchema =>
+      Layouts.nearest(this.#versionSchemas, Math.min(client ?? 1, version))
     const reader = readerFor(running)
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(bytes, offer.fingerprint)) {
       // If an earlier version has applied the command, its result has the layout that is expected.
-      const wasRight = this.#dialects.all.some((earlier) =>
+      const wasRight = this.#versionSchemas.all.some((earlier) =>
         earlier.version < running.version
         && Envelope.hasFingerprint(bytes, this.#offer("command", earlier, readerFor(earlier)).fingerprint)
       )
@@ -114,7 +118,7 @@ export class Translator {
     }
     if (reader === running) return { command, finish }
     try {
-      return { command: this.#dialects.convert(command, reader.version, running.version), finish }
+      return { command: this.#versionSchemas.convert(command, reader.version, running.version), finish }
     } catch (cause) {
       const what =
         `version ${running.version} of the state machine cannot take this command of version ${reader.version}`
@@ -132,30 +136,32 @@ export class Translator {
       if (this.#isUnchecked("query", running, client) || isPositionQuery(query)) return Effect.succeed(reply)
       const { fingerprint, tell, withOldest } = this.#offer("query", running)
       if (client !== undefined) return Effect.succeed(Envelope.hasFingerprint(bytes, fingerprint) ? reply : tell(reply))
-      const problem = Agreement.answerProblem(withOldest, query, reply)
+      const problem = LayoutCheck.answerProblem(withOldest, query, reply)
       return Effect.succeed(problem === undefined ? reply : Reply.failure(problem))
     })
   }
 
-  /** A switch interrupts the subscription. Its client resumes it under the new terms and roles. */
+  /**
+   * A switch interrupts the subscription. Its client resumes it under the new layouts and roles.
+   */
   subscribe(bytes: Uint8Array, serve: (request: Uint8Array) => Messages): Messages {
     const running = this.#running
     const client = Envelope.versionOf(bytes)
     const messages = serve(Envelope.strip(bytes))
     const request = requestIn(new Uint8Array(Envelope.strip(bytes)))
     if (request === undefined) return messages
-    const kind = Agreement.kindOf(request)
+    const kind = LayoutCheck.kindOf(request)
     const { fingerprint, tell, withOldest } = this.#offer(kind, running)
     const isChecked = !this.#isUnchecked(kind, running, client)
     const mustTell = isChecked && client !== undefined && !Envelope.hasFingerprint(bytes, fingerprint)
-    if (!mustTell && this.#dialects.all.length === 1) return messages
+    if (!mustTell && this.#versionSchemas.all.length === 1) return messages
     return Stream.mapEffect(messages, (message, position) => {
       if (running !== this.#running) {
         const text = "the state machine has switched to another version; subscribe again"
         return Effect.fail(new SubscriptionFailed({ reason: "Interrupted", message: text }))
       }
       const problem = isChecked && client === undefined
-        ? Agreement.messageProblem(withOldest, request, message)
+        ? LayoutCheck.messageProblem(withOldest, request, message)
         : undefined
       if (problem !== undefined) return Effect.fail(new SubscriptionFailed({ reason: "Refused", message: problem }))
       return Effect.succeed(mustTell && position === 0 ? tell(message) : message)

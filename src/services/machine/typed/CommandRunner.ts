@@ -65,7 +65,7 @@ interface Parts<S, C, R> extends Pick<Reducer<S, C, R, never, never>, "initial" 
   readonly history: EventHistory
 }
 
-export class ReducerState<S, C, R> {
+export class CommandRunner<S, C, R> {
   readonly #parts: Parts<S, C, R>
   readonly #warnings = new Set<string>()
   #loggedWarnings = 0

@@ -8,7 +8,7 @@ import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { overBytes } from "../encoding/ValueCodec.ts"
 import type { Service } from "../interface/Machine.ts"
-import type { Dialects } from "../requests/Layouts.ts"
+import type { VersionSchemas } from "../requests/Layouts.ts"
 import type { StateContent } from "../state/StateContent.ts"
 import type { OwnLimit } from "./TypedGrowth.ts"
 
@@ -130,7 +130,7 @@ export const commandConverter = (previous: Definition, next: Definition): (old: 
   return rewriter(describe(previous.schemas.command), describe(next.schemas.command), next.codecs.command, what)
 }
 
-export const dialectsOf = (chain: Chain): Dialects => {
+export const versionSchemasOf = (chain: Chain): VersionSchemas => {
   const steps = Arr.zipWith(chain, chain.slice(1), commandConverter)
   const oldest = chain[0].version
   return {
@@ -144,4 +144,4 @@ export const dialectsOf = (chain: Chain): Dialects => {
 
 /** Converts one encoded command to a later version, or throws the reason. */
 export const commandFor = (chain: Chain, bytes: Uint8Array, from: number, to: number): Uint8Array =>
-  dialectsOf(chain).convert(bytes, from, to)
+  versionSchemasOf(chain).convert(bytes, from, to)

@@ -20,7 +20,7 @@ import {
 } from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { makeFormat } from "./CommandFormat.ts"
-import { ReducerState } from "./CommandRunner.ts"
+import { CommandRunner } from "./CommandRunner.ts"
 import type { Definition } from "./Definition.ts"
 import * as StateInspection from "./StateInspection.ts"
 import { Timers } from "./Timers.ts"
@@ -29,7 +29,7 @@ import { responding } from "./TypedMachine.ts"
 
 export interface Version {
   readonly definition: Definition
-  readonly held: ReducerState<unknown, unknown, unknown>
+  readonly held: CommandRunner<unknown, unknown, unknown>
   readonly timers: Timers<unknown>
   readonly answer: (query: Uint8Array) => Uint8Array
   readonly admission: Admission
@@ -41,7 +41,10 @@ export interface Version {
   readonly release: () => void
 }
 
-const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S>): NonNullable<Format["initial"]> => ({
+const initialOf = <S, C, R>(
+  held: CommandRunner<S, C, R>,
+  content: StateContent<S>
+): NonNullable<Format["initial"]> => ({
   encoded: () => {
     try {
       const ordered = held.hasLevel ? content.encode(held.state, "Ordered") : undefined
@@ -84,7 +87,7 @@ const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Sch
 /** Events are left out: they follow from the states, and servers may keep different ones. */
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
-  held: ReducerState<S, C, R>,
+  held: CommandRunner<S, C, R>,
   timers: Timers<C>
 ): Version["hashing"] => ({
   version: JSON.stringify([hashFormat(schemas), describe(schemas.state), describe(schemas.command), usesTime]),
@@ -111,7 +114,7 @@ const hashingOf = <S, C, R, Q, A>(
 export const make = (definition: Definition, history: EventHistory): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
-  const held = new ReducerState({ ...reducer, codecs, usesTime, timers, history })
+  const held = new CommandRunner({ ...reducer, codecs, usesTime, timers, history })
   return {
     definition,
     held,

@@ -11,11 +11,11 @@ import type { Admission, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
-import type { MachineVersions } from "../interface/UpgradeHooks.ts"
+import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
 import { initialBytesMax } from "../Limits.ts"
 import { isJsonText } from "../state/StateContent.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
-import { type Chain, dialectsOf } from "../typed/Definition.ts"
+import { type Chain, versionSchemasOf } from "../typed/Definition.ts"
 import { ResultSum } from "../typed/ResultSum.ts"
 import { RunningVersion } from "./RunningVersion.ts"
 
@@ -31,7 +31,7 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
   commandIn: identity
 })
 
-const versionsOf = (running: RunningVersion): MachineVersions => ({
+const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   oldest: running.all[0].definition.version,
   newest: Arr.lastNonEmpty(running.all).definition.version,
   unnumbered: running.all.find(({ definition }) => definition.isUnnumbered)?.definition.version,
@@ -121,7 +121,7 @@ export const make = (chain: Chain): Service => {
     stateHashing: hashingOf(running),
     inspect: inspectionOf(running),
     versions: versionsOf(running),
-    dialects: { ...dialectsOf(chain), running: () => running.number },
+    versionSchemas: { ...versionSchemasOf(chain), running: () => running.number },
     format: {
       ...all[0].format,
       apply,

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import type { MachineVersions, Trial } from "../../machine/interface/UpgradeHooks.ts"
+import type { Trial, UpgradeHooks } from "../../machine/interface/UpgradeHooks.ts"
 import type { Answer } from "./SwitchStep.ts"
 import type { Question, TrialNote } from "./TrialNotes.ts"
 
@@ -33,13 +33,13 @@ interface Asked {
 }
 
 export class MemberTrial {
-  readonly #versions: MachineVersions
+  readonly #versions: UpgradeHooks
   readonly #parts: Parts
   #asked: Asked | undefined
   #patienceMs = 0
   #untilMs = -Infinity
 
-  constructor(versions: MachineVersions, parts: Parts) {
+  constructor(versions: UpgradeHooks, parts: Parts) {
     this.#versions = versions
     this.#parts = parts
   }

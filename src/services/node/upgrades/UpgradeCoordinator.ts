@@ -42,7 +42,7 @@ interface Round {
   askedMs?: number
 }
 
-export class MachineSwitch implements Source {
+export class UpgradeCoordinator implements Source {
   readonly machine: Versioned
   readonly member: MemberTrial
   readonly #parts: Parts

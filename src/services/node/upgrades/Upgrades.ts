@@ -13,7 +13,7 @@ import type { Source } from "../own-entries/OwnEntries.ts"
 import type { NodeRequests } from "../requests/NodeRequests.ts"
 import { StateWaiters } from "../waiting/StateWaiters.ts"
 import { topic, type TrialNote } from "./TrialNotes.ts"
-import { MachineSwitch, type Parts as SwitchParts } from "./UpgradeCoordinator.ts"
+import { type Parts as SwitchParts, UpgradeCoordinator } from "./UpgradeCoordinator.ts"
 
 interface Parts extends Omit<SwitchParts, "send"> {
   readonly machine: Service
@@ -36,9 +36,9 @@ const refusingForgeries = ({ commandIn }: Versioned): Source => ({
   }
 })
 
-export class VersionSwitches {
+export class Upgrades {
   readonly #parts: Parts
-  readonly #switches: ReadonlyArray<MachineSwitch>
+  readonly #switches: ReadonlyArray<UpgradeCoordinator>
   readonly #commandGates: ReadonlyArray<Gate>
   readonly #readGates: ReadonlyArray<Gate>
   #waitingBytes = 0
@@ -52,8 +52,8 @@ export class VersionSwitches {
     this.#parts = parts
     this.#switches = machines
       .filter(({ versions }) => versions.newest > 1)
-      .map((machine) => new MachineSwitch(machine, stored.get(machine.name) ?? 1, { ...parts, send }))
-    const gates = (mustWait: (one: MachineSwitch, state: NodeState) => boolean): ReadonlyArray<Gate> =>
+      .map((machine) => new UpgradeCoordinator(machine, stored.get(machine.name) ?? 1, { ...parts, send }))
+    const gates = (mustWait: (one: UpgradeCoordinator, state: NodeState) => boolean): ReadonlyArray<Gate> =>
       this.#switches.map((one) => ({
         commandIn: one.machine.commandIn,
         waiters: new StateWaiters({ state, run: fork }, (latest) => mustWait(one, latest))
