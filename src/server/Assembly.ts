@@ -17,6 +17,7 @@ export interface Options {
   readonly commandBytesMax?: number | undefined
   readonly holdUpgrades?: boolean | undefined
   readonly ignoreMemory?: boolean | undefined
+  readonly subscriptionsMax?: number | undefined
   readonly limits: Pick<Complete, "waitingBytesMax" | "waitingRequestsMax">
 }
 
@@ -39,6 +40,7 @@ export const nodeOptions = (options: Options): NodeOptions => ({
   holdUpgrades: options.holdUpgrades ?? false,
   commandBytesMax: longestCommand(options),
   ignoreMemory: options.ignoreMemory ?? false,
+  ...(options.subscriptionsMax !== undefined && { subscriptionsMax: options.subscriptionsMax }),
   waitingRequestsMax: options.limits.waitingRequestsMax,
   waitingBytesMax: options.limits.waitingBytesMax
 })

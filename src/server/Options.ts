@@ -117,6 +117,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
 export interface StoreLimits {
   /** The longest value, in bytes. Default 1 MiB. */
   readonly valueBytesMax?: number | string | undefined
+  /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
+  readonly subscriptionsMax?: number | undefined
   /** Turns off the refusals for lack of memory, so that a large state can end the process. */
   readonly ignoreMemory?: boolean | undefined
   /** The most memory for keys, values and history. Default: 5/8 of the heap's limit. */

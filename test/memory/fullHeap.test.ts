@@ -156,6 +156,7 @@ describe("servers keep running", { timeout: 240_000 }, () => {
     Effect.gen(function*() {
       const cluster = yield* start
       const watcher = yield* connected(cluster)
+      yield* Effect.andThen(takeLock(watcher), caughtUp(cluster))
       for (let i = 0; i < 9000; i++) void watcher.watch(`users/${i}/`).next().catch(() => {})
       const isFull = Effect.promise(() => fetch(`${cluster.urls[0]}/v1/status`).then((answer) => answer.text())).pipe(
         Effect.map((text) => /"subscriptions","used":(\d+),"max":\1\b/.test(text))
@@ -173,7 +174,7 @@ describe("servers keep running", { timeout: 240_000 }, () => {
         const titan = yield* connected(cluster)
         const put = (key: string) =>
           Effect.promise(() => titan.put(key, "x".repeat(500_000)).then(() => "ok", ({ _tag }) => _tag))
-        yield* Effect.forEach("abcde", put)
+        yield* Effect.forEach("abcdefghijklmn", put)
         const leak = Effect.fnUntraced(function*(node: LocalCluster.LocalNode) {
           process.kill(node.pid() ?? assert.fail("no process"), "SIGUSR2")
           yield* Effect.sleep(50)
@@ -183,7 +184,7 @@ describe("servers keep running", { timeout: 240_000 }, () => {
         yield* Effect.forEach(leaking, (node) => Effect.repeat(leak(node), { times: 200, until: Boolean }), {
           concurrency: 3
         })
-        assert.strictEqual(yield* put("f"), count === 1 ? "ok" : "DiskFull")
+        assert.strictEqual(yield* put("z"), count === 1 ? "ok" : "DiskFull")
         yield* takeLock(titan)
       })
   )

@@ -75,9 +75,10 @@ const caches: Way = ({ titan }) => {
   return {
     ...stored,
     grow: async (name) => {
-      const before = await stored.count()
       await all(texts(name, 8, 30).map((key) => cache.get(key)))
-      return await stored.count() - before
+      // A refused value leaves its short placeholder for a moment.
+      const { items } = await titan.range(`${prefixOf("caches", "pages")}${name}/`)
+      return items.filter(({ value }) => value.length > 1000).length
     }
   }
 }

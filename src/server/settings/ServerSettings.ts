@@ -217,7 +217,7 @@ const limits = {
     type: "number",
     default: defaultOf("waitingRequests"),
     min: 1,
-    meaning: "Maximum number of unanswered requests, for all clients together"
+    meaning: "Maximum number of unanswered requests, for all clients together; the default is lower with little memory"
   },
   waitingBytesMax: {
     flag: "waiting-bytes-max",
@@ -225,6 +225,13 @@ const limits = {
     default: defaultOf("waitingBytes"),
     min: 1,
     meaning: "Maximum bytes of unanswered commands and queries, for all clients together"
+  },
+  subscriptionsMax: {
+    flag: "subscriptions-max",
+    type: "number",
+    otherwise: "one for each 48 kB of the heap, up to 50,000",
+    min: 1,
+    meaning: "Maximum number of watches and other subscriptions on this server"
   },
   ignoreMemory: {
     flag: "ignore-memory",

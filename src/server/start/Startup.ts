@@ -103,6 +103,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
     allowedHosts,
     forwardAll: values.forwardAll,
+    subscriptionsMax: values.subscriptionsMax,
     ignoreMemory: values.ignoreMemory,
     holdUpgrades: values.holdUpgrades,
     settings: raft,

@@ -50,6 +50,7 @@ export const flags = {
   quotas: "--quota",
   databaseBytesMax: "--database-bytes-max",
   sessionsMax: "--sessions",
+  subscriptionsMax: "--subscriptions-max",
   membersMax: "--members-max",
   connectionsMax: "--connections-max"
 } as const
@@ -118,7 +119,8 @@ const kinds: Readonly<Record<string, Kind>> = {
   subscriptions: {
     of: "the table of watches",
     warnFrom: usual,
-    advice: () => "let programs share watches, or distribute them over more servers"
+    advice: (name) =>
+      `let programs share watches, distribute them over more servers, or raise ${name("subscriptionsMax")}`
   },
   members: {
     of: "the list of members",

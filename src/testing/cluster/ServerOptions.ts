@@ -50,6 +50,7 @@ const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.
       valueBytesMax,
       commandBytesMax,
       limits: values,
+      subscriptionsMax: values.subscriptionsMax,
       ignoreMemory: values.ignoreMemory,
       holdUpgrades: values.holdUpgrades
     })

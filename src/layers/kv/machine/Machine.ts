@@ -236,7 +236,7 @@ const inHeap = (
 ): MemoryUser => ({
   bytes: () => store.state.bytes,
   copies: 0,
-  drop: () => store.state.dropKeys(),
+  drop: store.dropKeys,
   demandOf: (command, bytesMax) => usage.demandInHeap(command, grows, bytesMax),
   parts: usage.parts,
   // Keeps only half of the allowed history, so that compactions are rare.

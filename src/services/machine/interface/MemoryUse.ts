@@ -11,7 +11,7 @@ export interface MemoryUser {
   readonly hasChanged?: () => boolean
   /** The number of further copies of the state that writing or reading a snapshot may take. */
   readonly copies: number
-  /** Frees the state. Nothing reads the machine until its next `restore` has ended. */
+  /** Frees the state. No read begins until its next `restore` has ended. */
   readonly drop?: () => void
   /** Called only when room is short. `bytesMax` is the limit for all states together. */
   readonly demandOf?: (command: Uint8Array, bytesMax: number) => Demand

@@ -7,7 +7,7 @@ import type { AnySchema, ServedDialects, VersionSchema, VersionSchemas } from ".
 
 export type * from "../interface/VersionSchemas.ts"
 
-/** Returns the versionSchemas of a machine with a single version. */
+/** Returns the schemas of a machine with a single version. */
 export const only = (versionSchema: VersionSchema): ServedDialects => ({
   all: [versionSchema],
   convert: (command) => command,

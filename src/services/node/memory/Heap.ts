@@ -16,6 +16,8 @@ export interface Heap {
   readonly used: () => Usage
   /** Returns the usage that a full garbage collection has left, if one ran since the last call. */
   readonly takeCollected: () => Usage | undefined
+  /** Leaves some garbage, as work would. V8 may never collect in a process that has none. */
+  readonly litter: () => void
 }
 
 /** Without a heap, a node refuses nothing for lack of memory. */
@@ -35,9 +37,12 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
     return { heap, process: heap + v8.getHeapStatistics().external_memory + restBytes }
   }
   let collected: Usage | undefined
+  let recent: ReadonlyArray<unknown> = []
   const isFull = (entry: object): boolean => Reflect.get(entry, "detail")?.kind === constants.NODE_PERFORMANCE_GC_MAJOR
   const observer = new PerformanceObserver((list) => {
-    if (list.getEntries().some(isFull)) collected = used()
+    if (!list.getEntries().some(isFull)) return
+    collected = used()
+    recent = []
   })
   observer.observe({ entryTypes: ["gc"] })
   yield* Effect.addFinalizer(() => Effect.sync(() => observer.disconnect()))
@@ -46,7 +51,11 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
     collected = undefined
     return usage
   }
-  return { max: MemoryLimits.ofProcess(), atStart: used(), used, takeCollected }
+  const max = MemoryLimits.ofProcess()
+  // Only objects that have lived for a while count towards a full collection.
+  const litter = (): void =>
+    void (recent = [...recent, Array<number>(1 << 16).fill(0)].slice(-Math.ceil(max.heap / 2 ** 26)))
+  return { max, atStart: used(), used, takeCollected, litter }
 })
 
 export const HeapSource: Context.Reference<HeapSource> = Context.Reference<HeapSource>("titan/HeapSource", {

@@ -6,6 +6,8 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueProtocol from "../../../../src/features/KeyValueProtocol.ts"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
+import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
+import { unknown } from "../../../../src/layers/kv/store/memory/ValueMemory.ts"
 import { failuresTolerated } from "../../../../src/server/metrics/FailuresTolerated.ts"
 import { visibleStatus } from "../../../../src/services/client/VisibleStatus.ts"
 import type { CommandContext } from "../../../../src/services/named-machines/PlainContext.ts"
@@ -46,7 +48,7 @@ const setup = Effect.fnUntraced(
       for (const id of ids) heapOf(id).collect(live, outside)
       yield* TestClock.adjust(300)
     })
-    return { add, cluster, collect, leader, limit, node }
+    return { add, cluster, collect, heapOf, leader, limit, node }
   }
 )
 
@@ -97,6 +99,27 @@ it.effect("a full leader hands over", () =>
     assert.notStrictEqual(yield* leaderOf(cluster), leader)
   }))
 
+it.effect("full servers keep their leader, and give V8 a reason to collect", () =>
+  Effect.gen(function*() {
+    const { cluster, collect, heapOf, leader } = yield* setup()
+    const [roomy = ""] = others(cluster, leader)
+    yield* Effect.andThen(collect(800_000, others(cluster, roomy)), TestClock.adjust(11_000))
+    assert.deepStrictEqual([yield* leaderOf(cluster), heapOf(leader).littered > 0, heapOf(roomy).littered], [
+      leader,
+      true,
+      0
+    ])
+  }))
+
+it.effect("a read that has begun keeps the keys of a dropped store", () =>
+  Effect.sync(() => {
+    const store = new LocalStore(0)
+    const { state } = store
+    state.keys.set("a", unknown)
+    store.dropKeys()
+    assert.deepStrictEqual([state.keys.size, store.state.keys.size], [1, 0])
+  }))
+
 it.effect("bytes outside of the heap count only for the container", () =>
   Effect.gen(function*() {
     const { add, cluster, collect } = yield* setup()
@@ -126,7 +149,7 @@ it.effect("keys that fill the heap are refused before locks", () =>
     const { collect, node } = yield* setup(KeyValueStore.layer)
     const put = (key: string, size = 1) =>
       KeyValueProtocol.wire.on(node).propose({ _tag: "Put", key, value: new Uint8Array(size) })
-    yield* Effect.andThen(whileTimePasses(put("a", 20_000)), collect(800_000))
+    yield* Effect.andThen(whileTimePasses(put("a", 70_000)), collect(800_000))
     yield* collect(800_000)
     assert.include(yield* refusal(put("b")), "for store (mostly plain keys)")
     yield* whileTimePasses(put("_titan/locks/report/1"))
@@ -154,7 +177,8 @@ it.effect("a follower ends its subscriptions before it drops its state for a sna
       settings: { logTailEntriesMax: 0 }
     })
     const [id = ""] = others(cluster, leader)
-    yield* whileTimePasses(add(1))
+    yield* whileTimePasses(add(1000))
+    yield* collect(0)
     const follower = PlainMachine.on(cluster.node(id), "orders")
     const seen = yield* Effect.forkChild(
       Stream.runCollect(Stream.takeUntil(follower.watch(null), (count) => count === 2))

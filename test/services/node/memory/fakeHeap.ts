@@ -8,6 +8,9 @@ export class FakeHeap implements Heap {
   #collected: number | undefined
   readonly used = () => ({ heap: 990_000, process: 990_000 + this.#outside })
 
+  littered = 0
+  readonly litter = () => void this.littered++
+
   collect(live: number, outside = 0): void {
     this.#collected = live
     this.#outside = outside
