@@ -139,7 +139,7 @@ groups:
           severity: critical
         annotations:
           summary: "The clocks differ: {{ $labels.peer }} is {{ $value | humanizeDuration }} ahead of or behind {{ $labels.instance }}"
-          action: "Jobs run too early or too late while the server with the wrong clock leads. titan status names it. Synchronize its clock with NTP; until then, titan transfer-leader makes another server the leader."
+          action: "Jobs run too early or too late while the server with the wrong clock leads. titan status names it. Synchronize its clock with NTP; until then, titan transfer-leader makes another server the leader. If the server with the wrong clock has a --leader-priority, restart it without one, or it takes over again."
 
       - alert: TitanFollowerLags
         expr: titan_raft_peer_lag_entries >= 10000

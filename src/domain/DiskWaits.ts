@@ -43,7 +43,8 @@ export const waitedMs = ({ role }: LeaderState, id: NodeId, nowMs: number): numb
 export const isStalled = (state: LeaderState, id: NodeId, nowMs: number): boolean =>
   waitedMs(state, id, nowMs) >= stalledAfterMs(state)
 
-const tookMs = ({ role }: LeaderState, id: NodeId): number => role.diskWaits?.get(id)?.tookMs ?? 0
+/** Returns how long a server took to store the latest entry that was timed. */
+export const tookMs = ({ role }: LeaderState, id: NodeId): number => role.diskWaits?.get(id)?.tookMs ?? 0
 
 /** Returns a rank that is higher for a slower server. Fast servers all have the rank 0. */
 export const slowness = (state: LeaderState, id: NodeId): number => Math.floor(tookMs(state, id) / noiseMs)

@@ -36,10 +36,10 @@ export const isReplacing = ({ commitIndex, replacing, term }: NodeState, nowMs: 
 
 export const onCompared = (
   before: NodeState,
-  { diverged, patienceMs, reordered, term }: Extract<Event, { readonly _tag: "Compared" }>,
+  { diverged, machines, patienceMs, reordered, term }: Extract<Event, { readonly _tag: "Compared" }>,
   turn: Turn.Turn
 ): NodeState => {
-  const state: NodeState = { ...before, diverged }
+  const state: NodeState = { ...before, diverged, statesDiffer: machines.length > 0 }
   const { commitIndex, id, log } = state
   if (term !== state.term || reordered.length === 0) return state
   if (reordered.includes(id)) return { ...state, replacing: { term, commitIndex, untilMs: turn.nowMs + patienceMs } }

@@ -40,12 +40,15 @@ const missing = ({ log }: LeaderState, { matchIndex }: Progress): number =>
  */
 const isReplicating = (progress: Progress): boolean => progress._tag === "Replicate" && !progress.needsState
 
+const missingCommitted = ({ commitIndex, log }: LeaderState, { matchIndex }: Progress): number =>
+  entriesAfter(matchIndex, log.prev.index, commitIndex)
+
 /**
  * Returns true if a learner lacks more entries than the settings allow. Only committed entries
  * count, because under load the voters lack the latest ones too.
  */
-const lagsTooFar = ({ commitIndex, log, settings }: LeaderState, { matchIndex }: Progress): boolean =>
-  entriesAfter(matchIndex, log.prev.index, commitIndex) > settings.promotionLagEntriesMax
+const lagsTooFar = (state: LeaderState, progress: Progress): boolean =>
+  missingCommitted(state, progress) > state.settings.promotionLagEntriesMax
 
 /**
  * Returns true if a learner would not delay commits as a voter (thesis §4.2.1): its last round took
@@ -129,7 +132,7 @@ const notCaughtUp = (state: LeaderState, next: Configuration.Configuration, nowM
     }
     if (lagsTooFar(state, progress)) {
       const limit = `--promotion-lag-entries (promotionLagEntriesMax) allows ${state.settings.promotionLagEntriesMax}`
-      const lag = `${id} is ${missing(state, progress)} entries behind`
+      const lag = `${id} lacks ${missingCommitted(state, progress)} committed entries`
       return impossible("NotCaughtUp", `${lag}, and ${limit}: let it catch up, or raise the limit`)
     }
     if (

@@ -82,6 +82,8 @@ export interface NodeState {
   readonly logTime: LogTime
   /** The servers whose states differ from the majority's (`Divergence.ts`). */
   readonly diverged?: ReadonlyArray<NodeId> | undefined
+  /** True if the latest comparison found any difference, even one that no majority decides. */
+  readonly statesDiffer?: boolean | undefined
   /** This follower's latest attempt to replace its state by the leader's snapshot. */
   readonly replacing?: { readonly term: Term; readonly commitIndex: LogIndex; readonly untilMs: number } | undefined
   readonly random: Random.RandomState

@@ -154,6 +154,20 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     assert.include(votersOf(cluster), "n4")
   })
 
+  it("is refused with the number of committed entries that it lacks", () => {
+    const cluster = leading(3, { promotionLagEntriesMax: 1 })
+    cluster.add("n4")
+    cluster.reconfigure("n1", add("n4", "Learner"))
+    cluster.run(500)
+    cluster.isolate("n4")
+    cluster.propose("n1", "a", "b")
+    cluster.settle()
+    cluster.isolate("n1")
+    cluster.propose("n1", "uncommitted")
+    const reply = cluster.replies.get(cluster.reconfigure("n1", promote("n4")))
+    assert.include(JSON.stringify(reply), "n4 lacks 2 committed entries")
+  })
+
   it("is promoted under load, though it always lacks entries", () => {
     const cluster = leading()
     cluster.add("n4")

@@ -89,6 +89,21 @@ const databaseLines = ({ servers }: Survey): ReadonlyArray<string> => {
   return rows.length === 0 ? [] : ["", Table.format([["DATABASE", "SERVER", "SIZE", "LIMIT", "REVISION"], ...rows]), ""]
 }
 
+/** Explains why the voter with the highest priority doesn't lead. */
+const preferenceLines = (survey: Survey): ReadonlyArray<string> => {
+  const { leader } = survey
+  const { voters } = findConfiguration(survey).configuration
+  const [best] = answeredStatuses(survey)
+    .filter(({ id }) => voters.includes(id))
+    .toSorted((a, b) => (b.leaderPriority ?? 0) - (a.leaderPriority ?? 0))
+  if (leader === undefined || best === undefined) return []
+  if ((best.leaderPriority ?? 0) <= (leader.leaderPriority ?? 0)) return []
+  return [
+    `${best.id} has a higher priority than the leader, and takes over once it has caught up and stayed healthy. `
+    + "It waits while its disk is slow or states differ, and for up to ten minutes after titan transfer-leader or repeated handovers"
+  ]
+}
+
 const priorityLines = (survey: Survey): ReadonlyArray<string> => {
   const statuses = answeredStatuses(survey)
   if (statuses.every(({ leaderPriority }) => leaderPriority === undefined)) return []
@@ -101,6 +116,7 @@ export const text = (survey: Survey): string =>
     ...databaseLines(survey),
     ...toleranceLines(survey),
     ...priorityLines(survey),
+    ...preferenceLines(survey),
     ...ArchiveProgress.measure(answeredStatuses(survey)).map(ArchiveProgress.describe),
     ...judge(survey).map(({ advice, text }) => `${text}: ${advice}`)
   ].join("\n")

@@ -44,7 +44,7 @@ const optional = <K extends Key>(chosen: ReadonlyArray<K>): Optional<K> =>
 export const flags = { ...optional(keys), id: given.id }
 
 /** Settings that differ between the servers of `titan dev`, or that it chooses itself. */
-const ofOne: ReadonlySet<Key> = new Set<Key>([...deploymentKeys, "valueBytesMax", "logSegmentBytes"])
+const ofOne: ReadonlySet<Key> = new Set<Key>([...deploymentKeys, "valueBytesMax", "logSegmentBytes", "leaderPriority"])
 
 /** The flags that `titan dev` passes on to each of its servers. */
 export const shared = optional(keys.filter((key) => !ofOne.has(key)))

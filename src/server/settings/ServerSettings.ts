@@ -237,7 +237,7 @@ const limits = {
     flag: "ignore-memory",
     type: "switch",
     default: false,
-    meaning: "Refuse no command because the heap or the container is full; give it to every server"
+    meaning: "Accept commands even when memory is nearly full; the server may then crash"
   },
   storeBytesMax: {
     flag: "store-bytes-max",

@@ -88,6 +88,6 @@ export const settings = {
     type: "number",
     otherwise: "no limit",
     meaning:
-      "Maximum number of committed entries that a learner may lack when it becomes a voter; it must also keep up within an election timeout"
+      "Maximum number of committed entries that a learner may lack when it becomes a voter; it must also keep up within an election timeout. The leader's value counts"
   }
 } as const

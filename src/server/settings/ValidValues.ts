@@ -17,8 +17,10 @@ export const unixLines = "text without a carriage return at its end; save the en
 export const unitOf = (name: string): string => {
   const [, unit = "", perSecond = ""] = /([a-z]+)(-per-second)?(?:-max)?$/.exec(name) ?? []
   if (name === "backup-keep") return "backups"
+  if (name === "leader-priority") return ""
   return unit === "ms" ? "milliseconds" : `${unit}${perSecond.replaceAll("-", " ")}`
 }
 
 /** Describes the valid values of a setting that is a number. */
-export const wholeNumberOf = (name: string): string => `${wholeNumber} of ${unitOf(name)}`
+export const wholeNumberOf = (name: string): string =>
+  unitOf(name) === "" ? wholeNumber : `${wholeNumber} of ${unitOf(name)}`

@@ -22,6 +22,8 @@ interface Attempt {
   readonly count: number
   /** The time until the next attempt for the same reason. */
   readonly pauseMs: number
+  /** True if the trouble has ended since, so that the next pause is the shortest. */
+  readonly hasEnded?: boolean
 }
 
 /** This server's latest attempt for each reason. No reason delays one that concerns health. */
@@ -55,21 +57,22 @@ const none: Attempt = { atMs: -Infinity, term: 0, count: 0, pauseMs: 0 }
 /**
  * A pause doubles from `min` to `max` milliseconds, because servers with the same trouble would
  * otherwise pass leadership around for ever. It begins anew after four pauses without an attempt,
- * but no sooner than after `calm`.
+ * but no sooner than after `calm`. For a priority, `calm` after the end of the pause is enough.
  */
 const pauses = {
   SlowDisk: { min: 10_000, max: 3_600_000, calm: 0 },
-  FullDisk: { min: 10_000, max: 600_000, calm: 600_000 },
+  FullDisk: { min: 10_000, max: 600_000, calm: Infinity },
   FullMemory: { min: 10_000, max: 600_000, calm: 600_000 },
   Machine: { min: 30_000, max: 30_000, calm: 0 },
-  Priority: { min: 10_000, max: 3_600_000, calm: 3_600_000 }
+  Priority: { min: 10_000, max: 600_000, calm: 600_000 }
 } as const
 
 const nextPauseMs = ({ _tag }: Reason, last: Attempt, { nowMs, state }: Facts): number => {
   // A comparison must be able to end within the pause.
   if (_tag === "Diverged") return (last.count + 1) * state.settings.electionTimeoutMsMax
   const { calm, max, min } = pauses[_tag]
-  return nowMs - last.atMs < Math.max(calm, 4 * last.pauseMs) ? Math.min(2 * last.pauseMs, max) : min
+  const anewMs = _tag === "Priority" ? last.pauseMs + calm : Math.max(calm, 4 * last.pauseMs)
+  return last.hasEnded || nowMs - last.atMs >= anewMs ? min : Math.min(2 * last.pauseMs, max)
 }
 
 const isDue = (reason: Reason, last: Attempt, { nowMs, state }: Facts): boolean => {
@@ -127,6 +130,8 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return { to: preferred(facts) ?? ready[count % ready.length] }
     }
     case "Priority": {
+      // A repair copies the leader's state, so the operator's choice must stay.
+      if (state.statesDiffer) return undefined
       const best = ranked(facts).find(({ isSteady }) => isSteady)
       return best !== undefined && best.priority > ownPriority(state) ? { to: best.id } : undefined
     }
@@ -141,6 +146,12 @@ export const step = (history: History, reason: Reason, facts: Facts): Decision |
   const pauseMs = nextPauseMs(reason, last, facts)
   const attempt: Attempt = { atMs: facts.nowMs, term: facts.state.term, count: last.count + 1, pauseMs }
   return { to: choice.to, history: { ...history, [reason._tag]: attempt } }
+}
+
+/** Records that the disk has room. A pause that has begun still runs to its end. */
+export const withRoom = (history: History): History => {
+  const last = history.FullDisk
+  return last === undefined || last.hasEnded ? history : { ...history, FullDisk: { ...last, hasEnded: true } }
 }
 
 /**

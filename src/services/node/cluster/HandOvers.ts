@@ -53,8 +53,9 @@ export class HandOvers {
 
   /** Call it after each turn. */
   observe(state: NodeState, nowMs: number): void {
-    const { hasMemory, offer, verdict } = this.#parts
-    this.priorities.observe(state, nowMs)
+    const { diskMonitor, hasMemory, isDiskFull, offer, verdict } = this.#parts
+    this.priorities.observe(state, nowMs, diskMonitor.writingMs(nowMs))
+    if (this.#history.FullDisk !== undefined && !isDiskFull()) this.#history = HandOverStep.withRoom(this.#history)
     if (!isLeader(state) || hasMemory(state.id)) this.#hadMemoryMs = nowMs
     if (!isLeader(state)) return
     if (hasDiverged(state)) {
@@ -71,7 +72,9 @@ export class HandOvers {
   decide(reason: HandOverStep.Reason): HandOverStep.Decision | undefined {
     const state = this.#parts.state()
     const decision = isLeader(state) ? HandOverStep.step(this.#history, reason, this.#facts(state)) : undefined
-    if (decision !== undefined) this.#history = decision.history
+    if (decision === undefined) return undefined
+    this.#history = decision.history
+    this.priorities.dropRequest()
     return decision
   }
 

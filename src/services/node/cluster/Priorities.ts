@@ -1,17 +1,25 @@
 /**
  * Exchanges `leaderPriority` by notes. A follower with a priority keeps telling its leader for how
- * long it has been healthy. All other servers send nothing, like those of earlier versions.
+ * long it has been healthy. Other servers send notes only to hold a requested transfer in place.
  */
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as DiskWaits from "../../../domain/DiskWaits.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, knownLeader, listPeers, type NodeState } from "../../../domain/NodeState.ts"
 import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
+import { slowWriteMs } from "../../health/Problems.ts"
 import { type Applicant, ownPriority } from "./HandOverStep.ts"
 import * as PeerNotes from "./PeerNotes.ts"
 
 /** `healthyMs` is 0 on an unhealthy server. `isHolding` asks the leader to ignore priorities. */
-const Told = Schema.Struct({ priority: Schema.Int, healthyMs: Schema.Finite, isHolding: Schema.Boolean })
+const Told = Schema.Struct({
+  priority: Schema.Int,
+  healthyMs: Schema.Finite,
+  isHolding: Schema.Boolean,
+  /** The longest write since the last note. The leader's measure would include the round trip. */
+  writeMs: Schema.Finite
+})
 type Told = typeof Told.Type
 
 export const topic: PeerNotes.Topic<Told> = PeerNotes.topic("priority", Told)
@@ -24,6 +32,27 @@ const freshTimeouts = 3
 
 /** An operator's transfer outweighs priorities for so long. */
 const holdMs = 600_000
+
+/** The stages of a requested transfer, on the server that gives up leadership. */
+type Hold =
+  | { readonly _tag: "Requested" }
+  | { readonly _tag: "Begun"; readonly to: NodeId; readonly untilMs: number }
+
+/** A hold ends when its transfer fails, its time is over, or the successor is replaced. */
+const nextHold = (hold: Hold, state: NodeState, nowMs: number): Hold | undefined => {
+  if (isLeader(state)) {
+    const { transfer } = state.role
+    if (transfer !== undefined) return { _tag: "Begun", to: transfer.to, untilMs: nowMs + holdMs }
+    return hold._tag === "Requested" ? hold : undefined
+  }
+  if (hold._tag === "Requested" || nowMs >= hold.untilMs) return undefined
+  const leaderId = knownLeader(state)
+  return leaderId === undefined || leaderId === hold.to ? hold : undefined
+}
+
+/** Returns true if a follower's disk is slow, and much slower than this leader's. */
+const isSlow = (state: NodeState, { writeMs }: Told): boolean =>
+  isLeader(state) && writeMs >= Math.max(slowWriteMs, 2 * DiskWaits.tookMs(state, state.id))
 
 interface Heard extends Told {
   readonly atMs: number
@@ -43,30 +72,35 @@ export class Priorities {
   readonly #heard = new Map<NodeId, Heard>()
   #sentMs = -Infinity
   #healthySinceMs: number | undefined
-  #heldUntilMs = -Infinity
+  #hold: Hold | undefined
+  #writeMs = 0
 
   constructor(parts: Parts, isHealthy: () => boolean) {
     this.#parts = parts
     this.#isHealthy = isHealthy
   }
 
-  /** Call it after each turn. */
-  observe(state: NodeState, nowMs: number): void {
+  /** Call it after each turn, with the age of the current write to the disk. */
+  observe(state: NodeState, nowMs: number, writingMs: number): void {
+    if (this.#hold !== undefined) this.#hold = nextHold(this.#hold, state, nowMs)
     const timeoutMs = state.settings.electionTimeoutMsMax
     for (const [id, { atMs }] of this.#heard) {
       if (nowMs - atMs > freshTimeouts * timeoutMs + state.graceMs) this.#heard.delete(id)
     }
     const priority = ownPriority(state)
     const leaderId = knownLeader(state)
-    if (priority === 0 || leaderId === undefined || isLeader(state)) {
+    const isHolding = this.#hold !== undefined
+    if ((priority === 0 && !isHolding) || leaderId === undefined || isLeader(state)) {
       this.#healthySinceMs = undefined
       return
     }
+    this.#writeMs = Math.max(this.#writeMs, writingMs)
     if (nowMs - this.#sentMs < timeoutMs) return
     this.#sentMs = nowMs
     this.#healthySinceMs = this.#isHealthy() ? this.#healthySinceMs ?? nowMs : undefined
     const healthyMs = nowMs - (this.#healthySinceMs ?? nowMs)
-    const note = topic.encode({ priority, healthyMs, isHolding: nowMs < this.#heldUntilMs })
+    const note = topic.encode({ priority, healthyMs, isHolding, writeMs: this.#writeMs })
+    this.#writeMs = 0
     this.#parts.run(this.#parts.transport.sendNote(leaderId, note))
   }
 
@@ -77,12 +111,19 @@ export class Priorities {
     const last = this.#heard.get(from)
     // A follower doesn't notice that its messages are lost, so only the time in contact counts.
     const contactMs = last === undefined ? 0 : last.healthyMs + atMs - last.atMs
-    this.#heard.set(from, { ...told, atMs, healthyMs: Math.min(told.healthyMs, contactMs) })
+    const healthyMs = isSlow(this.#parts.state(), told) ? 0 : Math.min(told.healthyMs, contactMs)
+    this.#heard.set(from, { ...told, atMs, healthyMs })
   }
 
-  /** Keeps the next leaders from undoing a requested transfer, while this server runs. */
+  /** Keeps the successor from undoing the transfer that begins next, while this server runs. */
   hold(): void {
-    this.#heldUntilMs = this.#parts.now() + holdMs
+    // A cluster without priorities sends no notes.
+    if (ownPriority(this.#parts.state()) > 0 || this.#heard.size > 0) this.#hold = { _tag: "Requested" }
+  }
+
+  /** Forgets a request that has begun no transfer, so that an automatic handover holds nothing. */
+  dropRequest(): void {
+    if (this.#hold?._tag === "Requested") this.#hold = undefined
   }
 
   /** Returns true if a follower has a priority, and none holds a requested transfer in place. */
@@ -93,7 +134,7 @@ export class Priorities {
   get applicants(): ReadonlyArray<Applicant> {
     const steadyMs = steadyTimeouts * this.#parts.state().settings.electionTimeoutMsMax
     return [...this.#heard]
-      .filter(([, { healthyMs }]) => healthyMs > 0)
+      .filter(([, { healthyMs, priority }]) => priority > 0 && healthyMs > 0)
       .map(([id, { healthyMs, priority }]) => ({ id, priority, isSteady: healthyMs >= steadyMs }))
   }
 }

@@ -22,9 +22,14 @@ export class DiskMonitor {
     this.#parts = parts
   }
 
+  /** Returns how long the current write has taken so far, and 0 between writes. */
+  writingMs(nowMs: number): number {
+    return Math.max(0, nowMs - Math.max(this.#parts.writingSinceMs(), this.#resumedMs))
+  }
+
   /** Returns the duration of a write that hangs. A wait for room has its own reports. */
   hungMs(state: NodeState, nowMs: number): number | undefined {
-    const ms = nowMs - Math.max(this.#parts.writingSinceMs(), this.#resumedMs)
+    const ms = this.writingMs(nowMs)
     return ms >= DiskWaits.stalledAfterMs(state) && this.#parts.hasRoom() ? Math.round(ms) : undefined
   }
 

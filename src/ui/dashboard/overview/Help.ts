@@ -89,7 +89,10 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     title: "The clocks differ",
     meaning:
       "Writes and locks don't depend on the time of day. But while a server with a wrong clock leads, jobs run too early or too late.",
-    steps: ["Until the clock is right, titan transfer-leader makes another server the leader."],
+    steps: [
+      "Until the clock is right, titan transfer-leader makes another server the leader.",
+      "If the server with the wrong clock has a --leader-priority, restart it without one, or it takes over again."
+    ],
     page: "docs/operations/watch.md#monitor"
   },
   backups: {
