@@ -152,12 +152,12 @@ describe("servers grant locks, restart, catch up and become free again", { timeo
 })
 
 describe("servers keep running", { timeout: 240_000 }, () => {
-  it.live("with more watches than their heaps could hold", () =>
+  it.live("with more watches than they allow", () =>
     Effect.gen(function*() {
       const cluster = yield* start
       const watcher = yield* connected(cluster)
       yield* Effect.andThen(takeLock(watcher), caughtUp(cluster))
-      for (let i = 0; i < 9000; i++) void watcher.watch(`users/${i}/`).next().catch(() => {})
+      for (let i = 0; i < 6500; i++) void watcher.watch(`users/${i}/`).next().catch(() => {})
       const isFull = Effect.promise(() => fetch(`${cluster.urls[0]}/v1/status`).then((answer) => answer.text())).pipe(
         Effect.map((text) => /"subscriptions","used":(\d+),"max":\1\b/.test(text))
       )
