@@ -141,7 +141,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     const refused = PageAccess.refuse(request, tokens)
     if (refused !== undefined) return refused
     if (path === "/ui/" && isRead(request)) {
-      return Effect.succeed(HttpServerResponse.empty({ status: 308, headers: { location: "." } }))
+      return Effect.succeed(HttpServerResponse.empty({ status: 308, headers: { location: "../ui" } }))
     }
     if (PageFiles.isFile(path) && isRead(request)) return PageFiles.answer(request, path)
     if (path.startsWith("/ui/v1/")) {

@@ -28,7 +28,9 @@ export const isFile = (path: string): boolean => Object.hasOwn(files, path)
  * The folder of the files as seen from this module in `dist/server/ui`, from its bundle in
  * `dist/promise/chunks`, `dist/cli` or `dist`, and from the source. CommonJS has only `__dirname`.
  */
-const folders = ["../../ui", "ui", ".", "../../../dist/ui"].map((path) => join(import.meta.dirname ?? __dirname, path))
+const folders = ["../../ui", "ui", "../ui", "../../../dist/ui"].map((path) =>
+  join(import.meta.dirname ?? __dirname, path)
+)
 
 const missing =
   "The files of the dashboard are missing in this installation of Titan: install the package again, or run npm run build in a clone. For a bundled program, copy titan-raft/dist/ui to a folder ui beside the bundle.\n"
