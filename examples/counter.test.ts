@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import { Context, Effect, Layer } from "effect"
 import { TestClock } from "effect/testing"
-import { Configuration, RaftNode, StorageMemory, TransportMemory } from "titan-raft"
+import { Configuration, RaftNode, StorageMemory, TransportMemory } from "titan-raft/engine"
 import { Simulation, TestCluster } from "titan-raft/testing"
 import { Counter } from "./counter.ts"
 

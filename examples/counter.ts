@@ -1,5 +1,5 @@
 import { Console, Context, Effect, Layer, Schedule, Schema } from "effect"
-import { Configuration, RaftNode, StateMachine, StorageMemory, TransportMemory } from "titan-raft"
+import { Configuration, RaftNode, StateMachine, StorageMemory, TransportMemory } from "titan-raft/engine"
 
 // #region machine
 export const Counter = StateMachine.make({

@@ -12,14 +12,14 @@ import { createServer } from "node:http"
 import {
   ClientHttp,
   Configuration,
-  KeyValueHttp,
   RaftClient,
   RaftClientHttp,
   RaftHttp,
   RaftNode,
   StorageFile,
   TransportHttp
-} from "titan-raft"
+} from "titan-raft/engine"
+import * as KeyValueHttp from "titan-raft/KeyValueHttp"
 import { Counter } from "./counter.ts"
 
 const usage = `Commands:

@@ -44,6 +44,7 @@ describe("package.json", () => {
     const namespaces = Object.keys(await import("titan-raft")).map((name) => `./${name}`)
     assert.sameMembers(paths.map(([path]) => path), [
       ".",
+      "./engine",
       "./promise",
       "./prisma",
       "./kysely",

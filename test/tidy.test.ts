@@ -33,6 +33,8 @@ const floorOf = (file: string): number => {
   const folder = file.split("/")[1] ?? ""
   return file === "src/main.ts"
     ? floors.length
+    : file === "src/engine.ts"
+    ? floors.indexOf("layers")
     : ["src/index.ts", "src/testing.ts", "src/promise.ts", "src/promiseServers.ts"].includes(file)
     ? floors.indexOf("testing")
     : floors.findIndex((floor) => floor === folder)

@@ -53,9 +53,12 @@ const membersOf = (file: string): ReadonlyArray<Export> => {
 }
 
 export const modules = (): ReadonlyArray<Module> => {
-  const barrels = new Set(["src/index.ts", "src/testing.ts"])
+  const barrels = new Set(["src/index.ts", "src/engine.ts", "src/testing.ts"])
+  const ofEngine = new Set(namespacesOf("src/engine.ts", "", "").map(({ file }) => file))
+  const withEngine = (one: Module): Module =>
+    ofEngine.has(one.file) ? { ...one, statement: `${one.statement} // or "titan-raft/engine"` } : one
   const named = [
-    ...namespacesOf("src/index.ts", "titan-raft", ""),
+    ...namespacesOf("src/index.ts", "titan-raft", "").map(withEngine),
     ...namespacesOf("src/testing.ts", "titan-raft/testing", "testing/")
   ]
   const others = publicModules()

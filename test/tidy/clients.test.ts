@@ -1,8 +1,9 @@
 /**
- * Programs that only talk to a cluster load nothing of a server.
+ * Programs load only what they use: clients no server, and the engine no feature.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { assertNone, linesWhere, sources, targetOf, withoutDocstrings } from "./tree.ts"
+import { loadedBy } from "../imports.ts"
+import { assertNone, importsOf, linesWhere, sources, targetOf, withoutDocstrings } from "./tree.ts"
 
 /**
  * Returns the modules that Node loads with a module. `import type` and `import()` load nothing at
@@ -65,5 +66,20 @@ describe("only servers with databases load SQLite", () => {
 
   it("no module imports values of node:sqlite, because bundlers would move that to the top", () => {
     assertNone(linesWhere(sources, (line) => /^(?!import type ).*from "node:sqlite"/.test(line)))
+  })
+})
+
+const isBuiltOnEngine = (file: string): boolean => /^src\/(?:layers\/kv|features|server)\//.test(file)
+
+describe("the engine loads no feature", () => {
+  it.each(["src/engine.ts", "examples/counter.ts"])("%s", (entry) => {
+    const loaded = [...loadedBy(entry)]
+    assert.include(loaded, "src/services/RaftNode.ts")
+    assertNone(loaded.filter(isBuiltOnEngine))
+  })
+
+  it("its entry point has all other public modules", () => {
+    const others = importsOf("src/index.ts").filter((path) => !isBuiltOnEngine(targetOf("src/index.ts", path)))
+    assert.sameMembers([...importsOf("src/engine.ts")], others)
   })
 })
