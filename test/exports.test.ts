@@ -45,6 +45,7 @@ describe("package.json", () => {
     assert.sameMembers(paths.map(([path]) => path), [
       ".",
       "./engine",
+      "./engine/testing",
       "./promise",
       "./prisma",
       "./kysely",

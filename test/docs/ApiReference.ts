@@ -31,6 +31,9 @@ interface Module {
 
 const groupMark = "// ---- "
 
+/** This module has a path, but is no namespace of an entry point. */
+const engineCluster = "src/testing/EngineCluster.ts"
+
 /** Returns the namespaces that a file re-exports. */
 const namespacesOf = (file: string, path: string, folder: string): ReadonlyArray<Module> =>
   linesOf(join(root, file)).flatMap((line, i, lines) => {
@@ -59,7 +62,13 @@ export const modules = (): ReadonlyArray<Module> => {
     ofEngine.has(one.file) ? { ...one, statement: `${one.statement} // or "titan-raft/engine"` } : one
   const named = [
     ...namespacesOf("src/index.ts", "titan-raft", "").map(withEngine),
-    ...namespacesOf("src/testing.ts", "titan-raft/testing", "testing/")
+    ...namespacesOf("src/testing.ts", "titan-raft/testing", "testing/"),
+    {
+      file: engineCluster,
+      name: "testing/EngineCluster",
+      group: "For tests of applications",
+      statement: `import * as TestCluster from "titan-raft/engine/testing"`
+    }
   ]
   const others = publicModules()
     .filter((file) => !barrels.has(file) && !named.some((module) => module.file === file))

@@ -83,3 +83,9 @@ describe("the engine loads no feature", () => {
     assert.sameMembers([...importsOf("src/engine.ts")], others)
   })
 })
+
+it("a test cluster of an own machine loads no queues", () => {
+  const ofQueues = (entry: string) => loadedWith(entry).filter((file) => file.startsWith("src/features/queue/"))
+  assert.isNotEmpty(ofQueues("src/testing/TestCluster.ts"))
+  assertNone(ofQueues("src/testing/EngineCluster.ts"))
+})
