@@ -247,7 +247,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "T1a",
     rule: "turn",
     bug: "deadlines follow the wall clock",
-    file: "src/services/RaftNode.ts",
+    file: "src/services/node/MainLoops.ts",
     find: "const now = (): number => monotonicMs(clock)",
     replace: "const now = () => clock.currentTimeMillisUnsafe()",
     caughtBy: "simulation",

@@ -3,48 +3,11 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { NodeState } from "../../domain/NodeState.ts"
 import * as Settings from "../../domain/Settings.ts"
-import type { NodeMachine } from "../adapters/NodeMachine.ts"
-import type { NodeTransport } from "../adapters/NodeTransport.ts"
 import type { Measures } from "../observation/Measures.ts"
-import type { LeaderlessClock } from "../status/LeaderlessClock.ts"
-import type { LogProgress } from "../status/LogProgress.ts"
 import * as NodeLimits from "../status/NodeLimits.ts"
 import { describeNode, type Status } from "../status/NodeStatus.ts"
-import type { Storage } from "../Storage.ts"
-import type { Applier } from "./apply/Applier.ts"
-import type { FeatureLevels } from "./cluster/FeatureLevels.ts"
-import type { Comparisons } from "./comparisons/Comparisons.ts"
-import type { MemoryKeeper } from "./memory/MemoryKeeper.ts"
-import type * as NodeOptions from "./NodeOptions.ts"
-import type { Subscriptions } from "./reads/Subscriptions.ts"
+import type { NodeParts } from "./NodeParts.ts"
 import * as ReadRequests from "./requests/ReadRequests.ts"
-import type { SnapshotWork } from "./snapshots/SnapshotWork.ts"
-import type { ApplyMonitor } from "./stalls/ApplyMonitor.ts"
-import type { DiskMonitor } from "./stalls/DiskMonitor.ts"
-import type { Upgrades } from "./upgrades/Upgrades.ts"
-import type { PendingRequests } from "./waiting/PendingRequests.ts"
-
-interface Parts {
-  readonly options: NodeOptions.Checked
-  readonly storage: Storage["Service"]
-  readonly transport: NodeTransport
-  readonly machine: NodeMachine
-  readonly memory: MemoryKeeper | undefined
-  readonly applier: Applier
-  readonly watch: ApplyMonitor
-  readonly diskMonitor: DiskMonitor
-  readonly comparisons: Comparisons
-  readonly levels: FeatureLevels
-  readonly requests: PendingRequests
-  readonly snapshots: SnapshotWork
-  readonly subscriptions: Subscriptions
-  readonly switches: Upgrades
-  readonly leaderless: LeaderlessClock
-  readonly progress: LogProgress
-  readonly state: () => NodeState
-  readonly isStopped: () => boolean
-  readonly now: () => number
-}
 
 export interface Reports {
   readonly measures: Effect.Effect<Measures>
@@ -56,13 +19,14 @@ const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks
   return others.length === 0 ? {} : { diskMarks: [own, ...others].map((id) => id.slice(-12)) }
 }
 
-const withoutMemory = ({ configuration }: NodeState, memory: Parts["memory"]): Pick<Status, "withoutMemory"> => {
+const withoutMemory = ({ configuration }: NodeState, memory: NodeParts["memory"]): Pick<Status, "withoutMemory"> => {
   const full = configuration.latest.voters.filter((id) => memory?.rooms.hasRoom(id) === false)
   return full.length === 0 ? {} : { withoutMemory: full }
 }
 
 export const make = ({
   applier,
+  applyMonitor,
   comparisons,
   diskMonitor,
   isStopped,
@@ -72,16 +36,15 @@ export const make = ({
   memory,
   now,
   options,
+  partList,
   progress,
   requests,
   snapshots: { compactor, disk, receiver, sender },
   state,
   storage: { hasRoom, identity: { clusterId, diskId }, writes },
   subscriptions,
-  switches,
-  transport,
-  watch
-}: Parts): Reports => ({
+  transport
+}: NodeParts): Reports => ({
   measures: Effect.sync(() => ({
     counts: requests.counts,
     waiting: { requests: requests.size, bytes: requests.bytes },
@@ -101,7 +64,7 @@ export const make = ({
       ...(hasRoom() && disk.isFull && { hasDiskReserve: true as const }),
       ...disk.sharing(),
       diskHungMs: diskMonitor.hungMs(state(), now()),
-      stalled: watch.stall(now(), Settings.diskStallMs(state().settings)),
+      stalled: applyMonitor.stall(now(), Settings.diskStallMs(state().settings)),
       ...requests.counts.reported,
       sending: sender.sending(),
       receiving: receiver.receiving(),
@@ -114,7 +77,7 @@ export const make = ({
       timeline: machine.timelines?.idIn(clusterId),
       ...(machine.timelines === undefined && diskMarks(diskId, peers)),
       machines: machine.machines?.statuses?.(),
-      machineVersions: switches.statuses(),
+      ...partList.reduce<Partial<Status>>((all, part) => Object.assign(all, part.report?.(state())), {}),
       unfitStates: machine.unfitStates?.(),
       ...(compactor.isLogStuck() && { isLogStuck: true as const }),
       comparison: comparisons.status,

@@ -7,13 +7,13 @@ import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
 type Visitor = (isExact: boolean) => Effect.Effect<void>
 
 export class ApplyStop {
-  readonly #watch: ApplyMonitor
+  readonly #applyMonitor: ApplyMonitor
   readonly #wake: () => void
   #visitor: Visitor = () => Effect.void
   index: LogIndex = Infinity
 
-  constructor(watch: ApplyMonitor, wake: () => void) {
-    this.#watch = watch
+  constructor(applyMonitor: ApplyMonitor, wake: () => void) {
+    this.#applyMonitor = applyMonitor
     this.#wake = wake
   }
 
@@ -27,6 +27,6 @@ export class ApplyStop {
   visit(applied: LogIndex): Effect.Effect<void> {
     const isExact = applied === this.index
     this.index = Infinity
-    return this.#watch.during({ work: "Copy", from: applied, to: applied }, this.#visitor(isExact))
+    return this.#applyMonitor.during({ work: "Copy", from: applied, to: applied }, this.#visitor(isExact))
   }
 }

@@ -9,11 +9,11 @@ import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
 interface Parts {
   readonly stateMachine: NodeMachine
   readonly sessions: () => Sessions
-  readonly watch: ApplyMonitor
+  readonly applyMonitor: ApplyMonitor
 }
 
 /** Returns an effect for the state after entry `lastApplied`. It changes the state only once. */
-export const make = ({ sessions, stateMachine, watch }: Parts) => {
+export const make = ({ sessions, stateMachine, applyMonitor }: Parts) => {
   let isDone = false
   return (renumbering: Renumbering, lastApplied: LogIndex): Effect.Effect<void> =>
     Effect.suspend(() => {
@@ -21,6 +21,6 @@ export const make = ({ sessions, stateMachine, watch }: Parts) => {
       isDone = true
       sessions().dropAfter(renumbering.after)
       const renumbered = stateMachine.renumber(renumbering)
-      return watch.during({ work: "Apply", from: lastApplied, to: lastApplied }, renumbered)
+      return applyMonitor.during({ work: "Apply", from: lastApplied, to: lastApplied }, renumbered)
     })
 }

@@ -4,11 +4,11 @@ import * as Equal from "effect/Equal"
 import * as Latch from "effect/Latch"
 import * as Semaphore from "effect/Semaphore"
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
-import { mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { mustMove } from "../../../domain/NodeState.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import type { StorageError } from "../../Storage.ts"
-import type { Applier } from "../apply/Applier.ts"
 import { StateHashes } from "../comparisons/StateHashes.ts"
+import type { NodeBase, NodePart } from "../NodePart.ts"
 import * as Checksums from "./Checksums.ts"
 
 /** The shortest time between two notes. */
@@ -31,17 +31,14 @@ export interface Beginning {
   readonly states: Checksums.Note["states"]
 }
 
-interface Parts {
+interface Parts extends NodeBase {
   readonly notes: { readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError> }
   readonly hashing: StateHashing | undefined
-  readonly between: Applier["between"]
-  readonly state: () => NodeState
   /** False while the heap has no room for the copy that hashing makes of the states. */
   readonly canCopy: () => boolean
-  readonly now: () => number
 }
 
-export class ChecksumKeeper {
+export class ChecksumKeeper implements NodePart {
   readonly #parts: Parts
   readonly #hashes: StateHashes
   readonly #writing = Semaphore.makeUnsafe(1)
@@ -52,7 +49,8 @@ export class ChecksumKeeper {
   #written: Omit<Checksums.Note, "last"> | undefined
   #hashed: Checksums.Reading = new Map()
   #isFailing = false
-  isHashing = false
+  #isHashing = false
+  readonly holdsCopy = (): boolean => this.#isHashing
 
   constructor(parts: Parts, { base, states }: Beginning) {
     this.#parts = parts
@@ -77,7 +75,7 @@ export class ChecksumKeeper {
 
   /** Notes the results so far. A failure only leaves more entries unchecked. */
   readonly note: Effect.Effect<void> = this.#writing.withPermit(Effect.suspend(() => {
-    const prepared = this.#parts.between((last) => Effect.sync(() => this.#prepareWrite(last)))
+    const prepared = this.#parts.applier.between((last) => Effect.sync(() => this.#prepareWrite(last)))
     return Effect.flatten(prepared)
   }))
 
@@ -107,7 +105,7 @@ export class ChecksumKeeper {
 
   /** Hashes the states if a command may have changed them. Returns the cost in milliseconds. */
   #hashStates(): Effect.Effect<number> {
-    const { between, canCopy, hashing, state } = this.#parts
+    const { applier: { between }, canCopy, hashing, state } = this.#parts
     return Effect.gen({ self: this }, function*() {
       if (!canCopy() || mustMove(state())) {
         this.#hashDue.openUnsafe()
@@ -116,12 +114,12 @@ export class ChecksumKeeper {
       const reading = Checksums.read(hashing)
       if ([...reading].every(([sum, value]) => this.#hashed.get(sum) === value)) return 0
       this.#hashed = reading
-      this.isHashing = true
+      this.#isHashing = true
       const { copies, index } = yield* between(({ index }) =>
         Effect.map(Checksums.copyStates(hashing), (copies) => ({ copies, index }))
       )
       const hashed = yield* this.#hashes.hash(copies)
-      this.isHashing = false
+      this.#isHashing = false
       this.#states = { index, checksums: Checksums.ofStates(hashed) }
       this.#noteDue.openUnsafe()
       return hashed.costMs

@@ -10,7 +10,8 @@ import type { LogProgress } from "../../status/LogProgress.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
 import type { DiskMonitor } from "../stalls/DiskMonitor.ts"
 import * as HandOverStep from "./HandOverStep.ts"
-import { type Parts as PriorityParts, Priorities } from "./Priorities.ts"
+import type { Topics } from "./PeerNotes.ts"
+import { type Parts as PriorityParts, Priorities, topic } from "./Priorities.ts"
 
 /** Equal heaps fill up together, so a leader first waits for the news of its followers. */
 const memoryPatienceMs = 2000
@@ -29,17 +30,18 @@ interface Parts extends PriorityParts {
   readonly machine: NodeMachine
   readonly verdict: { readonly isCompared: boolean }
   readonly progress: LogProgress
-  readonly watch: ApplyMonitor
+  readonly applyMonitor: ApplyMonitor
   readonly diskMonitor: DiskMonitor
   readonly isDiskFull: () => boolean
   /** Returns false if this server, or a peer, is known to have no room in its memory. */
   readonly hasMemory: (id: NodeId) => boolean
   readonly offer: (event: Event) => void
   /** Lets the state machine prepare, and then transfers leadership. */
-  readonly transfer: (to: NodeId | undefined) => Effect.Effect<void>
+  readonly transfer: (to: NodeId | undefined, handOvers: HandOvers) => Effect.Effect<void>
 }
 
 export class HandOvers {
+  readonly topics: Topics = { [topic.name]: (from, note) => this.priorities.receive(from, note) }
   readonly priorities: Priorities
   readonly #parts: Parts
   #history: HandOverStep.History = {}
@@ -91,18 +93,18 @@ export class HandOvers {
     const decision = this.decide({ _tag })
     if (decision === undefined) return false
     const logged = Effect.annotateLogs(logLines[_tag], { node: state().id })
-    run(Effect.andThen(logged, Effect.suspend(() => transfer(decision.to))))
+    run(Effect.andThen(logged, Effect.suspend(() => transfer(decision.to, this))))
     return true
   }
 
   /** Returns true if this follower would have no reason to give leadership away again. */
   #isHealthy(): boolean {
-    const { diskMonitor, hasMemory, isDiskFull, machine, now, progress, watch } = this.#parts
+    const { diskMonitor, hasMemory, isDiskFull, machine, now, progress, applyMonitor } = this.#parts
     const state = this.#parts.state()
     const nowMs = now()
     if (HandOverStep.isResting(this.#history, nowMs) || hasDiverged(state) || !hasMemory(state.id)) return false
     if (isDiskFull() || diskMonitor.hungMs(state, nowMs) !== undefined) return false
-    if (watch.stall(nowMs, diskStallMs(state.settings)) !== undefined) return false
+    if (applyMonitor.stall(nowMs, diskStallMs(state.settings)) !== undefined) return false
     if (progress.report(state).catchingUp !== undefined) return false
     const machines = machine.machines?.statuses?.() ?? []
     return machines.every(({ unavailable, writeProblem }) => unavailable === undefined && writeProblem === undefined)

@@ -31,10 +31,10 @@ export const corrected = (
     ? recovered
     : { ...recovered, configuration: given, snapshot: Snapshot.none(given) }
 
-export interface Beginnings {
+export interface NewServer {
   /** Starts the server with `configuration`. Offers `Begins` once the configuration is durable. */
   readonly begins: (configuration: Configuration.Configuration) => void
-  readonly run: Effect.Effect<never, StorageError>
+  readonly loops: ReadonlyArray<Effect.Effect<never, StorageError>>
 }
 
 /**
@@ -60,8 +60,8 @@ export const make = Effect.fnUntraced(function*(
   })
   return {
     begins: (configuration) => void Queue.offerUnsafe(found, configuration),
-    run: Effect.forever(next, { disableYield: true })
-  } satisfies Beginnings
+    loops: [Effect.forever(next, { disableYield: true })]
+  } satisfies NewServer
 })
 
 /**

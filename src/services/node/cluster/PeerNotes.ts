@@ -1,6 +1,7 @@
 /** Encodes the bodies of notes as JSON. */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import type { NodeId } from "../../../domain/NodeId.ts"
 import type { Note } from "../../adapters/NodeTransport.ts"
 
 export interface Topic<A> {
@@ -9,6 +10,9 @@ export interface Topic<A> {
   /** Returns `undefined` for another topic, and for a note that this version can't read. */
   readonly decode: (note: Note) => A | undefined
 }
+
+/** The handlers of other servers' notes, by topic. */
+export type Topics = Readonly<Record<string, (from: NodeId, note: Note) => void>>
 
 /** Returns the codec of one kind of note. */
 export const topic = <A>(name: string, schema: Schema.Codec<A, unknown>): Topic<A> => {

@@ -14,12 +14,13 @@ import { isReplacing } from "../../../domain/Divergence.ts"
 import type { Event } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { hasDiverged, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
-import type { NodeTransport, Note as EncodedNote } from "../../adapters/NodeTransport.ts"
+import type { Note as EncodedNote } from "../../adapters/NodeTransport.ts"
 import { comparable, type StateHashing } from "../../machine/interface/StateHashing.ts"
 import { divergedText, type StateComparison } from "../../status/StateComparison.ts"
 import { type Storage, StorageError } from "../../Storage.ts"
 import type { Applier } from "../apply/Applier.ts"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
+import type { NodeBase, NodePart } from "../NodePart.ts"
 import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts"
 import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
 import { findReordered, judge, type Report } from "./ComparisonVerdict.ts"
@@ -60,16 +61,13 @@ const lastReported = (phase: Phase): Reported | undefined => {
   return phase._tag === "Begun" ? phase.previous : phase
 }
 
-interface Parts {
-  readonly now: () => number
-  readonly state: () => NodeState
-  readonly offer: (event: Event) => void
-  readonly hashing: StateHashing | undefined
+interface Parts extends NodeBase {
   readonly verdict: OwnVerdict
-  readonly transport: Pick<NodeTransport, "sendNote">
+  readonly hashing: StateHashing | undefined
 }
 
-export class Comparisons {
+export class Comparisons implements NodePart {
+  readonly topics: PeerNotes.Topics = { [topic.name]: (from, note) => this.#receive(from, note) }
   readonly #parts: Parts
   readonly #rounds: ComparisonRounds
   readonly #hashes: StateHashes
@@ -100,7 +98,7 @@ export class Comparisons {
     return this.#parts.verdict.result
   }
 
-  get isHashing(): boolean {
+  holdsCopy(): boolean {
     return this.#hashing > 0
   }
 
@@ -108,14 +106,15 @@ export class Comparisons {
     return this.#hashes.spentMs / 1000
   }
 
-  run({ visit }: Pick<Applier, "visit">): Effect.Effect<never> {
+  get loops(): ReadonlyArray<Effect.Effect<never>> {
     const { id, settings } = this.#parts.state()
-    if (this.#parts.hashing === undefined || settings.compareIntervalMs === 0) return Effect.never
-    return Effect.gen({ self: this }, function*() {
-      this.#running = { fork: yield* FiberSet.makeRuntime(), visit }
+    if (this.#parts.hashing === undefined || settings.compareIntervalMs === 0) return [Effect.never]
+    const loop = Effect.gen({ self: this }, function*() {
+      this.#running = { fork: yield* FiberSet.makeRuntime(), visit: this.#parts.applier.visit }
       yield* Effect.forkScoped(this.#rounds.timer.run)
       return yield* this.#schedule.timer.run
-    }).pipe(Effect.scoped, Effect.annotateLogs({ node: id }))
+    })
+    return [loop.pipe(Effect.scoped, Effect.annotateLogs({ node: id }))]
   }
 
   /** Called after each turn. */
@@ -123,7 +122,7 @@ export class Comparisons {
     this.#schedule.observe(state)
   }
 
-  receive(from: NodeId, encoded: EncodedNote): void {
+  #receive(from: NodeId, encoded: EncodedNote): void {
     const note = this.#running === undefined ? undefined : topic.decode(encoded)
     if (note !== undefined && listPeers(this.#parts.state()).includes(from)) this.#onNote(from, note)
   }

@@ -36,8 +36,6 @@ interface Parts {
   readonly clock: Clock.Clock
   /** Monotonic milliseconds. */
   readonly now: () => number
-  /** Called when a timer may be due. */
-  readonly onDue: () => void
   /** Returns false while timers must wait for memory, or for a switch of versions. */
   readonly admit: (entry: Uint8Array, due: () => ReadonlyArray<Uint8Array>) => boolean
 }
@@ -101,15 +99,20 @@ export class MachineClocks implements Source {
   #pausedUntilMs = -Infinity
   #patientUntilMs: number | undefined
   readonly #timer: Timer.Timer
-  readonly run: Effect.Effect<never>
+  #onDue: (() => void) | undefined
 
   constructor(given: Omit<Parts, "now">) {
     const clock = given.machine.clocks?.[0]?.source ?? given.clock
     const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
     this.#parts = parts
     this.#times = (parts.machine.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
-    this.#timer = Timer.make(parts.now, parts.onDue)
-    this.run = Effect.provideService(this.#timer.run, Clock.Clock, clock)
+    this.#timer = Timer.make(parts.now, () => this.#onDue?.())
+  }
+
+  /** Calls `onDue` whenever a timer may be due. */
+  run(onDue: () => void): Effect.Effect<never> {
+    this.#onDue = onDue
+    return Effect.provideService(this.#timer.run, Clock.Clock, this.#parts.clock)
   }
 
   /** Returns true if a timer is due. Each turn asks, and so notices a jump of the wall clock. */

@@ -25,7 +25,7 @@ interface Parts {
   readonly options: NodeOptions.Checked
   readonly storage: Storage["Service"]
   readonly machine: StateMachine["Service"]
-  readonly watch: ApplyMonitor
+  readonly applyMonitor: ApplyMonitor
   readonly verdict: OwnVerdict
   readonly now: () => number
 }
@@ -41,16 +41,16 @@ export interface Recovered {
 }
 
 /** The time of a write is no stall of the machine. */
-const unwatched = (storage: Storage["Service"], watch: ApplyMonitor): Storage["Service"] => {
+const unwatched = (storage: Storage["Service"], applyMonitor: ApplyMonitor): Storage["Service"] => {
   const { machineNotes } = storage
   return machineNotes === undefined ? storage : {
     ...storage,
-    machineNotes: { ...machineNotes, write: (notes) => watch.excluding(machineNotes.write(notes)) }
+    machineNotes: { ...machineNotes, write: (notes) => applyMonitor.excluding(machineNotes.write(notes)) }
   }
 }
 
 export const recover = Effect.fnUntraced(function*(
-  { machine: given, now, options, storage, verdict, watch }: Parts
+  { machine: given, now, options, storage, verdict, applyMonitor }: Parts
 ): Effect.fn.Return<Recovered, StorageError> {
   const id = storage.identity.nodeId
   const stored = yield* storage.recover(options.configuration)
@@ -65,7 +65,7 @@ export const recover = Effect.fnUntraced(function*(
       : Effect.succeed({ last: origin, sessions: new Sessions(), isInitial: false })
   yield* FeatureLevels.check(given, stored.entries)
   const aheadIndex = yield* StartupCheck.reopen(given, stored)
-  const held = HeldWrites.make(unwatched(storage, watch))
+  const held = HeldWrites.make(unwatched(storage, applyMonitor))
   const { machine, recovered, restored, schemas } = yield* StartupCheck.open(
     given,
     NodeMachine.findFormat(given),

@@ -12,6 +12,7 @@ import { type Resume, toError } from "../waiting/PendingRequests.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
 
 type Requesting = Pick<Parts, "handOvers" | "isStopped" | "now" | "requests" | "turns">
+type Preparing = Requesting & Pick<Parts, "machine">
 
 /** A handover is the server's own request, so those of clients must not crowd it out. */
 const submitted = (
@@ -47,7 +48,7 @@ export const forMachine = (parts: Requesting): Effect.Effect<void> =>
 
 /** A server that stops lets transactions finish even without a successor. */
 const prepared = (
-  parts: Parts,
+  parts: Preparing,
   to: NodeId | undefined,
   cause: "Request" | "Stop" | "OwnDecision"
 ): Effect.Effect<void, ChangeError> =>
@@ -68,7 +69,7 @@ const prepared = (
   })
 
 /** Runs a transfer without a caller, even if waiting requests have used up all room. */
-export const despiteLoad = (parts: Parts, to: NodeId | undefined): Effect.Effect<void> => {
+export const despiteLoad = (parts: Preparing, to: NodeId | undefined): Effect.Effect<void> => {
   const unawaited = Effect.sync(() => parts.turns.offer({ _tag: "TransferLeadership", requestId: noRequest, to }))
   return Effect.ignore(Effect.catchTag(prepared(parts, to, "OwnDecision"), "Overloaded", () => unawaited))
 }

@@ -20,17 +20,17 @@ const searchedMax = 1024
 interface Parts {
   readonly applier: Pick<Applier.Applier, "lastApplied" | "sessions">
   readonly turns: Pick<TurnLoop.TurnLoop, "hasProposals" | "state">
-  readonly windows: Pick<WritePacing, "holds">
+  readonly writePacing: Pick<WritePacing, "holds">
 }
 
 /**
  * Returns whether an earlier attempt may have been applied, or still be. A leader that has applied
  * an entry of its own term knows every entry that can be committed.
  */
-const mayExist = ({ applier, turns, windows }: Parts, sequenced: Sequenced): boolean => {
+const mayExist = ({ applier, turns, writePacing }: Parts, sequenced: Sequenced): boolean => {
   const state = turns.state()
   if (!isSettled(state) || turns.hasProposals() || !applier.sessions().isNew(sequenced)) return true
-  if (windows.holds(sequenced)) return true
+  if (writePacing.holds(sequenced)) return true
   const from = applier.lastApplied() + 1
   if (state.log.lastIndex - from >= searchedMax) return true
   return Log.entriesFrom(state.log, from, { entriesMax: searchedMax, bytesMax: Infinity }).some(({ payload }) =>

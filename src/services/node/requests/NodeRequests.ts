@@ -15,19 +15,15 @@ import type {
   SessionExpired,
   StaleReadError
 } from "../../errors/RaftErrors.ts"
-import type { StateMachine } from "../../machine/interface/Machine.ts"
-import type { Reception } from "../../machine/requests/Reception.ts"
 import type { Consistency, StaleAnswer } from "../../options/Reads.ts"
-import type * as Applier from "../apply/Applier.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import type { HandOvers } from "../cluster/HandOvers.ts"
 import type { DiskKeeper } from "../disk/DiskKeeper.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntries } from "../own-entries/OwnEntries.ts"
 import type { Compactor } from "../snapshots/Compactor.ts"
-import type { CommandTraces } from "../waiting/CommandTraces.ts"
-import type { PendingRequests } from "../waiting/PendingRequests.ts"
 import type { WritePacing } from "../waiting/WritePacing.ts"
 
 /**
@@ -182,23 +178,13 @@ export interface OwnedRequests extends Pick<NodeRequests, "proposeInSession" | "
 export type Entrance = NodeRequests
 
 /** Requests wait in `requests` until the apply loop, the core or their deadline answers them. */
-export interface Parts {
-  readonly ownEntries: OwnEntries
-  readonly requests: PendingRequests
+export interface Parts extends NodeBase {
   readonly turns: TurnLoop.TurnLoop
-  readonly windows: WritePacing
+  readonly ownEntries: OwnEntries
+  readonly writePacing: WritePacing
   readonly compactor: Pick<Compactor, "take">
-  readonly applier: Applier.Applier
-  readonly now: () => number
-  readonly isStopped: () => boolean
-  /** Returns whether the disk has room for more. */
-  readonly hasRoom: () => boolean
   readonly memory: MemoryKeeper | undefined
   readonly disk: DiskKeeper
-  readonly bytesMax: number
   readonly handOvers: HandOvers
   readonly levels: Pick<FeatureLevels, "refusalOf">
-  readonly machine: StateMachine["Service"] & Partial<Reception>
-  /** `undefined` if tracing is off. */
-  readonly traces: CommandTraces | undefined
 }

@@ -2,40 +2,20 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Event } from "../../../domain/Event.ts"
-import type * as NodeState from "../../../domain/NodeState.ts"
-import type { NodeStorage } from "../../adapters/NodeStorage.ts"
-import type { NodeTransport } from "../../adapters/NodeTransport.ts"
-import type { DiskUse } from "../../machine/interface/DiskUse.ts"
-import type { StorageError } from "../../Storage.ts"
-import type { Applier } from "../apply/Applier.ts"
 import { DiskKeeper } from "../disk/DiskKeeper.ts"
-import type { PendingRequests } from "../waiting/PendingRequests.ts"
+import type { NodeBase, NodePart } from "../NodePart.ts"
 import * as Compactor from "./Compactor.ts"
 import * as FailedCommands from "./FailedCommands.ts"
+import { answers, questions } from "./PageQuestions.ts"
 import * as SnapshotReceiver from "./SnapshotReceiver.ts"
 import * as SnapshotRepair from "./SnapshotRepair.ts"
 import * as SnapshotSender from "./SnapshotSender.ts"
 
-export interface SnapshotWork {
+export interface SnapshotWork extends Required<Pick<NodePart, "holdsCopy" | "loops" | "onFailed" | "topics">> {
   readonly compactor: Compactor.Compactor
   readonly disk: DiskKeeper
   readonly sender: SnapshotSender.SnapshotSender
   readonly receiver: SnapshotReceiver.SnapshotReceiver
-  /** Called when the state machine has thrown at the entry with this index. */
-  readonly onFailed: (index: number) => void
-  readonly loops: ReadonlyArray<Effect.Effect<never, StorageError>>
-}
-
-interface Given {
-  readonly transport: NodeTransport
-  readonly applier: Applier
-  readonly requests: PendingRequests
-  readonly offer: (event: Event) => void
-  readonly storage: NodeStorage
-  readonly state: () => NodeState.NodeState
-  readonly now: () => number
-  readonly use: DiskUse | undefined
 }
 
 /** The time in which the core handles an event, and the storage deletes the previous snapshot. */
@@ -43,7 +23,7 @@ const settleMs = 20
 
 const trimLog = Effect.fnUntraced(function*(
   compactor: Compactor.Compactor,
-  { offer, storage: { pages } }: Pick<Given, "offer" | "storage">,
+  { offer, storage: { pages } }: Pick<NodeBase, "offer" | "storage">,
   tailBytesMax: number
 ) {
   // The compactor reports a failed snapshot, and pauses after it.
@@ -58,16 +38,18 @@ const trimLog = Effect.fnUntraced(function*(
 })
 
 export const make = Effect.fnUntraced(
-  function*({ applier, now, requests, use, ...shared }: Given): Effect.fn.Return<SnapshotWork, never, Scope.Scope> {
+  function*(base: NodeBase): Effect.fn.Return<SnapshotWork, never, Scope.Scope> {
+    const { applier, machine: { disk: use }, now, offer, requests, state, storage, transport } = base
+    const shared = { offer, state, storage, transport }
     const { counts } = requests
-    const { checkSnapshot, identity: { nodeId }, pages, space } = shared.storage
+    const { checkSnapshot, identity: { nodeId }, pages, space } = storage
     const disk: DiskKeeper = new DiskKeeper({
       id: nodeId,
       space: space ?? Effect.undefined,
       use,
       now,
       lastApplied: applier.lastApplied,
-      latestBytes: () => shared.state().snapshot.sizeBytes,
+      latestBytes: () => state().snapshot.sizeBytes,
       pages,
       waitingBytes: () => requests.bytes,
       trimLog: (tailBytesMax) => trimLog(compactor, shared, tailBytesMax)
@@ -81,11 +63,13 @@ export const make = Effect.fnUntraced(
     })
     const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
     const receiver = yield* SnapshotReceiver.make({ ...shared, counts, makeRoomFor: disk.makeRoomFor })
-    const failedCommands = FailedCommands.make(compactor, () => shared.state().snapshot.last.index)
+    const failedCommands = FailedCommands.make(compactor, () => state().snapshot.last.index)
     const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
     if (space !== undefined) loops.push(disk.run)
     if (checkSnapshot !== undefined) loops.push(SnapshotRepair.run(nodeId, checkSnapshot, compactor))
     if (pages !== undefined) loops.push(...SnapshotRepair.loopsFor(nodeId, pages, compactor))
-    return { compactor, disk, sender, receiver, onFailed: failedCommands.failed, loops }
+    const topics = { [questions.name]: receiver.onPageQuestion, [answers.name]: sender.onPageAnswer }
+    const holdsCopy = (): boolean => state().isTakingSnapshot || applier.lastApplied() < state().snapshot.last.index
+    return { compactor, disk, sender, receiver, onFailed: failedCommands.failed, loops, topics, holdsCopy }
   }
 )

@@ -1,22 +1,20 @@
 /** Tries the conversion of one machine when the leader asks for it. The leader also asks itself. */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import { ticked } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import type { Trial, UpgradeHooks } from "../../machine/interface/UpgradeHooks.ts"
+import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { Answer } from "./SwitchStep.ts"
 import type { Question, TrialNote } from "./TrialNotes.ts"
 
-export interface Parts {
-  /** Monotonic milliseconds. */
-  readonly now: () => number
+export interface Parts extends NodeBase {
   /** Runs work until the node stops. */
   readonly fork: (work: Effect.Effect<void>) => Fiber.Fiber<void>
   readonly send: (to: NodeId, note: TrialNote) => void
-  /** Returns the bytes that the heap lacks for copies of states. */
-  readonly lackingBytes: (copies: number) => number
-  /** Starts a turn. */
-  readonly wake: () => void
+  readonly memory: Pick<MemoryKeeper, "lackingBytes"> | undefined
 }
 
 /** The longer timeouts outlast a trial, so that the servers hear each other before they end. */
@@ -67,7 +65,7 @@ export class MemberTrial {
     this.#asked.isAnswerDue = true
     this.#patienceMs = question.patienceMs
     this.#untilMs = this.#parts.now() + question.patienceMs
-    this.#parts.wake()
+    this.#parts.offer(ticked)
   }
 
   observe(state: NodeState): void {
@@ -88,7 +86,7 @@ export class MemberTrial {
   /** All members convert together, so a lack of memory would end them all, at every start. */
   #tryIfRoom(): Effect.Effect<Trial> {
     return Effect.suspend((): Effect.Effect<Trial> => {
-      const lackingMiB = Math.ceil(this.#parts.lackingBytes(this.#versions.trialCopies()) / 2 ** 20)
+      const lackingMiB = Math.ceil((this.#parts.memory?.lackingBytes(this.#versions.trialCopies()) ?? 0) / 2 ** 20)
       if (lackingMiB <= 0) return this.#versions.tryNext
       const problem = `the heap lacks at least ${lackingMiB} MiB for the conversion: raise --max-old-space-size`
       return Effect.succeed({ _tag: "Failed", problem })
@@ -101,7 +99,7 @@ export class MemberTrial {
       asked.result = result._tag === "Failed"
         ? { _tag: "Failed", problem: result.problem.slice(0, problemLengthMax) }
         : result
-      this.#parts.wake()
+      this.#parts.offer(ticked)
     })
   }
 }

@@ -1,7 +1,7 @@
 /** Follows the version of one machine, and on the leader carries out `SwitchStep.ts`. */
 import * as Effect from "effect/Effect"
 import { members } from "../../../domain/Configuration.ts"
-import type { Proposal, RequestId } from "../../../domain/Event.ts"
+import { type Proposal, type RequestId, ticked } from "../../../domain/Event.ts"
 import { firstLevel } from "../../../domain/Features.ts"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -11,7 +11,6 @@ import { announcedName, type Versioned } from "../../machine/interface/UpgradeTa
 import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
-import type { Announcing } from "../cluster/LevelExchange.ts"
 import { type OwnEntry, retryMs, type Source, type TooNew } from "../own-entries/OwnEntries.ts"
 import { MemberTrial, type Parts as MemberParts } from "./MemberTrial.ts"
 import * as SwitchStep from "./SwitchStep.ts"
@@ -19,10 +18,6 @@ import type { Question, TrialNote } from "./TrialNotes.ts"
 
 export interface Parts extends MemberParts {
   readonly levels: FeatureLevels
-  readonly transport: Announcing
-  /** Returns an id that no earlier request exceeds, and that every later one does. */
-  readonly lastRequestId: () => RequestId
-  readonly lastApplied: () => number
   readonly takeSnapshot: Effect.Effect<void>
 }
 
@@ -133,8 +128,8 @@ export class UpgradeCoordinator implements Source {
   observe(state: NodeState, nowMs: number): void {
     const version = this.machine.versions.running()
     if (version !== this.#round.version) {
-      this.#staleId = this.#parts.lastRequestId()
-      this.#uncovered = { index: Math.max(state.commitIndex, this.#parts.lastApplied()), isRequested: false }
+      this.#staleId = this.#parts.requests.lastId
+      this.#uncovered = { index: Math.max(state.commitIndex, this.#parts.applier.lastApplied()), isRequested: false }
       this.#log(Effect.logInfo("the state machine runs a new version"), { node: state.id, version })
     }
     if (version !== this.#round.version || state.term !== this.#round.term) {
@@ -199,7 +194,7 @@ export class UpgradeCoordinator implements Source {
     if (note.term !== this.#round.term) return
     if (note._tag === "Question") return this.member.onQuestion(from, note)
     this.#round.phase = SwitchStep.onAnswer(this.#round.phase, from, note.beganMs, note.answer)
-    this.#parts.wake()
+    this.#parts.offer(ticked)
   }
 
   #isEntryDue(state: LeaderState): boolean {

@@ -5,10 +5,10 @@ import type { NodeState } from "../../../domain/NodeState.ts"
 import type { Note } from "../../adapters/NodeTransport.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
-import type { Service } from "../../machine/interface/Machine.ts"
 import { type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
-import type { Checked } from "../NodeOptions.ts"
+import type { Topics } from "../cluster/PeerNotes.ts"
+import type { NodePart } from "../NodePart.ts"
 import type { Source } from "../own-entries/OwnEntries.ts"
 import type { NodeRequests } from "../requests/NodeRequests.ts"
 import { StateWaiters } from "../waiting/StateWaiters.ts"
@@ -16,11 +16,8 @@ import { topic, type TrialNote } from "./TrialNotes.ts"
 import { type Parts as SwitchParts, UpgradeCoordinator } from "./UpgradeCoordinator.ts"
 
 interface Parts extends Omit<SwitchParts, "send"> {
-  readonly machine: Service
-  readonly options: Pick<Checked, "requestTimeoutMs" | "waitingBytesMax" | "waitingRequestsMax">
   /** The version of each machine in the snapshot that the node has started with. */
   readonly stored: ReadonlyMap<string, number>
-  readonly state: () => NodeState
 }
 
 /** Callers that wait for one machine. */
@@ -36,9 +33,10 @@ const refusingForgeries = ({ commandIn }: Versioned): Source => ({
   }
 })
 
-export class Upgrades {
+export class Upgrades implements NodePart {
+  readonly topics: Topics = { [topic.name]: (from, note) => this.#receive(from, note) }
   readonly #parts: Parts
-  readonly #switches: ReadonlyArray<UpgradeCoordinator>
+  readonly #coordinators: ReadonlyArray<UpgradeCoordinator>
   readonly #commandGates: ReadonlyArray<Gate>
   readonly #readGates: ReadonlyArray<Gate>
   #waitingBytes = 0
@@ -50,45 +48,47 @@ export class Upgrades {
       to === state().id ? this.#deliver(to, note) : void fork(transport.sendNote(to, topic.encode(note)))
     const machines = versionedIn(parts.machine)
     this.#parts = parts
-    this.#switches = machines
+    this.#coordinators = machines
       .filter(({ versions }) => versions.newest > 1)
       .map((machine) => new UpgradeCoordinator(machine, stored.get(machine.name) ?? 1, { ...parts, send }))
     const gates = (mustWait: (one: UpgradeCoordinator, state: NodeState) => boolean): ReadonlyArray<Gate> =>
-      this.#switches.map((one) => ({
+      this.#coordinators.map((one) => ({
         commandIn: one.machine.commandIn,
         waiters: new StateWaiters({ state, run: fork }, (latest) => mustWait(one, latest))
       }))
     this.#commandGates = gates((one, latest) => one.holdsCommands(latest))
     this.#readGates = gates((one, latest) => one.holdsReads(latest))
-    this.sources = [...machines.map(refusingForgeries), ...this.#switches]
+    this.sources = [...machines.map(refusingForgeries), ...this.#coordinators]
   }
 
   #deliver(from: NodeId, note: TrialNote): void {
-    this.#switches.find(({ machine }) => machine.name === note.machine)?.receive(from, note)
+    this.#coordinators.find(({ machine }) => machine.name === note.machine)?.receive(from, note)
   }
 
-  receive(from: NodeId, note: Note): void {
+  #receive(from: NodeId, note: Note): void {
     const decoded = topic.decode(note)
     if (decoded !== undefined) this.#deliver(from, decoded)
   }
 
   /** Called after each turn. */
   observe(state: NodeState, nowMs: number): void {
-    for (const one of this.#switches) one.observe(state, nowMs)
+    for (const one of this.#coordinators) one.observe(state, nowMs)
     for (const { waiters } of this.#commandGates) waiters.observe()
     for (const { waiters } of this.#readGates) waiters.observe()
   }
 
   /** Returns the time that this server adds to its timeouts because of a conversion. */
   readonly graceMs = (nowMs: number): number =>
-    this.#switches.reduce((sum, { member }) => sum + member.graceMs(nowMs), 0)
+    this.#coordinators.reduce((sum, { member }) => sum + member.graceMs(nowMs), 0)
 
   /** Returns true if the log must not get this entry now. */
   readonly isFrozen = (entry: Uint8Array): boolean =>
-    this.#switches.some((one) => one.isFrozen(this.#parts.state()) && one.machine.commandIn(entry) !== undefined)
+    this.#coordinators.some((one) => one.isFrozen(this.#parts.state()) && one.machine.commandIn(entry) !== undefined)
 
-  statuses(): ReadonlyArray<VersionStatus> {
-    return this.#switches.map((one) => one.status(this.#parts.state()))
+  readonly holdsCopy = (): boolean => this.graceMs(this.#parts.now()) > 0
+
+  report(state: NodeState): { readonly machineVersions: ReadonlyArray<VersionStatus> } {
+    return { machineVersions: this.#coordinators.map((one) => one.status(state)) }
   }
 
   /** A command that can wait no longer is refused as not applied, and its client tries again. */
@@ -113,7 +113,7 @@ export class Upgrades {
 
   /** Commands wait before the node takes them, because it reads them with the running version. */
   holding(all: NodeRequests): NodeRequests {
-    if (this.#switches.length === 0) return all
+    if (this.#coordinators.length === 0) return all
     const gates = this.#commandGates
     return {
       ...all,

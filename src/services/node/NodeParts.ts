@@ -1,0 +1,127 @@
+/**
+ * The list of a node's parts. Each is built from the base and from earlier parts, and reaches later
+ * ones only through the hooks of `NodePart`. A new part needs one line in `list`.
+ */
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import { LeaderlessClock } from "../status/LeaderlessClock.ts"
+import { LogProgress } from "../status/LogProgress.ts"
+import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
+import { FeatureLevels } from "./cluster/FeatureLevels.ts"
+import { HandOvers } from "./cluster/HandOvers.ts"
+import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
+import * as NewServer from "./cluster/NewServer.ts"
+import { UpgradeHold } from "./cluster/UpgradeHold.ts"
+import { Comparisons } from "./comparisons/Comparisons.ts"
+import type { MainLoops } from "./MainLoops.ts"
+import { MemoryKeeper } from "./memory/MemoryKeeper.ts"
+import type { NodePart } from "./NodePart.ts"
+import type * as Observers from "./Observers.ts"
+import { ArchiveClock } from "./own-entries/BatchTimes.ts"
+import { MachineClocks } from "./own-entries/MachineClocks.ts"
+import { MachineOpenings } from "./own-entries/MachineOpenings.ts"
+import { OwnEntries } from "./own-entries/OwnEntries.ts"
+import * as SchemaDeclarations from "./own-entries/SchemaDeclarations.ts"
+import { newId, Timelines } from "./own-entries/Timelines.ts"
+import { Subscriptions } from "./reads/Subscriptions.ts"
+import type { Recovered } from "./recovery/NodeRecovery.ts"
+import { despiteLoad } from "./requests/ChangeRequests.ts"
+import { EarlyCommands } from "./requests/EarlyCommands.ts"
+import type { NodeRequests } from "./requests/NodeRequests.ts"
+import * as SnapshotWork from "./snapshots/SnapshotWork.ts"
+import { DiskMonitor } from "./stalls/DiskMonitor.ts"
+import { findOutage } from "./stalls/Outage.ts"
+import { Upgrades } from "./upgrades/Upgrades.ts"
+import { WritePacing } from "./waiting/WritePacing.ts"
+
+/** Builds the parts that others call by name. */
+export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replayed, schemas }: Recovered) {
+  const { applyMonitor, heap, id, machine, now, offer, options, persister, state, storage, transport } = base
+  const hold = new UpgradeHold(options.holdUpgrades, state(), transport)
+  const levels = new FeatureLevels(id, machine, transport, hold, offer)
+  const timelines = new Timelines({ ...base, id: yield* newId, levels })
+  const fork = yield* FiberSet.makeRuntime<never, void, never>()
+  const leaderless = new LeaderlessClock(now)
+  const progress = new LogProgress({ now, machine: applyMonitor })
+  const diskMonitor = new DiskMonitor({ ...base, writingSinceMs: persister.writingSinceMs })
+  const subscriptions = new Subscriptions({
+    ...base,
+    subscribe: machine.subscribe,
+    query: machine.query,
+    max: options.subscriptionsMax,
+    timeline: timelines.awaited,
+    outage: () => findOutage(state(), leaderless, transport, diskMonitor.hungMs(state(), now()) !== undefined)
+  })
+
+  // The parts that copy the state, and the memory for that.
+  const snapshots = yield* SnapshotWork.make(base)
+  const { compactor, disk } = snapshots
+  const takeSnapshot = Effect.ignore(compactor.take)
+  const memory = heap && new MemoryKeeper({ ...base, subscriptions, takeSnapshot }, heap)
+  const hashing = machine.stateHashing
+  const comparisons = new Comparisons({ ...base, hashing })
+  const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy() && memory?.hasSpareRoom !== false
+  const notes = machine.hasFixedRules === true ? undefined : storage.checksumNotes
+  const checksums = notes && new ChecksumKeeper({ ...base, notes, hashing, canCopy }, replayed)
+  const upgrades = new Upgrades({ ...base, stored: schemas.storedVersions, levels, fork, memory, takeSnapshot })
+
+  // The leader's own entries, in the order in which they precede a batch.
+  const clocks = new MachineClocks({
+    ...base,
+    levels,
+    admit: (entry, due) => !upgrades.isFrozen(entry) && (memory?.admitTimers(entry, due) ?? true)
+  })
+  const openings = new MachineOpenings({ machine, transport, hold })
+  const sources = [SchemaDeclarations.make(schemas), timelines, openings, clocks, ...upgrades.sources]
+
+  const monitors = { leaderless, progress, diskMonitor }
+  const copying = { snapshots, compactor, disk, memory, comparisons, checksums, upgrades }
+  return {
+    ...base,
+    ...monitors,
+    ...copying,
+    levels,
+    timelines,
+    subscriptions,
+    clocks,
+    ownEntries: new OwnEntries(sources, offer, yield* ArchiveClock),
+    leadership: new Leadership(),
+    writePacing: new WritePacing(base),
+    handOvers: new HandOvers({
+      ...base,
+      ...monitors,
+      isDiskFull: () => !base.hasRoom() || disk.isFull,
+      hasMemory: (server) => memory?.rooms.hasRoom(server) ?? true,
+      transfer: (to, handOvers) => despiteLoad({ ...base, handOvers }, to)
+    }),
+    newServer: yield* NewServer.make(storage, first, schemas.onJoining, offer),
+    earlyCommands: new EarlyCommands(base, () => progress.isStalled(state())),
+    watchers: new Set<Observers.Watcher>()
+  }
+})
+
+export type NodeParts = Effect.Success<ReturnType<typeof make>>
+
+/** Seeded runs depend on this order. */
+export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray<NodePart> => {
+  const { clusterId, now, options: { settings: { clockDriftPercentMax } } } = parts
+  return [
+    parts.leadership,
+    parts.diskMonitor,
+    parts.subscriptions,
+    parts.levels,
+    parts.timelines,
+    parts.upgrades,
+    parts.ownEntries,
+    parts.writePacing,
+    parts.handOvers,
+    parts.snapshots,
+    parts.checksums,
+    parts.comparisons,
+    parts.newServer,
+    parts.memory,
+    { loops: [runMachineWork(parts.machine, parts.leadership, { propose, clusterId, now, clockDriftPercentMax })] },
+    { loops: [parts.earlyCommands.timer.run] },
+    { loops: [parts.clocks.run(() => parts.ownEntries.observe(parts.state(), now()))] }
+  ].filter((part) => part !== undefined)
+}
