@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { type ChildProcess, fork } from "node:child_process"
 import { join } from "node:path"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
+import * as Bytes from "./bytes.ts"
 import type { Counts, Order } from "./countedProcess.ts"
 import * as Directory from "./directory.ts"
 import * as Table from "./table.ts"
@@ -46,7 +47,7 @@ const perRequest = (processes: ReadonlyArray<Counts>): { calls: number; files: C
   }
 }
 
-export const bench = Effect.gen(function*() {
+const countCalls = Effect.gen(function*() {
   const root = yield* Directory.make
   const port = yield* LocalCluster.freePorts(3)
   const ids = ["n1", "n2", "n3"]
@@ -73,3 +74,9 @@ export const bench = Effect.gen(function*() {
   })
   return { rows: yield* Effect.forEach(client.requests, measure) }
 })
+
+export const bench = Effect.zipWith(
+  Effect.scoped(countCalls),
+  Bytes.bench,
+  ({ rows }, bytes) => ({ rows, bytes: bytes.rows })
+)

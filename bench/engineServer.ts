@@ -16,12 +16,27 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { createServer } from "node:http"
 import { createInterface } from "node:readline"
-import { Configuration, RaftHttp, RaftNode, Server, StateMachine, StorageFile, TransportHttp } from "titan-raft"
+import {
+  Configuration,
+  JobQueue,
+  KeyValueClient,
+  RaftClient,
+  RaftHttp,
+  RaftNode,
+  Server,
+  StateMachine,
+  StorageFile,
+  TransportHttp
+} from "titan-raft"
 import { Counter } from "../examples/counter.ts"
+import * as Allocations from "./allocations.ts"
 
 export interface Place {
-  /** `layers` composes the README's Layers, which talk by Effect RPC. */
-  readonly kind: "server" | "layers"
+  /**
+   * `layers` composes the README's Layers, which talk by Effect RPC. `named` runs the counter
+   * beside the store, and calls through `RaftClient`.
+   */
+  readonly kind: "server" | "layers" | "named"
   /** 1 selects the README's counter. */
   readonly accounts: number
   readonly id: string
@@ -30,7 +45,8 @@ export interface Place {
 }
 
 export interface Round {
-  readonly operation: "write" | "read"
+  /** Every server answers `bytes`, with its allocations since the last such round. */
+  readonly operation: "write" | "read" | "put" | "job" | "bytes"
   readonly callers: number
   readonly seconds: number
   /** The round goes on until it has made this many calls. */
@@ -61,7 +77,9 @@ const accountOf = (n: number): number => n * 7919 % accounts
 
 type Call = (n: number) => Effect.Effect<unknown, unknown>
 
-const operationsOn = (node: RaftNode.RaftNode["Service"]): Record<Round["operation"], Call> => {
+type Operations = Partial<Record<Round["operation"], Call>>
+
+const operationsOn = (node: RaftNode.RaftNode["Service"]): Operations => {
   if (accounts === 1) {
     const counter = Counter.on(node)
     return { write: () => counter.propose({ add: 1 }), read: () => counter.read() }
@@ -69,6 +87,23 @@ const operationsOn = (node: RaftNode.RaftNode["Service"]): Record<Round["operati
   const bank = Bank.on(node)
   return { write: (n) => bank.propose({ account: accountOf(n), add: 1 }), read: (n) => bank.read(accountOf(n)) }
 }
+
+const operationsThrough = Effect.fnUntraced(function*(client: RaftClient.RaftClient["Service"]) {
+  const counter = Counter.on(client, "counter")
+  const store = KeyValueClient.make(client)
+  const jobs = yield* Effect.provideService(
+    JobQueue.make<string>({ name: "jobs" }),
+    KeyValueClient.KeyValueClient,
+    store
+  )
+  const value = "x".repeat(100)
+  return {
+    write: () => counter.propose({ add: 1 }),
+    read: () => counter.read(),
+    put: (n) => store.put(`key${n % 1000}`, value),
+    job: () => jobs.add(value)
+  } satisfies Operations
+})
 
 /** Records no latencies, unlike `closedLoop`, because that would slow down the server. */
 const measure = Effect.fnUntraced(function*({ callers, seconds, timesMin }: Round, call: Call) {
@@ -83,11 +118,16 @@ const measure = Effect.fnUntraced(function*({ callers, seconds, timesMin }: Roun
 
 const answerRounds = Effect.gen(function*() {
   const node = yield* RaftNode.RaftNode
-  const operations = operationsOn(node)
+  const client = yield* Effect.serviceOption(RaftClient.RaftClient)
+  const operations: Operations = kind === "named"
+    ? yield* operationsThrough(Option.getOrThrow(client))
+    : operationsOn(node)
   const answer = Effect.fnUntraced(function*(line: string) {
     const round: Round = JSON.parse(line)
+    const call = operations[round.operation]
+    if (call === undefined) return yield* Console.log(String(Allocations.take()))
     const isLeader = (yield* node.status).role === "Leader"
-    yield* Console.log(JSON.stringify(isLeader ? yield* measure(round, operations[round.operation]) : null))
+    yield* Console.log(JSON.stringify(isLeader ? yield* measure(round, call) : null))
   })
   yield* Stream.runForEach(Stream.fromAsyncIterable(createInterface({ input: process.stdin }), String), answer)
 })
@@ -109,8 +149,13 @@ const composed = (): Layer.Layer<RaftNode.RaftNode, unknown> => {
   )
 }
 
+const server = (): Layer.Layer<RaftNode.RaftNode, unknown> =>
+  kind === "named"
+    ? Server.layer({ id, peers, directory, machines: { counter: Counter } })
+    : Server.layer({ id, peers, directory, stateMachine })
+
 answerRounds.pipe(
-  Effect.provide(kind === "layers" ? composed() : Server.layer({ id, peers, directory, stateMachine })),
+  Effect.provide(kind === "layers" ? composed() : server()),
   Effect.tapCause(Effect.logError),
   Effect.provideService(References.MinimumLogLevel, "Error"),
   Effect.provideService(Logger.LogToStderr, true),

@@ -7,6 +7,7 @@
  * - `latency`: the time of one request at a time, on warm and on new servers, beside `minimal`.
  *   `--seconds` is the warm-up of each request, and a round lasts a second
  * - `calls`: the function calls of these requests in each process; `--json` lists them by file
+ * - `bytes`: the allocations for each request of a batch, which `calls` prints too
  * - `snapshot`: the effect of a snapshot of 1,000,000 keys on a node under 20,000 puts/s
  * - `elections`: whether three servers that take such snapshots at the same time during puts hold
  *   elections
@@ -89,6 +90,7 @@ import { cpus } from "node:os"
 import { parseArgs } from "node:util"
 import * as Archive from "./archive.ts"
 import * as Busy from "./busy.ts"
+import * as Bytes from "./bytes.ts"
 import * as Calls from "./calls.ts"
 import * as CatchUp from "./catchUp.ts"
 import * as Cluster from "./cluster.ts"
@@ -217,6 +219,7 @@ const benches = {
   archive: Archive.bench({ ...options, archive: flags.archive, megabytes: Number(flags.megabytes) }),
   coordination: Coordination.bench(options),
   calls: Calls.bench,
+  bytes: Bytes.bench,
   latency: Latency.bench(options),
   leases: Leases.bench(options),
   locks: Locks.bench(options),

@@ -1,18 +1,14 @@
 /**
  * Compares the engine with hashicorp/raft: three processes with synced logs, and callers in the
  * leader's process. Titan runs twice, as `Server.layer` and as the README's Layers. The rounds of
- * each row alternate between the three clusters.
+ * each row alternate between the three clusters, of which two are always stopped.
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
-import { spawn } from "node:child_process"
-import { join, resolve } from "node:path"
-import { createInterface } from "node:readline"
-import * as LocalCluster from "../test/processes/LocalCluster.ts"
-import { InvalidRound } from "./clients.ts"
+import type { InvalidRound } from "./clients.ts"
 import * as Directory from "./directory.ts"
-import type { Place, Round } from "./engineServer.ts"
+import { type Cluster, startCluster, startTitan } from "./engineCluster.ts"
+import type { Round } from "./engineServer.ts"
 import * as Go from "./go.ts"
 import * as Table from "./table.ts"
 
@@ -39,65 +35,25 @@ interface Options {
   readonly nodeOptions: ReadonlyArray<string>
 }
 
-/** Returns the calls per second of a round. */
-type Cluster = (round: Round) => Effect.Effect<number, InvalidRound>
-
-const startServer = Effect.fnUntraced(function*([program = "", ...args]: ReadonlyArray<string>) {
-  const child = yield* Effect.acquireRelease(
-    Effect.sync(() => spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] })),
-    (started) => LocalCluster.stopped(started, "SIGKILL")
-  )
-  // Ignores EPIPE, because the end of the output reports that the server has ended.
-  child.stdin.on("error", () => {})
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  return Effect.fnUntraced(function*(round: Round): Effect.fn.Return<number | null, InvalidRound> {
-    child.stdin.write(`${JSON.stringify(round)}\n`)
-    const { done, value } = yield* Effect.promise(() => lines.next())
-    if (done !== true) return JSON.parse(value)
-    return yield* new InvalidRound({ message: `a server of ${program} has ended; see its error above, and run again` })
-  })
-})
-
-const startCluster = Effect.fnUntraced(function*(
-  commandOf: (directory: string, own: string, all: ReadonlyArray<string>) => ReadonlyArray<string>
-) {
-  const root = yield* Directory.make
-  const port = yield* LocalCluster.freePorts(3)
-  const addresses = [0, 1, 2].map((i) => `127.0.0.1:${port + i}`)
-  const servers = yield* Effect.forEach(
-    addresses,
-    (own, i) => startServer(commandOf(join(root, `${i}`), own, addresses))
-  )
-  const cluster: Cluster = (round) =>
-    Effect.forEach(servers, (ask) => ask(round), { concurrency: 3 }).pipe(
-      Effect.map((answers) => answers.find((answer) => answer !== null)),
-      Effect.repeat({ until: (answer) => answer !== undefined, schedule: Schedule.spaced(100), times: 300 }),
-      Effect.filterOrFail((answer) => answer !== undefined, () => new InvalidRound({ message: "no server leads" }))
-    )
-  return cluster
-})
-
-const idOf = (address: string): string => `n${address.split(":")[1]}`
-
-const startTitan = (kind: Place["kind"], accounts: number, { nodeOptions }: Options) =>
-  startCluster((directory, own, all) => {
-    const peers = Object.fromEntries(all.map((address) => [idOf(address), `http://${address}`]))
-    const place: Place = { kind, accounts, id: idOf(own), peers, directory }
-    return [process.execPath, ...nodeOptions, resolve("bench/engineServer.ts"), JSON.stringify(place)]
-  })
-
 /** Creates all accounts, and lets V8 compile the paths of single and of simultaneous calls. */
 const warmUp = (cluster: Cluster, accounts: number): Effect.Effect<unknown, InvalidRound> =>
   Effect.all([
-    cluster({ operation: "write", callers: 1000, seconds: 1, timesMin: accounts }),
-    cluster({ operation: "write", callers: 4, seconds: 8, timesMin: 0 }),
-    cluster({ operation: "read", callers: 4, seconds: 2, timesMin: 0 })
+    cluster.run({ operation: "write", callers: 1000, seconds: 1, timesMin: accounts }),
+    cluster.run({ operation: "write", callers: 4, seconds: 8, timesMin: 0 }),
+    cluster.run({ operation: "read", callers: 4, seconds: 2, timesMin: 0 })
   ])
+
+/** Wakes a cluster for one round. It may need an election first. */
+const alone = <A, E>({ signal }: Cluster, round: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.andThen(signal("SIGCONT"), Effect.ensuring(Effect.delay(round, "2 seconds"), signal("SIGSTOP")))
 
 const measure = Effect.fnUntraced(function*(clusters: ReadonlyArray<Cluster>, row: Row, { rounds, seconds }: Options) {
   const round: Round = { operation: row.operation, callers: row.callers, seconds, timesMin: 0 }
   yield* Table.progress(row.name)
-  const rates = yield* Effect.replicateEffect(Effect.forEach(clusters, (cluster) => cluster(round)), rounds)
+  const rates = yield* Effect.replicateEffect(
+    Effect.forEach(clusters, (cluster) => alone(cluster, cluster.run(round))),
+    rounds
+  )
   const [hashicorp = 0, server = 0, layers = 0] = clusters.map((_, i) => Table.median(rates.map((all) => all[i] ?? 0)))
   const ratios = { serverRatio: server / hashicorp, layersRatio: layers / hashicorp }
   yield* Table.progress("")
@@ -121,7 +77,7 @@ export const bench = Effect.fnUntraced(function*(options: Options) {
       yield* startTitan("layers", accounts, options)
     ]
     yield* Table.progress(`warming up the ${machine}`)
-    for (const cluster of clusters) yield* warmUp(cluster, accounts)
+    for (const cluster of clusters) yield* Effect.andThen(warmUp(cluster, accounts), cluster.signal("SIGSTOP"))
     return yield* Effect.forEach(own, (row) => measure(clusters, row, options))
   }, Effect.scoped)
   const measured = yield* Effect.forEach(machines, measureMachine)
