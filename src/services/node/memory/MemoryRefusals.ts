@@ -1,19 +1,19 @@
-/** Words the refusals for lack of memory. A team doesn't learn the names of others' data. */
+/** Words refusals for lack of memory. A limited caller doesn't learn the names of others' data. */
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
-import type { Team } from "../../scheduling/Teams.ts"
+import type { Flow } from "../../scheduling/Flows.ts"
 import { describe, type Limit, statesAdvice, withParts } from "../../status/LimitAdvice.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */
-export const ofMachine = ({ stateInHeap, statesInHeap }: Service, command: Uint8Array, team: Team): DiskFull => {
+export const ofMachine = ({ stateInHeap, statesInHeap }: Service, command: Uint8Array, flow: Flow): DiskFull => {
   const user = statesInHeap === undefined ? stateInHeap : statesInHeap.claimOf(command)?.user
-  const parts = team === undefined ? user?.parts?.() ?? [] : []
+  const parts = flow === undefined ? user?.parts?.() ?? [] : []
   if (parts.length === 0) return new DiskFull({ isStoreFull: true })
   return new DiskFull({ isStoreFull: true, detail: withParts(storeFullText, parts) })
 }
 
-export const ofHeap = (limit: Limit, team: Team): DiskFull => {
-  const advice = withParts(statesAdvice(limit), team === undefined ? limit.parts : [])
+export const ofHeap = (limit: Limit, flow: Flow): DiskFull => {
+  const advice = withParts(statesAdvice(limit), flow === undefined ? limit.parts : [])
   return new DiskFull({ isStoreFull: true, detail: `the command has no room, because ${describe(limit)}; ${advice}` })
 }
