@@ -19,7 +19,7 @@ it.effect("a machine's own entry is refused one byte above the limit, and its ne
       query: Effect.succeed,
       snapshot: Effect.succeed(Stream.empty),
       restore: Stream.runDrain,
-      attach: (node) => void nodes.push(node)
+      nodeHooks: { attach: (node) => void nodes.push(node) }
     })
     const cluster = yield* TestCluster.make({ size: 1, seed: 1, stateMachine })
     yield* whileTimePasses(cluster.client.propose(new Uint8Array(1)))

@@ -21,7 +21,7 @@ export const openMachine = (own: Partial<StateMachine["Service"]> = {}): Layer.L
     snapshot: Effect.succeed(Stream.empty),
     restore: Stream.runDrain,
     subscribe: () => Stream.concat(Stream.succeed(new Uint8Array()), Stream.never),
-    permit: (_, request) => request,
+    nodeHooks: { permit: (_, request) => request },
     levels: { supported: 3, neededFor: () => 0 },
     ...own
   })

@@ -91,7 +91,7 @@ const recorded = (
   machine: StateMachine["Service"],
   wrap: (node: NodeAccess) => NodeAccess
 ): StateMachine["Service"] => {
-  const { attach, early } = machine
+  const { attach, early } = machine.nodeHooks ?? {}
   let node: NodeAccess | undefined
   const appending = ({ append, command }: EarlyCommand): EarlyCommand["append"] => (entry, onEnd) => {
     history.appended(command, entry)
@@ -100,8 +100,11 @@ const recorded = (
   }
   return {
     ...machine,
-    ...(early && { early: { ...early, run: (given) => early.run({ ...given, append: appending(given) }) } }),
-    attach: (given) => attach?.(node = wrap(given)),
+    nodeHooks: {
+      ...machine.nodeHooks,
+      ...(early && { early: { ...early, run: (given) => early.run({ ...given, append: appending(given) }) } }),
+      attach: (given) => attach?.(node = wrap(given))
+    },
     restore: (...given) => {
       history.coverage.restoredSnapshots++
       return machine.restore(...given)

@@ -55,7 +55,10 @@ const skipping = Layer.succeed(StateMachine)({
 /** A database applies commands without its file, and builds that only once it has a node. */
 const withoutFile = Layer.effect(
   StateMachine,
-  Effect.map(StateMachine, (machine) => ({ ...machine, attach: () => {}, canSnapshot: Effect.void }))
+  Effect.map(
+    StateMachine,
+    (machine) => ({ ...machine, nodeHooks: { ...machine.nodeHooks, attach: () => {}, canSnapshot: Effect.void } })
+  )
 )
 
 interface Options {

@@ -10,8 +10,7 @@ import type { Service } from "../machine/interface/Machine.ts"
 import * as Reception from "../machine/requests/Reception.ts"
 import * as Eager from "../scheduling/Eager.ts"
 
-/** The published `Service` lacks the internal ones among these members. */
-type Filled = keyof Service & ("attach" | "canSnapshot" | "limits" | "onSnapshotFailed" | "renumber")
+type Filled = "limits" | "onSnapshotFailed" | "renumber"
 
 export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Service, Filled>>, Reception.Reception {
   /** The eager form of `apply` (`Eager.ts`). */
@@ -43,8 +42,6 @@ export const adapt = (given: Service): NodeMachine => {
     applyNow: Eager.of(given, "apply"),
     ...Reception.make(given),
     hasReplies: (machine.format ?? machine.machines) !== undefined,
-    attach: machine.attach ?? (() => {}),
-    canSnapshot: machine.canSnapshot ?? Effect.void,
     limits: machine.limits ?? (() => []),
     onSnapshotFailed: machine.onSnapshotFailed ?? Effect.void,
     renumber: machine.renumber ?? (() => Effect.void)

@@ -17,6 +17,7 @@ import type { DiskUse } from "../machine/interface/DiskUse.ts"
 import type { Inspection, Leader, Levels, NamedMachines } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import { databaseOf, databaseSetting, wordsFor } from "../machine/interface/MachineNames.ts"
+import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import * as PromptQueries from "../machine/interface/PromptQueries.ts"
 import type { ApplyToStore, Committed, RequestKind } from "../machine/interface/Requests.ts"
 import { namedRole } from "../machine/interface/RequiredRoles.ts"
@@ -28,7 +29,7 @@ import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
 import { memoryOf } from "./NamedMemory.ts"
 import { permitting } from "./NamedRights.ts"
-import { clocksOf, earlyWorkOf, stateChecksOf } from "./NamedWork.ts"
+import { hashingOf, hooksBeside } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine>
@@ -239,7 +240,7 @@ const tellingAll = (levels: Levels, parts: Parts): Levels => ({
     levels.onLevel?.(level, index)
     for (const { machine } of parts.values()) {
       machine.onStoreLevel?.(level)
-      machine.onTitanLevel?.(level, index)
+      machine.nodeHooks?.onTitanLevel?.(level, index)
     }
   }
 })
@@ -269,7 +270,7 @@ const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnaps
 })
 
 /** Applies the quotas of the store also to its commands within those of other machines. */
-const reserving = ({ reserveQuota: reserve }: Machine, parts: Parts): Pick<Machine, "reserveQuota"> =>
+const reserving = (reserve: NodeHooks["reserveQuota"], parts: Parts): NodeHooks =>
   reserve === undefined ? {} : {
     reserveQuota: (command) => {
       const ofStore = NamedRequests.isNamed(command) ? storeCommandIn(parts, command) : command
@@ -279,10 +280,10 @@ const reserving = ({ reserveQuota: reserve }: Machine, parts: Parts): Pick<Machi
 
 /** Only commands of the store have a known demand, also within those of other machines. */
 const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): DiskUse => ({
-  users: all.flatMap(({ disk }) => disk?.users ?? []),
+  users: all.flatMap(({ nodeHooks }) => nodeHooks?.disk?.users ?? []),
   demandOf: (command) => {
     const ofStore = NamedRequests.isNamed(command) ? storeCommandIn(parts, command) : command
-    return (ofStore && store.disk?.demandOf(ofStore)) ?? "None"
+    return (ofStore && store.nodeHooks?.disk?.demandOf(ofStore)) ?? "None"
   }
 })
 
@@ -340,25 +341,26 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
         { concurrency: "unbounded", discard: true }
       ).pipe(Effect.andThen(Effect.never)),
     isFullFor: (command) => route(command, isFullFor, () => false),
-    ...reserving(store, parts),
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     ...filesOf(all),
-    hasFixedRules: all.every(({ hasFixedRules }) => hasFixedRules === true),
-    disk: diskUseOf(store, parts, all),
-    statesInHeap: memoryOf(store, parts),
-    ...earlyWorkOf(parts),
-    ...stateChecksOf(store, parts),
-    clocks: clocksOf(parts),
+    ...hashingOf(store, parts),
+    nodeHooks: {
+      ...store.nodeHooks,
+      ...hooksBeside(parts),
+      ...reserving(store.nodeHooks?.reserveQuota, parts),
+      hasFixedRules: all.every(({ nodeHooks }) => nodeHooks?.hasFixedRules === true),
+      disk: diskUseOf(store, parts, all),
+      statesInHeap: memoryOf(store, parts),
+      permit: permitting(store, parts)
+    },
     limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) =>
       route(bytes, (machine, request) => namedRole(machine, kind, request), () => undefined),
-    permit: permitting(store, parts),
     audit: (report, _, cluster) => {
       for (const machine of all) machine.audit?.(report, undefined, cluster)
     },
     ...(store.inspect === undefined ? {} : { inspect: inspectAll(store.inspect, parts) }),
     ...(store.levels === undefined ? {} : { levels: tellingAll(store.levels, parts) }),
-    beside: new Map(Array.from(parts, ([name, { machine }]) => [name, machine])),
     machines: describe(parts)
   }
 }

@@ -5,7 +5,7 @@ import { type Claim, type MemoryUse, type MemoryUser, userOf } from "../machine/
 import type { NamedMachine } from "./NamedMachine.ts"
 
 export const memoryOf = (store: Service, parts: ReadonlyMap<string, NamedMachine>): MemoryUse => {
-  const inStore = store.stateInHeap && userOf(store, () => 0, () => false)
+  const inStore = store.nodeHooks?.stateInHeap && userOf(store, () => 0, () => false)
   const users = new Map<MemoryUser, string>(inStore && [[inStore, "store"]])
   for (const { memory, name } of parts.values()) if (memory !== undefined) users.set(memory, `machine:${name}`)
   const ofStore = (command: Uint8Array | undefined): Claim | undefined =>

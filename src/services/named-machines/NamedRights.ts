@@ -2,16 +2,17 @@
 import { Forbidden } from "../errors/RaftErrors.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
+import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import * as Rights from "../machine/interface/Rights.ts"
 
 type Machine = StateMachine["Service"]
 
 /** A right covers a whole machine. The store decides about its own command within a request. */
 export const permitting =
-  (store: Machine, machines: ReadonlyMap<string, { readonly machine: Machine }>): NonNullable<Machine["permit"]> =>
+  (store: Machine, machines: ReadonlyMap<string, { readonly machine: Machine }>): NonNullable<NodeHooks["permit"]> =>
   (kind, bytes, caller, needed) => {
     const refused = (): Forbidden => Rights.needsEverything(needed)
-    if (!NamedRequests.isNamed(bytes)) return store.permit?.(kind, bytes, caller, needed) ?? refused()
+    if (!NamedRequests.isNamed(bytes)) return store.nodeHooks?.permit?.(kind, bytes, caller, needed) ?? refused()
     if (NamedRequests.isOpening(bytes)) return refused()
     const { name, request } = NamedRequests.decode(bytes)
     const part = Rights.partOfMachine(name)
@@ -21,9 +22,9 @@ export const permitting =
     const machine = machines.get(name)?.machine
     const inner = kind === "command" ? machine?.storeCommandOf?.(request) : undefined
     if (inner === undefined) return bytes
-    const permitted = store.permit?.(kind, inner, caller, "write") ?? refused()
+    const permitted = store.nodeHooks?.permit?.(kind, inner, caller, "write") ?? refused()
     if (permitted instanceof Forbidden) return permitted
     if (permitted === inner) return bytes
-    const replaced = machine?.withStoreCommand?.(request, permitted)
+    const replaced = machine?.nodeHooks?.withStoreCommand?.(request, permitted)
     return replaced === undefined ? refused() : NamedRequests.encode(name, replaced)
   }

@@ -4,6 +4,7 @@ import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import type { MachineClock } from "../machine/encoding/TimeEntries.ts"
 import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
+import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import type { StateHashing } from "../machine/interface/StateHashing.ts"
 import type { Versioned } from "../machine/interface/UpgradeTargets.ts"
 import type { UnfitState } from "../status/UnfitState.ts"
@@ -43,23 +44,24 @@ const addressing = (name: string): Pick<MachineClock, "addressed" | "commandIn">
 const clockFor = (name: string, clock: MachineClock): MachineClock => ({ ...clock, ...addressing(name) })
 
 const versionedOf = (part: NamedMachine): ReadonlyArray<Versioned> => {
-  const { machine: { versions }, name } = part
+  const { machine, name } = part
+  const versions = machine.nodeHooks?.versions
   if (versions === undefined) return []
   const isOpen = (): boolean => part.opened !== undefined
   return [{ name, versions, isOpen, isUndeclared: () => isOpen() && !part.isReadyFor(0), ...addressing(name) }]
 }
 
-export const clocksOf = (machines: ReadonlyMap<string, { readonly machine: Machine }>): ReadonlyArray<MachineClock> =>
-  [...machines].flatMap(([name, { machine }]) => (machine.clocks ?? []).map((clock) => clockFor(name, clock)))
+const clocksOf = (machines: ReadonlyMap<string, { readonly machine: Machine }>): ReadonlyArray<MachineClock> =>
+  [...machines].flatMap(([name, { machine }]) =>
+    (machine.nodeHooks?.clocks ?? []).map((clock) => clockFor(name, clock))
+  )
 
-export const earlyWorkOf = (
-  machines: ReadonlyMap<string, { readonly machine: Machine }>
-): Pick<Machine, "early" | "attach" | "canSnapshot"> => {
-  const all = [...machines.values()].map(({ machine }) => machine)
+const earlyWorkOf = (machines: ReadonlyMap<string, NamedMachine>): NodeHooks => {
+  const all = [...machines.values()].map(({ machine }) => machine.nodeHooks ?? {})
   if (all.every(({ early }) => early === undefined)) return {}
   const find = (command: Uint8Array): readonly [EarlyWork | undefined, NamedRequests.Request] => {
     const named = NamedRequests.decode(command)
-    return [machines.get(named.name)?.machine.early, named]
+    return [machines.get(named.name)?.machine.nodeHooks?.early, named]
   }
   return {
     early: {
@@ -96,14 +98,14 @@ export const earlyWorkOf = (
       }
     },
     attach: (node) => {
-      for (const [name, { machine }] of machines) machine.attach?.(accessFor(name, node))
+      for (const [name, { machine }] of machines) machine.nodeHooks?.attach?.(accessFor(name, node))
     },
     canSnapshot: Effect.all(all.flatMap(({ canSnapshot }) => canSnapshot ?? []), { discard: true })
   }
 }
 
 /** A machine is compared once it is open, because only then do all servers have the same start. */
-const hashingOf = (
+export const hashingOf = (
   { stateHashing }: Machine,
   parts: ReadonlyMap<string, NamedMachine>
 ): Pick<Machine, "stateHashing"> => {
@@ -118,12 +120,18 @@ const hashingOf = (
 
 const unfitStatesOf = (parts: ReadonlyMap<string, NamedMachine>): ReadonlyArray<UnfitState> =>
   [...parts].flatMap(([name, { machine }]) =>
-    (machine.unfitStates?.() ?? []).map(({ isStorable, problem }) => ({ machine: name, problem, isStorable }))
+    (machine.nodeHooks?.unfitStates?.() ?? []).map(({ isStorable, problem }) => ({
+      machine: name,
+      problem,
+      isStorable
+    }))
   )
 
-/** Returns the members by which a node checks and converts the states. */
-export const stateChecksOf = (store: Machine, parts: ReadonlyMap<string, NamedMachine>): Partial<Machine> => ({
-  ...hashingOf(store, parts),
+/** Returns the hooks that only concern the machines beside the store. */
+export const hooksBeside = (parts: ReadonlyMap<string, NamedMachine>): NodeHooks => ({
+  ...earlyWorkOf(parts),
+  beside: new Map(Array.from(parts, ([name, { machine }]) => [name, machine])),
+  clocks: clocksOf(parts),
   versionedMachines: [...parts.values()].flatMap(versionedOf),
   unfitStates: () => unfitStatesOf(parts)
 })

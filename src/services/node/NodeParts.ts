@@ -61,7 +61,7 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
   const hashing = machine.stateHashing
   const comparisons = new Comparisons({ ...base, hashing })
   const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy() && memory?.hasSpareRoom !== false
-  const notes = machine.hasFixedRules === true ? undefined : storage.checksumNotes
+  const notes = machine.nodeHooks?.hasFixedRules === true ? undefined : storage.checksumNotes
   const checksums = notes && new ChecksumKeeper({ ...base, notes, hashing, canCopy }, replayed)
   const upgrades = new Upgrades({ ...base, stored: schemas.storedVersions, levels, fork, memory, takeSnapshot })
 

@@ -78,7 +78,7 @@ export const make = ({
       ...(machine.timelines === undefined && diskMarks(diskId, peers)),
       machines: machine.machines?.statuses?.(),
       ...partList.reduce<Partial<Status>>((all, part) => Object.assign(all, part.report?.(state())), {}),
-      unfitStates: machine.unfitStates?.(),
+      unfitStates: machine.nodeHooks?.unfitStates?.(),
       ...(compactor.isLogStuck() && { isLogStuck: true as const }),
       comparison: comparisons.status,
       ...withoutMemory(state(), memory),

@@ -28,7 +28,7 @@ export const make = (
   state,
   level: () => levels.titanLevel(state()),
   hasTimelines: machine.timelines !== undefined,
-  hasOwnMachines: machine.hasFixedRules !== true,
+  hasOwnMachines: machine.nodeHooks?.hasFixedRules !== true,
   watch: (watcher) =>
     Effect.acquireRelease(
       Effect.sync(() => void watchers.add(watcher)),

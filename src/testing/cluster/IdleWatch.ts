@@ -74,11 +74,12 @@ export const withUnskippedTime = (
       return PromptQueries.isComplete(begun) ? begun : Effect.provideService(begun, CurrentRead, read)
     })
     passingLike(given.query, query)
-    const clocks = Array.from(machine.clocks ?? [], (one) => ({ ...one, source: clock }))
-    if (whileLeading === undefined) return { ...machine, clocks, query }
+    const clocks = Array.from(machine.nodeHooks?.clocks ?? [], (one) => ({ ...one, source: clock }))
+    const nodeHooks = { ...machine.nodeHooks, clocks }
+    if (whileLeading === undefined) return { ...machine, nodeHooks, query }
     return {
       ...machine,
-      clocks,
+      nodeHooks,
       query,
       whileLeading: (leader) =>
         whileLeading({ ...leader, now }).pipe(

@@ -224,11 +224,14 @@ export class InvariantChecks {
     return StateMachine.of({
       ...inner,
       apply,
-      attach: (node) =>
-        inner.attach?.({
-          ...node,
-          readSnapshot: (read) => Effect.provideService(node.readSnapshot(read), IsRebuilding, true)
-        }),
+      nodeHooks: {
+        ...inner.nodeHooks,
+        attach: (node) =>
+          inner.nodeHooks?.attach?.({
+            ...node,
+            readSnapshot: (read) => Effect.provideService(node.readSnapshot(read), IsRebuilding, true)
+          })
+      },
       ...(format === undefined ? {} : { format: { ...format, apply } }),
       ...(inner.whileLeading === undefined ? {} : { whileLeading: this.#leading(id, inner.whileLeading) })
     })

@@ -95,7 +95,7 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     rollsBack: true,
     request,
     // The servers compare their states themselves, and every result is compared too.
-    contents: ({ versions }) => Effect.succeed(`version ${versions?.running()}`),
+    contents: ({ nodeHooks }) => Effect.succeed(`version ${nodeHooks?.versions?.running()}`),
     mistake: () => mistakeIn(programs, [...log.values()].toSorted((a, b) => a.index - b.index)),
     findings: () => [],
     counts: () => ({ done: counts.Done, notApplied: counts.NotApplied, unknown: counts.Unknown }),

@@ -17,7 +17,7 @@ export const check = Effect.fnUntraced(function*(running: Running, draws: Draws)
   let untilMs: number | undefined
   for (;;) {
     const { leader } = yield* becomeWhole(running)
-    const { versions } = cluster.machine(leader.id)
+    const versions = cluster.machine(leader.id).nodeHooks?.versions
     if (versions === undefined || versions.running() === versions.newest) break
     untilMs ??= simulator.nowMs + patienceMs(plan) + trialMsMax
     if (simulator.nowMs > untilMs) {

@@ -32,7 +32,7 @@ export class TimeJumps {
     const { figure3, machine, processes, running } = this.#running.cluster
     const leader = figure3.leaders.get(Math.max(...figure3.leaders.keys()))
     if (leader === undefined || !running().includes(leader)) return undefined
-    const dueMs = Math.min(...(machine(leader).clocks ?? []).map((clock) => clock.dueMs()))
+    const dueMs = Math.min(...(machine(leader).nodeHooks?.clocks ?? []).map((clock) => clock.dueMs()))
     const leftMs = Math.ceil(dueMs - (processes.get(leader)?.wallMs ?? 0))
     return leftMs <= jumpMsMax ? leftMs : undefined
   }

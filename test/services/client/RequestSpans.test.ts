@@ -113,7 +113,10 @@ describe("the spans of requests", () => {
     return Effect.gen(function*() {
       const stateMachine = Layer.effect(StateMachine)(Effect.map(StateMachine, (machine): StateMachine["Service"] => ({
         ...machine,
-        permit: (_, request) => request.length === 1 ? request : new RaftNode.Forbidden({ needed: "write" }),
+        nodeHooks: {
+          ...machine.nodeHooks,
+          permit: (_, request) => request.length === 1 ? request : new RaftNode.Forbidden({ needed: "write" })
+        },
         levels: { supported: 3, neededFor: () => 0 }
       }))).pipe(Layer.provide(journal()))
       const cluster = yield* settled({ stateMachine })

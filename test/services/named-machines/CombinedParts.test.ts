@@ -49,9 +49,9 @@ describe("a machine of one's own beside the store", () => {
   it.effect("has fixed rules only if it declares them, whatever its name", () =>
     Effect.gen(function*() {
       for (const hasFixedRules of [true, false]) {
-        const list = Layer.sync(StateMachine, () => ({ ...makeList(), hasFixedRules }))
+        const list = Layer.sync(StateMachine, () => ({ ...makeList(), nodeHooks: { hasFixedRules } }))
         const combined = yield* Effect.provide(StateMachine, KeyValueStore.layerWithMachines({ "sql.list": list }))
-        assert.strictEqual(combined.hasFixedRules, hasFixedRules)
+        assert.strictEqual(combined.nodeHooks?.hasFixedRules, hasFixedRules)
       }
     }))
 

@@ -199,18 +199,9 @@ const make = Effect.fnUntraced(function*(options: Options) {
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
     query: answering(replica, writes, tickets, usage, health, { ...options, onLocalReads, local, fork }),
     subscribe: subscribing(replica, writes, new Exports(replica, path), options),
-    early: Object.assign(writes, RequestLimits.ofCommands(options)),
-    hasFixedRules: true,
-    disk: diskUseOf(replica, writes),
     whileLeading: (leader) => writes.whileLeading(leader),
-    attach: (node) => {
-      attached = node
-      // Each waiter runs this effect, so it gets the node that has replaced a replay's stand-in.
-      Deferred.doneUnsafe(replica.node, Effect.sync(() => attached ?? node))
-    },
     onStoreLevel: (level) => replica.onLevel(level),
     snapshot: replica.snapshot,
-    canSnapshot: replica.canSnapshot,
     restore: (content) => replica.restore(content),
     reopen: (isInLog) => replica.reopen(isInLog),
     onSnapshotFailed: Effect.suspend(() => {
@@ -225,8 +216,19 @@ const make = Effect.fnUntraced(function*(options: Options) {
     },
     patienceMs: () => replica.current.patienceMs,
     storeCommandOf,
-    withStoreCommand,
-    roleFor
+    roleFor,
+    nodeHooks: {
+      early: Object.assign(writes, RequestLimits.ofCommands(options)),
+      hasFixedRules: true,
+      disk: diskUseOf(replica, writes),
+      attach: (node) => {
+        attached = node
+        // Each waiter runs this effect, so it gets the node that has replaced a replay's stand-in.
+        Deferred.doneUnsafe(replica.node, Effect.sync(() => attached ?? node))
+      },
+      canSnapshot: replica.canSnapshot,
+      withStoreCommand
+    }
   })
 })
 

@@ -265,9 +265,6 @@ export const make = (
     ...old,
     ...localWork,
     whileLeading: (leader) => onDisk.whileLeading(leader, localWork.whileLeading?.(leader) ?? Effect.never),
-    hasFixedRules: true,
-    disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
-    stateInHeap: inHeap(store, usage, onDisk, grows),
     apply: Eager.lazy(applying(store, extension, old)),
     query: PromptQueries.make((query, read) => {
       if (!isNew(query)) return answerOld(store, query, undefined, read, respond)
@@ -277,11 +274,16 @@ export const make = (
         : answerOld(store, bytes, scope, read, respond)
     }),
     isFullFor: (command) => usage.isFullFor(command, grows),
-    ...(quotas === undefined ? {} : { reserveQuota: (command: Uint8Array) => quotas.reserve(store.state, command) }),
     limits: () => [...usage.limits(), ...quotas?.limits(store.state) ?? []],
     roleFor,
-    permit: (...given) => permit(extension, ...given),
-    changes: store.changes,
+    nodeHooks: {
+      hasFixedRules: true,
+      disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
+      stateInHeap: inHeap(store, usage, onDisk, grows),
+      ...(quotas && { reserveQuota: (command: Uint8Array) => quotas.reserve(store.state, command) }),
+      permit: (...given) => permit(extension, ...given),
+      changes: store.changes
+    },
     stateHashing: Snapshots.hashing(store),
     inspect: Inspection.make(store, extension),
     renumber: (renumbering) => Steps.run(renumber(store.state, renumbering)),

@@ -54,7 +54,7 @@ export class Reader {
   constructor(format: Format, machine: StateMachine["Service"]) {
     this.#format = format
     this.#levelMax = machine.levels?.supported ?? 0
-    this.#versions = machine.versions
+    this.#versions = machine.nodeHooks?.versions
   }
 
   /** The version of the machine's applied state. */

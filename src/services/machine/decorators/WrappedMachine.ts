@@ -98,23 +98,22 @@ class CheckedWrapper implements Wrapper {
 /** Returns a program's machine as a node runs it. A second call changes nothing. */
 export const adopted = (given: Service): Service => {
   const machine = completed(given)
-  const { format, onTitanLevel } = machine
+  const { format, nodeHooks } = machine
   if (format?.gate === undefined) return machine
   format.gate.isHidden = false
   if (format.apply === machine.apply) return machine
   const outer = owning(machine)
   const wrapper = new CheckedWrapper(outer, format, format.gate)
   const { apply } = wrapper
+  const onTitanLevel = (level: number, index: number): void => {
+    wrapper.level = level
+    nodeHooks?.onTitanLevel?.(level, index)
+  }
   return {
     ...outer,
     apply,
     // A leader can't tell from the bytes of a client whether the inner machine will read them.
     format: { ...format, apply, wrapper, isReadable: () => true },
-    ...(onTitanLevel === undefined ? {} : {
-      onTitanLevel: (level, index) => {
-        wrapper.level = level
-        onTitanLevel(level, index)
-      }
-    })
+    ...(nodeHooks?.onTitanLevel && { nodeHooks: { ...nodeHooks, onTitanLevel } })
   }
 }

@@ -12,7 +12,7 @@ import type { ApplyToStore, Committed } from "./Requests.ts"
  * @category models
  * @since 0.3.0
  */
-export interface Service extends Extensions, NodeHooks {
+export interface Service extends Extensions {
   /**
    * Applies committed commands in order, each exactly once, and returns one result for each. A
    * machine beside the key-value store also gets `store`: see `storeCommandOf`.
@@ -33,6 +33,8 @@ export interface Service extends Extensions, NodeHooks {
    * have any size, and their checksum has been verified.
    */
   readonly restore: <E>(content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
+  /** @internal */
+  readonly nodeHooks?: NodeHooks
 }
 
 /**

@@ -38,7 +38,7 @@ export interface MemoryUse {
 }
 
 interface Machine {
-  readonly stateInHeap?: Partial<MemoryUser>
+  readonly nodeHooks?: { readonly stateInHeap?: Partial<MemoryUser> }
   readonly isFullFor?: unknown
   readonly reopen?: unknown
 }
@@ -48,7 +48,7 @@ interface Machine {
  * has its own limit or its own files.
  */
 export const userOf = (
-  { isFullFor, reopen, stateInHeap }: Machine,
+  { isFullFor, nodeHooks: { stateInHeap } = {}, reopen }: Machine,
   snapshotBytes: () => number,
   hasChanged: () => boolean
 ): MemoryUser | undefined => {

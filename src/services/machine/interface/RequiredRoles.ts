@@ -2,6 +2,7 @@
 import { type Role, roles } from "../../errors/RaftErrors.ts"
 import { requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { StateMachine } from "./Machine.ts"
+import type { NodeHooks } from "./NodeHooks.ts"
 import type { RequestKind } from "./Requests.ts"
 
 /** The roles for requests about which the machine says nothing. */
@@ -32,14 +33,14 @@ export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
  * @internal
  */
 export const accessRules = (
-  machine: Pick<StateMachine["Service"], "permit" | "roleFor">,
+  machine: Pick<StateMachine["Service"], "nodeHooks" | "roleFor">,
   counts: { readonly refused: { Forbidden: number } }
 ): {
   readonly roleFor: RoleFor
-  readonly permit: StateMachine["Service"]["permit"]
+  readonly permit: NodeHooks["permit"]
   readonly countForbidden: () => void
 } => ({
   roleFor: roleFor(machine),
-  permit: machine.permit,
+  permit: machine.nodeHooks?.permit,
   countForbidden: () => void counts.refused.Forbidden++
 })

@@ -13,14 +13,13 @@ export interface Versioned extends Pick<MachineClock, "addressed" | "commandIn">
 }
 
 interface Machine {
-  readonly versions?: UpgradeHooks | undefined
-  readonly versionedMachines?: ReadonlyArray<Versioned>
+  readonly nodeHooks?: { readonly versions?: UpgradeHooks; readonly versionedMachines?: ReadonlyArray<Versioned> }
 }
 
-export const versionedIn = ({ versionedMachines = [], versions }: Machine): ReadonlyArray<Versioned> =>
-  versions === undefined
-    ? versionedMachines
-    : [{ name: "", versions, isOpen: () => true, addressed: identity, commandIn: identity }]
+export const versionedIn = ({ nodeHooks }: Machine): ReadonlyArray<Versioned> =>
+  nodeHooks?.versions === undefined
+    ? nodeHooks?.versionedMachines ?? []
+    : [{ name: "", versions: nodeHooks.versions, isOpen: () => true, addressed: identity, commandIn: identity }]
 
 /** Servers announce a machine's newest version among their machines, under this name. */
 export const announcedName = (name: string): string => `titan/version/${name}`

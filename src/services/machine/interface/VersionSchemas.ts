@@ -31,7 +31,7 @@ export interface ServedDialects extends VersionSchemas {
 
 /** The members of a machine that decide how its requests are checked. */
 export interface Addressee {
-  readonly versionSchemas?: ServedDialects
+  readonly nodeHooks?: { readonly versionSchemas?: ServedDialects }
   readonly format?: { readonly command: unknown; readonly wrapper?: unknown } | undefined
   readonly query: object
 }

@@ -38,7 +38,7 @@ const withoutSchemas: Route["translator"] = {
 type Router = (bytes: Uint8Array) => Route | undefined
 
 const routerTo = (machine: Addressee, addressed: Route["addressed"]): Router => {
-  const { versionSchemas } = machine
+  const versionSchemas = machine.nodeHooks?.versionSchemas
   const translator = versionSchemas === undefined ? withoutSchemas : new Translator(versionSchemas, machine)
   const hasVersions = versionSchemas !== undefined && versionSchemas.all.length > 1
   return (request) =>
@@ -46,9 +46,9 @@ const routerTo = (machine: Addressee, addressed: Route["addressed"]): Router => 
 }
 
 const routerOf = (machine: Service): Router => {
-  if (machine.beside === undefined) return routerTo(machine, (request) => request)
+  if (machine.nodeHooks?.beside === undefined) return routerTo(machine, (request) => request)
   const routers = new Map<string, Router>()
-  for (const [name, one] of machine.beside) {
+  for (const [name, one] of machine.nodeHooks.beside) {
     routers.set(
       name,
       routerTo(one, (bytes) => NamedRequests.encode(name, bytes))
@@ -61,12 +61,12 @@ const routerOf = (machine: Service): Router => {
   }
 }
 
-const hasLaterVersion = ({ versionSchemas }: Addressee): boolean =>
-  versionSchemas?.all.some(({ version }) => version > 1) === true
+const hasLaterVersion = ({ nodeHooks }: Addressee): boolean =>
+  nodeHooks?.versionSchemas?.all.some(({ version }) => version > 1) === true
 
 /** Lets clients query a machine without a node. From version 2 on, they always send envelopes. */
 export const queriedDirectly = (machine: Service): Service => {
-  if (![machine, ...machine.beside?.values() ?? []].some(hasLaterVersion)) return machine
+  if (![machine, ...machine.nodeHooks?.beside?.values() ?? []].some(hasLaterVersion)) return machine
   const query: Service["query"] = (bytes) =>
     Envelope.stripAddressed(bytes) === bytes
       ? machine.query(bytes)
@@ -78,7 +78,7 @@ export const queriedDirectly = (machine: Service): Service => {
 export const make = (machine: Service): Reception & Partial<Service> => {
   const routeOf = routerOf(machine)
   const ask = PromptQueries.of(machine)
-  const permit = machine.permit?.bind(machine)
+  const permit = machine.nodeHooks?.permit
   const subscribe = machine.subscribe?.bind(machine)
   const receive: Reception["receive"] = (bytes) => {
     const route = routeOf(bytes)
@@ -109,10 +109,13 @@ export const make = (machine: Service): Reception & Partial<Service> => {
       }
     }),
     ...(permit && {
-      permit: (kind, bytes, caller, needed) => {
-        const request = translated(kind, bytes)
-        const permitted = permit(kind, request, caller, needed)
-        return permitted === request ? bytes : permitted
+      nodeHooks: {
+        ...machine.nodeHooks,
+        permit: (kind, bytes, caller, needed) => {
+          const request = translated(kind, bytes)
+          const permitted = permit(kind, request, caller, needed)
+          return permitted === request ? bytes : permitted
+        }
       }
     }),
     ...(subscribe && {

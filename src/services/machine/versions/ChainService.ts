@@ -93,18 +93,6 @@ export const make = (chain: Chain): Service => {
     renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
     snapshot: running.snapshot,
     restore: running.restore,
-    unfitStates: () => Arr.fromNullishOr(running.current.held.unfit.latest),
-    onTitanLevel: (level, index) => {
-      running.hasLevel = level >= firstLevel.machineVersions
-      for (const { held } of all) {
-        held.hasLevel = level >= firstLevel.ownMachines
-        if (held.hasLevel) held.form = level >= firstLevel.exactStates ? "Exact" : "Ordered"
-        if (level >= firstLevel.checkedReplays) held.results ??= new ResultSum()
-      }
-      if (running.current.held.hasLevel) history.advance(index)
-      history.publish()
-    },
-    clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
     ...(usesTime && { limits: () => running.current.timers.limits() }),
     ...(levels && { levels }),
     ...admissionOf(running),
@@ -113,15 +101,29 @@ export const make = (chain: Chain): Service => {
       for (const one of all) one.audit(report, one === all.at(-1) ? observe : undefined, cluster)
     },
     patienceMs: () => running.isSwitching ? switchPatienceMs : 0,
-    // A plain object is its own tree.
-    stateInHeap: {
-      copies: chain.every(({ schemas }) => isJsonText(schemas.state)) ? 0 : 1,
-      drop: () => running.current.release()
-    },
     stateHashing: hashingOf(running),
     inspect: inspectionOf(running),
-    versions: versionsOf(running),
-    versionSchemas: { ...versionSchemasOf(chain), running: () => running.number },
+    nodeHooks: {
+      unfitStates: () => Arr.fromNullishOr(running.current.held.unfit.latest),
+      onTitanLevel: (level, index) => {
+        running.hasLevel = level >= firstLevel.machineVersions
+        for (const { held } of all) {
+          held.hasLevel = level >= firstLevel.ownMachines
+          if (held.hasLevel) held.form = level >= firstLevel.exactStates ? "Exact" : "Ordered"
+          if (level >= firstLevel.checkedReplays) held.results ??= new ResultSum()
+        }
+        if (running.current.held.hasLevel) history.advance(index)
+        history.publish()
+      },
+      clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
+      // A plain object is its own tree.
+      stateInHeap: {
+        copies: chain.every(({ schemas }) => isJsonText(schemas.state)) ? 0 : 1,
+        drop: () => running.current.release()
+      },
+      versions: versionsOf(running),
+      versionSchemas: { ...versionSchemasOf(chain), running: () => running.number }
+    },
     format: {
       ...all[0].format,
       apply,

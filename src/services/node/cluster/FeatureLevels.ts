@@ -30,9 +30,9 @@ const titanName = "titan/level"
 /** Tells the machine the level that is in force. */
 export const tell = (machine: Machine, { index, level }: Levels.Raised): void => {
   // The published declarations would show this pattern, but have no internal members.
-  const { levels, onTitanLevel } = machine
+  const { levels, nodeHooks } = machine
   if (Levels.ofMachine(level) > 0) levels?.onLevel?.(Levels.ofMachine(level), index)
-  if (Levels.ofTitan(level) > 0) onTitanLevel?.(Levels.ofTitan(level), index)
+  if (Levels.ofTitan(level) > 0) nodeHooks?.onTitanLevel?.(Levels.ofTitan(level), index)
 }
 
 /**
@@ -175,7 +175,7 @@ export class FeatureLevels {
 
   /** Is 0 unless a user's machine runs alone and needs Titan's level. */
   get #titanSupported(): number {
-    return this.#machine.onTitanLevel === undefined ? 0 : levelMax
+    return this.#machine.nodeHooks?.onTitanLevel === undefined ? 0 : levelMax
   }
 
   get #announcedOfTitan(): ReadonlyMap<NodeId, number> {
@@ -206,7 +206,7 @@ export class FeatureLevels {
    * members.
    */
   refusalOf(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
-    const { early, levels } = this.#machine
+    const { levels, nodeHooks: { early } = {} } = this.#machine
     if (levels === undefined || levels.supported <= Levels.latest(state.levels)) return undefined
     const earlyLevel = early?.levelFor(command)
     const refusal = this.refusalOfLevel(state, Math.max(levels.neededFor(command), earlyLevel ?? 0))

@@ -6,7 +6,8 @@ import type { Flow } from "../../scheduling/Flows.ts"
 import { describe, type Limit, statesAdvice, withParts } from "../../status/LimitAdvice.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */
-export const ofMachine = ({ stateInHeap, statesInHeap }: Service, command: Uint8Array, flow: Flow): DiskFull => {
+export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, flow: Flow): DiskFull => {
+  const { stateInHeap, statesInHeap } = nodeHooks
   const user = statesInHeap === undefined ? stateInHeap : statesInHeap.claimOf(command)?.user
   const parts = flow === undefined ? user?.parts?.() ?? [] : []
   if (parts.length === 0) return new DiskFull({ isStoreFull: true })

@@ -102,10 +102,10 @@ export class MachineClocks implements Source {
   #onDue: (() => void) | undefined
 
   constructor(given: Omit<Parts, "now">) {
-    const clock = given.machine.clocks?.[0]?.source ?? given.clock
+    const clock = given.machine.nodeHooks?.clocks?.[0]?.source ?? given.clock
     const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
     this.#parts = parts
-    this.#times = (parts.machine.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
+    this.#times = (parts.machine.nodeHooks?.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
     this.#timer = Timer.make(parts.now, () => this.#onDue?.())
   }
 

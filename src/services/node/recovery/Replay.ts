@@ -124,14 +124,14 @@ export const apply = Effect.fnUntraced(
     const progress = makeProgress(yield* Clock.Clock, head)
     const lost = Deferred.makeUnsafe<never, StorageError>()
     let block: ReadonlyArray<Entry> = []
-    machine.attach?.(accessTo(source, (index) => {
+    machine.nodeHooks?.attach?.(accessTo(source, (index) => {
       const entry = block[index - (block[0]?.index ?? 0)]
       // Otherwise a file that needs an earlier block would be rebuilt for ever.
       if (entry === undefined && index > head.base) Deferred.doneUnsafe(lost, Effect.fail(lostFile))
       return entry
     }))
     // Only one block is in memory, so each file must have caught up before the next one.
-    const caughtUp = machine.canSnapshot ?? Effect.void
+    const caughtUp = machine.nodeHooks?.canSnapshot ?? Effect.void
     const replayed = Stream.runForEach(
       blocks,
       (bytes) =>
@@ -168,7 +168,7 @@ export const run = Effect.fnUntraced(
     const { configuration, last } = placeholder
     const level = ReplayContent.levelAtLeast(replayed.level, levelMin, last.index)
     if (level !== undefined && level !== replayed.level) FeatureLevels.tell(machine, level)
-    yield* machine.canSnapshot ?? Effect.void
+    yield* machine.nodeHooks?.canSnapshot ?? Effect.void
     const atLevel = level === undefined ? {} : { level }
     const content = SessionContent.write(sessions.capture(), yield* machine.snapshot, level)
     const snapshot = yield* Effect.onError(

@@ -53,7 +53,7 @@ const prepared = (
   cause: "Request" | "Stop" | "OwnDecision"
 ): Effect.Effect<void, ChangeError> =>
   Effect.suspend(() => {
-    const { handOvers, machine: { early }, now, turns: { state } } = parts
+    const { handOvers, machine: { nodeHooks: { early } = {} }, now, turns: { state } } = parts
     const isStopping = cause === "Stop"
     const isRequested = cause !== "OwnDecision"
     const transfer = transferAtOnce(parts, to, isStopping, () => isRequested ? to ?? handOvers.preferred() : to)

@@ -47,7 +47,7 @@ const warning = Effect.logWarning("stops without a snapshot, so the next start a
 export const make = Effect.fnUntraced(function*(
   { applier, checksums, compactor, machine, state, storage }: Parts
 ): Effect.fn.Return<Effect.Effect<void>> {
-  if (machine.hasFixedRules === true || !(yield* IsPlanned)) return Effect.void
+  if (machine.nodeHooks?.hasFixedRules === true || !(yield* IsPlanned)) return Effect.void
   const overdue = Effect.andThen(yield* Deadline, Effect.fail({ message: `it took more than ${stopMsMax} ms` }))
   return Effect.suspend(() => {
     // A replay may heal a diverged server.

@@ -39,7 +39,8 @@ const trimLog = Effect.fnUntraced(function*(
 
 export const make = Effect.fnUntraced(
   function*(base: NodeBase): Effect.fn.Return<SnapshotWork, never, Scope.Scope> {
-    const { applier, machine: { disk: use }, now, offer, requests, state, storage, transport } = base
+    const { applier, machine, now, offer, requests, state, storage, transport } = base
+    const use = machine.nodeHooks?.disk
     const shared = { offer, state, storage, transport }
     const { counts } = requests
     const { checkSnapshot, identity: { nodeId }, pages, space } = storage

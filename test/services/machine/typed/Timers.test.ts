@@ -76,8 +76,8 @@ it.effect("commands and subscriptions fail until the last server has the level",
     StateMachine.StateMachine,
     Effect.gen(function*() {
       const machine = yield* StateMachine.StateMachine
-      const { clocks: _, onTitanLevel: __, ...earlier } = machine
-      return isUpgraded || (yield* StartingNode) !== "n3" ? machine : earlier
+      const { clocks: _, onTitanLevel: __, ...earlier } = machine.nodeHooks ?? {}
+      return isUpgraded || (yield* StartingNode) !== "n3" ? machine : { ...machine, nodeHooks: earlier }
     })
   ).pipe(Layer.provide(Holds.layer))
   return Effect.gen(function*() {

@@ -27,11 +27,11 @@ const built = Effect.fnUntraced(function*(
   wrap = (inner: StateMachine.Service) => inner
 ) {
   const machine = adopted(wrap(yield* Effect.provide(StateMachine.StateMachine, layer)))
-  machine.onTitanLevel?.(firstLevel.machineVersions, 0)
+  machine.nodeHooks?.onTitanLevel?.(firstLevel.machineVersions, 0)
   let index = 0
   return {
     machine,
-    versions: machine.versions ?? assert.fail("no versions"),
+    versions: machine.nodeHooks?.versions ?? assert.fail("no versions"),
     apply: (...all: Array<Uint8Array>) => machine.apply(all.map((command) => ({ index: ++index, term: 1, command }))),
     state: () => machine.inspect?.state()(),
     snapshot: Effect.flatMap(machine.snapshot, Stream.mkUint8Array),
@@ -73,7 +73,7 @@ describe("a switch", () => {
   it.effect("is an unreadable command below its feature level", () =>
     Effect.gen(function*() {
       const { apply, machine } = yield* built(chainOf(1, 2))
-      machine.onTitanLevel?.(firstLevel.machineVersions - 1, 0)
+      machine.nodeHooks?.onTitanLevel?.(firstLevel.machineVersions - 1, 0)
       assert.deepStrictEqual(yield* apply(switchTo(2)), [Reply.unreadable])
     }))
 

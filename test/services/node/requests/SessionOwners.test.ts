@@ -30,7 +30,7 @@ type Name = keyof typeof holders
 const started = Effect.fnUntraced(function*(options: Partial<Options> = {}, program = { supported: 3 }) {
   const stateMachine = Layer.effect(StateMachine)(Effect.map(StateMachine, (machine): StateMachine["Service"] => ({
     ...machine,
-    permit: (_, request) => request,
+    nodeHooks: { ...machine.nodeHooks, permit: (_, request) => request },
     levels: { supported: program.supported, neededFor: () => 0 }
   }))).pipe(Layer.provide(journal()))
   const cluster = yield* settled({ stateMachine, ...options })
