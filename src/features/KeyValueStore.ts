@@ -18,10 +18,12 @@ import * as NamedLayers from "../layers/kv/machine/NamedLayers.ts"
 import { Quotas } from "../layers/kv/machine/Quotas.ts"
 import * as Quota from "../layers/kv/rights/Quota.ts"
 import { LocalStore } from "../layers/kv/store/LocalStore.ts"
+import { plainWords, type WordsFor } from "../services/machine/interface/MachineNames.ts"
 import { combine } from "../services/named-machines/Combined.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
 import { defaultOf } from "../services/options/MemoryLimits.ts"
 import { StateMachine, type Typed } from "../services/StateMachine.ts"
+import { databaseOf } from "../services/status/MachineStatus.ts"
 import * as ByteSize from "../support/ByteSize.ts"
 import type * as Protocol from "./KeyValueProtocol.ts"
 import { queues } from "./queue/server/QueueExtension.ts"
@@ -88,6 +90,14 @@ export interface Limits {
    * `"queue:emails=1GiB"`. The leader refuses writes that would make a part larger.
    */
   readonly quotas?: ReadonlyArray<string> | undefined
+}
+
+/** Names databases in messages. Released clients search for the kind (`phrases.noDatabase`). */
+const wordsFor: WordsFor = (machine) => {
+  const name = databaseOf(machine)
+  if (name === undefined) return plainWords(machine)
+  const setting = `--database ${name}, or ${name} in the option databases`
+  return { kind: "database", name, builtIn: { setting, commands: "statements" } }
 }
 
 const makeStore = (limits: Limits, context: Context.Context<never>): StateMachine["Service"] => {
@@ -166,7 +176,7 @@ export const layerWithMachines = (machines: NamedLayers.Machines, limits: Limits
     Effect.zipWith(
       Effect.context<never>(),
       NamedLayers.build(machines),
-      (context, built) => StateMachine.of(combine(makeStore(limits, context), built))
+      (context, built) => StateMachine.of(combine(makeStore(limits, context), built, wordsFor))
     )
   ))
   NamedLayers.storeLayers.add(store)

@@ -11,7 +11,11 @@ const search = new RegExp([
   String.raw`/\^[(?:]*not applied`
 ].join("|"))
 
-const decoders = ["services/errors/OutcomePrefix.ts", "services/errors/ReleasedTexts.ts"]
+const decoders = [
+  "features/sql/model/ReleasedTexts.ts",
+  "services/errors/OutcomePrefix.ts",
+  "services/errors/ReleasedTexts.ts"
+]
 
 /** These files read the messages of Node, Effect, SQLite or the system. */
 const readersOfOthers = [

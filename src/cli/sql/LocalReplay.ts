@@ -13,12 +13,12 @@ import * as Machine from "../../features/sql/server/Machine.ts"
 import { decodeEntries } from "../../layers/wire/EntryCodec.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
-import { databaseOf } from "../../services/machine/interface/MachineNames.ts"
 import * as NamedContent from "../../services/named-machines/NamedContent.ts"
 import * as Replay from "../../services/node/recovery/Replay.ts"
 import * as ReplayContent from "../../services/node/recovery/ReplayContent.ts"
 import * as SessionContent from "../../services/snapshot-content/SessionContent.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
+import { databaseOf } from "../../services/status/MachineStatus.ts"
 import { StorageError } from "../../services/Storage.ts"
 
 /** Content of format 5 (`ReplayContent.ts`). */

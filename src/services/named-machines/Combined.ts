@@ -10,13 +10,12 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { SubscriptionFailed } from "../errors/RaftErrors.ts"
-import { phrases } from "../errors/ReleasedTexts.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import * as Reply from "../machine/encoding/Reply.ts"
 import type { DiskUse } from "../machine/interface/DiskUse.ts"
 import type { Inspection, Leader, Levels, NamedMachines } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
-import { databaseOf, databaseSetting, wordsFor } from "../machine/interface/MachineNames.ts"
+import { plainWords, type Words, type WordsFor } from "../machine/interface/MachineNames.ts"
 import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import * as PromptQueries from "../machine/interface/PromptQueries.ts"
 import type { ApplyToStore, Committed, RequestKind } from "../machine/interface/Requests.ts"
@@ -32,7 +31,7 @@ import { permitting } from "./NamedRights.ts"
 import { hashingOf, hooksBeside } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
-type Parts = ReadonlyMap<string, NamedMachine>
+type Parts = ReadonlyMap<string, NamedMachine> & { readonly wordsFor: WordsFor }
 
 /** The reply to a command that opens a machine. */
 const done = Reply.success(new Uint8Array())
@@ -45,12 +44,12 @@ const openingProblem = (
 ): Pick<StorageError, "message" | "problem"> | undefined => {
   const part = parts.get(name)
   const advice = "Start this server with the program that the other servers run"
-  const database = databaseOf(name)
-  if (part === undefined && database !== undefined) {
+  const { builtIn, kind, name: known } = parts.wordsFor(name)
+  if (part === undefined && builtIn !== undefined) {
     // Has no `problem`, because this advice also holds for a replay.
     const message =
-      `the cluster has the database ${database} since entry ${index}, and this server does not have it. Start it with `
-      + `${databaseSetting(database)}. A database can't be removed or renamed, because its statements are in the log`
+      `the cluster has the ${kind} ${known} since entry ${index}, and this server does not have it. Start it with `
+      + `${builtIn.setting}. A ${kind} can't be removed or renamed, because its ${builtIn.commands} are in the log`
     return { message }
   }
   if (part === undefined) {
@@ -200,11 +199,9 @@ const describe = (parts: Parts): NamedMachines => {
   }
 }
 
-const noMachine = (machine: string): string => {
-  const { kind, name } = wordsFor(machine)
-  if (name === machine) return `this server has no ${kind} ${JSON.stringify(name)}`
-  const advice = `Check the name, or start every server with ${databaseSetting(name)}`
-  return `this server ${phrases.noDatabase} ${JSON.stringify(name)}. ${advice}`
+const noMachine = ({ builtIn, kind, name }: Words): string => {
+  const problem = `this server has no ${kind} ${JSON.stringify(name)}`
+  return builtIn === undefined ? problem : `${problem}. Check the name, or start every server with ${builtIn.setting}`
 }
 
 /** Runs the work of a machine as leader, once the machine is open. */
@@ -293,14 +290,27 @@ const limitedBy = (store: Machine) => (machine: Machine, request: Uint8Array): b
   return machine.isFullFor?.(request) === true || (part !== undefined && store.isFullFor?.(part) === true)
 }
 
+const hooksOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): NodeHooks => ({
+  ...store.nodeHooks,
+  ...hooksBeside(parts),
+  ...reserving(store.nodeHooks?.reserveQuota, parts),
+  hasFixedRules: all.every(({ nodeHooks }) => nodeHooks?.hasFixedRules === true),
+  disk: diskUseOf(store, parts, all),
+  statesInHeap: memoryOf(store, parts),
+  permit: permitting(store, parts)
+})
+
 /** Returns the store together with `machines`, as the state machine of a node. */
-export const combine = (store: Machine, machines: Readonly<Record<string, Machine>>): Machine => {
+export const combine = (
+  store: Machine,
+  machines: Readonly<Record<string, Machine>>,
+  wordsFor: WordsFor = plainWords
+): Machine => {
   // In this order, snapshots of the same state have the same bytes.
   const sorted = Object.entries(machines).toSorted(([a], [b]) => a < b ? -1 : 1)
-  const parts: Parts = new Map(
-    sorted.map(([name, machine]) => [name, new NamedMachine(name, machine)])
-  )
-  const all = [store, ...[...parts.values()].map(({ machine }) => machine)]
+  const byName = new Map(sorted.map(([name, machine]) => [name, new NamedMachine(name, machine)]))
+  const all = [store, ...[...byName.values()].map(({ machine }) => machine)]
+  const parts: Parts = Object.assign(byName, { wordsFor })
   const route = router(store, parts)
   const isFullFor = limitedBy(store)
   return {
@@ -314,7 +324,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
       route(
         query,
         (machine, request) => PromptQueries.of(machine)(request, read),
-        (name) => Effect.succeed(Reply.tooNew({ message: noMachine(name), servers: [] }))
+        (name) => Effect.succeed(Reply.tooNew({ message: noMachine(wordsFor(name)), servers: [] }))
       )
     ),
     snapshot: snapshotOf(store, parts),
@@ -330,7 +340,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
         (machine, request) =>
           machine.subscribe?.(request, { ...context, query: machine.query }) ??
             refuse("this state machine has no subscriptions"),
-        (name) => refuse(noMachine(name))
+        (name) => refuse(noMachine(wordsFor(name)))
       ),
     whileLeading: (leader) =>
       Effect.all(
@@ -344,15 +354,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     ...filesOf(all),
     ...hashingOf(store, parts),
-    nodeHooks: {
-      ...store.nodeHooks,
-      ...hooksBeside(parts),
-      ...reserving(store.nodeHooks?.reserveQuota, parts),
-      hasFixedRules: all.every(({ nodeHooks }) => nodeHooks?.hasFixedRules === true),
-      disk: diskUseOf(store, parts, all),
-      statesInHeap: memoryOf(store, parts),
-      permit: permitting(store, parts)
-    },
+    nodeHooks: hooksOf(store, parts, all),
     limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) =>
       route(bytes, (machine, request) => namedRole(machine, kind, request), () => undefined),
@@ -361,7 +363,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     },
     ...(store.inspect === undefined ? {} : { inspect: inspectAll(store.inspect, parts) }),
     ...(store.levels === undefined ? {} : { levels: tellingAll(store.levels, parts) }),
-    machines: describe(parts)
+    machines: { ...describe(parts), wordsFor }
   }
 }
 

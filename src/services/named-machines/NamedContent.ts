@@ -18,9 +18,9 @@ import * as Stream from "effect/Stream"
 import { look, type Plan, skip } from "../../support/CuttingPlan.ts"
 import { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
 import { jsonBytes, Version } from "../machine/encoding/SchemaNotes.ts"
-import { databaseOf } from "../machine/interface/MachineNames.ts"
 import { framed, framedInPieces, Incoming, lengthOf, unreadable } from "../snapshot-content/ContentFrames.ts"
 import * as SnapshotSeek from "../snapshot-content/SnapshotSeek.ts"
+import { databaseOf } from "../status/MachineStatus.ts"
 
 const Head = Schema.Struct({
   name: Schema.String,

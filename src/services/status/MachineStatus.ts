@@ -31,7 +31,7 @@ export const MachineStatus = Schema.Struct({
 export type MachineStatus = typeof MachineStatus.Type
 
 /** Returns the name of the SQL database that a state machine is, if it is one. */
-export const databaseOf = (machine: string): string | undefined => /^sql\.(.+)$/.exec(machine)?.[1]
+export const databaseOf = (machine: string): string | undefined => /^sql\.(.*)$/s.exec(machine)?.[1]
 
 /** Returns the SQL databases of a server, under their own names. */
 export const databasesIn = (
@@ -39,7 +39,7 @@ export const databasesIn = (
 ): ReadonlyArray<MachineStatus> =>
   machines.flatMap((machine) => {
     const name = databaseOf(machine.name)
-    return name === undefined ? [] : { ...machine, name }
+    return name === undefined || name === "" ? [] : { ...machine, name }
   })
 
 /** Estimates the room that the next snapshot takes. Databases may have grown since the latest. */

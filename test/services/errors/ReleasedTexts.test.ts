@@ -1,16 +1,11 @@
 /** The texts in this file are those of released servers. Never change them. */
 import { assert, describe, it } from "@effect/vitest"
-import {
-  databaseReason,
-  interruptionIn,
-  peerReason,
-  phrases,
-  pollObstacle
-} from "../../../src/services/errors/ReleasedTexts.ts"
+import { databaseReason, phrases as ofDatabases } from "../../../src/features/sql/model/ReleasedTexts.ts"
+import { interruptionIn, peerReason, phrases, pollObstacle } from "../../../src/services/errors/ReleasedTexts.ts"
 
 describe("the texts of released servers", () => {
   it("are still sent, because released clients search for them", () => {
-    assert.deepStrictEqual(phrases, {
+    assert.deepStrictEqual({ ...phrases, ...ofDatabases }, {
       levelTooLow: "needs feature level",
       noDatabase: "has no database",
       unusableFile: "this server cannot use its database",

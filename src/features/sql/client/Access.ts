@@ -9,7 +9,6 @@ import type { Reading } from "../../../layers/kv/Arguments.ts"
 import { readWith } from "../../../layers/kv/client/StoreAccess.ts"
 import * as LaneCommands from "../../../services/client/LaneCommands.ts"
 import { type SubscriptionFailed, TooLarge } from "../../../services/errors/RaftErrors.ts"
-import { databaseReason } from "../../../services/errors/ReleasedTexts.ts"
 import * as NamedRequests from "../../../services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
@@ -28,6 +27,7 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
+import { databaseReason } from "../model/ReleasedTexts.ts"
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
 import * as SlowQueries from "./SlowQueries.ts"
 import { TransactionQueue } from "./TransactionQueue.ts"

@@ -1,7 +1,7 @@
 /** Sends statements that write, as one transaction. The leader runs them once, before the log. */
 import * as Effect from "effect/Effect"
-import { databaseReason } from "../../../services/errors/ReleasedTexts.ts"
 import { encodeWork, type Outcome, type Statement, type Work } from "../model/Messages.ts"
+import { databaseReason } from "../model/ReleasedTexts.ts"
 import { changesRows, keywordOf } from "../model/SqlText.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { conflict, fromFailure, type SqlFailure } from "./DatabaseError.ts"

@@ -1,5 +1,5 @@
 /** Decides what the statements of programs may do. SQLite asks while it compiles them. */
-import { phrases } from "../../../services/errors/ReleasedTexts.ts"
+import { phrases } from "../model/ReleasedTexts.ts"
 import { constants } from "../model/Sqlite.ts"
 
 /** The names of Titan's own temporary tables and functions begin with this. */

@@ -1,7 +1,6 @@
 /** One connection to a SQLite file, which runs the statements of programs under the authorizer. */
 import { Buffer } from "node:buffer"
 import type { SQLInputValue, StatementSync } from "node:sqlite"
-import { phrases } from "../../../services/errors/ReleasedTexts.ts"
 import {
   answerBytesMax,
   answerValuesMax,
@@ -11,6 +10,7 @@ import {
   valuesMax
 } from "../model/Limits.ts"
 import { noResult, type Statement, type StatementResult } from "../model/Messages.ts"
+import { phrases } from "../model/ReleasedTexts.ts"
 import type { DatabaseSync } from "../model/Sqlite.ts"
 import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"

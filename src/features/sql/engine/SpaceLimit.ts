@@ -1,9 +1,9 @@
 /** Keeps the transactions of the writer within the limit of the database, and the free space. */
 import { statfsSync } from "node:fs"
 import { count, flag, struct, type TypeOf } from "../../../layers/wire/Encoding.ts"
-import { phrases } from "../../../services/errors/ReleasedTexts.ts"
 import { noRows, type Recorded } from "../model/Changes.ts"
 import type { Work } from "../model/Messages.ts"
+import { phrases } from "../model/ReleasedTexts.ts"
 import { codeOf } from "../model/SqlText.ts"
 import { pageBytes } from "../pages/ChangedPages.ts"
 import type { Connection } from "./Connection.ts"

@@ -7,6 +7,7 @@ import type { ProposeError, Role, SubscriptionFailed } from "../../errors/RaftEr
 import type { Limit } from "../../status/LimitAdvice.ts"
 import type { MachineStatus } from "../../status/MachineStatus.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import type { WordsFor } from "./MachineNames.ts"
 import type { ApplyToStore, Committed, RequestKind } from "./Requests.ts"
 import type { StateHashing } from "./StateHashing.ts"
 import type { Gate, Wrapper } from "./WrapperHooks.ts"
@@ -268,6 +269,8 @@ export interface NamedMachines {
    * @internal
    */
   readonly rehearse?: (commands: ReadonlyArray<Committed>) => Effect.Effect<string | undefined>
+  /** @internal */
+  readonly wordsFor?: WordsFor
   /** True if a machine could misread commands from before the present state. */
   readonly mayMisread: () => boolean
   /** Returns the status of each machine that reports one. */

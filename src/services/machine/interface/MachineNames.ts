@@ -1,17 +1,14 @@
-/** Names the state machines beside the store in messages. Users know some of them as databases. */
+/** Names the state machines beside the store in messages. */
 
-/** The names of the state machines of SQL databases begin with this. */
-const databasePrefix = "sql."
-
-/** Returns the name of the database that a state machine is, if it is one. */
-export const databaseOf = (machine: string): string | undefined =>
-  machine.startsWith(databasePrefix) ? machine.slice(databasePrefix.length) : undefined
-
-/** Returns the words for a machine: "database" and "shop" for `sql.shop`. */
-export const wordsFor = (machine: string): { readonly kind: string; readonly name: string } => {
-  const name = databaseOf(machine)
-  return name === undefined ? { kind: "state machine", name: machine } : { kind: "database", name }
+export interface Words {
+  /** The kind and the name by which users know the machine. */
+  readonly kind: string
+  readonly name: string
+  /** Present if a setting adds the machine: that setting, and the word for its commands. */
+  readonly builtIn?: { readonly setting: string; readonly commands: string }
 }
 
-/** Says how a server gets a database. */
-export const databaseSetting = (name: string): string => `--database ${name}, or ${name} in the option databases`
+/** Takes only a name, because most messages are about a machine that this server lacks. */
+export type WordsFor = (machine: string) => Words
+
+export const plainWords: WordsFor = (name) => ({ kind: "state machine", name })

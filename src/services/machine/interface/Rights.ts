@@ -10,7 +10,7 @@
  * which requests a right permits (`StateMachine.permit`).
  */
 import { Forbidden, type Role, roles } from "../../errors/RaftErrors.ts"
-import { databaseOf } from "./MachineNames.ts"
+import { databaseOf } from "../../status/MachineStatus.ts"
 
 /** The kinds of things that have names. */
 export const namedKinds = [

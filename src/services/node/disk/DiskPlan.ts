@@ -70,17 +70,17 @@ interface Transfer {
   readonly stateBytes: number
 }
 
-const fileBytesOf = (databases: ReadonlyArray<Footprint>): number =>
-  databases.reduce((sum, { replaceableBytes = 0 }) => sum + replaceableBytes, 0)
+const fileBytesOf = (machines: ReadonlyArray<Footprint>): number =>
+  machines.reduce((sum, { replaceableBytes = 0 }) => sum + replaceableBytes, 0)
 
-/** Returns true if a leader's snapshot fits only without the files of these databases. */
-export const needsRoomOf = (databases: ReadonlyArray<Footprint>, space: Space, transfer: Transfer): boolean => {
+/** Returns true if a leader's snapshot fits only without the files of these machines. */
+export const needsRoomOf = (machines: ReadonlyArray<Footprint>, space: Space, transfer: Transfer): boolean => {
   const { sizeBytes, spareBytes, stateBytes } = transfer
-  const fileBytes = fileBytesOf(databases)
+  const fileBytes = fileBytesOf(machines)
   // Only pages can fill the spare room. The rest goes into the snapshot's own file.
   const restBytes = Math.min(sizeBytes, stateBytes - fileBytes + listShare * fileBytes)
   const missingBytes = Math.max(sizeBytes - spareBytes, restBytes) - space.freeBytes
-  const growthBytes = 2 * space.segmentBytes + fileBytesOf(databases.filter(({ isRebuilding }) => isRebuilding))
-  const gainBytes = databases.reduce((sum, { snapshotBytes }) => sum + snapshotBytes, 0)
+  const growthBytes = 2 * space.segmentBytes + fileBytesOf(machines.filter(({ isRebuilding }) => isRebuilding))
+  const gainBytes = machines.reduce((sum, { snapshotBytes }) => sum + snapshotBytes, 0)
   return fileBytes > 0 && missingBytes + growthBytes > 0 && missingBytes <= gainBytes
 }

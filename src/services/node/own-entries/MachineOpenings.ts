@@ -10,7 +10,7 @@ import { levelIn } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { NamedMachines } from "../../machine/interface/Extensions.ts"
 import type { StateMachine } from "../../machine/interface/Machine.ts"
-import { databaseSetting, wordsFor } from "../../machine/interface/MachineNames.ts"
+import { plainWords } from "../../machine/interface/MachineNames.ts"
 import { listToUpgrade } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import type { Announcing } from "../cluster/LevelExchange.ts"
@@ -81,9 +81,10 @@ export class MachineOpenings implements Source {
       return "Soon"
     }
     const servers = [...new Set([...lacking, ...holders])]
+    const wordsFor = this.#parts.machine.machines?.wordsFor ?? plainWords
     const words = wordsFor(name)
     const what = `${level === 0 ? "" : `feature level ${level} of `}the ${words.kind} ${words.name}`
-    const how = words.name === name || lacking.length === 0 ? "" : `; each needs ${databaseSetting(words.name)}`
+    const how = words.builtIn === undefined || lacking.length === 0 ? "" : `; each needs ${words.builtIn.setting}`
     const advice = listToUpgrade(lacking, announced, this.#parts.transport, holders)
     const message = `${what} takes commands once every member has it: ${advice}${how}`
     if ([...announced.values()].some((supported) => levelIn(supported, name) !== undefined)) {

@@ -2,8 +2,8 @@
  * Requests to the server that has sent this page. `/ui/v1` has the same routes as `/v1`, but the
  * server passes requests on to the leader if necessary.
  */
+import { databaseReason } from "../../../features/sql/model/ReleasedTexts.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
-import { databaseReason } from "../../../services/errors/ReleasedTexts.ts"
 import * as Connection from "./Connection.ts"
 
 /** An answer that is an error. `outcome` says whether a change may have been made. */
