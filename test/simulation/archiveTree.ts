@@ -21,7 +21,7 @@ import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as StorageMemory from "../../src/layers/storage/StorageMemory.ts"
 import { type Archive, ArchiveError } from "../../src/services/Archive.ts"
 import * as Connection from "../../src/services/client/Connection.ts"
-import { ArchiveClock } from "../../src/services/node/own-entries/BatchTimes.ts"
+import { BatchClock } from "../../src/services/node/own-entries/BatchTimes.ts"
 import * as RaftClient from "../../src/services/RaftClient.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import { Servers } from "../../src/testing/programs/Servers.ts"
@@ -157,7 +157,7 @@ export const start = Effect.fnUntraced(function*(directories: Directories, seed:
     simulator: { after }
   })
   servers.nowMs = clock.currentTimeMillisUnsafe()
-  yield* Effect.provideService(servers.startOn(directories), ArchiveClock, () => clock.currentTimeMillisUnsafe())
+  yield* Effect.provideService(servers.startOn(directories), BatchClock, () => clock.currentTimeMillisUnsafe())
   const scope = yield* Scope.fork(yield* Effect.scope)
   yield* Scope.addFinalizer(scope, servers.stop)
   let isKilled = false

@@ -12,7 +12,7 @@ import * as ArchiveReader from "../../src/features/archive/reading/ArchiveReader
 import * as Periods from "../../src/features/archive/reading/Periods.ts"
 import * as Archiver from "../../src/features/archive/uploading/Archiver.ts"
 import { type Archive, ArchiveError } from "../../src/services/Archive.ts"
-import { ArchiveClock } from "../../src/services/node/own-entries/BatchTimes.ts"
+import { BatchClock } from "../../src/services/node/own-entries/BatchTimes.ts"
 import * as Program from "../../src/testing/cluster/Program.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
@@ -80,7 +80,7 @@ export const start = Effect.fnUntraced(
   function*({ archive = ArchiveMemory.make(), keepMs = dayMs, ...options }: Options) {
     const clock = yield* Clock.Clock
     const clocks = new Map<string, Clock.Clock>()
-    const dated = Effect.provideService(ArchiveClock, (id) => (clocks.get(id) ?? clock).currentTimeMillisUnsafe())
+    const dated = Effect.provideService(BatchClock, (id) => (clocks.get(id) ?? clock).currentTimeMillisUnsafe())
     const cluster = yield* dated(TestCluster.make(options))
     const parent = yield* Effect.scope
     const draws = new Draws(options.seed).fork()

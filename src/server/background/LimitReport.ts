@@ -8,6 +8,7 @@ import { statfs } from "node:fs/promises"
 import type * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
 import { lagEntriesWarn, measureLag } from "../../services/status/FollowerLag.ts"
+import { isReached, type Limit, usedShare, withParts } from "../../services/status/Limit.ts"
 import * as Limits from "../../services/status/LimitAdvice.ts"
 import { nextSnapshotBytes } from "../../services/status/MachineStatus.ts"
 import { processUse } from "../metrics/ProcessUse.ts"
@@ -38,7 +39,7 @@ const added = ({ used }: Memory, now: number, max: number): Memory => ({
   max
 })
 
-const memoryLimit = (name: string, { max, used }: Memory): Limits.Limit => ({ name, used: Math.min(...used), max })
+const memoryLimit = (name: string, { max, used }: Memory): Limit => ({ name, used: Math.min(...used), max })
 
 interface Disk {
   readonly usedBytes: number
@@ -57,7 +58,7 @@ const measureDisk = (directory: string): Effect.Effect<Disk | undefined> =>
 class Measured {
   #heap = noMemory
   #memory = noMemory
-  #files: Limits.Limit | undefined
+  #files: Limit | undefined
   #disk: Disk | undefined
 
   readonly measure = (directory: string): Effect.Effect<void> =>
@@ -69,7 +70,7 @@ class Measured {
       this.#disk = disk
     })
 
-  limits(snapshotBytes: number): ReadonlyArray<Limits.Limit> {
+  limits(snapshotBytes: number): ReadonlyArray<Limit> {
     if (this.#heap.used.length === 0) return []
     const disk = this.#disk
     return [
@@ -90,11 +91,11 @@ class Measured {
  */
 export const makeReport = (node: string) => {
   const said = new Map<string, "near" | "reached">()
-  return (limits: ReadonlyArray<Limits.Limit>): Effect.Effect<void> =>
+  return (limits: ReadonlyArray<Limit>): Effect.Effect<void> =>
     Effect.forEach(limits, (limit) => {
       const { name } = limit
       const before = said.get(name)
-      const now = Limits.isReached(limit) && Limits.isNear(limit)
+      const now = isReached(limit) && Limits.isNear(limit)
         ? "reached"
         : Limits.isNear(limit)
         ? "near"
@@ -102,13 +103,13 @@ export const makeReport = (node: string) => {
       const { advice, warnFrom } = Limits.findKind(limit)
       // Limits whose usage goes up and down around the threshold are reported once.
       if (now === before || (now === "near" && before === "reached")) return Effect.void
-      if (now === undefined && Limits.usedShare(limit) > 0.9 * warnFrom) return Effect.void
+      if (now === undefined && usedShare(limit) > 0.9 * warnFrom) return Effect.void
       if (now === undefined) said.delete(name)
       else said.set(name, now)
       const line = now === undefined
         ? Effect.logInfo(`${Limits.describe(limit)} and has room again`)
         : Effect.flatMap(SettingNames, (name) =>
-          Effect.logWarning(`${Limits.describe(limit)}: ${Limits.withParts(advice(name), limit.parts)}`))
+          Effect.logWarning(`${Limits.describe(limit)}: ${withParts(advice(name), limit.parts)}`))
       return Effect.annotateLogs(line, { node, limit: name, used: limit.used, max: limit.max })
     }, { discard: true })
 }

@@ -7,7 +7,7 @@ import type { Origin } from "../../layers/storage/backups/Origin.ts"
 import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import { Archive, type ArchiveError } from "../../services/Archive.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
-import { ArchiveClock } from "../../services/node/own-entries/BatchTimes.ts"
+import { BatchClock } from "../../services/node/own-entries/BatchTimes.ts"
 import * as Durations from "../../services/options/Durations.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
 import type { Archiving } from "../../services/status/NodeStatus.ts"
@@ -100,6 +100,6 @@ export const layer = <E, R>(
       (started) => Archiver.run(started, Context.get(context, Archive), options)
     )
     const clock = yield* Clock.Clock
-    const dated = Layer.provide(node, Layer.succeed(ArchiveClock, () => clock.currentTimeMillisUnsafe()))
+    const dated = Layer.provide(node, Layer.succeed(BatchClock, () => clock.currentTimeMillisUnsafe()))
     return Layer.provideMerge(Layer.effect(ServerArchive, running), dated)
   }))

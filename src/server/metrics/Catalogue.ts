@@ -5,7 +5,7 @@
 import type { Traffic } from "../../services/observation/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
-import { statesLimitName } from "../../services/status/LimitAdvice.ts"
+import { statesLimitName } from "../../services/status/Limit.ts"
 import { ready } from "../../services/status/Readiness.ts"
 import { version } from "../../services/status/ServerStatus.ts"
 import * as ArchiveMetrics from "./ArchiveMetrics.ts"

@@ -5,13 +5,18 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Obstacle } from "../errors/Obstacle.ts"
-import { isReportedDown } from "../status/ClusterHealth.ts"
 import type { ServerStatus } from "../status/ServerStatus.ts"
 import type { SnapshotReport } from "../status/SnapshotReport.ts"
 import { type Connect, type Limits, nowMs, opened, within } from "./ClientCall.ts"
 import { Lost, type Unreachable } from "./ClientErrors.ts"
 import { describeFailure, explainFailure } from "./ClientRoute.ts"
 import type { Connection } from "./Connection.ts"
+
+/** Returns true if some of the servers have tried to reach the member `id`, and none reaches it. */
+const isReportedDown = (statuses: ReadonlyArray<ServerStatus>, id: string): boolean => {
+  const contacts = statuses.flatMap(({ peers = [] }) => peers.filter((peer) => peer.id === id))
+  return contacts.length > 0 && contacts.every(({ problem }) => problem !== null)
+}
 
 /**
  * The status of one configured server, or the reason why it is down.

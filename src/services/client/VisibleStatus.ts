@@ -1,7 +1,7 @@
 /** Removes other teams' parts, and the places of backups and the archive, from a status. */
 import * as Struct from "effect/Struct"
 import * as Rights from "../machine/interface/Rights.ts"
-import { type Limit, partLimitedBy } from "../status/LimitAdvice.ts"
+import { type Limit, partLimitedBy } from "../status/Limit.ts"
 import type { Status } from "../status/NodeStatus.ts"
 import { type Difference, storeName, unnamed } from "../status/StateComparison.ts"
 

@@ -5,6 +5,7 @@
 import { findUnshared } from "../status/ArchiveProgress.ts"
 import * as ClusterHealth from "../status/ClusterHealth.ts"
 import { measureLag } from "../status/FollowerLag.ts"
+import { isReached, partLimitedBy, usedShare, withParts } from "../status/Limit.ts"
 import * as Limits from "../status/LimitAdvice.ts"
 import { databasesIn } from "../status/MachineStatus.ts"
 import { describeStalledWork } from "../status/Readiness.ts"
@@ -82,15 +83,15 @@ const limits = (statuses: Statuses): Findings => {
     const found = near.filter(({ limit }) => limit.name === name)
     const all = found.map(({ limit }) => limit)
     // Only the leader refuses writes, so the others may use as much without having reached it.
-    const worst = all.find(Limits.isReached) ??
-      all.reduce((a, b) => Limits.usedShare(b) > Limits.usedShare(a) ? b : a)
+    const worst = all.find(isReached) ??
+      all.reduce((a, b) => usedShare(b) > usedShare(a) ? b : a)
     // A full quota protects the cluster, so it is only a warning.
-    const isFailure = Limits.isReached(worst) && Limits.partLimitedBy(worst) === undefined
+    const isFailure = isReached(worst) && partLimitedBy(worst) === undefined
     return finding(isFailure ? "limitReached" : "limitNear", idsOf(found), {
       usage: Limits.describe(worst),
       advice: name === "disk-bytes" && found.every(({ id }) => behind.includes(id))
         ? problems.diskFullBehind.advice
-        : Limits.withParts(Limits.findKind(worst).advice((setting) => Limits.flags[setting]), worst.parts)
+        : withParts(Limits.findKind(worst).advice((setting) => Limits.flags[setting]), worst.parts)
     })
   })
 }

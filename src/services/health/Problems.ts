@@ -12,6 +12,7 @@
 import { faults } from "../errors/CertificateProblems.ts"
 import { lagEntriesWarn } from "../status/FollowerLag.ts"
 import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
+import { copyAdvice } from "../text/CopiedServers.ts"
 import { listed } from "../text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
@@ -293,8 +294,7 @@ export const problems = {
   copied: {
     ...warn("copies", "copies"),
     text: "two processes ran as {servers} from copies of one data directory{detail}, and one was refused",
-    advice:
-      "stop the copy and delete its data directory. To use its machine for another server, give that a new id, an empty directory and --join. To move {servers}, stop it before you copy its directory",
+    advice: copyAdvice("{servers}"),
     alerts: ["TitanServerCopied"]
   },
   clocksDiffer: { ...warn("clocks", "clocks"), ...clocks, threshold: 1000, alerts: ["TitanClocksDiffer"] },

@@ -22,7 +22,7 @@ import type { ApplyToStore, Committed, RequestKind } from "../machine/interface/
 import { namedRole } from "../machine/interface/RequiredRoles.ts"
 import { restarting } from "../node/cluster/Leadership.ts"
 import * as Eager from "../scheduling/Eager.ts"
-import type { Limit } from "../status/LimitAdvice.ts"
+import type { Limit } from "../status/Limit.ts"
 import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"

@@ -17,7 +17,7 @@ import type { MainLoops } from "./MainLoops.ts"
 import { MemoryKeeper } from "./memory/MemoryKeeper.ts"
 import type { NodePart } from "./NodePart.ts"
 import type * as Observers from "./Observers.ts"
-import { ArchiveClock } from "./own-entries/BatchTimes.ts"
+import { BatchClock } from "./own-entries/BatchTimes.ts"
 import { MachineClocks } from "./own-entries/MachineClocks.ts"
 import { MachineOpenings } from "./own-entries/MachineOpenings.ts"
 import { OwnEntries } from "./own-entries/OwnEntries.ts"
@@ -84,7 +84,7 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
     timelines,
     subscriptions,
     clocks,
-    ownEntries: new OwnEntries(sources, offer, yield* ArchiveClock),
+    ownEntries: new OwnEntries(sources, offer, yield* BatchClock),
     leadership: new Leadership(),
     writePacing: new WritePacing(base),
     handOvers: new HandOvers({

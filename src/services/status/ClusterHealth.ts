@@ -4,7 +4,7 @@
 import { majority } from "../../domain/Quorum.ts"
 import type { Explanation } from "../errors/Obstacle.ts"
 import { measureLag } from "./FollowerLag.ts"
-import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
+import { isStoreFull, whenStoreFull } from "./Limit.ts"
 import { stalledText } from "./Readiness.ts"
 import type { Member, ServerStatus } from "./ServerStatus.ts"
 
@@ -64,12 +64,6 @@ export const findContactAge = ({ leader, servers }: ClusterAnswers, { id }: Foun
     )
   )
   return ages.length === 0 ? undefined : Math.min(...ages)
-}
-
-/** Returns true if some of the servers have tried to reach the member `id`, and none reaches it. */
-export const isReportedDown = (statuses: ReadonlyArray<ServerStatus>, id: string): boolean => {
-  const contacts = statuses.flatMap(({ peers = [] }) => peers.filter((peer) => peer.id === id))
-  return contacts.length > 0 && contacts.every(({ problem }) => problem !== null)
 }
 
 /** Returns "ok" or a short description of the problem that this server has, unlike the others. */

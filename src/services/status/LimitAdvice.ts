@@ -1,48 +1,18 @@
 /**
- * The limits of a server, and how much of each is in use. `docs/explanation/limits.md` says what
+ * The words and the advice for the limits of a server. `docs/explanation/limits.md` says what
  * happens beyond them. `titan status`, `titan doctor` and the log warn at the same shares.
  */
-import { byteSize } from "../text/Wording.ts"
-
-/** One user of a limit, such as `queue:emails` or `machine:orders`. */
-export interface LimitPart {
-  readonly name: string
-  readonly bytes: number
-  /** The name of its own largest part. */
-  readonly mostly?: string
-  /** Present for a state machine. */
-  readonly hasShrinks?: boolean
-}
-
-export interface Limit {
-  /** The name of the setting without `-max`, such as `store-bytes`. */
-  readonly name: string
-  readonly used: number
-  readonly max: number
-  /** True if requests are refused below `max`, because they need more than is left. */
-  readonly isReached?: boolean
-  /** The users of the limit, the largest first. */
-  readonly parts?: ReadonlyArray<LimitPart>
-  /** The server whose memory sets `max`. */
-  readonly server?: string
-  /** True if its container or machine does so, and not its heap. */
-  readonly isOfContainer?: boolean
-}
-
-/** The limit for the live memory of a server, with room for the copies of its states. */
-export const statesLimitName = "state-memory-bytes"
-
-/** Returns the way out for the largest state. */
-export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): string => {
-  const restart = `restart the servers one by one with ${
-    isOfContainer ? "more memory" : "a higher --max-old-space-size"
-  }`
-  if (largest === undefined) return `remove data, or ${restart}`
-  if (largest.hasShrinks === undefined) return `delete keys or jobs, or ${restart}`
-  return largest.hasShrinks
-    ? `send commands that the state machine marks with shrinks, or ${restart}`
-    : `${restart}, or with a state machine that has the option shrinks; without it, even commands that remove data are refused`
-}
+import {
+  describeAs,
+  type Limit,
+  partLimitedBy,
+  quotaWarnFrom,
+  statesAdvice,
+  statesLimitName,
+  statesWords,
+  usedShare,
+  whenStoreFull
+} from "./Limit.ts"
 
 /** The settings that advice mentions, with their flags. The whole table would be slow to load. */
 export const flags = {
@@ -66,9 +36,6 @@ interface Kind {
 }
 
 const usual = 0.9
-
-/** The behavior of a full store, for messages. Small writes may still fit. */
-export const whenStoreFull = "refuses writes that need more room than is left"
 
 const logAdvice = (): string =>
   "a snapshot of applied entries makes room by itself: look for failed snapshots or a stalled state machine in the server's log"
@@ -156,7 +123,7 @@ const kinds: Readonly<Record<string, Kind>> = {
 }
 
 const states = (limit: Limit): Kind => ({
-  of: "the memory for replicated state",
+  of: statesWords,
   warnFrom: usual,
   advice: () =>
     `once no majority has room, the leader refuses growth, and later holds back timers: ${statesAdvice(limit)}`
@@ -171,8 +138,6 @@ const database = (name: string): Kind => ({
     } on every server`
 })
 
-export const quotaWarnFrom = 0.8
-
 const quota = (part: string): Kind => ({
   of: `the quota of ${part}`,
   warnFrom: quotaWarnFrom,
@@ -181,12 +146,6 @@ const quota = (part: string): Kind => ({
       setting("quotas")
     } on every server`
 })
-
-/** Returns the name of the limit for the quota of a part, such as `shop/`. */
-export const quotaLimitName = (part: string): string => `quota:${part}-bytes`
-
-/** Returns the part of the store, if this is its quota. */
-export const partLimitedBy = ({ name }: Limit): string | undefined => /^quota:(.+)-bytes$/.exec(name)?.[1]
 
 /** A limit that only a later version knows. */
 const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/explanation/limits.md" })
@@ -204,38 +163,8 @@ export const findKind = (limit: Limit): Kind => {
   return (Object.hasOwn(kinds, name) ? kinds[name] : undefined) ?? unknown(name)
 }
 
-export const usedShare = ({ max, used }: Limit): number => max > 0 ? used / max : 1
-
-export const isReached = (limit: Limit): boolean => limit.isReached === true || usedShare(limit) >= 1
-
 /** Returns true if operators should do something about the limit. */
 export const isNear = (limit: Limit): boolean =>
   limit.isReached === true || usedShare(limit) >= findKind(limit).warnFrom
 
-const amount = ({ name }: Limit, value: number): string => name.endsWith("-bytes") ? byteSize(value) : String(value)
-
-/** Example: "12 MiB for machine:orders, 1 MiB for store (mostly queue:emails)". */
-const describeParts = (parts: ReadonlyArray<LimitPart>): string =>
-  parts.slice(0, 3)
-    .map(({ bytes, mostly, name }) =>
-      `${byteSize(bytes)} for ${name}${mostly === undefined ? "" : ` (mostly ${mostly})`}`
-    )
-    .join(", ")
-
-/** Adds the largest users of a limit to the advice about it. */
-export const withParts = (advice: string, parts: ReadonlyArray<LimitPart> = []): string =>
-  parts.length === 0 ? advice : `${advice}. In use: ${describeParts(parts)}`
-
-/** Example: "the store is 95 % full (486.4 MiB of 512 MiB)". */
-export const describe = (limit: Limit): string => {
-  const full = isReached(limit) ? "full" : `${Math.floor(100 * usedShare(limit))} % full`
-  const { max, server, used } = limit
-  const source = server === undefined
-    ? ""
-    : `, with the program's own objects, in the ${limit.isOfContainer ? "container" : "heap"} of ${server}`
-  return `${findKind(limit).of} is ${full} (${amount(limit, used)} of ${amount(limit, max)}${source})`
-}
-
-/** Returns true if the store has refused a write, and has not become smaller since. */
-export const isStoreFull = (limits: ReadonlyArray<Limit> = []): boolean =>
-  limits.some((limit) => limit.name === "store-bytes" && isReached(limit))
+export const describe = (limit: Limit): string => describeAs(findKind(limit).of, limit)

@@ -2,7 +2,7 @@
 import * as Configuration from "../../domain/Configuration.ts"
 import * as Log from "../../domain/Log.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
-import type { Limit } from "./LimitAdvice.ts"
+import type { Limit } from "./Limit.ts"
 
 interface Parts {
   readonly requests: { readonly size: number; readonly bytes: number }

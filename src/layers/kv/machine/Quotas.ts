@@ -6,7 +6,7 @@ import { DiskFull, Overloaded, TooLarge } from "../../../services/errors/RaftErr
 import { leasesQuota } from "../../../services/errors/Refusal.ts"
 import type { Reservation } from "../../../services/machine/interface/NodeHooks.ts"
 import { formatPart } from "../../../services/machine/interface/Rights.ts"
-import { type Limit, quotaLimitName, quotaWarnFrom } from "../../../services/status/LimitAdvice.ts"
+import { type Limit, quotaLimitName, quotaWarnFrom } from "../../../services/status/Limit.ts"
 import { KeySet } from "../rights/KeySet.ts"
 import { prefixesOf } from "../rights/Parts.ts"
 import type { Quota } from "../rights/Quota.ts"

@@ -2,7 +2,7 @@
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
 import type { Demand } from "../../../services/machine/interface/DiskUse.ts"
-import type { Limit, LimitPart } from "../../../services/status/LimitAdvice.ts"
+import type { Limit, LimitPart } from "../../../services/status/Limit.ts"
 import { allFlows, allQueues } from "../ReservedPrefixes.ts"
 import { thingOf } from "../rights/Parts.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"

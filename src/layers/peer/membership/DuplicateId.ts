@@ -2,7 +2,7 @@
 import { addressProblem } from "../../../domain/Address.ts"
 import { addressCharactersMax } from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { finding } from "../../../services/health/Problems.ts"
+import { copyAdvice } from "../../../services/text/CopiedServers.ts"
 import type { Contact } from "../../../services/Transport.ts"
 import { type Greeting, Refused } from "../connections/PeerRpc.ts"
 import { type Addresses, isSame } from "./Addresses.ts"
@@ -36,7 +36,7 @@ export const copiedDisk = (
   const url = !isCopy ? reachedAt : isSame(caller, reported) || isSame(caller, reachedAt) ? undefined : caller
   const message = `two processes run as ${from} from copies of one data directory: the original at ${originalUrl}, ` +
     `and a copy ${url === undefined ? "elsewhere" : `at ${url}`}. One is refused, because two votes could lose ` +
-    `acknowledged writes: ${finding("copied", [from]).advice}`
+    `acknowledged writes: ${copyAdvice(from)}`
   return { refusal: new Refused({ reason: "CallerDisk", message, isCopy }), copy: { originalUrl, url } }
 }
 

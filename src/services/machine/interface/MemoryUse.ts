@@ -1,6 +1,6 @@
 /** The interface between a node that keeps room in its heap and the machines that use the room. */
 import type * as Effect from "effect/Effect"
-import type { LimitPart } from "../../status/LimitAdvice.ts"
+import type { LimitPart } from "../../status/Limit.ts"
 import type { Demand } from "./DiskUse.ts"
 
 /** A state in the heap. */

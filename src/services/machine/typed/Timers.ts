@@ -2,7 +2,7 @@
 import * as Schema from "effect/Schema"
 import { Heap } from "../../../support/Heap.ts"
 import type { Steps } from "../../scheduling/SlicedWork.ts"
-import type { Limit } from "../../status/LimitAdvice.ts"
+import type { Limit } from "../../status/Limit.ts"
 import { inGroups, type Part, rewriter } from "../encoding/ReducerContent.ts"
 import { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"

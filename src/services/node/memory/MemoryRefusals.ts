@@ -3,7 +3,7 @@ import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
 import type { Flow } from "../../scheduling/Flows.ts"
-import { describe, type Limit, statesAdvice, withParts } from "../../status/LimitAdvice.ts"
+import { describeAs, type Limit, statesAdvice, statesWords, withParts } from "../../status/Limit.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */
 export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, flow: Flow): DiskFull => {
@@ -15,6 +15,7 @@ export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, flow
 }
 
 export const ofHeap = (limit: Limit, flow: Flow): DiskFull => {
+  const use = describeAs(statesWords, limit)
   const advice = withParts(statesAdvice(limit), flow === undefined ? limit.parts : [])
-  return new DiskFull({ isStoreFull: true, detail: `the command has no room, because ${describe(limit)}; ${advice}` })
+  return new DiskFull({ isStoreFull: true, detail: `the command has no room, because ${use}; ${advice}` })
 }

@@ -13,10 +13,10 @@ import { sequenceMax } from "../../../domain/Session.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 
 /** Returns the time of a server, in milliseconds since 1970. */
-export type ArchiveClock = (id: NodeId) => number
+export type BatchClock = (id: NodeId) => number
 
 /** Only a node with an archive has this clock. */
-export const ArchiveClock = Context.Reference<ArchiveClock | undefined>("titan/ArchiveClock", {
+export const BatchClock = Context.Reference<BatchClock | undefined>("titan/BatchClock", {
   defaultValue: () => undefined
 })
 

@@ -67,12 +67,12 @@ const withoutCaller = 0
 export class OwnEntries {
   readonly #slots: ReadonlyArray<Slot>
   readonly #offer: (event: Event) => void
-  readonly #archiveClock: BatchTimes.ArchiveClock | undefined
+  readonly #batchClock: BatchTimes.BatchClock | undefined
 
-  constructor(sources: ReadonlyArray<Source>, offer: (event: Event) => void, archiveClock?: BatchTimes.ArchiveClock) {
+  constructor(sources: ReadonlyArray<Source>, offer: (event: Event) => void, batchClock?: BatchTimes.BatchClock) {
     this.#slots = sources.map((source) => ({ source, askedTerm: undefined, retryAtMs: -Infinity, appended: origin }))
     this.#offer = offer
-    this.#archiveClock = archiveClock
+    this.#batchClock = batchClock
   }
 
   /** Called after each turn. An event without proposals makes the turn loop form a batch. */
@@ -90,7 +90,7 @@ export class OwnEntries {
   /** Puts the entries that are due before `commands`. */
   batchOf(state: NodeState, commands: ReadonlyArray<Proposal>): Batch | "TooEarly" {
     if (!isLeader(state)) return { proposals: commands, shares: [] }
-    const timeMs = this.#archiveClock?.(state.id)
+    const timeMs = this.#batchClock?.(state.id)
     const own: Array<Proposal> = timeMs === undefined ? [] : [{ requestId: withoutCaller, ...BatchTimes.entry(timeMs) }]
     const shares: Array<Batch["shares"][number]> = []
     for (const slot of this.#slots) {

@@ -28,9 +28,9 @@ export const Deadline = Context.Reference<Effect.Effect<void>>("titan/StopDeadli
  * Returns true if a start drops the entries that the snapshot covers; a stop never does. An archive
  * may lack them, so they then stay until the next snapshot, unless they take half of the log.
  */
-export const compactsAtStart = ({ log, settings, snapshot }: NodeState, hasArchive: boolean): boolean =>
+export const compactsAtStart = ({ log, settings, snapshot }: NodeState, isLogCopied: boolean): boolean =>
   snapshot.last.index > log.prev.index
-  && (!hasArchive || 2 * Log.length(log) >= settings.logEntriesMax || 2 * log.bytes >= settings.logBytesMax)
+  && (!isLogCopied || 2 * Log.length(log) >= settings.logEntriesMax || 2 * log.bytes >= settings.logBytesMax)
 
 interface Parts {
   readonly machine: StateMachine["Service"]

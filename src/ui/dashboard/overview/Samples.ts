@@ -1,7 +1,7 @@
 /** Keeps the key figures of the last minutes, from the moment when the page was opened. */
 import { useEffect } from "preact/hooks"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
-import type { Limit } from "../../../services/status/LimitAdvice.ts"
+import type { Limit } from "../../../services/status/Limit.ts"
 import { useCluster } from "../state/Cluster.ts"
 
 export interface Sample {

@@ -1,5 +1,6 @@
 /** Describes the limit of the store, and warns long before it is reached. */
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
+import { isReached, type Limit, usedShare } from "../../../services/status/Limit.ts"
 import * as LimitAdvice from "../../../services/status/LimitAdvice.ts"
 import { byteSize, wholeDuration } from "../../../services/text/Wording.ts"
 import { type Sample, timeUntilFull } from "./Samples.ts"
@@ -15,15 +16,15 @@ const soonMs = 24 * 3_600_000
 
 /** Returns the warning for a store that is nearly full, or soon will be. */
 export const storeWarning = (
-  limit: LimitAdvice.Limit | undefined,
+  limit: Limit | undefined,
   samples: ReadonlyArray<Sample>
 ): string | undefined => {
   if (limit === undefined) return undefined
-  if (LimitAdvice.isReached(limit)) return "The store is full: it refuses writes that need more room."
+  if (isReached(limit)) return "The store is full: it refuses writes that need more room."
   const untilFullMs = timeUntilFull(samples, limit.max)
   const isSoon = untilFullMs !== undefined && untilFullMs < soonMs
   const forecast = isSoon ? `If it goes on growing like this, it is full in ${wholeDuration(untilFullMs)}.` : ""
   if (!LimitAdvice.isNear(limit)) return isSoon ? `The store grows. ${forecast}` : undefined
-  const percent = Math.floor(100 * LimitAdvice.usedShare(limit))
+  const percent = Math.floor(100 * usedShare(limit))
   return `The store is ${percent} % full. A full store refuses writes. ${forecast}`.trim()
 }

@@ -3,7 +3,7 @@ import { queues } from "../../../../src/features/queue/server/QueueExtension.ts"
 import { Usage } from "../../../../src/layers/kv/machine/Usage.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
 import type { StoredValue } from "../../../../src/layers/kv/store/StoredValue.ts"
-import { isStoreFull } from "../../../../src/services/status/LimitAdvice.ts"
+import { isStoreFull } from "../../../../src/services/status/Limit.ts"
 
 const bytesMax = 1_000_000
 

@@ -13,7 +13,7 @@ import { StateMachine } from "../../../../src/services/StateMachine.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 
 /** A single server whose machine takes any bytes. `run` ends with a planned stop. */
-const prepare = (clock: BatchTimes.ArchiveClock | undefined) => {
+const prepare = (clock: BatchTimes.BatchClock | undefined) => {
   const disk = StorageMemory.makeDisk({ clusterId: "c1", nodeId: "n1" })
   const seen: Array<string> = []
   const machine = Layer.succeed(StateMachine, {
@@ -35,7 +35,7 @@ const prepare = (clock: BatchTimes.ArchiveClock | undefined) => {
       Layer.provide(RaftNode.layer({ configuration: ofVoters(["n1"]), settings: { logTailEntriesMax: 1 } }), [
         StorageMemory.layer({ disk }),
         TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" }),
-        Layer.succeed(BatchTimes.ArchiveClock, clock),
+        Layer.succeed(BatchTimes.BatchClock, clock),
         machine
       ])
     ))

@@ -1,0 +1,86 @@
+/** A limit of a server, and how much of it is in use. */
+import { byteSize } from "../text/Wording.ts"
+
+/** One user of a limit, such as `queue:emails` or `machine:orders`. */
+export interface LimitPart {
+  readonly name: string
+  readonly bytes: number
+  /** The name of its own largest part. */
+  readonly mostly?: string
+  /** Present for a state machine. */
+  readonly hasShrinks?: boolean
+}
+
+export interface Limit {
+  /** The name of the setting without `-max`, such as `store-bytes`. */
+  readonly name: string
+  readonly used: number
+  readonly max: number
+  /** True if requests are refused below `max`, because they need more than is left. */
+  readonly isReached?: boolean
+  /** The users of the limit, the largest first. */
+  readonly parts?: ReadonlyArray<LimitPart>
+  /** The server whose memory sets `max`. */
+  readonly server?: string
+  /** True if its container or machine does so, and not its heap. */
+  readonly isOfContainer?: boolean
+}
+
+/** The limit for the live memory of a server, with room for the copies of its states. */
+export const statesLimitName = "state-memory-bytes"
+export const statesWords = "the memory for replicated state"
+
+/** Returns the way out for the largest state. */
+export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): string => {
+  const restart = `restart the servers one by one with ${
+    isOfContainer ? "more memory" : "a higher --max-old-space-size"
+  }`
+  if (largest === undefined) return `remove data, or ${restart}`
+  if (largest.hasShrinks === undefined) return `delete keys or jobs, or ${restart}`
+  return largest.hasShrinks
+    ? `send commands that the state machine marks with shrinks, or ${restart}`
+    : `${restart}, or with a state machine that has the option shrinks; without it, even commands that remove data are refused`
+}
+
+/** The behavior of a full store, for messages. Small writes may still fit. */
+export const whenStoreFull = "refuses writes that need more room than is left"
+
+export const quotaWarnFrom = 0.8
+
+/** Returns the name of the limit for the quota of a part, such as `shop/`. */
+export const quotaLimitName = (part: string): string => `quota:${part}-bytes`
+
+/** Returns the part of the store, if this is its quota. */
+export const partLimitedBy = ({ name }: Limit): string | undefined => /^quota:(.+)-bytes$/.exec(name)?.[1]
+
+export const usedShare = ({ max, used }: Limit): number => max > 0 ? used / max : 1
+
+export const isReached = (limit: Limit): boolean => limit.isReached === true || usedShare(limit) >= 1
+
+const amount = ({ name }: Limit, value: number): string => name.endsWith("-bytes") ? byteSize(value) : String(value)
+
+/** Example: "12 MiB for machine:orders, 1 MiB for store (mostly queue:emails)". */
+const describeParts = (parts: ReadonlyArray<LimitPart>): string =>
+  parts.slice(0, 3)
+    .map(({ bytes, mostly, name }) =>
+      `${byteSize(bytes)} for ${name}${mostly === undefined ? "" : ` (mostly ${mostly})`}`
+    )
+    .join(", ")
+
+/** Adds the largest users of a limit to the advice about it. */
+export const withParts = (advice: string, parts: ReadonlyArray<LimitPart> = []): string =>
+  parts.length === 0 ? advice : `${advice}. In use: ${describeParts(parts)}`
+
+/** Example: "the store is 95 % full (486.4 MiB of 512 MiB)". */
+export const describeAs = (words: string, limit: Limit): string => {
+  const full = isReached(limit) ? "full" : `${Math.floor(100 * usedShare(limit))} % full`
+  const { max, server, used } = limit
+  const source = server === undefined
+    ? ""
+    : `, with the program's own objects, in the ${limit.isOfContainer ? "container" : "heap"} of ${server}`
+  return `${words} is ${full} (${amount(limit, used)} of ${amount(limit, max)}${source})`
+}
+
+/** Returns true if the store has refused a write, and has not become smaller since. */
+export const isStoreFull = (limits: ReadonlyArray<Limit> = []): boolean =>
+  limits.some((limit) => limit.name === "store-bytes" && isReached(limit))
