@@ -6,7 +6,6 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { GCProfiler, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import { levelMax } from "../src/domain/Features.ts"
 import { jobsOf } from "../src/features/queue/client/working/WorkReporter.ts"
 import type { StoredOptions } from "../src/features/queue/model/Job.ts"
 import { codecs } from "../src/features/queue/model/JobCodecs.ts"
@@ -22,6 +21,7 @@ import { keysOf } from "../src/features/queue/model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../src/features/queue/model/QueueRecords.ts"
 import { execute, keysIn } from "../src/features/queue/server/JobExecution.ts"
 import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
+import { levelMax } from "../src/support/Features.ts"
 
 const many = 200_000
 const hourMs = 3_600_000

@@ -52,7 +52,7 @@ export * as RaftNode from "./services/RaftNode.ts"
 
 export * as Invariants from "./domain/Invariants.ts"
 export * as Step from "./domain/Step.ts"
+export * as Archive from "./features/archive/Archive.ts"
 export * as Codecs from "./layers/wire/Codecs.ts"
-export * as Archive from "./services/Archive.ts"
 export * as Storage from "./services/Storage.ts"
 export * as Transport from "./services/Transport.ts"

@@ -41,7 +41,7 @@ const floorOf = (file: string): number => {
 /** Returns the layer of a file: `src/server/api/KeyValueHttp.ts` belongs to the layer `api`. */
 const layerOf = (file: string): string | undefined =>
   /^src\/(?:layers|features)\/([^/]+)/.exec(file)?.[1] ??
-    /^src\/server\/(api|etcd|http2|libsql|metrics|ui)\//.exec(file)?.[1] ??
+    /^src\/server\/(api|etcd|health|http2|libsql|metrics|ui)\//.exec(file)?.[1] ??
     (file.startsWith("src/server/") ? "server" : undefined)
 
 /** The encodings and the HTTP server, which all other layers may import. */
@@ -65,13 +65,14 @@ const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   archive: ["storage"],
   etcd: ["http2", "kv"],
   libsql: ["api", "sql"],
-  metrics: ["coordination", "cron", "kv", "queue", "sql"],
-  ui: ["api", "coordination", "cron", "kv", "queue", "sql"],
+  metrics: ["coordination", "cron", "health", "kv", "queue", "sql"],
+  ui: ["api", "coordination", "cron", "health", "kv", "queue", "sql"],
   server: [
     "api",
     "archive",
     "client-protocol",
     "etcd",
+    "health",
     "KeyValueStore.ts",
     "kv",
     "libsql",

@@ -2,12 +2,12 @@
  * Appends client commands to the log (paper §5.3, §8): in batches, within a limit, and not while
  * leadership is handed over.
  */
+import { firstLevel } from "../support/Features.ts"
 import * as Compaction from "./Compaction.ts"
 import { isJoint } from "./Configuration.ts"
 import { command, type Entry, memoryBytes, type Payload } from "./Entry.ts"
 import * as EntryLimit from "./EntryLimit.ts"
 import type { Proposal, RequestId } from "./Event.ts"
-import { firstLevel } from "./Features.ts"
 import * as Levels from "./Levels.ts"
 import { isLeader, knownLeader, type LeaderState, mustMove, type NodeState } from "./NodeState.ts"
 import * as Pipeline from "./Pipeline.ts"

@@ -63,7 +63,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...inStore,
     id: "PG7",
     bug: "pages are shared at a level that earlier versions must read",
-    file: "src/domain/Features.ts",
+    file: "src/support/Features.ts",
     find: "sharedPages: 5",
     replace: "sharedPages: 4",
     property: /stay whole below/

@@ -14,7 +14,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "hung-disk-counts",
     rule: "L11",
     bug: "a voter whose disk hangs counts as healthy, because it answers heartbeats",
-    file: "src/services/status/ClusterHealth.ts",
+    file: "src/server/health/ClusterHealth.ts",
     find: "isUp(answers, one) && isStoring(answers.leader, one.id)",
     replace: "isUp(answers, one)",
     caughtBy: "simulation",

@@ -7,7 +7,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
-import type { Archive, ArchiveError } from "../../src/services/Archive.ts"
+import type { Archive, ArchiveError } from "../../src/features/archive/Archive.ts"
 
 type Service = Archive["Service"]
 

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
-import { levelMax } from "../../src/domain/Features.ts"
+import { levelMax } from "../../src/support/Features.ts"
 import * as LocalCluster from "../processes/LocalCluster.ts"
 import { healthy, type Member } from "./EtcdCluster.ts"
 

@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
+import { finding, type Name } from "../../src/server/health/Problems.ts"
 import { pretty } from "../../src/server/telemetry/Logging.ts"
-import { finding, type Name } from "../../src/services/health/Problems.ts"
 import { loggedStrain, withoutStrain } from "./Strain.ts"
 
 const line = (name: Name): string => {

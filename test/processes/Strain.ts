@@ -1,5 +1,5 @@
 /** The warnings and log lines that a slow flush or a pause of the test's machine causes. */
-import { problems } from "../../src/services/health/Problems.ts"
+import { problems } from "../../src/server/health/Problems.ts"
 
 const { elections, pauses, slowDisk, slowNetwork } = problems
 

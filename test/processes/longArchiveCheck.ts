@@ -7,11 +7,11 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
 import { noop } from "../../src/domain/Entry.ts"
+import type { Archive, Listed } from "../../src/features/archive/Archive.ts"
 import * as ObjectNames from "../../src/features/archive/formats/ObjectNames.ts"
 import * as ArchiveMemory from "../../src/features/archive/places/ArchiveMemory.ts"
 import * as ArchiveCheck from "../../src/features/archive/reading/ArchiveCheck.ts"
 import * as EntryCodec from "../../src/layers/wire/EntryCodec.ts"
-import type { Archive, Listed } from "../../src/services/Archive.ts"
 import { writer } from "../features/archive/archivedObjects.ts"
 
 const last = 1 + Number(process.argv[2])

@@ -8,7 +8,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symli
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify } from "node:util"
-import { levelMax } from "../../src/domain/Features.ts"
+import { levelMax } from "../../src/support/Features.ts"
 import { renameOnce } from "../renameOnce.ts"
 
 export interface Version {

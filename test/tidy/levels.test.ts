@@ -1,6 +1,6 @@
-/** Only `domain/Features.ts` has the numbers of feature levels. */
+/** Only `support/Features.ts` has the numbers of feature levels. */
 import { assert, describe, it } from "@effect/vitest"
-import { levelMax } from "../../src/domain/Features.ts"
+import { levelMax } from "../../src/support/Features.ts"
 import { assertNone, linesWhere, read, sources } from "./tree.ts"
 
 const level = String.raw`(?:\b(?:level|levelOf|levelFor|neededFor|\w+Level|Levels\.\w+)\b(?:\([^()]*\))?(?: \?\? 0\))?)`

@@ -3,8 +3,8 @@
  * of another cluster can't join, because the two logs contradict each other.
  */
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
+import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
 import { peerReason } from "../../services/errors/ReleasedTexts.ts"
-import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as ClusterChanges from "./ClusterChanges.ts"

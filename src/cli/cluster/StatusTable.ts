@@ -3,8 +3,7 @@
  * of the archive, and any problems with advice.
  */
 import { majority } from "../../domain/Quorum.ts"
-import { judge } from "../../services/health/Judge.ts"
-import * as ArchiveProgress from "../../services/status/ArchiveProgress.ts"
+import * as ArchiveProgress from "../../server/health/ArchiveProgress.ts"
 import {
   answeredStatus,
   answeredStatuses,
@@ -15,8 +14,9 @@ import {
   findContactAge,
   type Found,
   memberLag
-} from "../../services/status/ClusterHealth.ts"
-import { databaseLimitedBy } from "../../services/status/LimitAdvice.ts"
+} from "../../server/health/ClusterHealth.ts"
+import { judge } from "../../server/health/Judge.ts"
+import { databaseLimitedBy } from "../../server/health/LimitAdvice.ts"
 import { databasesIn } from "../../services/status/MachineStatus.ts"
 import { byteSize, duration } from "../../services/text/Wording.ts"
 import * as Table from "../text/Table.ts"

@@ -3,9 +3,9 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { type ClusterAnswers, decidingStatus, type Found } from "../../server/health/ClusterHealth.ts"
 import { type Explanation, explanation } from "../../services/errors/Obstacle.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
-import { type ClusterAnswers, decidingStatus, type Found } from "../../services/status/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import type { CommandFailed } from "../ExitCodes.ts"

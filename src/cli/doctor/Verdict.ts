@@ -3,10 +3,10 @@
  * Most thresholds here derive from the election timeout, because a slow machine or network causes
  * elections. `docs/operations/watch.md#check-for-problems` lists them in a table.
  */
-import { clockOffset, judge, slowestRoundTrip } from "../../services/health/Judge.ts"
-import * as Problems from "../../services/health/Problems.ts"
-import * as ArchiveProgress from "../../services/status/ArchiveProgress.ts"
-import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
+import * as ArchiveProgress from "../../server/health/ArchiveProgress.ts"
+import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
+import { clockOffset, judge, slowestRoundTrip } from "../../server/health/Judge.ts"
+import * as Problems from "../../server/health/Problems.ts"
 import { byteSize, listed } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import type { Survey } from "../cluster/Survey.ts"

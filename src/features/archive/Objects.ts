@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { type Archive, ArchiveError } from "../../services/Archive.ts"
+import { type Archive, ArchiveError } from "./Archive.ts"
 
 export const failed = (message: string): ArchiveError => new ArchiveError({ reason: "Failed", message })
 

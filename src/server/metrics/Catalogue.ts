@@ -4,10 +4,10 @@
  */
 import type { Traffic } from "../../services/observation/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
-import { measureLag } from "../../services/status/FollowerLag.ts"
 import { statesLimitName } from "../../services/status/Limit.ts"
 import { ready } from "../../services/status/Readiness.ts"
 import { version } from "../../services/status/ServerStatus.ts"
+import { measureLag } from "../health/FollowerLag.ts"
 import * as ArchiveMetrics from "./ArchiveMetrics.ts"
 import * as BackupMetrics from "./BackupMetrics.ts"
 import * as DatabaseMetrics from "./DatabaseMetrics.ts"

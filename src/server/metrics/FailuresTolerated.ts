@@ -1,7 +1,7 @@
 /** Counts the voters that may still fail, from the status of the leader alone. */
-import { isStoring } from "../../services/status/ClusterHealth.ts"
 import type { Status } from "../../services/status/NodeStatus.ts"
 import { faultTolerance } from "../../services/status/ServerStatus.ts"
+import { isStoring } from "../health/ClusterHealth.ts"
 
 const silentMs = 5000
 

@@ -2,8 +2,8 @@
  * Finds the pages that snapshots can share. It needs only the bytes of the content, because a
  * restore or a recovery stores a snapshot without any state machine.
  */
-import { firstLevel } from "../../domain/Features.ts"
 import type { Plan } from "../../support/CuttingPlan.ts"
+import { firstLevel } from "../../support/Features.ts"
 import * as SessionContent from "../snapshot-content/SessionContent.ts"
 import * as NamedContent from "./NamedContent.ts"
 

@@ -6,7 +6,7 @@
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Settings from "../../domain/Settings.ts"
-import { failuresTolerated } from "../../services/status/ClusterHealth.ts"
+import { failuresTolerated } from "../../server/health/ClusterHealth.ts"
 import { faultTolerance, report } from "../../services/status/ServerStatus.ts"
 import { Draws } from "../Draws.ts"
 import { Violation } from "../rules/Violation.ts"

@@ -1,9 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Overview from "../../../src/cli/cluster/StatusTable.ts"
 import { makeSurvey } from "../../../src/cli/cluster/Survey.ts"
+import * as ClusterHealth from "../../../src/server/health/ClusterHealth.ts"
 import { explanation, type Obstacle } from "../../../src/services/errors/Obstacle.ts"
 import type { EndpointStatus } from "../../../src/services/RaftClient.ts"
-import * as ClusterHealth from "../../../src/services/status/ClusterHealth.ts"
 import { type Member, report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
 

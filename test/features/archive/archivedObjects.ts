@@ -4,10 +4,10 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import * as Configuration from "../../../src/domain/Configuration.ts"
 import { command, type Entry } from "../../../src/domain/Entry.ts"
+import type { Archive, ArchiveError } from "../../../src/features/archive/Archive.ts"
 import * as LogObject from "../../../src/features/archive/formats/LogObject.ts"
 import * as ObjectNames from "../../../src/features/archive/formats/ObjectNames.ts"
 import * as SnapshotFormat from "../../../src/layers/wire/SnapshotFormat.ts"
-import type { Archive, ArchiveError } from "../../../src/services/Archive.ts"
 
 export const entryAt = (index: number): Entry => ({
   index,

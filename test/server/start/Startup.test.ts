@@ -4,11 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { defaults } from "../../../src/domain/Settings.ts"
 import * as ConnectionLimits from "../../../src/layers/http/ConnectionLimits.ts"
+import * as StatusLimits from "../../../src/server/health/LimitAdvice.ts"
 import * as OpenFileLimit from "../../../src/server/ports/OpenFileLimit.ts"
 import { describe as describeSetting, type Key, keys } from "../../../src/server/settings/ServerSettings.ts"
 import * as SettingNames from "../../../src/server/settings/SettingNames.ts"
 import { checkNumbers } from "../../../src/server/start/Startup.ts"
-import * as StatusLimits from "../../../src/services/status/LimitAdvice.ts"
 import { withLog } from "../../layers/peerNode.ts"
 
 const problemOf = (values: Parameters<typeof checkNumbers>[0]["values"]) =>

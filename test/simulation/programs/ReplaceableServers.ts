@@ -1,12 +1,12 @@
 /** Simulated servers whose cluster can be restored from a backup, or recovered from one disk. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { firstLevel } from "../../../src/domain/Features.ts"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
 import type { Snapshot } from "../../../src/domain/Snapshot.ts"
 import * as LostQuorum from "../../../src/layers/storage/backups/LostQuorum.ts"
 import * as Restore from "../../../src/layers/storage/backups/Restore.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
+import { firstLevel } from "../../../src/support/Features.ts"
 import { Servers } from "../../../src/testing/programs/Servers.ts"
 import { recoverDisk } from "../RecoveredDisk.ts"
 

@@ -1,6 +1,6 @@
 /** Tests what a screen reader says about the problems of a cluster. */
 import { assert, it } from "@effect/vitest"
-import * as Limits from "../../../src/services/status/LimitAdvice.ts"
+import * as Limits from "../../../src/server/health/LimitAdvice.ts"
 import { withoutAmounts } from "../../../src/ui/dashboard/parts/Header.tsx"
 
 it("says the same while only amounts change", () => {

@@ -17,7 +17,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { Archive, ArchiveError, Listed } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError, Listed } from "../Archive.ts"
 import * as Proof from "./Proof.ts"
 
 /** A snapshot in the archive. */

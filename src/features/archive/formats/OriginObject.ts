@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import * as Origin from "../../../layers/storage/backups/Origin.ts"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 
 const folderOf = (history: string): string => history === "" ? "origin" : `${history}/origin`
 

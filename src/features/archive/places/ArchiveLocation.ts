@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 import * as Objects from "../Objects.ts"
 import * as Bucket from "../s3/Bucket.ts"
 import type * as Requests from "../s3/Requests.ts"

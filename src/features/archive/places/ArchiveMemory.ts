@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { Archive } from "../../../services/Archive.ts"
+import { Archive } from "../Archive.ts"
 import * as Objects from "../Objects.ts"
 
 const location = "memory"

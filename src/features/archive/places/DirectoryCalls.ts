@@ -7,9 +7,9 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Semaphore from "effect/Semaphore"
-import type { ArchiveError } from "../../../services/Archive.ts"
 import type { StorageError } from "../../../services/Storage.ts"
 import { duration } from "../../../services/text/Wording.ts"
+import type { ArchiveError } from "../Archive.ts"
 import * as Objects from "../Objects.ts"
 
 export interface DirectoryCalls {

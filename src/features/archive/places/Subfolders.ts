@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
-import type { Archive, ArchiveError, Listed } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError, Listed } from "../Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 
 type List = Stream.Stream<Listed, ArchiveError>

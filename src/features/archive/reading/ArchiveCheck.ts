@@ -1,7 +1,7 @@
 /** Downloads and verifies every object of an archive, and reports what it can restore. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import type { Base, LogPart, Range } from "../formats/ObjectNames.ts"
 import * as ArchivedSnapshot from "./ArchivedSnapshot.ts"

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import * as SnapshotFormat from "../../../layers/wire/SnapshotFormat.ts"
-import { type Archive, ArchiveError } from "../../../services/Archive.ts"
+import { type Archive, ArchiveError } from "../Archive.ts"
 import type { Base } from "../formats/ObjectNames.ts"
 import * as Objects from "../Objects.ts"
 

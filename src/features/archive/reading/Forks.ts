@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { type Archive, ArchiveError, type Listed } from "../../../services/Archive.ts"
+import { type Archive, ArchiveError, type Listed } from "../Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import * as Proof from "../formats/Proof.ts"

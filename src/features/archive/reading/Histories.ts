@@ -1,7 +1,7 @@
 /** Lists the histories of a location. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Listing } from "./Periods.ts"
 import * as Runs from "./Runs.ts"

@@ -3,7 +3,7 @@
  * that covers a time may belong to a test copy, while the wanted cluster was idle or cut off.
  */
 import * as Effect from "effect/Effect"
-import { type Archive, ArchiveError } from "../../../services/Archive.ts"
+import { type Archive, ArchiveError } from "../Archive.ts"
 import * as Histories from "./Histories.ts"
 import * as Periods from "./Periods.ts"
 import * as Provenance from "./Provenance.ts"

@@ -1,7 +1,7 @@
 /** Chooses the periods for a moment, or explains what can be restored instead. */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { ArchiveError } from "../../../services/Archive.ts"
 import { listed } from "../../../services/text/Wording.ts"
+import { ArchiveError } from "../Archive.ts"
 import type { Range } from "../formats/ObjectNames.ts"
 import { skewMsMax } from "./CommitTimes.ts"
 import * as Periods from "./Periods.ts"

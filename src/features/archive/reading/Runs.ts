@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Base, LogPart, Range } from "../formats/ObjectNames.ts"
 import * as Proof from "../formats/Proof.ts"

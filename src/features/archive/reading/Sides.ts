@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
 import { type Base, endOf, type LogPart, startOf } from "../formats/ObjectNames.ts"
 import * as Proof from "../formats/Proof.ts"

@@ -9,7 +9,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
 import * as Restore from "../../../layers/storage/backups/Restore.ts"
 import * as RestoredId from "../../../layers/wire/RestoredId.ts"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import * as Histories from "./Histories.ts"
 

@@ -3,8 +3,8 @@
  * makes the archive larger, so a refusal is no failure.
  */
 import * as Effect from "effect/Effect"
-import type { Archive, Listed } from "../../../services/Archive.ts"
 import * as Backoff from "../../../services/time/Backoff.ts"
+import type { Archive, Listed } from "../Archive.ts"
 import { deletePauses } from "../Limits.ts"
 
 export class Deleting {

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { ArchiveError } from "../../../services/Archive.ts"
+import type { ArchiveError } from "../Archive.ts"
 import { type Base, covered, type Range } from "../formats/ObjectNames.ts"
 import { searchedLogsMax } from "../Limits.ts"
 import * as Holdings from "./Holdings.ts"

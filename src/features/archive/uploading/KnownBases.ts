@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Archive, ArchiveError } from "../../../services/Archive.ts"
+import type { Archive, ArchiveError } from "../Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Base } from "../formats/ObjectNames.ts"
 import { latestBases, samplesPerKeep } from "../Limits.ts"

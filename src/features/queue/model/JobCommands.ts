@@ -2,7 +2,6 @@
  * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
  * as far as the sender knows it.
  */
-import { firstLevel } from "../../../domain/Features.ts"
 import type { TypeOf } from "../../../layers/wire/Encoding.ts"
 import {
   bytes,
@@ -16,6 +15,7 @@ import {
   text,
   union
 } from "../../../layers/wire/Encoding.ts"
+import { firstLevel } from "../../../support/Features.ts"
 import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
 
 /**

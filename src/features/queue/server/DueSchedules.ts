@@ -1,6 +1,6 @@
 /** Finds the schedules whose time has come. Servers may differ in their time zones' rules. */
 import * as Result from "effect/Result"
-import { hasFeature } from "../../../domain/Features.ts"
+import { hasFeature } from "../../../support/Features.ts"
 import { Occurrences } from "../../cron/CronSchedule.ts"
 import { type Firing, type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
 import { clockJumpMs, jobsMax, timeMax } from "../model/Limits.ts"

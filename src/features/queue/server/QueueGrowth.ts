@@ -1,12 +1,12 @@
 /** Estimates how a command of a queue changes the sizes of keys, before it is in the log. */
 import * as Result from "effect/Result"
-import { hasFeature } from "../../../domain/Features.ts"
 import type { Change, Growth } from "../../../layers/kv/machine/Growth.ts"
 import { allQueues, unescape } from "../../../layers/kv/ReservedPrefixes.ts"
 import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import type { ByteKey } from "../../../layers/kv/store/ChangeLog.ts"
 import { sizeOf, storedSize } from "../../../layers/kv/store/PartSizes.ts"
 import type { State } from "../../../layers/kv/store/State.ts"
+import { hasFeature } from "../../../support/Features.ts"
 import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../model/FlowRecords.ts"
 import { addedBy, type AttemptEnd, type JobCommand, type JobRef, type NewJob, textSize } from "../model/JobCommands.ts"
 import { shortTextMax } from "../model/Limits.ts"

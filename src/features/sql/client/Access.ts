@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import { randomFillSync } from "node:crypto"
-import { firstLevel } from "../../../domain/Features.ts"
 import type { Reading } from "../../../layers/kv/Arguments.ts"
 import { readWith } from "../../../layers/kv/client/StoreAccess.ts"
 import * as LaneCommands from "../../../services/client/LaneCommands.ts"
@@ -13,6 +12,7 @@ import * as NamedRequests from "../../../services/machine/encoding/NamedRequests
 import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
+import { firstLevel } from "../../../support/Features.ts"
 import { machinePrefix, statementBytes } from "../model/Limits.ts"
 import {
   encodeCommand,

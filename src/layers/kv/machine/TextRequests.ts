@@ -3,8 +3,8 @@
  * of keys as that version did.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { firstLevel } from "../../../domain/Features.ts"
 import { copied, finish, type Steps } from "../../../services/scheduling/SlicedWork.ts"
+import { firstLevel } from "../../../support/Features.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"

@@ -1,10 +1,10 @@
 /** Takes snapshots of the state, and restores them. */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import { firstLevel } from "../../../domain/Features.ts"
 import type { StateHashing } from "../../../services/machine/interface/StateHashing.ts"
 import * as Steps from "../../../services/scheduling/SlicedWork.ts"
 import { storeName } from "../../../services/status/StateComparison.ts"
+import { firstLevel } from "../../../support/Features.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 import * as Content from "./Content.ts"
 import { History } from "./History.ts"

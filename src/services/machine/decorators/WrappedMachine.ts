@@ -3,7 +3,7 @@
  * commands, so the checks concern the bytes that reach the inner `apply`, and not those of the log.
  */
 import * as Effect from "effect/Effect"
-import { hasFeature } from "../../../domain/Features.ts"
+import { hasFeature } from "../../../support/Features.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"

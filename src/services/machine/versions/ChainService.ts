@@ -2,7 +2,7 @@
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
-import { firstLevel } from "../../../domain/Features.ts"
+import { firstLevel } from "../../../support/Features.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"

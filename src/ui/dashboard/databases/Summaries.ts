@@ -1,7 +1,7 @@
 /** The databases of a cluster, from the statuses that the page gets anyway. */
+import { databaseLimitedBy } from "../../../server/health/LimitAdvice.ts"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import type { Limit } from "../../../services/status/Limit.ts"
-import { databaseLimitedBy } from "../../../services/status/LimitAdvice.ts"
 
 export interface Summary {
   readonly name: string

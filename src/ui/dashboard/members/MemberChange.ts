@@ -1,5 +1,5 @@
 /** The changes that this page can make to the cluster. */
-import { decidingStatus } from "../../../services/status/ClusterHealth.ts"
+import { decidingStatus } from "../../../server/health/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"
 import { json } from "../state/Requests.ts"
 

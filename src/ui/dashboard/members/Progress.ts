@@ -1,5 +1,5 @@
 /** Says how far a member has the data of the cluster. */
-import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
+import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"
 
 export interface Progress {

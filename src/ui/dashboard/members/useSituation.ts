@@ -1,5 +1,5 @@
 /** The members of the cluster as the page sees them now. */
-import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
+import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
 import { databasesIn } from "../../../services/status/MachineStatus.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"
 import { answering, toAnswers, toFound } from "../overview/Answers.ts"

@@ -1,8 +1,8 @@
 /** Converts the view that a server sends into the form that `titan status` judges. */
+import type { ClusterAnswers, Found } from "../../../server/health/ClusterHealth.ts"
 import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
 import { explanation } from "../../../services/errors/Obstacle.ts"
 import { pollObstacle } from "../../../services/errors/ReleasedTexts.ts"
-import type { ClusterAnswers, Found } from "../../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
 
 const answerOf = ({ obstacle, problem, status }: ServerView): Found["answer"] => {

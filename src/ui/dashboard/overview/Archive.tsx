@@ -1,8 +1,8 @@
 /** The lag of the archive. A cluster without one has no panel. */
 import type { VNode } from "preact"
+import * as ArchiveProgress from "../../../server/health/ArchiveProgress.ts"
+import { answeredStatuses } from "../../../server/health/ClusterHealth.ts"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
-import * as ArchiveProgress from "../../../services/status/ArchiveProgress.ts"
-import { answeredStatuses } from "../../../services/status/ClusterHealth.ts"
 import { wholeDuration } from "../../../services/text/Wording.ts"
 import { toAnswers } from "./Answers.ts"
 

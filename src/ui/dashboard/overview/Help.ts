@@ -1,5 +1,5 @@
 /** Short explanations of problems. The header links to them, because the page works offline. */
-import type { Finding } from "../../../services/health/Problems.ts"
+import type { Finding } from "../../../server/health/Problems.ts"
 
 export type Topic = Finding["topic"] | "page-lost"
 

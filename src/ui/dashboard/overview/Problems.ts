@@ -1,7 +1,7 @@
 /** Prepares the problems of a cluster for the page. The header shows the most serious one. */
+import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
+import { judge } from "../../../server/health/Judge.ts"
 import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
-import { judge } from "../../../services/health/Judge.ts"
-import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
 import { wholeDuration } from "../../../services/text/Wording.ts"
 import { toAnswers } from "./Answers.ts"
 import type { Topic } from "./Help.ts"

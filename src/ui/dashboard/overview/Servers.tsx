@@ -1,7 +1,7 @@
 /** The servers, each with the positions of its log on a common axis. */
 import type { CSSProperties, VNode } from "preact"
+import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
 import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
-import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
 import { wholeDuration } from "../../../services/text/Wording.ts"
 import { toAnswers, toFound } from "./Answers.ts"

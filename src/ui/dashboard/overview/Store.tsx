@@ -1,7 +1,7 @@
 /** The size of the store and its limit, with a warning long before it is full. */
 import type { VNode } from "preact"
+import { findKind } from "../../../server/health/LimitAdvice.ts"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
-import { findKind } from "../../../services/status/LimitAdvice.ts"
 import { byteSize, counted } from "../../../services/text/Wording.ts"
 import { linkTo } from "../state/Route.ts"
 import { count } from "./Numbers.ts"

@@ -1,7 +1,7 @@
 /** Describes the limit of the store, and warns long before it is reached. */
+import * as LimitAdvice from "../../../server/health/LimitAdvice.ts"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { isReached, type Limit, usedShare } from "../../../services/status/Limit.ts"
-import * as LimitAdvice from "../../../services/status/LimitAdvice.ts"
 import { byteSize, wholeDuration } from "../../../services/text/Wording.ts"
 import { type Sample, timeUntilFull } from "./Samples.ts"
 

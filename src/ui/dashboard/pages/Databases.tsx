@@ -1,8 +1,8 @@
 /** The page "Databases": the size of each database, and the tables and a query of one. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
+import { isNear } from "../../../server/health/LimitAdvice.ts"
 import { isReached } from "../../../services/status/Limit.ts"
-import { isNear } from "../../../services/status/LimitAdvice.ts"
 import { byteSize } from "../../../services/text/Wording.ts"
 import { Query } from "../databases/Query.tsx"
 import { firstRowsOf } from "../databases/Statements.ts"

@@ -2,9 +2,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { resolve } from "node:path"
 import { inspect } from "node:util"
+import { Archive } from "../../../../src/features/archive/Archive.ts"
 import * as ArchiveLocation from "../../../../src/features/archive/places/ArchiveLocation.ts"
 import * as Bucket from "../../../../src/features/archive/s3/Bucket.ts"
-import { Archive } from "../../../../src/services/Archive.ts"
 
 const keys = { AWS_ACCESS_KEY_ID: "hush-key", AWS_SECRET_ACCESS_KEY: "hush-secret\n" }
 

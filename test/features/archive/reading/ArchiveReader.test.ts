@@ -2,10 +2,10 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import type { Archive } from "../../../../src/features/archive/Archive.ts"
 import * as ArchiveMemory from "../../../../src/features/archive/places/ArchiveMemory.ts"
 import * as ArchiveCheck from "../../../../src/features/archive/reading/ArchiveCheck.ts"
 import * as ArchiveReader from "../../../../src/features/archive/reading/ArchiveReader.ts"
-import type { Archive } from "../../../../src/services/Archive.ts"
 import { entryAt, flipped, snapshotAt, writer } from "../archivedObjects.ts"
 
 /** Returns the state of the base and the last index, after it has checked all entries between. */

@@ -4,9 +4,9 @@ import * as TestClock from "effect/testing/TestClock"
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { Archive } from "../../../../src/features/archive/Archive.ts"
 import * as ArchiveLocation from "../../../../src/features/archive/places/ArchiveLocation.ts"
 import * as Providers from "../../../../src/features/archive/s3/Providers.ts"
-import { Archive } from "../../../../src/services/Archive.ts"
 import { type Fault, mockS3, refusal } from "../mockS3.ts"
 
 type Variables = Readonly<Record<string, string>>

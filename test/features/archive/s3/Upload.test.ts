@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { Archive } from "../../../../src/features/archive/Archive.ts"
 import * as ArchiveLocation from "../../../../src/features/archive/places/ArchiveLocation.ts"
-import { Archive } from "../../../../src/services/Archive.ts"
 import { large, put } from "../../../contracts/archive.ts"
 import { mockS3 } from "../mockS3.ts"
 

@@ -2,13 +2,13 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { command } from "../../../../src/domain/Entry.ts"
+import type { Archive } from "../../../../src/features/archive/Archive.ts"
 import * as LogObject from "../../../../src/features/archive/formats/LogObject.ts"
 import * as ObjectNames from "../../../../src/features/archive/formats/ObjectNames.ts"
 import * as ArchiveMemory from "../../../../src/features/archive/places/ArchiveMemory.ts"
 import { Deleting } from "../../../../src/features/archive/uploading/Deleting.ts"
 import { GapSearch } from "../../../../src/features/archive/uploading/GapSearch.ts"
 import * as Housekeeping from "../../../../src/features/archive/uploading/Housekeeping.ts"
-import type { Archive } from "../../../../src/services/Archive.ts"
 
 const indices = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, i) => first + i)
 

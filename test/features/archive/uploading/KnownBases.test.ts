@@ -1,12 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import type { Archive } from "../../../../src/features/archive/Archive.ts"
 import * as ObjectNames from "../../../../src/features/archive/formats/ObjectNames.ts"
 import { failed } from "../../../../src/features/archive/Objects.ts"
 import * as ArchiveMemory from "../../../../src/features/archive/places/ArchiveMemory.ts"
 import { CommittedLog } from "../../../../src/features/archive/uploading/CommittedLog.ts"
 import { Uploads } from "../../../../src/features/archive/uploading/Uploads.ts"
-import type { Archive } from "../../../../src/services/Archive.ts"
 import { node } from "../../../domain/Given.ts"
 
 const nameOf = (index: number): string => ObjectNames.ofBase("h", { index, timeMs: index })

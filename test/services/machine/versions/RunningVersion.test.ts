@@ -3,7 +3,6 @@ import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { firstLevel } from "../../../../src/domain/Features.ts"
 import { adopted } from "../../../../src/services/machine/decorators/WrappedMachine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { messages, requests } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
@@ -12,6 +11,7 @@ import * as VersionEntries from "../../../../src/services/machine/encoding/Versi
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { StorageError } from "../../../../src/services/Storage.ts"
+import { firstLevel } from "../../../../src/support/Features.ts"
 import { chainOf, commandOf, commandSchemaOf, conversionsTo, versionOf } from "../typed/versions.ts"
 
 const time = TimeEntries.encode

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { levelMax } from "../../../../src/domain/Features.ts"
+import { levelMax } from "../../../../src/support/Features.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others } from "../../cluster.ts"
 import { Counter, counter, failureOf, named } from "../../named-machines/deployments.ts"

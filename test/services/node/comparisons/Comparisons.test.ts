@@ -3,7 +3,6 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { levelMax } from "../../../../src/domain/Features.ts"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
@@ -12,6 +11,7 @@ import * as PlainMachine from "../../../../src/services/named-machines/PlainMach
 import * as Backup from "../../../../src/services/node/Backup.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { firstFailure, ready } from "../../../../src/services/status/Readiness.ts"
+import { levelMax } from "../../../../src/support/Features.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import {
   alarms,

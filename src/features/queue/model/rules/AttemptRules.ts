@@ -1,7 +1,7 @@
 /** Ends attempts: with the outcome that a worker reports, or after the worker has died. */
 import { Buffer } from "node:buffer"
-import { hasFeature } from "../../../../domain/Features.ts"
 import { valueBytesMax } from "../../../../layers/kv/model/Limits.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, keepMsOf } from "../Job.ts"
 import type { AttemptEnd, Outcome } from "../JobCommands.ts"
 import { timeMax } from "../Limits.ts"

@@ -8,9 +8,9 @@
  * mark, `_titan/suspects/PROCESS/REVISION/ID`, which has its worker's lease. A key below
  * `expiring` ends it after five minutes.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
 import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../../../layers/kv/ReservedPrefixes.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import type { JobHeader } from "../Job.ts"
 import { markMs, marksMax } from "../Limits.ts"
 import { type QueueKeys, rankOf, splitKey } from "../QueueKeys.ts"

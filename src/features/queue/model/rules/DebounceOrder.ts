@@ -6,7 +6,7 @@
  * After each change of a series, the leader lets `settle` move the jobs that were held back. These
  * are below `blocked`, where clients of all versions find, count and remove them.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, keepMsOf } from "../Job.ts"
 import { answerKeepMs, flowChangeBytes, jobsMax, seriesReadMax } from "../Limits.ts"
 import { type QueueKeys, seriesOf, splitKey } from "../QueueKeys.ts"

@@ -1,5 +1,5 @@
 /** Adds debounced jobs, from feature level 4 on. Their ids begin with their key. */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { isAmount, type JobHeader, keepMsOf, priorityOf } from "../Job.ts"
 import type { BulkResult, NewJob } from "../JobCommands.ts"
 import { debounced, debouncedId, fits, longestKey, type QueueKeys } from "../QueueKeys.ts"

@@ -1,6 +1,6 @@
 /** Chooses the next jobs of a worker, and begins their attempts. */
 import { Buffer } from "node:buffer"
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import type { JobHeader } from "../Job.ts"
 import { type DispatchedJob, weightOf, type Work } from "../JobCommands.ts"
 import { jobsMax, prefetchBytesMax } from "../Limits.ts"

@@ -4,7 +4,7 @@
  * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
  * runs these rules, so what they compute is fixed for each feature level.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import {
   childKey,
   decodeChild,

@@ -3,9 +3,9 @@
  * key, and a group with too many gets no turn. The leader adds its time to a start with `Keep`,
  * because a worker's command can be applied long after its sender has read the clock.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
 import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
 import { unescape } from "../../../../layers/kv/ReservedPrefixes.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { clockStepMs, rateLimitsReadMax } from "../Limits.ts"
 import { type QueueKeys, splitKey } from "../QueueKeys.ts"
 import { textOf } from "../QueueRecords.ts"

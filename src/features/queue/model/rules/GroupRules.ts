@@ -3,7 +3,7 @@
  * its turn: to a more urgent or an older, woken job of its group, or because a lower limit applies
  * now. Turns of earlier levels are empty.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, priorityOf } from "../Job.ts"
 import { holdersMax, turnsMax } from "../Limits.ts"
 import { placeAfter, type QueueKeys, splitKey, timeIn } from "../QueueKeys.ts"

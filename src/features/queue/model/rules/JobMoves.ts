@@ -2,7 +2,7 @@
  * The changes that move a job into a state. They read nothing, so both the rules of the servers and
  * the transactions of clients consist of them.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import type { JobHeader } from "../Job.ts"
 import type { DispatchedJob } from "../JobCommands.ts"
 import { delayedErrorMax, errorMax } from "../Limits.ts"

@@ -7,7 +7,7 @@
  * with the log, so a job with errors or steps has at least an empty log.
  */
 import { Buffer } from "node:buffer"
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import type { Action } from "../JobCommands.ts"
 import { errorsBytesMax, latestLogBytesMax, logBytesMax, sweptStepsMax } from "../Limits.ts"
 import type { QueueKeys } from "../QueueKeys.ts"

@@ -5,7 +5,7 @@
  * The command that dispatches jobs only counts them, because it can be applied long after its
  * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { rateLimitsMax, rateLimitsReadMax } from "../Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "../QueueKeys.ts"
 import { decodeWindow, encodeWindow, type RateWindow, type Starts } from "../QueueRecords.ts"

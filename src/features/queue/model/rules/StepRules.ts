@@ -3,7 +3,7 @@
  * one that a message or its children can wake early. Its work then runs from the start, so a
  * needless wake does no harm.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { flowKeysOf } from "../FlowRecords.ts"
 import type { JobHeader, StoredOptions } from "../Job.ts"
 import type { Action, BulkResult, NewStep, Outcome } from "../JobCommands.ts"

@@ -3,7 +3,7 @@
  * a worker's code fits, so such a job is offered again after growing pauses. Its header has the
  * reason. Between its runs, a key marks it, so that counting stuck jobs reads none of them.
  */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { isAmount, type JobHeader, type Mismatch } from "../Job.ts"
 import { priorityMax, shortTextMax, stuckPauses } from "../Limits.ts"
 import { placeAfter } from "../QueueKeys.ts"

@@ -1,5 +1,5 @@
 /** Finds the place of a job whose wait in a step has ended, from feature level 5 on. */
-import { hasFeature } from "../../../../domain/Features.ts"
+import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, priorityOf } from "../Job.ts"
 import { jobsMax } from "../Limits.ts"
 import { placeAfter, type QueueKeys } from "../QueueKeys.ts"

@@ -4,11 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberSet from "effect/FiberSet"
 import * as Stream from "effect/Stream"
-import { firstLevel } from "../../../../domain/Features.ts"
 import { Overloaded } from "../../../../services/errors/RaftErrors.ts"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import { type EarlyCommand, type EarlyWork, together } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Leader } from "../../../../services/StateMachine.ts"
+import { firstLevel } from "../../../../support/Features.ts"
 import {
   decodeCommand,
   encodeWork,

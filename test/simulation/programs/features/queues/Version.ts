@@ -9,7 +9,6 @@ import * as Layer from "effect/Layer"
 import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
-import { levelMax } from "../../../../../src/domain/Features.ts"
 import * as KeyValueStore from "../../../../../src/features/KeyValueStore.ts"
 import * as Persistence from "../../../../../src/features/persistence/Persistence.ts"
 import * as JobQueue from "../../../../../src/features/queue/JobQueue.ts"
@@ -17,6 +16,7 @@ import { keysOf, type QueueKeys } from "../../../../../src/features/queue/model/
 import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
 import * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestHooks from "../../../../../src/services/time/TestHooks.ts"
+import { levelMax } from "../../../../../src/support/Features.ts"
 import type { Program } from "../../../../../src/testing/programs/Program.ts"
 
 /** The modules of a release have only a part of today's members. */

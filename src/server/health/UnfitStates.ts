@@ -1,5 +1,5 @@
 /** Finds the states that their schemas refuse. */
-import type { ServerStatus } from "../status/ServerStatus.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 
 /** Returns one finding for all servers that report the same. */

@@ -8,7 +8,7 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type * as Stream from "effect/Stream"
-import * as ErrorIdentity from "./errors/ErrorIdentity.ts"
+import * as ErrorIdentity from "../../services/errors/ErrorIdentity.ts"
 
 /**
  * An operation of the archive has failed. `message` says what happened and what to do, and never

@@ -12,7 +12,7 @@ import {
   statesWords,
   usedShare,
   whenStoreFull
-} from "./Limit.ts"
+} from "../../services/status/Limit.ts"
 
 /** The settings that advice mentions, with their flags. The whole table would be slow to load. */
 export const flags = {

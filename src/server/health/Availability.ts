@@ -3,7 +3,9 @@
  * causes, and each has its own remedy.
  */
 import { majority } from "../../domain/Quorum.ts"
-import { type Explanation, isRefusal, type Obstacle } from "../errors/Obstacle.ts"
+import { type Explanation, isRefusal, type Obstacle } from "../../services/errors/Obstacle.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { listed, wholeDuration } from "../../services/text/Wording.ts"
 import {
   answeredStatus,
   answeredStatuses,
@@ -15,9 +17,7 @@ import {
   findNotStoring,
   type Found,
   isUp
-} from "../status/ClusterHealth.ts"
-import type { ServerStatus } from "../status/ServerStatus.ts"
-import { listed, wholeDuration } from "../text/Wording.ts"
+} from "./ClusterHealth.ts"
 import { type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
 
 const failureOf = ({ answer }: Found): Explanation | undefined => "reason" in answer ? answer : undefined

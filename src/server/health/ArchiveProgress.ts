@@ -1,6 +1,6 @@
 /** Combines what the servers report about their archive, for `titan status` and the dashboard. */
-import { duration } from "../text/Wording.ts"
-import type { ServerStatus } from "./ServerStatus.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { duration } from "../../services/text/Wording.ts"
 
 export interface ArchiveProgress {
   /** `undefined` for a limited token. */

@@ -1,5 +1,5 @@
 /** Finds the machines that don't run their newest version, or don't state its number. */
-import type { ServerStatus } from "../status/ServerStatus.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 
 /** The leader's view counts, unless its program lacks the new version. */

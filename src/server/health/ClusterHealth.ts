@@ -2,11 +2,11 @@
  * Reads the answers of a cluster's servers: which are up, how far they lag, and how many may fail.
  */
 import { majority } from "../../domain/Quorum.ts"
-import type { Explanation } from "../errors/Obstacle.ts"
+import type { Explanation } from "../../services/errors/Obstacle.ts"
+import { isStoreFull, whenStoreFull } from "../../services/status/Limit.ts"
+import { stalledText } from "../../services/status/Readiness.ts"
+import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import { measureLag } from "./FollowerLag.ts"
-import { isStoreFull, whenStoreFull } from "./Limit.ts"
-import { stalledText } from "./Readiness.ts"
-import type { Member, ServerStatus } from "./ServerStatus.ts"
 
 /** The answers and problems of one server. */
 export interface Found {

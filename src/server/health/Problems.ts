@@ -9,12 +9,12 @@
  * - The dashboard notices that it has lost its server, and forecasts the size of the store.
  * - Prometheus notices failed scrapes, and has the metrics of queues, scheduled jobs and locks.
  */
-import { faults } from "../errors/CertificateProblems.ts"
-import { lagEntriesWarn } from "../status/FollowerLag.ts"
-import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
-import { copyAdvice } from "../text/CopiedServers.ts"
-import { listed } from "../text/Wording.ts"
+import { faults } from "../../services/errors/CertificateProblems.ts"
+import { disputeAdvice, repairAdvice } from "../../services/status/StateComparison.ts"
+import { copyAdvice } from "../../services/text/CopiedServers.ts"
+import { listed } from "../../services/text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
+import { lagEntriesWarn } from "./FollowerLag.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
 import * as VersionProblems from "./VersionProblems.ts"
 
