@@ -8,7 +8,7 @@ import * as Scheduler from "effect/Scheduler"
 import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { firstLevel } from "../../src/domain/Features.ts"
+import { type Archive, ArchiveError } from "../../src/features/archive/Archive.ts"
 import type * as ArchiveReader from "../../src/features/archive/reading/ArchiveReader.ts"
 import * as Forks from "../../src/features/archive/reading/Forks.ts"
 import * as UsedRevisions from "../../src/features/archive/reading/UsedRevisions.ts"
@@ -19,11 +19,11 @@ import type { Origin } from "../../src/layers/storage/backups/Origin.ts"
 import * as Restore from "../../src/layers/storage/backups/Restore.ts"
 import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
 import * as StorageMemory from "../../src/layers/storage/StorageMemory.ts"
-import { type Archive, ArchiveError } from "../../src/services/Archive.ts"
 import * as Connection from "../../src/services/client/Connection.ts"
-import { ArchiveClock } from "../../src/services/node/own-entries/BatchTimes.ts"
+import { BatchClock } from "../../src/services/node/own-entries/BatchTimes.ts"
 import * as RaftClient from "../../src/services/RaftClient.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
+import { firstLevel } from "../../src/support/Features.ts"
 import { Servers } from "../../src/testing/programs/Servers.ts"
 import { dayMs, type Memory } from "./archivedCluster.ts"
 
@@ -157,7 +157,7 @@ export const start = Effect.fnUntraced(function*(directories: Directories, seed:
     simulator: { after }
   })
   servers.nowMs = clock.currentTimeMillisUnsafe()
-  yield* Effect.provideService(servers.startOn(directories), ArchiveClock, () => clock.currentTimeMillisUnsafe())
+  yield* Effect.provideService(servers.startOn(directories), BatchClock, () => clock.currentTimeMillisUnsafe())
   const scope = yield* Scope.fork(yield* Effect.scope)
   yield* Scope.addFinalizer(scope, servers.stop)
   let isKilled = false

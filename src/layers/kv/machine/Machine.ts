@@ -4,7 +4,6 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import { firstLevel, levelMax } from "../../../domain/Features.ts"
 import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import type { MemoryUser } from "../../../services/machine/interface/MemoryUse.ts"
 import * as PromptQueries from "../../../services/machine/interface/PromptQueries.ts"
@@ -12,6 +11,7 @@ import * as TypedMachine from "../../../services/machine/typed/TypedMachine.ts"
 import * as Eager from "../../../services/scheduling/Eager.ts"
 import * as Steps from "../../../services/scheduling/SlicedWork.ts"
 import type { Codec, Committed, ReadContext, StateMachine } from "../../../services/StateMachine.ts"
+import { firstLevel, levelMax } from "../../../support/Features.ts"
 import { permit } from "../rights/Decision.ts"
 import { type Scope, unwrap } from "../rights/Scope.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
@@ -265,9 +265,6 @@ export const make = (
     ...old,
     ...localWork,
     whileLeading: (leader) => onDisk.whileLeading(leader, localWork.whileLeading?.(leader) ?? Effect.never),
-    hasFixedRules: true,
-    disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
-    stateInHeap: inHeap(store, usage, onDisk, grows),
     apply: Eager.lazy(applying(store, extension, old)),
     query: PromptQueries.make((query, read) => {
       if (!isNew(query)) return answerOld(store, query, undefined, read, respond)
@@ -277,11 +274,16 @@ export const make = (
         : answerOld(store, bytes, scope, read, respond)
     }),
     isFullFor: (command) => usage.isFullFor(command, grows),
-    ...(quotas === undefined ? {} : { reserveQuota: (command: Uint8Array) => quotas.reserve(store.state, command) }),
     limits: () => [...usage.limits(), ...quotas?.limits(store.state) ?? []],
     roleFor,
-    permit: (...given) => permit(extension, ...given),
-    changes: store.changes,
+    nodeHooks: {
+      hasFixedRules: true,
+      disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
+      stateInHeap: inHeap(store, usage, onDisk, grows),
+      ...(quotas && { reserveQuota: (command: Uint8Array) => quotas.reserve(store.state, command) }),
+      permit: (...given) => permit(extension, ...given),
+      changes: store.changes
+    },
     stateHashing: Snapshots.hashing(store),
     inspect: Inspection.make(store, extension),
     renumber: (renumbering) => Steps.run(renumber(store.state, renumbering)),

@@ -4,9 +4,10 @@ import type * as Stream from "effect/Stream"
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import type { Renumbering } from "../../../domain/Numbering.ts"
 import type { ProposeError, Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
-import type { Limit } from "../../status/LimitAdvice.ts"
+import type { Limit } from "../../status/Limit.ts"
 import type { MachineStatus } from "../../status/MachineStatus.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import type { WordsFor } from "./MachineNames.ts"
 import type { ApplyToStore, Committed, RequestKind } from "./Requests.ts"
 import type { StateHashing } from "./StateHashing.ts"
 import type { Gate, Wrapper } from "./WrapperHooks.ts"
@@ -268,6 +269,8 @@ export interface NamedMachines {
    * @internal
    */
   readonly rehearse?: (commands: ReadonlyArray<Committed>) => Effect.Effect<string | undefined>
+  /** @internal */
+  readonly wordsFor?: WordsFor
   /** True if a machine could misread commands from before the present state. */
   readonly mayMisread: () => boolean
   /** Returns the status of each machine that reports one. */

@@ -2,8 +2,8 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Proposal } from "../../../domain/Event.ts"
-import { firstLevel } from "../../../domain/Features.ts"
 import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
+import { firstLevel } from "../../../support/Features.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
@@ -102,10 +102,10 @@ export class MachineClocks implements Source {
   #onDue: (() => void) | undefined
 
   constructor(given: Omit<Parts, "now">) {
-    const clock = given.machine.clocks?.[0]?.source ?? given.clock
+    const clock = given.machine.nodeHooks?.clocks?.[0]?.source ?? given.clock
     const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
     this.#parts = parts
-    this.#times = (parts.machine.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
+    this.#times = (parts.machine.nodeHooks?.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
     this.#timer = Timer.make(parts.now, () => this.#onDue?.())
   }
 

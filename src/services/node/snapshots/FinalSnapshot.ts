@@ -28,9 +28,9 @@ export const Deadline = Context.Reference<Effect.Effect<void>>("titan/StopDeadli
  * Returns true if a start drops the entries that the snapshot covers; a stop never does. An archive
  * may lack them, so they then stay until the next snapshot, unless they take half of the log.
  */
-export const compactsAtStart = ({ log, settings, snapshot }: NodeState, hasArchive: boolean): boolean =>
+export const compactsAtStart = ({ log, settings, snapshot }: NodeState, isLogCopied: boolean): boolean =>
   snapshot.last.index > log.prev.index
-  && (!hasArchive || 2 * Log.length(log) >= settings.logEntriesMax || 2 * log.bytes >= settings.logBytesMax)
+  && (!isLogCopied || 2 * Log.length(log) >= settings.logEntriesMax || 2 * log.bytes >= settings.logBytesMax)
 
 interface Parts {
   readonly machine: StateMachine["Service"]
@@ -47,7 +47,7 @@ const warning = Effect.logWarning("stops without a snapshot, so the next start a
 export const make = Effect.fnUntraced(function*(
   { applier, checksums, compactor, machine, state, storage }: Parts
 ): Effect.fn.Return<Effect.Effect<void>> {
-  if (machine.hasFixedRules === true || !(yield* IsPlanned)) return Effect.void
+  if (machine.nodeHooks?.hasFixedRules === true || !(yield* IsPlanned)) return Effect.void
   const overdue = Effect.andThen(yield* Deadline, Effect.fail({ message: `it took more than ${stopMsMax} ms` }))
   return Effect.suspend(() => {
     // A replay may heal a diverged server.

@@ -3,7 +3,6 @@ import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { firstLevel } from "../../../../src/domain/Features.ts"
 import { adopted } from "../../../../src/services/machine/decorators/WrappedMachine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { messages, requests } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
@@ -12,6 +11,7 @@ import * as VersionEntries from "../../../../src/services/machine/encoding/Versi
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { StorageError } from "../../../../src/services/Storage.ts"
+import { firstLevel } from "../../../../src/support/Features.ts"
 import { chainOf, commandOf, commandSchemaOf, conversionsTo, versionOf } from "../typed/versions.ts"
 
 const time = TimeEntries.encode
@@ -27,11 +27,11 @@ const built = Effect.fnUntraced(function*(
   wrap = (inner: StateMachine.Service) => inner
 ) {
   const machine = adopted(wrap(yield* Effect.provide(StateMachine.StateMachine, layer)))
-  machine.onTitanLevel?.(firstLevel.machineVersions, 0)
+  machine.nodeHooks?.onTitanLevel?.(firstLevel.machineVersions, 0)
   let index = 0
   return {
     machine,
-    versions: machine.versions ?? assert.fail("no versions"),
+    versions: machine.nodeHooks?.versions ?? assert.fail("no versions"),
     apply: (...all: Array<Uint8Array>) => machine.apply(all.map((command) => ({ index: ++index, term: 1, command }))),
     state: () => machine.inspect?.state()(),
     snapshot: Effect.flatMap(machine.snapshot, Stream.mkUint8Array),
@@ -73,7 +73,7 @@ describe("a switch", () => {
   it.effect("is an unreadable command below its feature level", () =>
     Effect.gen(function*() {
       const { apply, machine } = yield* built(chainOf(1, 2))
-      machine.onTitanLevel?.(firstLevel.machineVersions - 1, 0)
+      machine.nodeHooks?.onTitanLevel?.(firstLevel.machineVersions - 1, 0)
       assert.deepStrictEqual(yield* apply(switchTo(2)), [Reply.unreadable])
     }))
 

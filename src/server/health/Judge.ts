@@ -2,16 +2,17 @@
  * Judges a cluster by the answers of its servers. A server of an earlier version lacks some fields,
  * which is never a problem. `Problems.ts` has the thresholds and the words.
  */
-import { findUnshared } from "../status/ArchiveProgress.ts"
-import * as ClusterHealth from "../status/ClusterHealth.ts"
-import { measureLag } from "../status/FollowerLag.ts"
-import * as Limits from "../status/LimitAdvice.ts"
-import { databasesIn } from "../status/MachineStatus.ts"
-import { describeStalledWork } from "../status/Readiness.ts"
-import type { ServerStatus } from "../status/ServerStatus.ts"
-import { describeDifference } from "../status/StateComparison.ts"
-import { counted, duration, listed } from "../text/Wording.ts"
+import { isReached, partLimitedBy, usedShare, withParts } from "../../services/status/Limit.ts"
+import { databasesIn } from "../../services/status/MachineStatus.ts"
+import { describeStalledWork } from "../../services/status/Readiness.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { describeDifference } from "../../services/status/StateComparison.ts"
+import { counted, duration, listed } from "../../services/text/Wording.ts"
+import { findUnshared } from "./ArchiveProgress.ts"
 import * as Availability from "./Availability.ts"
+import * as ClusterHealth from "./ClusterHealth.ts"
+import { measureLag } from "./FollowerLag.ts"
+import * as Limits from "./LimitAdvice.ts"
 import { pendingSwitches, unnumberedVersions } from "./PendingSwitches.ts"
 import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
 import { unfitStates } from "./UnfitStates.ts"
@@ -82,15 +83,15 @@ const limits = (statuses: Statuses): Findings => {
     const found = near.filter(({ limit }) => limit.name === name)
     const all = found.map(({ limit }) => limit)
     // Only the leader refuses writes, so the others may use as much without having reached it.
-    const worst = all.find(Limits.isReached) ??
-      all.reduce((a, b) => Limits.usedShare(b) > Limits.usedShare(a) ? b : a)
+    const worst = all.find(isReached) ??
+      all.reduce((a, b) => usedShare(b) > usedShare(a) ? b : a)
     // A full quota protects the cluster, so it is only a warning.
-    const isFailure = Limits.isReached(worst) && Limits.partLimitedBy(worst) === undefined
+    const isFailure = isReached(worst) && partLimitedBy(worst) === undefined
     return finding(isFailure ? "limitReached" : "limitNear", idsOf(found), {
       usage: Limits.describe(worst),
       advice: name === "disk-bytes" && found.every(({ id }) => behind.includes(id))
         ? problems.diskFullBehind.advice
-        : Limits.withParts(Limits.findKind(worst).advice((setting) => Limits.flags[setting]), worst.parts)
+        : withParts(Limits.findKind(worst).advice((setting) => Limits.flags[setting]), worst.parts)
     })
   })
 }

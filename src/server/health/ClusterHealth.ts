@@ -2,11 +2,11 @@
  * Reads the answers of a cluster's servers: which are up, how far they lag, and how many may fail.
  */
 import { majority } from "../../domain/Quorum.ts"
-import type { Explanation } from "../errors/Obstacle.ts"
+import type { Explanation } from "../../services/errors/Obstacle.ts"
+import { isStoreFull, whenStoreFull } from "../../services/status/Limit.ts"
+import { stalledText } from "../../services/status/Readiness.ts"
+import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import { measureLag } from "./FollowerLag.ts"
-import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
-import { stalledText } from "./Readiness.ts"
-import type { Member, ServerStatus } from "./ServerStatus.ts"
 
 /** The answers and problems of one server. */
 export interface Found {
@@ -64,12 +64,6 @@ export const findContactAge = ({ leader, servers }: ClusterAnswers, { id }: Foun
     )
   )
   return ages.length === 0 ? undefined : Math.min(...ages)
-}
-
-/** Returns true if some of the servers have tried to reach the member `id`, and none reaches it. */
-export const isReportedDown = (statuses: ReadonlyArray<ServerStatus>, id: string): boolean => {
-  const contacts = statuses.flatMap(({ peers = [] }) => peers.filter((peer) => peer.id === id))
-  return contacts.length > 0 && contacts.every(({ problem }) => problem !== null)
 }
 
 /** Returns "ok" or a short description of the problem that this server has, unlike the others. */

@@ -9,11 +9,12 @@
  * - The dashboard notices that it has lost its server, and forecasts the size of the store.
  * - Prometheus notices failed scrapes, and has the metrics of queues, scheduled jobs and locks.
  */
-import { faults } from "../errors/CertificateProblems.ts"
-import { lagEntriesWarn } from "../status/FollowerLag.ts"
-import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
-import { listed } from "../text/Wording.ts"
+import { faults } from "../../services/errors/CertificateProblems.ts"
+import { disputeAdvice, repairAdvice } from "../../services/status/StateComparison.ts"
+import { copyAdvice } from "../../services/text/CopiedServers.ts"
+import { listed } from "../../services/text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
+import { lagEntriesWarn } from "./FollowerLag.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
 import * as VersionProblems from "./VersionProblems.ts"
 
@@ -293,8 +294,7 @@ export const problems = {
   copied: {
     ...warn("copies", "copies"),
     text: "two processes ran as {servers} from copies of one data directory{detail}, and one was refused",
-    advice:
-      "stop the copy and delete its data directory. To use its machine for another server, give that a new id, an empty directory and --join. To move {servers}, stop it before you copy its directory",
+    advice: copyAdvice("{servers}"),
     alerts: ["TitanServerCopied"]
   },
   clocksDiffer: { ...warn("clocks", "clocks"), ...clocks, threshold: 1000, alerts: ["TitanClocksDiffer"] },
