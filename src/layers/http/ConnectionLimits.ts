@@ -28,7 +28,7 @@ import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
 import { defaultOf } from "../../services/options/MemoryLimits.ts"
-import { type Flow, heaviestFirst, Shares } from "../../services/scheduling/Flows.ts"
+import { heaviestFirst, Shares, type Team } from "../../services/scheduling/Teams.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 import { requestPath } from "./RequestUrl.ts"
@@ -174,13 +174,13 @@ export class Connections {
   readonly #byStream = new WeakMap<Socket, Entry>()
   readonly #surplus = new LinkedSet<Entry>()
   readonly #counts: Record<Kind, number> = { client: 0, surplus: 0, peer: 0 }
-  readonly #teamOfToken: (authorization: string) => Flow
-  readonly #teams = new WeakMap<Socket, Flow>()
+  readonly #teamOfToken: (authorization: string) => Team
+  readonly #teams = new WeakMap<Socket, Team>()
   readonly #shares = new Shares()
   #refused = 0
   #cut = 0
 
-  constructor(limits: Limits, now: () => number, teamOfToken: (authorization: string) => Flow = () => undefined) {
+  constructor(limits: Limits, now: () => number, teamOfToken: (authorization: string) => Team = () => undefined) {
     this.#teamOfToken = teamOfToken
     this.limits = limits
     this.#now = now
@@ -250,7 +250,7 @@ export class Connections {
     return true
   }
 
-  teamOf(stream: Socket): Flow {
+  teamOf(stream: Socket): Team {
     return this.#teams.get(stream)
   }
 

@@ -3,7 +3,7 @@
  * Above the limit, the team that holds the most data loses its largest connection.
  */
 import type { Socket } from "node:net"
-import { type Flow, heaviestFirst } from "../../services/scheduling/Flows.ts"
+import { heaviestFirst, type Team } from "../../services/scheduling/Teams.ts"
 
 interface Held {
   readonly socket: Socket
@@ -14,10 +14,10 @@ interface Held {
 export class MemoryBudget {
   readonly #bytesMax: number
   readonly #connections = new Set<Held>()
-  readonly #teamOf: (socket: Socket) => Flow
+  readonly #teamOf: (socket: Socket) => Team
   #bytes = 0
 
-  constructor(bytesMax: number, teamOf: (socket: Socket) => Flow = () => undefined) {
+  constructor(bytesMax: number, teamOf: (socket: Socket) => Team = () => undefined) {
     this.#teamOf = teamOf
     this.#bytesMax = bytesMax
   }

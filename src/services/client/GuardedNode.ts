@@ -4,7 +4,7 @@
  *
  * The state machine names the role that a request needs (`roleFor`). If the token is limited to
  * parts of the data, the machine must also permit the request (`permit`). The node then counts
- * the request against the share of the token's team (`../scheduling/Flows.ts`).
+ * the request against the share of the token's team (`../scheduling/Teams.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -17,7 +17,7 @@ import * as RequiredRoles from "../machine/interface/RequiredRoles.ts"
 import * as Rights from "../machine/interface/Rights.ts"
 import type { Service } from "../node/NodeService.ts"
 import type { OwnedRequests } from "../node/requests/NodeRequests.ts"
-import { CurrentFlow, type Flow } from "../scheduling/Flows.ts"
+import { CurrentTeam, type Team } from "../scheduling/Teams.ts"
 import { visibleStatus } from "./VisibleStatus.ts"
 
 type OrForbidden<T> = T extends Effect.Effect<infer A, infer E> ? Effect.Effect<A, E | Forbidden>
@@ -56,8 +56,7 @@ export interface Holder {
 
 const isLimited = (holder: Holder): holder is Holder & Rights.Caller => holder.rights !== undefined
 
-/** Each team is one flow. */
-export const teamOf = (holder: Holder | undefined): Flow =>
+export const teamOf = (holder: Holder | undefined): Team =>
   holder !== undefined && isLimited(holder) ? holder.name : undefined
 
 /** Refusals of a limited token always have a part, by which clients tell them from a bad token. */
@@ -159,7 +158,7 @@ const same = (reply: Uint8Array): Uint8Array => reply
 const asTeamOf = (holder: () => Holder | undefined) => <A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.suspend(() => {
     const team = teamOf(holder())
-    return team === undefined ? request : Effect.provideService(request, CurrentFlow, team)
+    return team === undefined ? request : Effect.provideService(request, CurrentTeam, team)
   })
 
 /** A token that may not write everything has only the sessions of its name. */
@@ -222,7 +221,7 @@ export const make = (node: Service, holder: () => Holder | undefined): GuardedNo
         if (permitted instanceof Forbidden) return Stream.fail(permitted)
         const messages = node.subscribe(permitted)
         const team = teamOf(holder())
-        return team === undefined ? messages : Stream.provideService(messages, CurrentFlow, team)
+        return team === undefined ? messages : Stream.provideService(messages, CurrentTeam, team)
       }),
     reconfigure: (changes) => asAdmin(node.reconfigure(changes)),
     previewReconfigure: (changes) => asAdmin(node.previewReconfigure(changes)),

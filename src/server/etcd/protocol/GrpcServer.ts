@@ -10,7 +10,7 @@ import * as Stream from "effect/Stream"
 import type { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
 import { defaultOf } from "../../../services/options/MemoryLimits.ts"
-import type { Flow } from "../../../services/scheduling/Flows.ts"
+import type { Team } from "../../../services/scheduling/Teams.ts"
 import * as Http2 from "../../http2/Connection.ts"
 import * as Hpack from "../../http2/Hpack.ts"
 import { MemoryBudget } from "../../http2/MemoryBudget.ts"
@@ -232,7 +232,7 @@ export interface GrpcServer {
 export interface Teams {
   /** Gets the headers of each call. Closes a connection beyond the share, and returns false. */
   readonly claim: (socket: Socket, header: (name: string) => string | undefined) => boolean
-  readonly teamOf: (socket: Socket) => Flow
+  readonly teamOf: (socket: Socket) => Team
 }
 
 const refuseType: Http2.Accept = (_, stream) => {

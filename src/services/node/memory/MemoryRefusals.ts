@@ -2,20 +2,20 @@
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
-import type { Flow } from "../../scheduling/Flows.ts"
+import type { Team } from "../../scheduling/Teams.ts"
 import { describeAs, type Limit, statesAdvice, statesWords, withParts } from "../../status/Limit.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */
-export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, flow: Flow): DiskFull => {
+export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, team: Team): DiskFull => {
   const { stateInHeap, statesInHeap } = nodeHooks
   const user = statesInHeap === undefined ? stateInHeap : statesInHeap.claimOf(command)?.user
-  const parts = flow === undefined ? user?.parts?.() ?? [] : []
+  const parts = team === undefined ? user?.parts?.() ?? [] : []
   if (parts.length === 0) return new DiskFull({ isStoreFull: true })
   return new DiskFull({ isStoreFull: true, detail: withParts(storeFullText, parts) })
 }
 
-export const ofHeap = (limit: Limit, flow: Flow): DiskFull => {
+export const ofHeap = (limit: Limit, team: Team): DiskFull => {
   const use = describeAs(statesWords, limit)
-  const advice = withParts(statesAdvice(limit), flow === undefined ? limit.parts : [])
+  const advice = withParts(statesAdvice(limit), team === undefined ? limit.parts : [])
   return new DiskFull({ isStoreFull: true, detail: `the command has no room, because ${use}; ${advice}` })
 }

@@ -1,25 +1,25 @@
 /**
- * The reads of flows (`../../scheduling/Flows.ts`) that are ready to be answered. The apply loop
- * answers a slice for each flow in turn, and applies commands between two rounds. So the reads of
- * one flow delay others by one slice, however many they are. After slow commands, the rounds go on
+ * The reads of teams (`../../scheduling/Teams.ts`) that are ready to be answered. The apply loop
+ * answers a slice for each team in turn, and applies commands between two rounds. So the reads of
+ * one team delay others by one slice, however many they are. After slow commands, the rounds go on
  * for as long as those took, because reads would otherwise starve.
  */
 import type { RequestId } from "../../../domain/Event.ts"
 import { LinkedSet } from "../../../support/LinkedMap.ts"
 import type { ReadContext } from "../../machine/interface/Requests.ts"
-import type { Flow } from "../../scheduling/Flows.ts"
+import type { Team } from "../../scheduling/Teams.ts"
 
 export interface ReadyRead {
   readonly id: RequestId
   readonly present: ReadContext
-  readonly flow: Flow
+  readonly team: Team
 }
 
 /** A slice ends after this time, in milliseconds, unless the apply loop ends it earlier. */
 const sliceMs = 5
 
 export class FairReads {
-  readonly #queues = new Map<Flow, LinkedSet<ReadyRead>>()
+  readonly #queues = new Map<Team, LinkedSet<ReadyRead>>()
   readonly #now: () => number
   #dueUntilMs = -Infinity
 
@@ -43,20 +43,20 @@ export class FairReads {
   }
 
   add(read: ReadyRead): void {
-    const queue = this.#queues.get(read.flow) ?? new LinkedSet<ReadyRead>()
-    this.#queues.set(read.flow, queue.add(read))
+    const queue = this.#queues.get(read.team) ?? new LinkedSet<ReadyRead>()
+    this.#queues.set(read.team, queue.add(read))
   }
 
-  /** Returns the next slice of each flow. A read leaves its queue when a slice yields it. */
+  /** Returns the next slice of each team. A read leaves its queue when a slice yields it. */
   round(): ReadonlyArray<Iterable<ReadyRead>> {
-    return Array.from(this.#queues, ([flow, queue]) => this.#slice(flow, queue))
+    return Array.from(this.#queues, ([team, queue]) => this.#slice(team, queue))
   }
 
-  *#slice(flow: Flow, queue: LinkedSet<ReadyRead>): Iterable<ReadyRead> {
+  *#slice(team: Team, queue: LinkedSet<ReadyRead>): Iterable<ReadyRead> {
     const endMs = this.#now() + sliceMs
     for (let { first } = queue; first !== undefined; { first } = queue) {
       queue.delete(first)
-      if (queue.size === 0) this.#queues.delete(flow)
+      if (queue.size === 0) this.#queues.delete(team)
       yield first
       if (this.#now() >= endMs) return
     }

@@ -12,7 +12,7 @@ import { Overloaded, type ProposeError, type SessionExpired, Stopped } from "../
 import * as Reply from "../../machine/encoding/Reply.ts"
 import { commandIn } from "../../machine/encoding/SchemaNotes.ts"
 import { type EarlyWork, type Ending, type NodeAccess, smallBytesMax } from "../../machine/interface/EarlyWork.ts"
-import { type Flow, Shares } from "../../scheduling/Flows.ts"
+import { Shares, type Team } from "../../scheduling/Teams.ts"
 import * as SessionContent from "../../snapshot-content/SessionContent.ts"
 import type { Storage } from "../../Storage.ts"
 import * as Timer from "../../time/Timer.ts"
@@ -59,7 +59,7 @@ const running = Exit.succeed(Reply.running)
 
 type Appending = Pick<Parts, "isStopped" | "now" | "requests" | "turns"> & Partial<Pick<Parts, "traces">>
 
-/** Passes the windows of flows by, because they would change the order of entries. */
+/** Passes the windows of teams by, because they would change the order of entries. */
 const append = (parts: Appending, asked: Asked, onEnd: Caller, release?: () => void): void => {
   if (parts.isStopped()) return onEnd(Exit.fail(new Stopped()))
   const requestId = parts.requests.proposal(parts.now(), asked.command.length, onEnd, 0, release)
@@ -105,39 +105,39 @@ export class EarlyCommands {
     return true
   }
 
-  #count(flow: Flow, bytes: number): void {
+  #count(team: Team, bytes: number): void {
     this.#bytes += bytes
-    this.#shares.add(flow, bytes)
+    this.#shares.add(team, bytes)
   }
 
-  #keep(key: string, one: Running, flow: Flow, answer: Uint8Array): void {
+  #keep(key: string, one: Running, team: Team, answer: Uint8Array): void {
     const bytes = answer.length + overheadBytes
     const forget = (): void => {
       this.#inSessions.delete(key)
-      this.#count(flow, -bytes)
+      this.#count(team, -bytes)
     }
-    this.#count(flow, bytes)
+    this.#count(team, bytes)
     one.kept = { answer, forget }
     one.sinceMs = this.#parts.now()
   }
 
-  /** `release` frees the room that the machine has reserved for the command. */
-  run(work: EarlyWork, { command, sequenced, span }: Asked, flow: Flow, caller: Caller, release?: () => void): void {
+  /** `release` frees the room that a quota has reserved for the command. */
+  run(work: EarlyWork, { command, sequenced, span }: Asked, team: Team, caller: Caller, release?: () => void): void {
     const { now, requests } = this.#parts
     const isLarge = command.length > smallBytesMax && work.isContinuation?.(command) !== true
-    if (!this.#shares.hasRoom(flow, (isLarge ? largeBytesMax : bytesMax) - this.#bytes)) {
+    if (!this.#shares.hasRoom(team, (isLarge ? largeBytesMax : bytesMax) - this.#bytes)) {
       release?.()
       return caller(Exit.fail(requests.counts.refuse(new Overloaded())))
     }
     const bytes = command.length + overheadBytes
     const key = sequenced && keyOf(sequenced)
     const one: Running = { callers: [caller], waitMs: Infinity, sinceMs: now() }
-    this.#count(flow, bytes)
+    this.#count(team, bytes)
     if (key !== undefined && this.#inSessions.set(key, one).size === 1) this.timer.arm(one.sinceMs + pollMs)
     const end = (ending: Ending, isInLog: boolean): void => {
-      this.#count(flow, -bytes)
+      this.#count(team, -bytes)
       if (key !== undefined && !isInLog && Exit.isSuccess(ending) && one.callers.length === 0) {
-        return this.#keep(key, one, flow, ending.value)
+        return this.#keep(key, one, team, ending.value)
       }
       if (key !== undefined) this.#inSessions.delete(key)
       for (const waiting of one.callers.splice(0)) waiting(ending)

@@ -8,7 +8,7 @@ import { Behind, Cut, Overloaded, type ReadError, Stopped } from "../../errors/R
 import * as KnownOptions from "../../options/KnownOptions.ts"
 import * as Reads from "../../options/Reads.ts"
 import type { Answered } from "../../options/Reads.ts"
-import { currentFlow } from "../../scheduling/Flows.ts"
+import { currentTeam } from "../../scheduling/Teams.ts"
 import { gathered } from "../waiting/BatchAnswers.ts"
 import type { Resume } from "../waiting/PendingRequests.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
@@ -30,9 +30,9 @@ export const make = (
   const read = (query: Uint8Array, submit: (requestId: number) => void): Effect.Effect<Answered, ReadError> =>
     Effect.callback((resume) => {
       if (isStopped()) return resume(Effect.fail(new Stopped()))
-      const flow = currentFlow()
-      if (requests.isFullForQuery(flow, query)) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
-      const requestId = requests.read(now(), query, resume, 0, flow)
+      const team = currentTeam()
+      if (requests.isFullForQuery(team, query)) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
+      const requestId = requests.read(now(), query, resume, 0, team)
       submit(requestId)
       return Effect.sync(() => requests.cancel(requestId))
     })
@@ -48,7 +48,7 @@ export const make = (
       const { bytesMax = Infinity, consistency = "linearizable", sharesMemory = false } = options
       const refused = Reads.refused(options, { bytesMax: true, consistency: true, sharesMemory: true }, "readAll")
       return refused ?? gathered<Uint8Array, ReadError | Cut>(requests, queries.length, (answer) => {
-        const flow = currentFlow()
+        const team = currentTeam()
         const requestIds: Array<RequestId> = []
         let bytes = 0
         const kept = (exit: Exit.Exit<Answered, ReadError>): Exit.Exit<Uint8Array, ReadError | Cut> => {
@@ -62,8 +62,8 @@ export const make = (
         const nowMs = now()
         for (const [i, query] of queries.entries()) {
           if (isStopped()) answer(Exit.fail(new Stopped()), i)
-          else if (requests.isFullForQuery(flow, query)) answer(Exit.fail(requests.counts.refuse(new Overloaded())), i)
-          else requestIds.push(requests.read(nowMs, query, resume, i, flow))
+          else if (requests.isFullForQuery(team, query)) answer(Exit.fail(requests.counts.refuse(new Overloaded())), i)
+          else requestIds.push(requests.read(nowMs, query, resume, i, team))
         }
         if (requestIds.length > 0) offer({ _tag: "Read", requestIds, by: readBy[consistency] })
         return requestIds

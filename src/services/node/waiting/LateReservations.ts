@@ -1,5 +1,5 @@
 /**
- * Keeps the room that a machine has reserved for commands whose callers no longer wait. Such a
+ * Keeps the room that quotas have reserved for commands whose callers no longer wait. Such a
  * command is in the log, and takes its room when a slow disk or state machine has caught up.
  */
 import type { EntryId } from "../../../domain/Entry.ts"

@@ -1,9 +1,9 @@
 /**
- * Paces the commands of each flow (`../../scheduling/Flows.ts`) on a leader.
+ * Paces the commands of each team (`../../scheduling/Teams.ts`) on a leader.
  *
  * The log is one queue for all, so a command waits until every earlier one is written, replicated
- * and applied. A flow therefore has only a small window of commands in the log that are not applied
- * yet. Its further commands wait here, in their order, while those of other flows pass them.
+ * and applied. A team therefore has only a small window of commands in the log that are not applied
+ * yet. Its further commands wait here, in their order, while those of other teams pass them.
  *
  * A command in the log keeps its part of the window even if its caller gives up. Otherwise a client
  * that times out and retries would fill the log faster the slower the server is.
@@ -14,11 +14,11 @@ import type { Event, Proposal, RequestId } from "../../../domain/Event.ts"
 import * as Log from "../../../domain/Log.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
 import { LinkedSet } from "../../../support/LinkedMap.ts"
-import { Shares } from "../../scheduling/Flows.ts"
 import { inSlices } from "../../scheduling/Slices.ts"
+import { Shares } from "../../scheduling/Teams.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 
-/** The window of a flow, in bytes. A larger command goes alone. */
+/** The window of a team, in bytes. A larger command goes alone. */
 const windowBytes = 2 << 20
 
 /** A command counts as so many bytes besides its own, which limits the number of short ones. */
@@ -39,7 +39,7 @@ interface Parts {
   readonly run: (effect: Effect.Effect<void>) => void
 }
 
-/** The entries and bytes that each flow has added to the log while a snapshot is written. */
+/** The entries and bytes that each team has added to the log while a snapshot is written. */
 interface Growth {
   readonly after: NodeState["snapshot"]
   readonly entries: Shares
@@ -48,7 +48,7 @@ interface Growth {
 
 export class WritePacing {
   readonly #parts: Parts
-  /** Only flows with waiting commands have a queue. */
+  /** Only teams with waiting commands have a queue. */
   readonly #queues = new Map<string, LinkedSet<Proposal>>()
   /** The number of waiting attempts of each command of a session. */
   readonly #attempts = new Map<string, number>()
@@ -65,18 +65,18 @@ export class WritePacing {
     return this.#attempts.has(keyOf(sequenced))
   }
 
-  /** Proposes the commands of a flow as far as its window allows. The others wait. */
-  add(flow: string, proposals: ReadonlyArray<Proposal>): void {
+  /** Proposes the commands of a team as far as its window allows. The others wait. */
+  add(team: string, proposals: ReadonlyArray<Proposal>): void {
     const { requests, state } = this.#parts
-    const queue = this.#queues.get(flow) ?? new LinkedSet<Proposal>()
-    this.#queues.set(flow, queue)
+    const queue = this.#queues.get(team) ?? new LinkedSet<Proposal>()
+    this.#queues.set(team, queue)
     for (const proposal of proposals) {
       queue.add(proposal)
       this.#countAttempt(proposal, 1)
       requests.keep(proposal.requestId, false)
       requests.onEnd(proposal.requestId, () => this.#remove(queue, proposal))
     }
-    this.#advance(state(), flow, queue)
+    this.#advance(state(), team, queue)
   }
 
   /** Called after each turn. A leader has one after each applied batch, and with each heartbeat. */
@@ -98,26 +98,26 @@ export class WritePacing {
       return late.length > 0
     }
     if (late.length > 0) run(inSlices(refuseSlice))
-    for (const [flow, queue] of this.#queues) this.#advance(state, flow, queue)
+    for (const [team, queue] of this.#queues) this.#advance(state, team, queue)
   }
 
   /** A server that does not lead passes all commands on, and the core refuses them. */
-  #advance(state: NodeState, flow: string, queue: LinkedSet<Proposal>): void {
+  #advance(state: NodeState, team: string, queue: LinkedSet<Proposal>): void {
     const { offer, requests } = this.#parts
     const growth = this.#growthIn(state)
     const proposals: Array<Proposal> = []
     for (let { first } = queue; first !== undefined; { first } = queue) {
       const size = sizeOf(first)
-      if (isLeader(state) && !this.#fits(state, flow, size)) break
+      if (isLeader(state) && !this.#fits(state, team, size)) break
       this.#remove(queue, first)
       requests.keep(first.requestId, true)
-      this.#count(flow, size)
-      requests.onEnd(first.requestId, () => this.#count(flow, -size))
-      growth?.entries.add(flow, 1)
-      growth?.bytes.add(flow, size)
+      this.#count(team, size)
+      requests.onEnd(first.requestId, () => this.#count(team, -size))
+      growth?.entries.add(team, 1)
+      growth?.bytes.add(team, size)
       proposals.push(first)
     }
-    if (queue.size === 0) this.#queues.delete(flow)
+    if (queue.size === 0) this.#queues.delete(team)
     if (proposals.length > 0) offer({ _tag: "Propose", proposals })
   }
 
@@ -133,12 +133,12 @@ export class WritePacing {
     else this.#attempts.set(key, count)
   }
 
-  #count(flow: string, bytes: number): void {
-    this.#inFlight.add(flow, bytes)
+  #count(team: string, bytes: number): void {
+    this.#inFlight.add(team, bytes)
     this.#inFlightBytes += bytes
   }
 
-  /** Flows share the room in the log only during a snapshot, whose end is sure to make new room. */
+  /** Teams share the room in the log only during a snapshot, whose end is sure to make new room. */
   #growthIn({ isTakingSnapshot, snapshot }: NodeState): Growth | undefined {
     if (!isTakingSnapshot) this.#growth = undefined
     else if (this.#growth?.after !== snapshot) {
@@ -147,15 +147,15 @@ export class WritePacing {
     return this.#growth
   }
 
-  #fits({ log, role, settings }: LeaderState, flow: string, size: number): boolean {
+  #fits({ log, role, settings }: LeaderState, team: string, size: number): boolean {
     const growth = this.#growth
     const hasRoomInLog = growth === undefined || (
-      growth.entries.hasRoom(flow, settings.logEntriesMax - Log.length(log))
-      && growth.bytes.hasRoom(flow, settings.logBytesMax - log.bytes - size)
+      growth.entries.hasRoom(team, settings.logEntriesMax - Log.length(log))
+      && growth.bytes.hasRoom(team, settings.logBytesMax - log.bytes - size)
     )
     if (!hasRoomInLog) return false
-    const held = this.#inFlight.of(flow)
+    const held = this.#inFlight.of(team)
     const free = settings.uncommittedBytesMax - Math.max(role.uncommittedBytes, this.#inFlightBytes)
-    return held === 0 || (held + size <= windowBytes && this.#inFlight.hasRoom(flow, free - size))
+    return held === 0 || (held + size <= windowBytes && this.#inFlight.hasRoom(team, free - size))
   }
 }

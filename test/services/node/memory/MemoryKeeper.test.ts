@@ -13,7 +13,7 @@ import { visibleStatus } from "../../../../src/services/client/VisibleStatus.ts"
 import type { CommandContext } from "../../../../src/services/named-machines/PlainContext.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
-import { CurrentFlow } from "../../../../src/services/scheduling/Flows.ts"
+import { CurrentTeam } from "../../../../src/services/scheduling/Teams.ts"
 import { requestTo } from "../../../../src/services/StateMachine.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others, settled } from "../../cluster.ts"
@@ -68,7 +68,7 @@ it.effect("a machine in a full heap is named, and refused until it shrinks, even
     yield* collect(760_000)
     assert.match(yield* refusal(add(1)), /heap of n.*In use: [\d.]+ KiB for machine:orders/)
     assert.deepInclude(yield* limit, { max: 750_000, isReached: true })
-    assert.notInclude(yield* refusal(Effect.provideService(add(1), CurrentFlow, "shop")), "orders")
+    assert.notInclude(yield* refusal(Effect.provideService(add(1), CurrentTeam, "shop")), "orders")
     assert.notInclude(JSON.stringify(visibleStatus(yield* node.status, { name: "shop", rights: [] }).limits), "orders")
     yield* whileTimePasses(Effect.andThen(add(10, "small"), add(0)))
     yield* TestClock.adjust(1000)
