@@ -25,13 +25,13 @@ export interface VersionSchemas {
   readonly convert: (command: Uint8Array, from: number, to: number) => Uint8Array
 }
 
-export interface ServedDialects extends VersionSchemas {
+export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
 }
 
 /** The members of a machine that decide how its requests are checked. */
 export interface Addressee {
-  readonly nodeHooks?: { readonly versionSchemas?: ServedDialects }
+  readonly nodeHooks?: { readonly versionSchemas?: ServedSchemas }
   readonly format?: { readonly command: unknown; readonly wrapper?: unknown } | undefined
   readonly query: object
 }

@@ -3,12 +3,12 @@ import * as Schema from "effect/Schema"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
-import type { AnySchema, ServedDialects, VersionSchema, VersionSchemas } from "../interface/VersionSchemas.ts"
+import type { AnySchema, ServedSchemas, VersionSchema, VersionSchemas } from "../interface/VersionSchemas.ts"
 
 export type * from "../interface/VersionSchemas.ts"
 
 /** Returns the schemas of a machine with a single version. */
-export const only = (versionSchema: VersionSchema): ServedDialects => ({
+export const only = (versionSchema: VersionSchema): ServedSchemas => ({
   all: [versionSchema],
   convert: (command) => command,
   running: () => versionSchema.version

@@ -46,7 +46,7 @@ const offerOf = (versionSchemas: Layouts.VersionSchemas, kind: Layouts.Kind, lay
 type Messages = Stream.Stream<Uint8Array, SubscriptionFailed>
 
 export class Translator {
-  readonly #versionSchemas: Layouts.ServedDialects
+  readonly #versionSchemas: Layouts.ServedSchemas
   readonly #oldest: Layouts.VersionSchema
   readonly #withRoles: ReadonlyArray<
     { readonly versionSchema: Layouts.VersionSchema; readonly rules: Pick<Service, "roleFor"> }
@@ -54,7 +54,7 @@ export class Translator {
   readonly #isWrapped: Readonly<Record<Layouts.Kind, boolean>>
   readonly #offers: Readonly<Record<Layouts.Kind, Array<Offer>>> = { command: [], query: [], events: [] }
 
-  constructor(versionSchemas: Layouts.ServedDialects, { format, query }: Layouts.Addressee) {
+  constructor(versionSchemas: Layouts.ServedSchemas, { format, query }: Layouts.Addressee) {
     this.#versionSchemas = versionSchemas
     this.#oldest = versionSchemas.all[0]
     this.#withRoles = versionSchemas.all
