@@ -13,6 +13,9 @@ import * as Quorum from "./Quorum.ts"
 import type { DiskWait, SlowSpell } from "./Role.ts"
 import { diskStallMs } from "./Settings.ts"
 
+/** A write to the log is slow if it takes longer. */
+export const slowWriteMs = 100
+
 /** A delay that ends sooner is a hiccup. */
 const patienceMs = 2000
 

@@ -4,11 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { slowWriteMs } from "../../domain/DiskWaits.ts"
 import * as Histogram from "../../services/observation/Histogram.ts"
 import type { Measures } from "../../services/observation/Measures.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
 import { clockOffset } from "../health/Judge.ts"
-import { type Counted, problems, slowWriteMs, windowMinutes } from "../health/Problems.ts"
+import { type Counted, problems, windowMinutes } from "../health/Problems.ts"
 import type { EventLoop } from "../metrics/EventLoop.ts"
 
 /** Facts that the node doesn't know. The counters begin at the start. */

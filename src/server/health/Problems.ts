@@ -9,6 +9,7 @@
  * - The dashboard notices that it has lost its server, and forecasts the size of the store.
  * - Prometheus notices failed scrapes, and has the metrics of queues, scheduled jobs and locks.
  */
+import { slowWriteMs } from "../../domain/DiskWaits.ts"
 import { faults } from "../../services/errors/CertificateProblems.ts"
 import { disputeAdvice, repairAdvice } from "../../services/status/StateComparison.ts"
 import { copyAdvice } from "../../services/text/CopiedServers.ts"
@@ -50,9 +51,6 @@ export const windowMinutes = {
 } as const
 
 export type Counted = keyof typeof windowMinutes
-
-/** A write to the log is slow if it takes longer. */
-export const slowWriteMs = 100
 
 const lately = (name: Counted): string => `in the last ${windowMinutes[name]} minutes`
 

@@ -5,10 +5,10 @@
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as DiskWaits from "../../../domain/DiskWaits.ts"
+import { slowWriteMs } from "../../../domain/DiskWaits.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, knownLeader, listPeers, type NodeState } from "../../../domain/NodeState.ts"
 import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
-import { slowWriteMs } from "../../health/Problems.ts"
 import { type Applicant, ownPriority } from "./HandOverStep.ts"
 import * as PeerNotes from "./PeerNotes.ts"
 
