@@ -89,7 +89,7 @@ export class Quotas {
     this.counted = this.#all.flatMap(({ all, workers }) => [all, workers])
   }
 
-  /** See `StateMachine.reserveQuota`. */
+  /** See `NodeHooks.reserveQuota`. */
   reserve(state: State, command: Uint8Array): Reservation {
     const { changes, isWork, leaseOwner, markOwner } = estimate(state, command, this.#extension)
     if (leaseOwner !== undefined) return this.#reserveLease(state, leaseOwner)

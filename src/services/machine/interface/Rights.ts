@@ -7,7 +7,7 @@
  * ```
  *
  * `%` and two hexadecimal digits stand for a byte of UTF-8, as in a URL. The state machine decides
- * which requests a right permits (`StateMachine.permit`).
+ * which requests a right permits (`NodeHooks.permit`).
  */
 import { Forbidden, type Role, roles } from "../../errors/RaftErrors.ts"
 import { databaseOf } from "../../status/MachineStatus.ts"

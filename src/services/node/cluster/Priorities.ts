@@ -5,7 +5,6 @@
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as DiskWaits from "../../../domain/DiskWaits.ts"
-import { slowWriteMs } from "../../../domain/DiskWaits.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, knownLeader, listPeers, type NodeState } from "../../../domain/NodeState.ts"
 import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
@@ -52,7 +51,7 @@ const nextHold = (hold: Hold, state: NodeState, nowMs: number): Hold | undefined
 
 /** Returns true if a follower's disk is slow, and much slower than this leader's. */
 const isSlow = (state: NodeState, { writeMs }: Told): boolean =>
-  isLeader(state) && writeMs >= Math.max(slowWriteMs, 2 * DiskWaits.tookMs(state, state.id))
+  isLeader(state) && writeMs >= Math.max(DiskWaits.slowWriteMs, 2 * DiskWaits.tookMs(state, state.id))
 
 interface Heard extends Told {
   readonly atMs: number

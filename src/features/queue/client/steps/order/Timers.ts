@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import { createHash } from "node:crypto"
 import { briefWaitMs, notedFiringsMax, overlapMs, timelyWakesMax, timeMax, timerStayMs } from "../../../model/Limits.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
-import { type Entry, type Gate, Timeline, type TimerFact } from "../records/History.ts"
+import { type Gate, Timeline, type TimerFact } from "../records/History.ts"
 import type { Wait } from "./OpenWaits.ts"
 
 export interface Timer {
@@ -54,7 +54,8 @@ export class Timers {
   hasFired = false
   /** The age of the latest event that the replay has repeated. */
   behindMs = 0
-  #unnotedMs: number | undefined
+  /** The history gets these only once the handler has a timer. */
+  readonly #times: Array<TimerFact> = []
   #hasTimers = false
 
   constructor(clock: LeaderClock) {
@@ -67,7 +68,7 @@ export class Timers {
 
   /** True if the history must get facts before the next call starts. */
   get hasNews(): boolean {
-    return this.#facts.length > 0 || (this.#hasTimers && this.#unnotedMs !== undefined)
+    return this.#facts.length > 0 || (this.#hasTimers && this.#times.length > 0)
   }
 
   load(timeline: Timeline): Effect.Effect<unknown> {
@@ -75,7 +76,7 @@ export class Timers {
     return Effect.map(this.#clock.nowMs, (nowMs) => {
       this.#offsetMs = nowMs - this.#clock.elapsedMs
       this.#hasTimers = timeline.timers.size > 0
-      this.noteOutcome({ position: -1 })
+      this.#noteOutcome("")
     })
   }
 
@@ -88,17 +89,17 @@ export class Timers {
   }
 
   /** Shows the recorded time of a stored outcome. Without one, it records the present time. */
-  noteOutcome(stored?: Pick<Entry, "position">): void {
-    const { entries, tail } = this.#timeline
-    const timeMs = stored && (entries[stored.position + 1]?.gate ?? tail).timeMs
+  #noteOutcome(call: string): void {
+    // The failure of a call may have been reopened since.
+    const timeMs = call === "" || this.#timeline.entryOf.has(call) ? this.#timeline.times.get(call) : undefined
     this.#showTime(timeMs)
-    this.#unnotedMs = timeMs === undefined ? this.#nowMs : undefined
+    if (timeMs === undefined) this.#times.push(["time", call, this.#nowMs])
   }
 
   noteEnd(call: string, isInterrupted: boolean): void {
     this.noteCall(`end ${call}`)
     this.hasFired &&= isInterrupted
-    if (!isInterrupted) this.noteOutcome(this.#timeline.entryOf.get(call))
+    if (!isInterrupted) this.#noteOutcome(call)
   }
 
   noteCall(event: string): void {
@@ -208,10 +209,7 @@ export class Timers {
   /** Returns the facts that the history lacks. */
   takeFacts(): ReadonlyArray<TimerFact> {
     for (const timer of this.#unnoted) this.#note(timer)
-    if (this.#hasTimers && this.#unnotedMs !== undefined) {
-      this.#facts.push(["time", "", this.#unnotedMs])
-      this.#unnotedMs = undefined
-    }
+    if (this.#hasTimers) this.#facts.push(...this.#times.splice(0))
     return this.#facts.splice(0)
   }
 

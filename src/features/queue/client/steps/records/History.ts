@@ -20,8 +20,8 @@ export type Jump = readonly [from: string, to: string]
 export type TimerFact =
   | readonly [kind: "begun", timer: string, ms: number, place: string]
   | readonly [kind: "fired", timer: string, atMs: number]
-  /** The handler has begun, or has got the latest outcome. */
-  | readonly [kind: "time", unused: "", atMs: number]
+  /** The handler has got the outcome of a call. An empty call stands for its start. */
+  | readonly [kind: "time", call: string, atMs: number]
   /** The job has left its worker while the timer was pending. */
   | readonly [kind: "due", timer: string, dueMs: number]
   /** The handler has interrupted a call after a timer had fired. */
@@ -87,8 +87,6 @@ export interface Gate {
   readonly dropped: Array<string>
   /** The time of the latest note with `slowMs`. */
   slowAtMs?: number
-  /** The time at which a handler with timers got the previous outcome. */
-  timeMs?: number
   /** True with records of format 1, whose calls may be inside of a step or behind an error. */
   isGuessed?: boolean
   slowMs: number
@@ -126,6 +124,8 @@ export class Timeline {
   readonly patches = new Map<string, boolean>()
   /** The timers that notes list, by their names and by their places. */
   readonly timers = new Map<string, StoredTimer>()
+  /** The times at which a handler with timers has got its outcomes, by their calls. */
+  readonly times = new Map<string, number>()
   /** The patches for which each run must ask. */
   readonly requiredPatches = new Set<string>()
   /** The timers for which the job has left since its last outcome, one list for each time. */
@@ -202,7 +202,7 @@ export class Timeline {
     for (const [kind, name, ms, place] of timers) {
       const timer = this.timers.get(name)
       if (kind === "dropped") this.unseen.add(name)
-      else if (kind === "time") this.tail.timeMs ??= ms
+      else if (kind === "time") this.times.set(name, ms)
       else if (kind === "begun") this.timers.set(name, { name, ms }).set(place, { name, ms })
       else if (timer !== undefined) timer[kind] = ms
       if (kind === "fired" || kind === "dropped") this.tail[kind].push(name)

@@ -160,8 +160,9 @@ it.effect("a replay shows the time at which a late run has got its outcome", () 
   simulated(Effect.gen(function*() {
     const cluster = yield* TestCluster.TestCluster
     const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      const startMs = yield* Effect.tap(Clock.currentTimeMillis, job.step("first", Effect.void))
       yield* Effect.timeout(job.sleep("offer", 5000), hour)
-      const isLate = (yield* Clock.currentTimeMillis) > 15_000
+      const isLate = (yield* Clock.currentTimeMillis) - startMs > 15_000
       yield* Effect.andThen(job.sleep("nap", 5000), step(isLate ? "refund" : "ship"))
     }))
     yield* Effect.all([TestClock.adjust(3000), cluster.crash("n1"), TestClock.adjust(15_000), cluster.restart("n1")])
