@@ -244,7 +244,8 @@ export class Sequencer {
   }
 
   readonly load = Effect.fnUntraced(function*(this: Sequencer) {
-    const timeline = yield* this.#timeline
+    const loading = this.#timeline
+    const timeline = yield* loading
     if (this.#course.recordsAll) yield* this.timers.load(timeline)
     return this.#replay = new Replay(timeline, this.#calls, this.#run.clock.elapsedMs)
   })
