@@ -47,24 +47,27 @@ const frame = (kind: number, id: number, bodyBytes: number): Buffer => {
 const idBytes = 4
 const bodyAt = headBytes + idBytes
 
+const writeItems = (bytes: Buffer, from: number, items: ReadonlyArray<Uint8Array>): number =>
+  items.reduce((at, item) => ByteLists.writeItem(bytes, at, item), from)
+
 export const readId = (body: Uint8Array): number => readU32(body, 0)
 
 /** Encodes commands. They are all in the same session, or all without one. */
 export const propose = (id: number, asked: ReadonlyArray<Asked>): Buffer => {
   const session = asked[0]?.sequenced
-  let size = idBytes + 12
-  for (const { command: { length } } of asked) size += (session === undefined ? 4 : 10) + length
+  const fieldBytes = session === undefined ? 4 : 10
+  const size = asked.reduce((sum, { command }) => sum + fieldBytes + command.length, idBytes + 12)
   const bytes = frame(kinds.propose, id, size)
   bytes.writeUIntBE(session?.session ?? 0, bodyAt, 6)
   bytes.writeUIntBE(session?.firstUnanswered ?? 0, bodyAt + 6, 6)
   let at = bodyAt + 12
-  for (const { command, sequenced } of asked) {
+  asked.forEach(({ command, sequenced }) => {
     if (session !== undefined) {
       bytes.writeUIntBE(sequenced?.sequence ?? 0, at, 6)
       at += 6
     }
     at = ByteLists.writeItem(bytes, at, command)
-  }
+  })
   return bytes
 }
 
@@ -96,8 +99,7 @@ export const readCommands = (body: Uint8Array): ReadonlyArray<Asked> => {
 export const read = (id: number, queries: ReadonlyArray<Uint8Array>, consistency: Consistency): Buffer => {
   const bytes = frame(kinds.read, id, idBytes + 1 + ByteLists.encodedSize(queries))
   bytes[bodyAt] = consistencies.indexOf(consistency)
-  let at = bodyAt + 1
-  for (const query of queries) at = ByteLists.writeItem(bytes, at, query)
+  writeItems(bytes, bodyAt + 1, queries)
   return bytes
 }
 
@@ -128,8 +130,7 @@ const answers = <F>(failure: Schema.Codec<F, unknown>) => {
       const isWhole = failures.length === 0 && defects.length === 0
       const json = isWhole ? none : new TextEncoder().encode(codec().encode({ failures, defects }))
       const bytes = frame(kinds.answers, id, idBytes + 4 + json.length + ByteLists.encodedSize(results))
-      let at = ByteLists.writeItem(bytes, bodyAt, json)
-      for (const result of results) at = ByteLists.writeItem(bytes, at, result)
+      writeItems(bytes, ByteLists.writeItem(bytes, bodyAt, json), results)
       return bytes
     },
     decode: (body: Uint8Array): Answers<F> => {
