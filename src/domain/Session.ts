@@ -35,14 +35,10 @@ import { NumberedMap } from "../support/NumberedMap.ts"
 import type { LogIndex, Payload, Sequenced, SessionId } from "./Entry.ts"
 
 /**
- * The answer to a command. It has no result until the state machine has executed the command, which
- * happens in log order.
+ * The result of a command. Until the state machine has executed the command's batch, the position
+ * of its entry in that batch stands for the result. So a command needs no record of its own.
  */
-export interface Answer {
-  readonly session: SessionId
-  readonly sequence: number
-  result: Uint8Array | undefined
-}
+export type Answer = Uint8Array | number
 
 interface Session {
   readonly id: SessionId
@@ -96,14 +92,6 @@ const answerOverheadBytes = 64
  */
 export const sequenceMax = 2 ** 48 - 1
 
-export type Admitted =
-  /** Execute the command, and pass its result to `keep`. */
-  | { readonly _tag: "Execute"; readonly answer: Answer }
-  /** The command was executed before, or is earlier in the same batch. */
-  | { readonly _tag: "Answered"; readonly answer: Answer }
-  /** The table no longer knows the command, so it is not executed. */
-  | { readonly _tag: "Expired" }
-
 /** A session as a snapshot holds it. */
 export interface SavedSession {
   readonly id: SessionId
@@ -144,12 +132,14 @@ export const nothingSaved: Saved = { timeMs: 0, timeoutMs: 0, sessions: [] }
 
 const answerBytes = (result: Uint8Array): number => answerOverheadBytes + result.length
 
+const resultOf = (answer: Answer | undefined): Uint8Array => typeof answer === "object" ? answer : noBytes
+
 const saved = ({ answers, firstKept, id, lastUsedMs, owner }: Session): SavedSession => ({
   id,
   ...(owner === undefined ? {} : { owner }),
   lastUsedMs,
   firstKept,
-  answers: Array.from(answers, ([sequence, { result = noBytes }]) => ({ sequence, result }))
+  answers: Array.from(answers, ([sequence, answer]) => ({ sequence, result: resultOf(answer) }))
     .toSorted((a, b) => a.sequence - b.sequence)
 })
 
@@ -175,9 +165,7 @@ export class Sessions {
   /** Adds a session of a snapshot. They must be in the order of their last use. */
   restore({ answers, firstKept, id, lastUsedMs, owner }: SavedSession): void {
     const bytes = answers.reduce((sum, { result }) => sum + answerBytes(result), 0)
-    const known = new NumberedMap<Answer>(
-      answers.map(({ result, sequence }) => [sequence, { session: id, sequence, result }])
-    )
+    const known = new NumberedMap<Answer>(answers.map(({ result, sequence }) => [sequence, result]))
     this.#sessions.set(id, { id, owner, lastUsedMs, firstKept, answers: known, bytes, captures: 0 })
     if (bytes > sessionBytesMax) this.#oversized.add(id)
     this.#bytes += bytes
@@ -231,7 +219,7 @@ export class Sessions {
 
   /** Returns `undefined` for a session that has no owner or is not in the table. */
   ownerOf(id: SessionId): string | undefined {
-    return this.#sessions.get(id)?.owner
+    return this.#find(id)?.owner
   }
 
   /** Opens a session, whose id is the index of its entry. */
@@ -252,7 +240,7 @@ export class Sessions {
 
   /** Returns whether a command would be executed, and not answered from the table or refused. */
   isNew({ sequence, session: id }: Sequenced): boolean {
-    const session = this.#sessions.get(id)
+    const session = this.#find(id)
     return session !== undefined && sequence >= session.firstKept && !session.answers.has(sequence)
   }
 
@@ -268,31 +256,29 @@ export class Sessions {
     }
   }
 
-  /** Decides whether a command of a session, which is now applied, must be executed. */
-  admit({ firstUnanswered, sequence, session: id }: Sequenced, timeMs: number): Admitted {
+  /**
+   * Returns the answer to the command at `position` of the batch that is now applied. If that is
+   * `position` itself, the command is new: execute it, and pass its result to `keep`.
+   */
+  admit({ firstUnanswered, sequence, session: id }: Sequenced, timeMs: number, position: number): Answer | "Expired" {
     this.#passTime(timeMs)
     const session = this.#use(id)
-    if (session === undefined) return { _tag: "Expired" }
+    if (session === undefined) return "Expired"
     // A command cannot claim that it was answered itself.
     this.#forget(session, Math.max(Math.min(firstUnanswered, sequence), sequence - answersMax + 1))
-    if (sequence < session.firstKept) return { _tag: "Expired" }
+    if (sequence < session.firstKept) return "Expired"
     const known = session.answers.get(sequence)
-    if (known !== undefined) return { _tag: "Answered", answer: known }
-    const answer: Answer = { session: id, sequence, result: undefined }
-    session.answers.set(sequence, answer)
-    return { _tag: "Execute", answer }
+    if (known !== undefined) return known
+    session.answers.set(sequence, position)
+    return position
   }
 
-  /**
-   * Keeps the result of a command that had to be executed. Call this in log order, and before the
-   * next capture.
-   */
-  keep(answer: Answer, result: Uint8Array): void {
-    // Set the result even if a later command of the same batch has removed the answer or its
-    // session from the table, because a caller waits for it.
-    answer.result = result
-    const session = this.#sessions.get(answer.session)
-    if (session === undefined || !session.answers.has(answer.sequence)) return
+  /** Keeps the result of a command. Call this before the next batch and the next capture. */
+  keep({ sequence, session: id }: Sequenced, result: Uint8Array): void {
+    const session = this.#find(id)
+    // The same batch may have dropped the answer or its session, or have the command twice.
+    if (session === undefined || typeof session.answers.get(sequence) !== "number") return
+    session.answers.set(sequence, result)
     session.bytes += answerBytes(result)
     if (session.bytes > sessionBytesMax) this.#oversized.add(session.id)
     this.#bytes += answerBytes(result)
@@ -304,7 +290,7 @@ export class Sessions {
    */
   trim(): void {
     for (const id of this.#oversized) {
-      const known = this.#sessions.get(id)
+      const known = this.#find(id)
       if (known !== undefined && known.bytes > sessionBytesMax) this.#trimSession(this.#own(known))
     }
     this.#oversized.clear()
@@ -318,10 +304,16 @@ export class Sessions {
     let firstKept = session.firstKept
     for (const sequence of numbers.slice(0, -1)) {
       if (bytes <= sessionBytesMax) break
-      bytes -= answerBytes(session.answers.get(sequence)?.result ?? noBytes)
+      bytes -= answerBytes(resultOf(session.answers.get(sequence)))
       firstKept = sequence + 1
     }
     this.#forget(session, firstKept)
+  }
+
+  /** Commands come in runs of one session, and only the first of a run needs a lookup. */
+  #find(id: SessionId): Session | undefined {
+    const { last } = this.#sessions
+    return last?.id === id ? last : this.#sessions.get(id)
   }
 
   /** Returns the session as an object that no capture holds. */
@@ -334,11 +326,11 @@ export class Sessions {
 
   /** Returns the session and marks it as used now. */
   #use(id: SessionId): Session | undefined {
-    const known = this.#sessions.get(id)
+    const known = this.#find(id)
     if (known === undefined) return undefined
     const session = this.#own(known)
     session.lastUsedMs = this.#timeMs
-    this.#sessions.moveToEnd(id)
+    if (session !== this.#sessions.last) this.#sessions.moveToEnd(id)
     return session
   }
 
@@ -357,9 +349,9 @@ export class Sessions {
   }
 
   #drop(session: Session, sequence: number): void {
-    const result = session.answers.get(sequence)?.result
+    const result = session.answers.get(sequence)
     session.answers.delete(sequence)
-    if (result === undefined) return
+    if (typeof result !== "object") return
     session.bytes -= answerBytes(result)
     this.#bytes -= answerBytes(result)
   }
@@ -375,8 +367,10 @@ export class Sessions {
   /** Advances the log time. It never goes back, even when the leader changes. */
   #passTime(timeMs: number): void {
     this.#timeMs = Math.max(this.#timeMs, timeMs)
-    this.#evict(({ lastUsedMs }) => this.#timeMs - lastUsedMs > this.#timeoutMs)
+    this.#evict(this.#isTimedOut)
   }
+
+  readonly #isTimedOut = ({ lastUsedMs }: Session): boolean => this.#timeMs - lastUsedMs > this.#timeoutMs
 
   /** Returns the table as it is between two batches, when every admitted command has its result. */
   capture(): Captured {

@@ -31,6 +31,11 @@ export class LinkedMap<K, V> {
     return this.#first?.value
   }
 
+  /** The value of the newest entry. */
+  get last(): V | undefined {
+    return this.#last?.value
+  }
+
   has(key: K): boolean {
     return this.#links.has(key)
   }

@@ -186,8 +186,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "apply",
     bug: "no node ever applies one of the entries",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: "this.#results.push(this.#admit(entry))",
-    replace: "this.#results.push(entry.index === 7 ? undefined : this.#admit(entry))",
+    find: "= this.#admit(entry, at)",
+    replace: "= entry.index === 7 ? undefined : this.#admit(entry, at)",
     caughtBy: "simulation",
     property: /^(?:entries are applied in order, each once|a command of a session is executed once)/
   },

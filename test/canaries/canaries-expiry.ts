@@ -15,9 +15,9 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a command of an expired session is executed as a new one",
     file: sessions,
     find: `    const session = this.#use(id)
-    if (session === undefined) return { _tag: "Expired" }`,
+    if (session === undefined) return "Expired"`,
     replace: `    const session = this.#use(id)
-    if (session === undefined) return { _tag: "Execute", answer: { session: id, sequence, result: undefined } }`,
+    if (session === undefined) return position`,
     caughtBy: "simulation",
     property: /^a command of a session is executed once, and never after the session has expired \(R4, R5\)/
   },
@@ -66,8 +66,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R5",
     bug: "sessions never expire by time",
     file: sessions,
-    find: "- lastUsedMs > this.#timeoutMs)",
-    replace: "- lastUsedMs > this.#timeoutMs * 1e9)",
+    find: "- lastUsedMs > this.#timeoutMs",
+    replace: "- lastUsedMs > this.#timeoutMs * 1e9",
     caughtBy: "simulation",
     property: /^(?:a command of a session is executed once|a snapshot has the sessions)/
   },
@@ -96,7 +96,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R5",
     bug: "the oldest session is evicted instead of the least recently used one",
     file: sessions,
-    find: "    this.#sessions.moveToEnd(id)\n",
+    find: "    if (session !== this.#sessions.last) this.#sessions.moveToEnd(id)\n",
     replace: "",
     caughtBy: "tests",
     tests: [directed],
@@ -107,8 +107,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R5",
     bug: "a session expires one millisecond too early",
     file: sessions,
-    find: "- lastUsedMs > this.#timeoutMs)",
-    replace: "- lastUsedMs >= this.#timeoutMs)",
+    find: "- lastUsedMs > this.#timeoutMs",
+    replace: "- lastUsedMs >= this.#timeoutMs",
     caughtBy: "tests",
     tests: [directed],
     property: /after their time, by the stamps of leaders alone/

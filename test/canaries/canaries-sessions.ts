@@ -8,6 +8,7 @@ const sessions = "src/domain/Session.ts"
 const content = "src/services/snapshot-content/SessionContent.ts"
 const client = "src/services/client/ClientSession.ts"
 const directed = "test/domain/Session.test.ts"
+const retried = `return typeof answer === "number" ? this.#results[answer] : answer`
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -15,7 +16,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a retried command is executed again",
     file: sessions,
-    find: `if (known !== undefined) return { _tag: "Answered", answer: known }`,
+    find: `if (known !== undefined) return known`,
     replace: "",
     caughtBy: "simulation",
     property: /^a command of a session is executed once/
@@ -25,10 +26,10 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "an executed command is recorded only for the next batch",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: "const admitted = this.#sessions.admit(payload.sequenced, payload.timeMs)",
-    replace: `const admitted = this.#results.length > 0 && typeof this.#results[this.#results.length - 1] === "object"
-          ? new (this.#sessions.constructor as any)(this.#sessions.save()).admit(payload.sequenced, payload.timeMs)
-          : this.#sessions.admit(payload.sequenced, payload.timeMs)`,
+    find: "const answer = this.#sessions.admit(payload.sequenced, payload.timeMs, at)",
+    replace: `const answer = this.#entries[at - 1]?.payload._tag === "SessionCommand"
+          ? new (this.#sessions.constructor as any)(this.#sessions.save()).admit(payload.sequenced, payload.timeMs, at)
+          : this.#sessions.admit(payload.sequenced, payload.timeMs, at)`,
     caughtBy: "simulation",
     property: /./
   },
@@ -47,7 +48,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a command whose answer the client has confirmed may be executed again",
     file: sessions,
-    find: `if (sequence < session.firstKept) return { _tag: "Expired" }`,
+    find: `if (sequence < session.firstKept) return "Expired"`,
     replace: "",
     caughtBy: "simulation",
     property: /^a command of a session is executed once/
@@ -90,8 +91,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a retry gets the result of another command of its batch",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: "const result = this.#resultAt(position)",
-    replace: "const result = this.#resultAt(results.length - 1 - position)",
+    find: "payload.sequenced, this.#resultAt(position)",
+    replace: "payload.sequenced, this.#resultAt(results.length - 1 - position)",
     caughtBy: "simulation",
     property: /^(?:a retry gets the first answer|a snapshot has the sessions)/
   },
@@ -100,9 +101,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a retry gets no result, as if it were not a command",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: `return result._tag === "Expired" ? "SessionExpired" : result.answer.result`,
-    replace:
-      `return result._tag === "Expired" ? "SessionExpired" : result._tag === "Answered" ? undefined : result.answer.result`,
+    find: retried,
+    replace: "return undefined",
     caughtBy: "simulation",
     property: /./
   },
@@ -111,8 +111,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a retry is answered with SessionExpired",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: `return result._tag === "Expired" ? "SessionExpired"`,
-    replace: `return result._tag !== "Execute" ? "SessionExpired"`,
+    find: retried,
+    replace: `return "SessionExpired"`,
     caughtBy: "simulation",
     property: /^the log alone decides when a session expires \(R5\)/
   },
@@ -121,8 +121,9 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a snapshot contains no stored answers",
     file: sessions,
-    find: "answers: Array.from(answers, ([sequence, { result = noBytes }]) => ({ sequence, result }))",
-    replace: "answers: Array.from(answers, ([sequence, { result = noBytes }]) => ({ sequence, result })).slice(0, 0)",
+    find: "answers: Array.from(answers, ([sequence, answer]) => ({ sequence, result: resultOf(answer) }))",
+    replace:
+      "answers: Array.from(answers, ([sequence, answer]) => ({ sequence, result: resultOf(answer) })).slice(0, 0)",
     caughtBy: "simulation",
     property: /^a snapshot has the sessions that follow from the log \(R5\)/
   },
@@ -181,8 +182,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a command of an expired session gets an empty answer",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: `return result._tag === "Expired" ? "SessionExpired"`,
-    replace: `return result._tag === "Expired" ? new Uint8Array(0)`,
+    find: `return "SessionExpired"`,
+    replace: "return new Uint8Array(0)",
     caughtBy: "simulation",
     property: /^a retry gets the first answer \(R4\)/
   },
@@ -196,6 +197,39 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/services/machine/decorators/OwnedResults.test.ts"],
     property: /keeps the answer to a command of a session/
+  },
+  {
+    id: "R4s19",
+    rule: "R4",
+    bug: "in a batch that is partly retried, a retry gets the result of a later command",
+    file: "src/services/node/apply/EntryBatch.ts",
+    find: retried,
+    replace: "return answer",
+    caughtBy: "tests",
+    tests: ["test/services/node/apply/EntryBatch.test.ts"],
+    property: /partly retried/
+  },
+  {
+    id: "R4s20",
+    rule: "R4",
+    bug: "the size of an answer counts twice if its command is retried in the same batch",
+    file: sessions,
+    find: `typeof session.answers.get(sequence) !== "number"`,
+    replace: "!session.answers.has(sequence)",
+    caughtBy: "tests",
+    tests: ["test/services/node/apply/EntryBatch.test.ts"],
+    property: /however the log is cut/
+  },
+  {
+    id: "R4t9",
+    rule: "R4",
+    bug: "a client numbers a batch that is partly retried as if it had no gaps",
+    file: client,
+    find: "session: place.id, sequence,",
+    replace: "session: place.id, sequence: items[0]!.sequence + items.findIndex((one) => one.sequence === sequence),",
+    caughtBy: "tests",
+    tests: ["test/services/client/ClientSession.test.ts"],
+    property: /partly retried/
   },
   {
     id: "R4t1",
@@ -223,8 +257,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a client gives a command a new number when it retries it",
     file: client,
-    find: "if (item.place !== undefined) return item.place.session === current",
-    replace: "if (item.place !== undefined) item.place.session.end(item.place.sequence)",
+    find: "if (item.place !== undefined) return item.place === current",
+    replace: "if (item.place !== undefined) item.place.end(item.sequence)",
     caughtBy: "simulation",
     property: /^(?:Linearizability|Revisions rise|a command is applied at most once)/
   },
@@ -234,7 +268,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a client confirms all answers except the last",
     file: client,
     find: "first?.firstUnanswered ?? 1",
-    replace: "items[items.length - 1]?.place?.sequence ?? 1",
+    replace: "items[items.length - 1]?.sequence ?? 1",
     caughtBy: "tests",
     tests: ["test/services/client/ClientSession.test.ts"],
     property: /./

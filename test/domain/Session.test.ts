@@ -24,10 +24,11 @@ const result = (n: number) => Uint8Array.of(n)
 
 /** Executes a command as the apply loop does. Returns its result, or "expired". */
 const apply = (sessions: Session.Sessions, sequenced: Sequenced, value: number, timeMs = 0) => {
-  const admitted = sessions.admit(sequenced, timeMs)
-  if (admitted._tag === "Expired") return "expired"
-  if (admitted._tag === "Execute") sessions.keep(admitted.answer, result(value))
-  return admitted.answer.result?.[0]
+  const answer = sessions.admit(sequenced, timeMs, 0)
+  if (answer === "Expired") return "expired"
+  if (typeof answer !== "number") return answer[0]
+  sessions.keep(sequenced, result(value))
+  return value
 }
 
 describe("thesis §6.3, rule R4: a command of a session", () => {
@@ -116,9 +117,10 @@ describe("thesis §6.3, rule R5: the log decides when sessions expire", () => {
 describe("the size of the table", () => {
   const MiB = 1 << 20
   const keep = (sessions: Session.Sessions, sequenced: Sequenced, bytes: number) => {
-    const admitted = sessions.admit(sequenced, 0)
-    if (admitted._tag === "Execute") sessions.keep(admitted.answer, new Uint8Array(bytes))
-    return admitted._tag
+    const answer = sessions.admit(sequenced, 0, 0)
+    if (answer !== 0) return answer === "Expired" ? answer : "Answered"
+    sessions.keep(sequenced, new Uint8Array(bytes))
+    return "Execute"
   }
   const numbersOf = (sessions: Session.Sessions) => sessions.save().sessions[0]?.answers.map(({ sequence }) => sequence)
 
@@ -182,20 +184,6 @@ describe("the size of the table", () => {
     sessions.trim()
     assert.strictEqual([...captured.sessions()][0]?.answers.length, 20)
     assert.strictEqual(numbersOf(sessions)?.length, 15)
-  })
-})
-
-describe("an answer that a later command of the same batch removes from the table", () => {
-  it("still reaches the caller that waits for it", () => {
-    const sessions = new Session.Sessions()
-    sessions.open(5, opening())
-    const first = sessions.admit(numbered(5, 1), 0)
-    const second = sessions.admit(numbered(5, 2, 2), 0)
-    if (first._tag !== "Execute" || second._tag !== "Execute") return assert.fail("both are executed")
-    sessions.keep(first.answer, result(7))
-    sessions.keep(second.answer, result(8))
-    assert.deepEqual(first.answer.result, result(7))
-    assert.deepEqual(sessions.save().sessions[0]?.answers.map(({ sequence }) => sequence), [2])
   })
 })
 

@@ -108,8 +108,7 @@ describe("the work for one command does not grow with the number of sessions and
     const opening = { _tag: "OpenSession", timeMs: 0, sessionsMax: count, timeoutMs: 1000 } as const
     for (let id = 1; id <= count; id++) sessions.open(id, opening)
     const apply = (sequenced: Sequenced) => {
-      const admitted = sessions.admit(sequenced, 1)
-      if (admitted._tag === "Execute") sessions.keep(admitted.answer, new Uint8Array(1))
+      if (sessions.admit(sequenced, 1, 0) === 0) sessions.keep(sequenced, new Uint8Array(1))
     }
     const iterators = iteratorsMadeBy(() => {
       for (let sequence = 1; sequence <= 3; sequence++) {

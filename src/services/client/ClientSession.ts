@@ -50,13 +50,8 @@ class Numbers {
   }
 }
 
-/** The session and number of a command. They stay the same however often it is sent. */
-interface Place {
-  readonly session: Numbers
-  readonly sequence: number
-}
-
-type Write = Item<ProposeError, Place | undefined>
+/** A command keeps its session and its number, however often it is sent to that session. */
+type Write = Item<ProposeError, Numbers | undefined>
 
 /** Approximate size limit of a batch, in bytes. A larger command travels alone. */
 const batchBytesMax = 1 << 20
@@ -69,14 +64,12 @@ export const takeBatch = <I extends { readonly bytes: Uint8Array }>(
   waiting: ReadonlyArray<I>,
   admit: (item: I) => boolean
 ): ReadonlyArray<I> => {
-  const taken: Array<I> = []
   let bytes = 0
-  for (const item of waiting) {
+  const end = waiting.findIndex((item, at) => {
     bytes += item.bytes.length
-    if ((taken.length > 0 && bytes > batchBytesMax) || taken.length === questionsMax || !admit(item)) break
-    taken.push(item)
-  }
-  return taken
+    return (at > 0 && bytes > batchBytesMax) || at === questionsMax || !admit(item)
+  })
+  return waiting.slice(0, end === -1 ? waiting.length : end)
 }
 
 const settled = (error: ProposeError): Verdict<ProposeError> => Exit.fail(error)
@@ -90,7 +83,7 @@ const unknown = (): Exit.Exit<never, ProposeError> => Exit.fail(new OutcomeUnkno
 const expired = (item: Write, unanswered: () => ProposeError): ProposeError =>
   item.isUnknown || item.isSent ? new OutcomeUnknown() : unanswered()
 
-export interface WriteTraffic extends Traffic<ProposeError, Place | undefined, ProposeFailure> {
+export interface WriteTraffic extends Traffic<ProposeError, Numbers | undefined, ProposeFailure> {
   /** Called with the status of a server. */
   readonly onStatus: (connection: Connection, status: ServerStatus) => void
 }
@@ -134,7 +127,7 @@ export const withoutSession: WriteTraffic = {
  */
 const renumbered = (item: Write): Verdict<ProposeError> => {
   if (item.isUnknown) return settled(new SessionExpired())
-  item.place?.session.end(item.place.sequence)
+  item.place?.end(item.sequence)
   item.place = undefined
   return "again"
 }
@@ -208,13 +201,13 @@ export const inSession = (attemptMs: number): WriteTraffic => {
       case "TooLarge":
         return refused(item, failure)
       case "SessionExpired":
-        if (item.place?.session === session) session = undefined
+        if (item.place === session) session = undefined
         return renumbered(item)
       default:
         return failure satisfies never
     }
     // Another command may have found out meanwhile that the session has expired.
-    return item.place === undefined || item.place.session === session ? "again" : renumbered(item)
+    return item.place === undefined || item.place === session ? "again" : renumbered(item)
   }
 
   return {
@@ -227,23 +220,24 @@ export const inSession = (attemptMs: number): WriteTraffic => {
     take: (waiting) => {
       // All commands of a batch belong to one session. Commands of an expired session are sent to
       // it once more, because only that session knows what it has executed.
-      const current = waiting[0]?.place?.session ?? session
+      const current = waiting[0]?.place ?? session
       return takeBatch(waiting, (item) => {
-        if (item.place !== undefined) return item.place.session === current
+        if (item.place !== undefined) return item.place === current
         if (current === undefined || current !== session || !current.hasRoom) return false
-        item.place = { session: current, sequence: current.take() }
+        item.place = current
+        item.sequence = current.take()
         return true
       })
     },
     send: (connection, items) => {
-      const first = items[0]?.place?.session
+      const first = items[0]?.place
       if (first !== undefined && timelines.isForeign(connection, first)) {
         return Effect.succeed(items.map(() => expiredSession))
       }
       const firstUnanswered = first?.firstUnanswered ?? 1
-      const asked = items.map(({ bytes, place }) => ({
+      const asked = items.map(({ bytes, place, sequence }) => ({
         command: bytes,
-        sequenced: place && { session: place.session.id, sequence: place.sequence, firstUnanswered }
+        sequenced: place && { session: place.id, sequence, firstUnanswered }
       }))
       return connection.propose(asked, parentsOf(items))
     },
@@ -251,7 +245,7 @@ export const inSession = (attemptMs: number): WriteTraffic => {
     onFailure,
     onDefect: unknown,
     onExpired: expired,
-    onSettled: ({ place }) => place?.session.end(place.sequence),
+    onSettled: ({ place, sequence }) => place?.end(sequence),
     onStatus: timelines.onStatus
   }
 }

@@ -31,8 +31,10 @@ export interface Item<E, P> {
   isUnknown: boolean
   /** The number of times that a server has begun to work on it after a refusal. */
   beginnings: number
-  /** Data that `Traffic` keeps for the request, such as its number in a session. */
+  /** Data that `Traffic` keeps for the request, such as its session. Requests share it. */
   place: P
+  /** Its number in the session, if it has a session. */
+  sequence: number
 }
 
 /** The next step after a failure: the request waits again, or its caller gets this error. */
@@ -46,7 +48,7 @@ export interface Traffic<E, P, F extends Failure> {
   readonly first: (connection: Connection) => Effect.Effect<unknown, Failure> | undefined
   /**
    * Returns the requests from the front of `waiting` that form the next batch, and may prepare them
-   * for it.
+   * for it. The result must be a new array, because `waiting` may grow.
    */
   readonly take: (waiting: ReadonlyArray<Item<E, P>>) => ReadonlyArray<Item<E, P>>
   readonly send: (connection: Connection, items: ReadonlyArray<Item<E, P>>) => Effect.Effect<Answers<F>, Lost>

@@ -48,13 +48,13 @@ const cluster = Effect.fnUntraced(function*(
     state.index++
     const text = new TextDecoder().decode(command)
     if (sequenced === undefined) return Exit.fail(new SessionExpired())
-    const admitted = state.sessions.admit(sequenced, state.timeMs)
-    if (admitted._tag === "Expired") return Exit.fail(new SessionExpired())
-    if (admitted._tag === "Execute") {
-      executed.push(text)
-      state.sessions.keep(admitted.answer, new TextEncoder().encode(`${text} as ${executed.length}`))
-    }
-    return Exit.succeed(admitted.answer.result ?? new Uint8Array())
+    const answer = state.sessions.admit(sequenced, state.timeMs, 0)
+    if (answer === "Expired") return Exit.fail(new SessionExpired())
+    if (typeof answer !== "number") return Exit.succeed(answer)
+    executed.push(text)
+    const result = new TextEncoder().encode(`${text} as ${executed.length}`)
+    state.sessions.keep(sequenced, result)
+    return Exit.succeed(result)
   }
   const openSession = Effect.sync(() => {
     state.opened++
@@ -128,6 +128,21 @@ describe("a command that is sent again in its session", () => {
         assert.deepStrictEqual(new Set(numbers), new Set([1]))
       }))
   }
+
+  it.effect("keeps its number in a batch that is partly retried", () =>
+    Effect.gen(function*() {
+      const cutting: Behaviour = (_, apply) =>
+        Effect.sync(() => apply().map((answer, at) => at % 2 === 1 ? Exit.fail(new Cut()) : answer))
+      const { batches, executed, propose } = yield* cluster({ a: atFirst(1, cutting) })
+      const texts = ["a", "b", "c", "d", "e"]
+      const all = Effect.forEach(texts, propose, { concurrency: "unbounded" })
+      // The commands wait before the client's first turn, so they share a batch.
+      const answers = yield* inTestTime(Fiber.join(yield* Effect.forkChild(all, { startImmediately: true })))
+      assert.deepStrictEqual(answers, Exit.succeed(["a as 1", "b as 2", "c as 3", "d as 4", "e as 5"]))
+      assert.deepStrictEqual(executed, texts)
+      const numbers = batches.map((batch) => batch.map(({ sequenced }) => sequenced?.sequence))
+      assert.deepStrictEqual(numbers, [[1, 2, 3, 4, 5], [2, 4]])
+    }))
 
   it.effect("has an unknown outcome at its deadline only if it may have been applied", () =>
     Effect.gen(function*() {

@@ -10,8 +10,8 @@ const table = (count: number, answers: number, bytes: number): Sessions => {
   for (let i = 1; i <= count; i++) {
     sessions.open(2 ** 40 + i, { _tag: "OpenSession", timeMs: i, sessionsMax: count, timeoutMs: 1_000_000 })
     for (let sequence = 1; sequence <= answers; sequence++) {
-      const admitted = sessions.admit({ session: 2 ** 40 + i, sequence, firstUnanswered: 1 }, i)
-      if (admitted._tag === "Execute") sessions.keep(admitted.answer, new Uint8Array(bytes).fill(i + sequence))
+      const sequenced = { session: 2 ** 40 + i, sequence, firstUnanswered: 1 }
+      if (sessions.admit(sequenced, i, 0) === 0) sessions.keep(sequenced, new Uint8Array(bytes).fill(i + sequence))
     }
   }
   return sessions
@@ -66,7 +66,7 @@ describe("sessions in a snapshot", () => {
       const sessions = table(5, 5, 10)
       const content = SessionContent.write(sessions.capture(), Stream.succeed(machine))
       const before = sessions.save()
-      for (const { id } of before.sessions) sessions.admit({ session: id, sequence: 9, firstUnanswered: 8 }, 10)
+      for (const { id } of before.sessions) sessions.admit({ session: id, sequence: 9, firstUnanswered: 8 }, 10, 0)
       assert.deepStrictEqual((yield* read(yield* bytesOf(content), 100)).saved, before)
     }))
 

@@ -154,12 +154,13 @@ describe("the session table of a snapshot", () => {
       rules.committed({ term: 1, index, payload })
       if (payload._tag === "OpenSession") sessions.open(index, payload)
       if (payload._tag === "SessionCommand") {
-        const admitted = sessions.admit(payload.sequenced, payload.timeMs)
-        assert.strictEqual(admitted._tag === "Execute", rules.isExecuted(index), `entry ${index}`)
-        if (admitted._tag === "Execute") {
+        const isNew = sessions.admit(payload.sequenced, payload.timeMs, 0) === 0
+        assert.strictEqual(isNew, rules.isExecuted(index), `entry ${index}`)
+        if (isNew) {
           executed++
-          admitted.answer.result = bytesOf(String(index))
-          rules.sawResult("n1", index, admitted.answer.result)
+          const result = bytesOf(String(index))
+          sessions.keep(payload.sequenced, result)
+          rules.sawResult("n1", index, result)
         }
       }
       rules.sawTable("n1", index, sessions.save())
