@@ -94,21 +94,22 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
       const replies = yield* name === undefined
         ? store.apply(commands)
         : parts.get(name)?.apply(commands, toStore) ?? Effect.succeed([])
-      for (const [i, reply] of replies.entries()) results[positions[i] ?? 0] = reply
+      for (let i = 0; i < replies.length; i++) results[positions[i] ?? 0] = replies[i] as Uint8Array
     }
     shares.clear()
     joined = undefined
   })
-  for (const [position, committed] of commands.entries()) {
-    const { command, index } = committed
+  for (let position = 0; position < commands.length; position++) {
+    const committed = commands[position] as Committed
+    const { command } = committed
     if (!NamedRequests.isNamed(command)) {
       if (joined !== undefined) yield* applyShares()
       add(undefined, committed, position)
     } else if (NamedRequests.isOpening(command)) {
       yield* applyShares()
       const opening = NamedRequests.decodeOpening(command)
-      requireOpening(parts, opening, index)
-      parts.get(opening.name)?.open(opening, index)
+      requireOpening(parts, opening, committed.index)
+      parts.get(opening.name)?.open(opening, committed.index)
       results[position] = done
     } else {
       const { name, request } = NamedRequests.decode(command)
@@ -153,10 +154,10 @@ const describe = (parts: Parts): NamedMachines => {
   return {
     supported: Object.fromEntries([...parts].map(([name, { supported }]) => [name, supported])),
     neededFor: (command) => {
-      const asked = partFor(command)
-      if (asked === undefined) return undefined
-      const { name, part, request } = asked
-      const level = part?.levelFor(request) ?? 0
+      if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
+      const name = NamedRequests.nameIn(command)
+      const part = parts.get(name)
+      const level = part?.machine.levels?.neededFor(NamedRequests.requestIn(command)) ?? 0
       return { name, level, isReady: part?.isReadyFor(level) ?? false, isInForce: level <= (part?.opened?.level ?? -1) }
     },
     refusalOf: (command) => {
@@ -222,8 +223,7 @@ const limitsOf = (store: Machine, parts: Parts): ReadonlyArray<Limit> => [
 /** Returns the command of the store within a command of another machine. */
 const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefined => {
   if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
-  const { name, request } = NamedRequests.decode(command)
-  return parts.get(name)?.machine.storeCommandOf?.(request)
+  return parts.get(NamedRequests.nameIn(command))?.machine.storeCommandOf?.(NamedRequests.requestIn(command))
 }
 
 /** Returns the levels of the store, which also tell the other machines when the level rises. */

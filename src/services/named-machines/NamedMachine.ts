@@ -181,7 +181,9 @@ export class NamedMachine {
 
   /** Returns the reason why this program must not apply a command of the log, if there is one. */
   problem(command: Uint8Array, { writers }: Pick<Opened, "writers">): string | undefined {
-    return this.#format?.wrapper === undefined ? this.#innerProblem(command, writers) : undefined
+    return this.#format?.wrapper === undefined && !this.#readsAll(writers)
+      ? this.#reader?.problem(command, writers)
+      : undefined
   }
 
   /** Does the same for a wrapped machine, given all commands after the present state. */
@@ -197,20 +199,19 @@ export class NamedMachine {
 
   #check(commands: ReadonlyArray<Committed>): void {
     const writers = this.#opened?.writers ?? []
+    if (this.#readsAll(writers)) return
     // Leaders append any bytes for a wrapped machine, and a wrong one must not stop a server.
     const isUnchecked = writers.length === 0 && this.#format?.wrapper !== undefined
     for (const { command, index } of commands) {
       if (isUnchecked && index > this.#storedIndex) return
-      const problem = this.#innerProblem(command, writers)
+      const problem = this.#reader?.problem(command, writers)
       if (problem !== undefined) throw CommandGuard.stoppedAt(index, `${problem} (state machine ${this.name})`)
     }
   }
 
-  #innerProblem(command: Uint8Array, writers: Opened["writers"]): string | undefined {
-    const reader = this.#reader
-    return reader === undefined || (writers.length > 0 && reader.isSafe(writers))
-      ? undefined
-      : reader.problem(command, writers)
+  /** True if no command of these writers needs a check. */
+  #readsAll(writers: Opened["writers"]): boolean {
+    return this.#reader === undefined || (writers.length > 0 && this.#reader.isSafe(writers))
   }
 
   /** True if this program could misread a command that was written with the present schema. */
@@ -233,8 +234,8 @@ export class NamedMachine {
       if (this.#format?.wrapper === undefined) this.#check(commands)
       this.#hasChanged = true
       const isRefused = isTooNew(this.machine, opened)
+      if (!commands.some(({ command }) => isRefused(command))) return this.machine.apply(commands, store)
       const executed = commands.filter(({ command }) => !isRefused(command))
-      if (executed.length === commands.length) return this.machine.apply(commands, store)
       return Effect.map(executed.length === 0 ? Effect.succeed([]) : this.machine.apply(executed, store), (results) => {
         const left = results.values()
         return commands.map(({ command }) =>

@@ -36,8 +36,7 @@ const addressing = (name: string): Pick<MachineClock, "addressed" | "commandIn">
   addressed: (command) => NamedRequests.encode(name, command),
   commandIn: (bytes) => {
     if (!NamedRequests.isNamed(bytes) || NamedRequests.isOpening(bytes)) return undefined
-    const named = NamedRequests.decode(bytes)
-    return named.name === name ? named.request : undefined
+    return NamedRequests.nameIn(bytes) === name ? NamedRequests.requestIn(bytes) : undefined
   }
 })
 
@@ -67,8 +66,8 @@ const earlyWorkOf = (machines: ReadonlyMap<string, NamedMachine>): NodeHooks => 
     early: {
       levelFor: (command) => {
         if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
-        const [work, { request }] = find(command)
-        return work?.levelFor(request)
+        const work = machines.get(NamedRequests.nameIn(command))?.machine.nodeHooks?.early
+        return work?.levelFor(NamedRequests.requestIn(command))
       },
       voided: (command) => {
         const [work, { name, request }] = find(command)

@@ -60,7 +60,8 @@ export const encode = (name: string, request: Uint8Array): Uint8Array => {
   return bytes
 }
 
-const nameIn = (bytes: Uint8Array, end: number): string => {
+export const nameIn = (bytes: Uint8Array): string => {
+  const end = nameEnd(bytes)
   const { encoded } = latest
   let isSame = end === 2 + encoded.length
   for (let at = 2; isSame && at < end; at++) isSame = bytes[at] === encoded[at - 2]
@@ -74,11 +75,11 @@ const nameIn = (bytes: Uint8Array, end: number): string => {
 /** Returns the place at which the machine's own request begins. */
 export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
 
+/** Returns a view, which costs more memory than a short command, so call it only when needed. */
+export const requestIn = (bytes: Uint8Array): Uint8Array => bytes.subarray(nameEnd(bytes))
+
 /** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
-export const decode = (bytes: Uint8Array): Request => {
-  const end = nameEnd(bytes)
-  return { name: nameIn(bytes, end), request: bytes.subarray(end) }
-}
+export const decode = (bytes: Uint8Array): Request => ({ name: nameIn(bytes), request: requestIn(bytes) })
 
 export const encodeOpening = (opening: Opening): Uint8Array => {
   const json = openings.encode(opening)
