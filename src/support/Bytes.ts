@@ -8,3 +8,11 @@ export const concat = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
   }
   return all
 }
+
+export const startsWith = (bytes: Uint8Array, prefix: Uint8Array): boolean => {
+  if (bytes.length < prefix.length) return false
+  for (let i = 0; i < prefix.length; i++) {
+    if (bytes[i] !== prefix[i]) return false
+  }
+  return true
+}

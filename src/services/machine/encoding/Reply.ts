@@ -12,6 +12,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import { startsWith } from "../../../support/Bytes.ts"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
 import * as ErrorIdentity from "../../errors/ErrorIdentity.ts"
 import * as ErrorResponse from "../../errors/ErrorResponse.ts"
@@ -109,6 +110,10 @@ export const success = (encoded: Uint8Array): Uint8Array => {
   return bytes
 }
 
+/** Encodes a value as the reply to a request that succeeded. */
+export const of = <V>(codec: Codec<V>, value: V): Uint8Array =>
+  codec.encodeReply?.(value) ?? success(codec.encode(value))
+
 export const failure = (message: string): Uint8Array => {
   const bytes = new Uint8Array(failureBytes)
   bytes[0] = failed
@@ -144,7 +149,7 @@ export const tooNew = (problem: typeof TooNew.Type): Uint8Array => {
 }
 
 export const isTooNew = (reply: Uint8Array): boolean =>
-  reply[0] === tooNewMark[0] && reply.length > tooNewMark.length && tooNewMark.every((byte, i) => reply[i] === byte)
+  reply.length > tooNewMark.length && startsWith(reply, tooNewMark)
 
 /** Returns the argument of `tooNew`. */
 export const problemIn = (reply: Uint8Array): typeof TooNew.Type =>

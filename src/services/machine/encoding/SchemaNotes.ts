@@ -9,6 +9,7 @@
  */
 import * as Schema from "effect/Schema"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
+import { startsWith } from "../../../support/Bytes.ts"
 import * as SchemaLayout from "./SchemaLayout.ts"
 
 /** The version of the machine to which a schema belongs. It is absent for version 1. */
@@ -70,8 +71,7 @@ const declarations = jsonBytes(Declaration)
 
 const mark = new TextEncoder().encode("\0titan declares ")
 
-const isMarked = (command: Uint8Array): boolean =>
-  command[0] === 0 && command.length > mark.length && mark.every((byte, i) => command[i] === byte)
+const isMarked = (command: Uint8Array): boolean => command.length > mark.length && startsWith(command, mark)
 
 export const declare = (command: SchemaLayout.SchemaLayout, version = 1): Uint8Array => {
   const content = declarations.encode({ command, ...ofVersion(version) })

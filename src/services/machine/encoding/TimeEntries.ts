@@ -8,6 +8,7 @@
  * ```
  */
 import type * as Clock from "effect/Clock"
+import { startsWith } from "../../../support/Bytes.ts"
 
 const mark = new TextEncoder().encode("\0titan time ")
 
@@ -21,8 +22,7 @@ export const encode = (timeMs: number): Uint8Array => {
   return bytes
 }
 
-export const isMarked = (command: Uint8Array): boolean =>
-  command[0] === 0 && mark.every((byte, i) => command[i] === byte)
+export const isMarked = (command: Uint8Array): boolean => startsWith(command, mark)
 
 /** Returns the time, or `undefined` for any other command. */
 export const decode = (command: Uint8Array): number | undefined => {

@@ -7,6 +7,7 @@
  *       | "\0titan version " · version u32 (big-endian) · 1 · initial state   begins a new machine
  * ```
  */
+import { startsWith } from "../../../support/Bytes.ts"
 
 export interface VersionEntry {
   readonly version: number
@@ -28,8 +29,7 @@ export const encode = (version: number, beginning?: Uint8Array): Uint8Array => {
   return bytes
 }
 
-export const isMarked = (command: Uint8Array): boolean =>
-  command[0] === 0 && mark.every((byte, i) => command[i] === byte)
+export const isMarked = (command: Uint8Array): boolean => startsWith(command, mark)
 
 /** Returns `undefined` for any other command. */
 export const decode = (command: Uint8Array): VersionEntry | undefined => {

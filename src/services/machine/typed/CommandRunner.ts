@@ -86,24 +86,26 @@ export class CommandRunner<S, C, R> {
     this.state = parts.initial
   }
 
+  /** Is apart from `#execute`, where these closures would cost memory for every command. */
+  #audited(audit: Audit<S, R>, command: C, bytes: Uint8Array, at: EntryId): Applied<S, C, R> {
+    const { apply, codecs } = this.#parts
+    const { state } = this
+    const again = (): Applied<S, C, R> => apply(state, codecs.command.decode(bytes), at)
+    return audit.applying(() => apply(state, command, at), { at, state, bytes, command, again })
+  }
+
   #execute(bytes: Uint8Array, at: EntryId, failures: Array<Failure>): Uint8Array {
     const { apply, codecs, history, timers, usesTime } = this.#parts
     const { index, term } = at
-    const command = decoded(codecs.command, bytes, `the command of entry ${index}`)
+    const command = decoded(codecs.command, bytes, at)
     if (command === undefined) return Reply.unreadable
     const before = this.state
     const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
     try {
       const next: Applied<S, C, R> = this.audit === undefined
         ? apply(before, command.value, place)
-        : this.audit.applying(() => apply(before, command.value, place), {
-          at: place,
-          state: before,
-          bytes,
-          command: command.value,
-          again: () => apply(before, codecs.command.decode(bytes), place)
-        })
-      const reply = Reply.success(codecs.result.encode(next.result))
+        : this.#audited(this.audit, command.value, bytes, place)
+      const reply = Reply.of(codecs.result, next.result)
       const events = next.events === undefined || !this.hasLevel ? undefined : history.encode(next.events)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)

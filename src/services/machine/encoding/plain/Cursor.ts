@@ -1,0 +1,136 @@
+/** Writes and reads the numbers, lengths and text of SchemaBinary in memory that is reused. */
+import * as ShortBytes from "../../../../support/ShortBytes.ts"
+
+/** Longer values gain little, and the lengths up to here take at most two bytes. */
+export const bytesMax = 8192
+
+const encoder = new TextEncoder()
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
+
+const float = new DataView(new ArrayBuffer(8))
+
+/** Writes past `bytesMax` are lost, so the caller must compare `at` with it in the end. */
+export class Writer {
+  readonly #bytes = new Uint8Array(bytesMax)
+  at = 0
+
+  byte(byte: number): void {
+    this.#bytes[this.at++] = byte
+  }
+
+  bytes(bytes: Uint8Array): void {
+    for (let i = 0; i < bytes.length; i++) this.byte(bytes[i] as number)
+  }
+
+  setBits(at: number, bits: number): void {
+    this.#bytes[at] = (this.#bytes[at] ?? 0) | bits
+  }
+
+  /** Writes groups of seven bits, the lowest first. */
+  varint(number: number): void {
+    let rest = number
+    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.byte(rest & 0x7f | 0x80)
+    this.byte(rest)
+  }
+
+  signed(number: number): void {
+    this.varint(number < 0 ? 1 - 2 * number : 2 * number)
+  }
+
+  float(number: number): void {
+    float.setFloat64(0, number, true)
+    for (let i = 0; i < 8; i++) this.byte(float.getUint8(i))
+  }
+
+  /** Returns false if the text is too long, or not valid Unicode. */
+  text(text: string): boolean {
+    if (this.at + text.length > bytesMax) return false
+    if (text.length <= ShortBytes.lengthMax && this.#ascii(text)) return true
+    const { read, written } = encoder.encodeInto(text, this.#bytes.subarray(this.at))
+    this.at += written
+    return read === text.length && text.isWellFormed()
+  }
+
+  #ascii(text: string): boolean {
+    for (let i = 0; i < text.length; i++) {
+      const code = text.charCodeAt(i)
+      if (code >= 0x80) return false
+      this.#bytes[this.at + i] = code
+    }
+    this.at += text.length
+    return true
+  }
+
+  /** Reserves a byte for a length, and returns its place. */
+  beginSized(): number {
+    return this.at++
+  }
+
+  endSized(place: number): void {
+    const size = this.at - place - 1
+    if (size >= 0x80) this.#bytes.copyWithin(place + 2, place + 1, this.at)
+    this.at = place
+    this.varint(size)
+    this.at += size
+  }
+
+  copy(): Uint8Array {
+    return this.#bytes.slice(0, this.at)
+  }
+}
+
+/** One array for each length of short text, so that decoding allocates only the string. */
+const codesByLength: Array<Array<number>> = []
+
+/** Reads past the end give zeros, so the caller must compare `at` with the end of each value. */
+export class Reader {
+  bytes: Uint8Array = new Uint8Array()
+  at = 0
+
+  byte(): number {
+    return this.bytes[this.at++] ?? 0
+  }
+
+  /** Returns `NaN` for a number that is padded, or has more than seven bytes. */
+  varint(): number {
+    let number = 0
+    for (let i = 0, scale = 1; i < 7; i++, scale *= 0x80) {
+      const byte = this.byte()
+      number += (byte & 0x7f) * scale
+      if (byte < 0x80) return byte === 0 && i > 0 ? NaN : number
+    }
+    return NaN
+  }
+
+  signed(): number {
+    const code = this.varint()
+    return (code & 1) === 0 ? code / 2 : -((code - 1) / 2)
+  }
+
+  int32(): number {
+    return this.byte() | this.byte() << 8 | this.byte() << 16 | this.byte() << 24
+  }
+
+  float(): number {
+    for (let i = 0; i < 8; i++) float.setUint8(i, this.byte())
+    return float.getFloat64(0, true)
+  }
+
+  /** Throws for invalid UTF-8. */
+  text(end: number): string {
+    const text = this.#shortAscii(end - this.at) ?? decoder.decode(this.bytes.subarray(this.at, end))
+    this.at = end
+    return text
+  }
+
+  #shortAscii(length: number): string | undefined {
+    if (length > ShortBytes.lengthMax) return undefined
+    const codes = codesByLength[length] ??= []
+    for (let i = 0; i < length; i++) {
+      const code = this.bytes[this.at + i] as number
+      if (code >= 0x80) return undefined
+      codes[i] = code
+    }
+    return String.fromCharCode(...codes)
+  }
+}

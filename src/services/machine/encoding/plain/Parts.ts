@@ -1,0 +1,223 @@
+/**
+ * Writes and reads each type of a plain schema as SchemaBinary does.
+ *
+ * ```
+ * struct = field …                                      ordered by the hashes of the names
+ * field  = varint(8 × hash of the name + form) · (number | nothing | length · value)
+ * union  = kind · value | 10 · hash of the tag u32 · struct without the tag
+ * number = signed varint | signed varint · decimal places | f64
+ * ```
+ */
+import type { Reader, Writer } from "./Cursor.ts"
+
+/** The result for a value, or for bytes, that only Effect's codec can judge. */
+export const declined: unique symbol = Symbol("declined")
+
+const forms = { sized: 0, integer: 1, float: 2, false: 3, true: 4, decimal: 5 } as const
+
+/** A `kind` tells the members of a union apart. */
+export const kinds = { none: -1, boolean: 1, null: 2, undefined: 3, number: 4, string: 5, struct: 9, tagged: 10 }
+
+export interface Part {
+  readonly kind: number
+  /** Returns false to decline. */
+  readonly write: (writer: Writer, value: unknown) => boolean
+  /** The caller checks that it has read exactly up to `end`. */
+  readonly read: (reader: Reader, end: number) => unknown
+  /** Returns the form of the field. */
+  readonly writeField: (writer: Writer, value: unknown) => number | typeof declined
+  readonly readField: (reader: Reader, form: number, end: number) => unknown
+}
+
+export type Check = (value: unknown) => boolean
+
+/** Returns a part that has a length in front of it in a struct. */
+const sized = (kind: number, write: Part["write"], read: Part["read"]): Part => ({
+  kind,
+  write,
+  read,
+  writeField: (writer, value) => {
+    const place = writer.beginSized()
+    if (!write(writer, value)) return declined
+    writer.endSized(place)
+    return forms.sized
+  },
+  readField: (reader, form, outerEnd) => {
+    const end = reader.varint() + reader.at
+    const value = form === forms.sized && end <= outerEnd ? read(reader, end) : declined
+    return reader.at === end ? value : declined
+  }
+})
+
+export const declining: Part = sized(kinds.none, () => false, () => declined)
+
+export const constant = (kind: number, only: null | undefined): Part =>
+  sized(kind, (_, value) => value === only, () => only)
+
+export const string = (passes: Check): Part =>
+  sized(
+    kinds.string,
+    (writer, value) => typeof value === "string" && writer.text(value) && passes(value),
+    (reader, end) => {
+      const value = reader.text(end)
+      return passes(value) ? value : declined
+    }
+  )
+
+export const boolean = (passes: Check): Part => {
+  const fromBit = (bit: number): unknown => (bit === 0 || bit === 1) && passes(bit === 1) ? bit === 1 : declined
+  return {
+    kind: kinds.boolean,
+    write: (writer, value) => {
+      writer.byte(value === true ? 1 : 0)
+      return typeof value === "boolean" && passes(value)
+    },
+    read: (reader) => fromBit(reader.byte()),
+    writeField: (_, value) => typeof value === "boolean" && passes(value) ? forms.false + Number(value) : declined,
+    readField: (_, form) => fromBit(form - forms.false)
+  }
+}
+
+const powersOfTen = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8]
+
+const isFraction = (value: number): boolean => Number.isFinite(value) && !Number.isInteger(value)
+
+const writeFraction = (writer: Writer, value: number): number => {
+  for (let places = 1; places < powersOfTen.length; places++) {
+    const power = powersOfTen[places] as number
+    const digits = Math.round(value * power)
+    if (Math.abs(digits) >= 2 ** 41 || digits / power !== value) continue
+    writer.signed(digits)
+    writer.byte(places)
+    return forms.decimal
+  }
+  writer.float(value)
+  return forms.float
+}
+
+/** Declines integers beyond 48 bits, whose bytes differ between `Int` and `Number`. */
+export const number = (passes: Check): Part => {
+  const integer = (value: number): unknown => Number.isInteger(value) && passes(value) ? value : declined
+  const fraction = (value: number): unknown => isFraction(value) && passes(value) ? value : declined
+  const decimal = (digits: number, places: number): unknown => fraction(digits / (powersOfTen[places] ?? NaN))
+  const writeField: Part["writeField"] = (writer, value) => {
+    if (typeof value !== "number" || !passes(value)) return declined
+    if (isFraction(value)) return writeFraction(writer, value)
+    if (Number.isNaN(value) || Math.abs(value) >= 2 ** 48 || Object.is(value, -0)) return declined
+    writer.signed(value)
+    return forms.integer
+  }
+  return {
+    kind: kinds.number,
+    write: (writer, value) => writeField(writer, value) !== declined,
+    read: (reader, end) => {
+      if (end - reader.at === 8) return fraction(reader.float())
+      const digits = reader.signed()
+      return reader.at === end ? integer(digits) : decimal(digits, reader.byte())
+    },
+    writeField,
+    readField: (reader, form) => {
+      if (form === forms.integer) return integer(reader.signed())
+      if (form === forms.decimal) return decimal(reader.signed(), reader.byte())
+      return form === forms.float ? fraction(reader.float()) : declined
+    }
+  }
+}
+
+export interface Field {
+  readonly name: string
+  /** The first bytes of the field, with the form 0. */
+  readonly head: Uint8Array
+  readonly isOptional: boolean
+  readonly part: Part
+}
+
+/** The field that selects a member of a union. It is not among the struct's bytes. */
+export interface Tag {
+  readonly name: string
+  readonly literal: string | number | boolean
+}
+
+const isPlainObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype
+
+const writeFields = (writer: Writer, fields: ReadonlyArray<Field>, value: unknown): boolean => {
+  if (!isPlainObject(value)) return false
+  for (let i = 0; i < fields.length; i++) {
+    const { head, isOptional, name, part } = fields[i] as Field
+    if (!Object.hasOwn(value, name)) {
+      if (isOptional) continue
+      return false
+    }
+    const place = writer.at
+    writer.bytes(head)
+    const form = part.writeField(writer, value[name])
+    if (form === declined) return false
+    writer.setBits(place, form)
+  }
+  return true
+}
+
+const absent = Symbol("absent")
+
+const readNext = (reader: Reader, { head, isOptional, part }: Field, end: number): unknown => {
+  const { at, bytes } = reader
+  let isNext = at + head.length <= end && ((bytes[at] as number) & ~7) === head[0]
+  for (let i = 1; isNext && i < head.length; i++) isNext = bytes[at + i] === head[i]
+  if (!isNext) return isOptional ? absent : declined
+  reader.at += head.length
+  return part.readField(reader, (bytes[at] as number) & 7, end)
+}
+
+/** `fields` has the order of the bytes, and `keys` that of a decoded object. */
+export const struct = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag: Tag | undefined): Part => {
+  const places = fields.map(({ name }) => keys.indexOf(name))
+  // No plain schema is recursive, so all calls can share this array.
+  const values: Array<unknown> = keys.map((key) => key === tag?.name ? tag.literal : absent)
+  return sized(kinds.struct, (writer, value) => writeFields(writer, fields, value), (reader, end) => {
+    for (let i = 0; i < fields.length; i++) {
+      const value = readNext(reader, fields[i] as Field, end)
+      if (value === declined) return declined
+      values[places[i] as number] = value
+    }
+    const object: Record<string, unknown> = {}
+    for (let i = 0; i < keys.length; i++) {
+      if (values[i] !== absent) object[keys[i] as string] = values[i]
+    }
+    return object
+  })
+}
+
+export interface Variant {
+  readonly tag: Tag
+  readonly hash: number
+  readonly part: Part
+}
+
+/** The tags of all variants have the same name, and the other members have different kinds. */
+export const union = (variants: ReadonlyArray<Variant>, others: ReadonlyArray<Part>): Part => {
+  const key = variants[0]?.tag.name
+  const byLiteral = new Map<unknown, Variant>(variants.map((variant) => [variant.tag.literal, variant]))
+  const byHash = new Map(variants.map(({ hash, part }) => [hash | 0, part]))
+  const byKind = new Map(others.map((part) => [part.kind, part]))
+  const write: Part["write"] = (writer, value) => {
+    const variant = key !== undefined && isPlainObject(value) ? byLiteral.get(value[key]) : undefined
+    if (variant !== undefined) {
+      writer.byte(kinds.tagged)
+      for (let shift = 0; shift < 32; shift += 8) writer.byte(variant.hash >> shift)
+      return variant.part.write(writer, value)
+    }
+    const { at } = writer
+    for (const part of others) {
+      writer.at = at
+      writer.byte(part.kind)
+      if (part.write(writer, value)) return true
+    }
+    return false
+  }
+  return sized(kinds.none, write, (reader, end) => {
+    const kind = reader.byte()
+    const part = kind === kinds.tagged ? byHash.get(reader.int32()) : byKind.get(kind)
+    return part === undefined || reader.at > end ? declined : part.read(reader, end)
+  })
+}

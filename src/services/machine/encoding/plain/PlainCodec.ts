@@ -1,0 +1,72 @@
+/**
+ * Encodes and decodes numbers, text, booleans, literals, structs and their unions with the bytes of
+ * SchemaBinary, but without Effect's parser and without generated code.
+ *
+ * It refuses nothing. It declines all other schemas, values and bytes, so Effect alone words the
+ * errors and skips unknown fields.
+ */
+import type * as SchemaAST from "effect/SchemaAST"
+import { bytesMax, Reader, Writer } from "./Cursor.ts"
+import { declined, type Part } from "./Parts.ts"
+import { compile } from "./PlainSchemas.ts"
+
+export interface PlainCodec {
+  /** Returns a new array with `start` zeros in front, or `undefined` to decline. */
+  readonly encode: (value: unknown, start: number) => Uint8Array | undefined
+  /** Returns the value that begins at `start`, or `declined`. */
+  readonly decode: (bytes: Uint8Array, start: number) => unknown
+}
+
+/** Follows the length of a value, and names version 2 of SchemaBinary. */
+const formatByte = 0x20
+
+const writer = new Writer()
+const reader = new Reader()
+const noBytes = reader.bytes
+
+/** A check or a getter may call a codec, which must then leave the writer and the reader alone. */
+let isBusy = false
+
+const encode = (root: Part, value: unknown, start: number): Uint8Array | undefined => {
+  if (isBusy) return undefined
+  isBusy = true
+  try {
+    writer.at = 0
+    while (writer.at < start) writer.byte(0)
+    const place = writer.beginSized()
+    writer.byte(formatByte)
+    if (!root.write(writer, value)) return undefined
+    writer.endSized(place)
+    return writer.at <= bytesMax ? writer.copy() : undefined
+  } catch {
+    return undefined
+  } finally {
+    isBusy = false
+  }
+}
+
+const decode = (root: Part, bytes: Uint8Array, start: number): unknown => {
+  if (isBusy || !(bytes instanceof Uint8Array) || bytes.length > bytesMax) return declined
+  isBusy = true
+  try {
+    reader.bytes = bytes
+    reader.at = start
+    if (reader.varint() + reader.at !== bytes.length || reader.byte() !== formatByte) return declined
+    const value = root.read(reader, bytes.length)
+    return reader.at === bytes.length ? value : declined
+  } catch {
+    return declined
+  } finally {
+    isBusy = false
+    reader.bytes = noBytes
+  }
+}
+
+/** Returns `undefined` if the schema is not plain. */
+export const make = (ast: SchemaAST.AST): PlainCodec | undefined => {
+  const root = compile(ast)
+  return root && {
+    encode: (value, start) => encode(root, value, start),
+    decode: (bytes, start) => decode(root, bytes, start)
+  }
+}

@@ -1,0 +1,47 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Schema from "effect/Schema"
+import { agreesWith } from "../../../../../src/services/machine/encoding/plain/FormatCheck.ts"
+import * as Reply from "../../../../../src/services/machine/encoding/Reply.ts"
+import { type Codec, codec, effectCodec, replyCodec } from "../../../../../src/services/machine/encoding/ValueCodec.ts"
+import { compare } from "./differences.ts"
+
+describe("the codec of plain schemas", () => {
+  it("has Effect's bytes, values and order of keys, also for damaged bytes", () => {
+    for (const count of Object.values(compare(500))) assert.isAbove(count, 2500)
+  })
+
+  it("recognizes an Effect with other bytes, or another order of keys", () => {
+    const agrees = (change: (known: Codec<unknown>) => Partial<Codec<unknown>>): boolean =>
+      agreesWith((schema) => ({ ...effectCodec(schema), ...change(effectCodec(schema)) }))
+    const reversed = (value: unknown): unknown =>
+      value instanceof Object ? Object.fromEntries(Object.entries(value).toReversed()) : value
+    assert.isTrue(agrees(() => ({})))
+    assert.isFalse(agrees(({ encode }) => ({ encode: (value) => encode(value === 7 ? 8 : value) })))
+    assert.isFalse(agrees(({ decode }) => ({ decode: (bytes) => reversed(decode(bytes)) })))
+  })
+
+  it("writes and reads replies, and leaves large numbers and errors to Effect", () => {
+    const replies = replyCodec(Schema.Int)
+    assert.isDefined(replies.encodeReply?.(5))
+    for (const value of [5, 2 ** 52]) {
+      const reply = Reply.of(replies, value)
+      assert.deepStrictEqual(reply, Reply.success(effectCodec(Schema.Int).encode(value)))
+      assert.strictEqual(replies.decodeReply?.(reply), value)
+    }
+    assert.throws(() => Reply.of(replies, 0.5), /Expected an integer/)
+  })
+
+  it("lets a check use another codec", () => {
+    const inner = codec(Schema.String)
+    const text = Schema.String.check(Schema.makeFilter((value) => inner.decode(inner.encode(value)) === value))
+    const schema = Schema.Struct({ a: text, b: text })
+    const value = { a: "first", b: "second" }
+    const bytes = codec(schema).encode(value)
+    assert.deepStrictEqual(bytes, effectCodec(schema).encode(value))
+    assert.deepStrictEqual(codec(schema).decode(bytes), value)
+  })
+
+  it("gives programs no members that would bypass a replaced one", () => {
+    assert.hasAllKeys(codec(Schema.Int), ["encode", "decode"])
+  })
+})

@@ -1,0 +1,158 @@
+/**
+ * Compares the plain codec with Effect's over seeded schemas, values and damaged bytes. It needs no
+ * test runner, because `installed.test.ts` also runs it with other versions of Effect.
+ */
+import * as SchemaBinary from "effect/encoding/SchemaBinary"
+import * as Schema from "effect/Schema"
+import * as assert from "node:assert/strict"
+import { inspect } from "node:util"
+import { agreesWith } from "../../../../../src/services/machine/encoding/plain/FormatCheck.ts"
+import { declined } from "../../../../../src/services/machine/encoding/plain/Parts.ts"
+import * as PlainCodec from "../../../../../src/services/machine/encoding/plain/PlainCodec.ts"
+import { effectCodec } from "../../../../../src/services/machine/encoding/ValueCodec.ts"
+
+type Any = Schema.Codec<unknown, unknown>
+
+interface Case {
+  readonly schema: Any
+  readonly value: () => unknown
+}
+
+let state = 0
+
+const below = (limit: number): number => {
+  state = Math.imul(state, 1_664_525) + 1_013_904_223 >>> 0
+  return Math.floor(state / 2 ** 32 * limit)
+}
+
+const pick = <A>(all: ReadonlyArray<A>): A => all[below(all.length)] as A
+
+const integer = (): number => pick([1, -1]) * (2 ** below(55) - below(3))
+const number = (): number => pick([integer(), integer() / 10 ** below(11), below(1000) / 100])
+const text = (): string =>
+  pick(["", "", "\uFEFF", "é", "😀", "\0", "\uFFFD"]) + "x".repeat(pick([0, 1, 3, 8, 60, 120, 2700, 8180]) + below(10))
+
+const strays = [undefined, null, true, 0, -0, 1.5, NaN, Infinity, 1n, "a", "\uD83D", {}, [], new Date(0)]
+
+const valueOf = ({ value }: Case): unknown => below(25) === 0 ? pick(strays) : value()
+
+const literals = (...all: ReadonlyArray<string | number | boolean>): Case => ({
+  schema: Schema.Literals(all),
+  value: () => pick(all)
+})
+
+const leaves: ReadonlyArray<Case> = [
+  { schema: Schema.Int, value: integer },
+  { schema: Schema.Number, value: number },
+  { schema: Schema.Finite, value: number },
+  { schema: Schema.Number.check(Schema.isInt32(), Schema.isGreaterThan(3)), value: integer },
+  { schema: Schema.String, value: text },
+  { schema: Schema.String.check(Schema.isMaxLength(70)).pipe(Schema.brand("Short")), value: text },
+  { schema: Schema.Boolean, value: () => below(2) === 0 },
+  { schema: Schema.Null, value: () => null },
+  { schema: Schema.Undefined, value: () => undefined },
+  { schema: Schema.Void, value: () => undefined },
+  { schema: Schema.Literal("only"), value: () => "only" },
+  literals("one"),
+  literals("a", "é"),
+  literals(1, 2.5),
+  literals("a", 3, false)
+]
+
+const rareLeaves: ReadonlyArray<Case> = [
+  { schema: Schema.FiniteFromString, value: number },
+  { schema: Schema.Number.pipe(SchemaBinary.fieldId(3)), value: number },
+  { schema: Schema.Int.pipe(SchemaBinary.fieldId(4)), value: integer },
+  { schema: Schema.Array(Schema.Int), value: () => [1] },
+  { schema: Schema.Array(Schema.String), value: () => [] },
+  { schema: Schema.Struct({}), value: () => ({}) },
+  { schema: Schema.Struct({ n: Schema.Int }).check(Schema.makeFilter(() => false)), value: () => ({ n: 1 }) },
+  { schema: Schema.Record(Schema.String, Schema.Int), value: () => ({ n: 1 }) },
+  literals(0, 1)
+]
+
+const struct = (depth: number, tag?: string | number | boolean): Case => {
+  const fields = Array.from({ length: below(4) + (tag === undefined ? 1 : 0) }, () => {
+    const one = generate(depth - 1)
+    const schema = pick<Any>([one.schema, one.schema, Schema.optional(one.schema), Schema.optionalKey(one.schema)])
+    const name = below(50) === 0 ? pick(["__proto__", "toString"]) : pick(["a", "add", "id", "größe", "7", "", "z"])
+    return { name, schema, value: one.value, missingEvery: schema === one.schema ? 40 : 3 }
+  })
+  if (tag !== undefined) {
+    fields.splice(below(3), 0, { name: "_tag", schema: Schema.Literal(tag), value: () => tag, missingEvery: 40 })
+  }
+  return {
+    schema: Schema.Struct(Object.fromEntries(fields.map(({ name, schema }) => [name, schema]))),
+    value: () => {
+      const present = fields.filter(({ missingEvery }) => below(missingEvery) > 0)
+      const value = Object.fromEntries(present.map((field) => [field.name, valueOf(field)]))
+      return below(10) > 0 ? value : pick([{ extra: 1, ...value }, Object.create(value)])
+    }
+  }
+}
+
+const generate = (depth: number): Case => {
+  const kind = depth === 0 ? 0 : below(4)
+  if (kind === 0) return pick(below(15) === 0 ? rareLeaves : leaves)
+  if (kind === 1) return struct(depth)
+  const tags = kind === 2 ? [] : ["A", "ü", 2, true, false].filter(() => below(2) === 0)
+  const others = Array.from({ length: below(2) + (tags.length === 0 ? 1 : 0) }, () => generate(depth - 1))
+  const members = [...others, ...tags.map((tag) => struct(depth, tag))]
+  return { schema: Schema.Union(members.map(({ schema }) => schema)), value: () => pick(members).value() }
+}
+
+const damaged = (bytes: Uint8Array): Uint8Array => {
+  const all = [...bytes.subarray(0, 300)]
+  const at = below(all.length)
+  const byte = pick([below(12), below(256), 0x80, (all[at] ?? 0) ^ 1 << below(8)])
+  all.splice(at, pick([0, 1, 1, 1, 6]), ...pick([[], [byte], [byte], [byte]]))
+  if (all.length <= 128 && below(8) > 0) all[0] = all.length - 1
+  return Uint8Array.from(all)
+}
+
+const attempt = <A>(run: () => A): A | Error => {
+  try {
+    return run()
+  } catch (cause) {
+    return new Error("Effect refuses it", { cause })
+  }
+}
+
+/** Shows the order of keys too. */
+const shown = (value: unknown): string => inspect(value, { depth: null })
+
+/** Throws at the first difference. Returns the numbers of cases that the plain codec took. */
+export const compare = (seeds: number): Record<"encoded" | "decoded" | "damaged", number> => {
+  const counts = { encoded: 0, decoded: 0, damaged: 0 }
+  for (let seed = 1; seed <= seeds; seed++) {
+    state = Math.imul(seed, 0x9e37_79b1)
+    const one = generate(1 + seed % 3)
+    const general = attempt(() => effectCodec(one.schema))
+    const plain = PlainCodec.make(one.schema.ast)
+    if (general instanceof Error || plain === undefined) continue
+    const decodes = (bytes: Uint8Array): boolean => {
+      const value = plain.decode(bytes, 0)
+      if (value === declined) return false
+      assert.deepEqual([seed, shown(value)], [seed, shown(attempt(() => general.decode(bytes)))])
+      return true
+    }
+    for (let i = 0; i < 12; i++) {
+      const value = valueOf(one)
+      const expected: Uint8Array | Error = attempt(() => general.encode(value))
+      const bytes: Uint8Array | undefined = plain.encode(value, 0)
+      if (bytes !== undefined) {
+        assert.deepEqual({ seed, value, bytes }, { seed, value, bytes: expected })
+        counts.encoded++
+      }
+      if (expected instanceof Error) continue
+      if (decodes(expected)) counts.decoded++
+      for (let j = 0; j < 10; j++) counts.damaged += Number(decodes(damaged(expected)))
+    }
+  }
+  return counts
+}
+
+if (import.meta.main) {
+  const counts = compare(Number(process.argv[2]))
+  process.stdout.write(`${JSON.stringify({ agrees: agreesWith(effectCodec), ...counts })}\n`)
+}
