@@ -1,4 +1,4 @@
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Schema from "effect/Schema"
 import { agreesWith } from "../../../../../src/services/machine/encoding/plain/FormatCheck.ts"
 import * as Reply from "../../../../../src/services/machine/encoding/Reply.ts"
@@ -6,6 +6,11 @@ import { type Codec, codec, effectCodec, replyCodec } from "../../../../../src/s
 import { compare } from "./differences.ts"
 
 describe("the codec of plain schemas", () => {
+  beforeAll(() => {
+    // Effect takes the first values of a process.
+    for (let i = 0; i < 100; i++) codec(Schema.Int).encode(i)
+  })
+
   it("has Effect's bytes, values and order of keys, also for damaged bytes", () => {
     for (const count of Object.values(compare(500))) assert.isAbove(count, 2500)
   })

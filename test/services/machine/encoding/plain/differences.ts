@@ -138,7 +138,7 @@ export const compare = (seeds: number): Record<"encoded" | "decoded" | "damaged"
     }
     for (let i = 0; i < 12; i++) {
       const value = valueOf(one)
-      const expected: Uint8Array | Error = attempt(() => general.encode(value))
+      const expected: Uint8Array | Error = attempt((): Uint8Array => general.encode(value))
       const bytes: Uint8Array | undefined = plain.encode(value, 0)
       if (bytes !== undefined) {
         assert.deepEqual({ seed, value, bytes }, { seed, value, bytes: expected })
