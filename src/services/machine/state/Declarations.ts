@@ -15,6 +15,7 @@ import * as SchemaAST from "effect/SchemaAST"
 import { findRepresentation } from "../encoding/SchemaLayout.ts"
 import { codec } from "../encoding/ValueCodec.ts"
 import {
+  absent,
   atOnce,
   chain,
   type Compiler,
@@ -112,6 +113,7 @@ function* sortCollisions(
 const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string, kind: Collection): Convert => {
   const [first = SchemaAST.unknown, second] = ast.typeParameters
   const convert = compiler.of(second === undefined ? first : new SchemaAST.Arrays(false, [first, second], []))
+  const entry = second && { key: compiler.of(first), value: compiler.of(second) }
   const from = compiler.isStored && !compiler.isWriting ? list : kind
   const to = compiler.isStored && compiler.isWriting ? list : kind
   const keyOf = compiler.isStored && compiler.isSorted ? kind.keyOf : undefined
@@ -121,7 +123,18 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
     const hashes: Array<number> = []
     let i = 0
     for (const item of value as Iterable<unknown>) {
-      let result = convert(item, run)
+      let result: unknown
+      // A task for each entry of a map would cost more than its key and its value.
+      if (entry !== undefined && Array.isArray(item) && item.length === 2) {
+        let key = entry.key(item[0], run)
+        if (key instanceof Task) key = yield key
+        if (key instanceof Refusal) return key.at(0).at(i)
+        let part = key === absent ? absent : entry.value(item[1], run)
+        if (part instanceof Task) part = yield part
+        if (part instanceof Refusal) return part.at(1).at(i)
+        if (part !== absent) result = [key, part]
+      }
+      result ??= convert(item, run)
       if (result instanceof Task) result = yield result
       if (result instanceof Refusal) return result.at(i)
       builder.add(result)

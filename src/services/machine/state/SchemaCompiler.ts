@@ -160,13 +160,33 @@ const unchecked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   }
 }
 
+const parseOptions: SchemaAST.ParseOptions = {}
+
+/** Returns false if a check refuses the value, or throws. Effect's parser then says why. */
+const passes = (checks: ReadonlyArray<SchemaAST.Check<unknown>>, value: unknown, ast: SchemaAST.AST): boolean => {
+  try {
+    for (const check of checks) {
+      const isPassed = check._tag === "FilterGroup"
+        ? passes(check.checks, value, ast)
+        : check.run(value, ast, parseOptions) === undefined
+      if (!isPassed) return false
+    }
+    return true
+  } catch {
+    return false
+  }
+}
+
 const checked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   const { checks } = ast
   if (checks === undefined) return unchecked(compiler, ast)
   const convert = unchecked(compiler, changed(ast, { checks: undefined }))
-  const check = atOnce(compiler, changed(SchemaAST.unknown, { checks }))
+  const onlyChecks = changed(SchemaAST.unknown, { checks })
+  const explain = atOnce(compiler, onlyChecks)
   const finish = (value: unknown, result: unknown, run: Run): unknown => {
-    const outcome = result instanceof Refusal ? result : check(compiler.isWriting ? value : result, run)
+    const decoded = compiler.isWriting ? value : result
+    if (result instanceof Refusal || passes(checks, decoded, onlyChecks)) return result
+    const outcome = explain(decoded, run)
     return outcome instanceof Refusal ? outcome : result
   }
   if (ast._tag === "String" || ast._tag === "Number") return (value, run) => finish(value, convert(value, run), run)

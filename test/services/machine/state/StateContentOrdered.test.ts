@@ -195,3 +195,13 @@ it.each<[AnySchema, AnySchema, unknown]>([
   assert.deepStrictEqual(observed(copyOf(Schema.Union([wide, narrow]), state)), observed(state))
   assert.deepStrictEqual(observed(copyOf(Schema.Union([narrow, wide]), state)), observed(state))
 })
+
+it("a refused entry of a map is named by its position and its side", () => {
+  const { decode, encode } = StateContent.make(
+    Schema.ReadonlyMap(Int, Struct({ n: Schema.Number.check(Schema.isInt32()) }))
+  )
+  assert.throws(() => encode(new Map([[0.5, { n: 1 }]]), "Ordered"), "at [0][0]")
+  assert.throws(() => encode(new Map([[1, { n: 2 ** 40 }]]), "Ordered"), "at [0][1][\"n\"]")
+  const triples = StateContent.make(Schema.Unknown).encode([[1, { n: 1 }, 1]], "Ordered")
+  assert.throws(() => decode(triples), "at [0][2]")
+})
