@@ -6,11 +6,19 @@ import type { RaftClient } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"
-import { encodeKey } from "./KeyRange.ts"
+import { encodeValue } from "./KeyRange.ts"
 import { range } from "./Ranges.ts"
 import { readable } from "./ReadableValue.ts"
 import type { GetOptions, PutOptions, Service } from "./Service.ts"
-import { type KeyResult, malformed, readWith, refuseIf, type StoreAccess, textKeys } from "./StoreAccess.ts"
+import {
+  type KeyCommand,
+  type KeyResult,
+  malformed,
+  readWith,
+  refuseIf,
+  type StoreAccess,
+  textKeys
+} from "./StoreAccess.ts"
 import { RevisionMismatch } from "./StoreErrors.ts"
 
 const putNames: KnownOptions.Names<PutOptions> = { ...Arguments.conditionNames, lease: true }
@@ -18,9 +26,11 @@ const putNames: KnownOptions.Names<PutOptions> = { ...Arguments.conditionNames, 
 const getNames: KnownOptions.Names<GetOptions> = { ...Arguments.readingNames, revision: true }
 
 /** Returns the problem with the arguments of a put, if there is one. */
-export const putProblem = (key: unknown, value: unknown, options: PutOptions): string | undefined =>
-  Arguments.key(key) ?? Arguments.value(value) ?? Arguments.condition(options)
-    ?? KnownOptions.problem(options, putNames, "put")
+export const putProblem = (key: unknown, value: unknown, options: PutOptions | undefined): string | undefined => {
+  const problem = Arguments.key(key) ?? Arguments.value(value)
+  if (problem !== undefined || options === undefined) return problem
+  return Arguments.condition(options) ?? KnownOptions.problem(options, putNames, "put")
+}
 
 /** Returns the problem with the arguments of a delete, if there is one. */
 export const deleteProblem = (key: unknown, condition: Arguments.Condition): string | undefined =>
@@ -43,14 +53,15 @@ export const make = (
 ): Pick<Service, "put" | "get" | "delete" | "list"> => {
   const keys = textKeys(client, store)
   return {
-    put: (key, value, options = {}) =>
+    put: (key, value, options) =>
       Effect.suspend((): ReturnType<Service["put"]> => {
         const problem = putProblem(key, value, options)
         if (problem !== undefined) return Effect.fail(malformed(problem))
-        const bytes = encodeKey(value)
+        const bytes = encodeValue(value)
         const sizeProblem = Limits.valueProblem(bytes)
         if (sizeProblem !== undefined) return Effect.fail(malformed(sizeProblem))
-        return Effect.flatMap(keys.change({ ...options, _tag: "Put", key, value: bytes }), (result) =>
+        const put: KeyCommand = { _tag: "Put", key, value: bytes }
+        return Effect.flatMap(keys.change(options === undefined ? put : { ...options, ...put }), (result) =>
           result._tag === "Written" ? Effect.succeed({ revision: result.revision }) : unchanged(key, result))
       }),
     get: (key, options = {}) =>

@@ -1,5 +1,6 @@
 /** Keys and ranges of keys as callers give them, and keys as callers get them. */
 import * as Keepable from "../../../support/Keepable.ts"
+import { allocate } from "../../wire/Bytes.ts"
 import { writeAscii } from "../../wire/MessageBytes.ts"
 import type { Keys, KeyValue } from "../v2/Operations.ts"
 import { readable, type ReadableValue } from "./ReadableValue.ts"
@@ -77,6 +78,16 @@ export const encodeKey = (key: Key): Uint8Array => {
   if (key.length > heapBytesMax) return encoder.encode(key)
   const bytes = new Uint8Array(key.length)
   return writeAscii(key, bytes, 0) ? bytes : encoder.encode(key)
+}
+
+/** For longer text, memory of its own costs little beside the encoding. */
+const pooledTextMax = 2048
+
+/** Encodes a value that a command copies. The bytes may share their memory with others. */
+export const encodeValue = (value: string | Uint8Array): Uint8Array => {
+  if (typeof value !== "string" || value.length > pooledTextMax) return encodeKey(value)
+  const bytes = allocate(value.length)
+  return encoder.encodeInto(value, bytes).read === value.length ? bytes : encoder.encode(value)
 }
 
 /** A program may keep one entry of a large message. */

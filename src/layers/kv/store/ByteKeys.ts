@@ -5,10 +5,9 @@
 import { Buffer, isUtf8 } from "node:buffer"
 import type { ByteKey } from "./ChangeLog.ts"
 
-const isAscii = (text: string): boolean => {
-  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false
-  return true
-}
+const beyondAscii = /[\u0080-\uffff]/
+
+export const isAscii = (text: string): boolean => !beyondAscii.test(text)
 
 /** Returns the UTF-8 encoding of `text`. */
 export const ofText = (text: string): ByteKey => isAscii(text) ? text : Buffer.from(text, "utf8").toString("latin1")

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { decodeKey, keysAfter, toEntry, toKeys } from "../../../../src/layers/kv/client/KeyRange.ts"
+import { decodeKey, encodeValue, keysAfter, toEntry, toKeys } from "../../../../src/layers/kv/client/KeyRange.ts"
 import type { Keys } from "../../../../src/layers/kv/v2/Operations.ts"
 
 const shown = ({ from, to }: Keys) =>
@@ -53,4 +53,9 @@ describe("an entry", () => {
     assert.deepEqual([entry.key, entry.text()], ["aa", "a".repeat(100)])
     assert.deepEqual([entry.keyBytes.buffer.byteLength, entry.value.buffer.byteLength], [2, 100])
   })
+})
+
+it("encodeValue returns UTF-8, which later calls don't change", () => {
+  const texts = ["", "ä", "👋", "x"].flatMap((end) => [0, 100, 2047, 2048].map((length) => "a".repeat(length) + end))
+  assert.deepStrictEqual(texts.map(encodeValue).map(decodeKey), texts)
 })

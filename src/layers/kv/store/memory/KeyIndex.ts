@@ -123,6 +123,15 @@ export class KeyIndex {
   readonly #tables = Array.from({ length: tables }, () => new Table())
   /** By slot. */
   readonly #keys = new LongArray<ByteKey | undefined>()
+  #hashedKey: ByteKey | undefined
+  #hash = 0
+
+  /** Keeps the last hash, because a key is added or deleted right after the search for it. */
+  #hashOf(key: ByteKey): number {
+    if (key !== this.#hashedKey) this.#hash = hashOfKey(key)
+    this.#hashedKey = key
+    return this.#hash
+  }
 
   #table(hash: number): Table {
     return this.#tables[hash >>> 26] as Table
@@ -140,7 +149,7 @@ export class KeyIndex {
   }
 
   find(key: ByteKey): number | undefined {
-    const hash = hashOfKey(key)
+    const hash = this.#hashOf(key)
     const table = this.#table(hash)
     for (let place = table.first(hash);; place = table.next(place)) {
       const slot = table.slotAt(place)
@@ -155,13 +164,13 @@ export class KeyIndex {
 
   /** Adds a key that is not there. */
   add(key: ByteKey, slot: number): void {
-    const hash = hashOfKey(key)
+    const hash = this.#hashOf(key)
     this.#table(hash).add(hash, slot)
     this.#keys.set(slot, key)
   }
 
   delete(key: ByteKey, slot: number): void {
-    const hash = hashOfKey(key)
+    const hash = this.#hashOf(key)
     this.#table(hash).delete(hash, slot)
     this.#keys.set(slot, undefined)
   }

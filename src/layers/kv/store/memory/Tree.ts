@@ -12,7 +12,7 @@ const BTree = "default" in sortedBTree ? sortedBTree.default : sortedBTree
 
 export type Tree<K, V> = InstanceType<typeof BTree<K, V>>
 
-const inOrder = <K extends string | number>(a: K, b: K): number => a < b ? -1 : a > b ? 1 : 0
+const inOrder = <K extends string | number>(a: K, b: K): number => a < b ? -1 : a === b ? 0 : 1
 
 export const makeTree = <K extends string | number, V>(): Tree<K, V> => new BTree<K, V>(undefined, inOrder)
 
