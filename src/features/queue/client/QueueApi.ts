@@ -31,7 +31,7 @@ import { SharedEndWatch } from "./lookup/SharedEndWatch.ts"
 import * as Removal from "./managing/DrainAndDelete.ts"
 import { restart } from "./managing/Restart.ts"
 import { cancel, changeOne } from "./managing/RetryAndRemove.ts"
-import { nameProblem, namesOf, overriding, problem, shortTextProblem } from "./OptionChecks.ts"
+import { nameProblem, namesOf, overriding, problem, shortTextProblem, toStoredOptions } from "./OptionChecks.ts"
 import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { releasedRules } from "./steps/legacy/ReleasedRules.ts"
 import { retry, retryFailed, retryStep } from "./steps/Reopening.ts"
@@ -357,14 +357,21 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
   const { name } = defaults
   const ofWorkers = Object.fromEntries(rowsOf("worker").map((row) => [row.name, (defaults as Values)[row.name]]))
   const newId = TestHooks.of(store).uuid
-  const input: Adder.Input = { encode: (payload) => formats.payload.encode(payload as A), defaults, newId }
+  const storedDefaults = toStoredOptions(defaults, defaults.groupLimit)
+  const input: Adder.Input = {
+    encode: (payload) => formats.payload.encode(payload as A),
+    defaults,
+    storedDefaults,
+    newId
+  }
   const addOne = Adder.make(queue)
-  const add = Effect.fnUntraced(function*(input: Adder.Input, payload: A, options?: AddOptions) {
-    if (options?.children !== undefined) return yield* Flows.add(queue, input, payload, options)
-    if (options?.debounce !== undefined) return yield* Adder.debounce(queue, input, payload, options)
-    const job = yield* Adder.toSingleJob(queue, input, payload, options)
-    return { id: job.id, isNew: yield* addOne(job) }
-  }, (adding) => producing("send", name, adding))
+  const addAny = (input: Adder.Input, payload: A, options?: AddOptions): ReturnType<JobQueue<A, B>["add"]> => {
+    if (options?.children !== undefined) return Flows.add(queue, input, payload, options)
+    if (options?.debounce !== undefined) return Adder.debounce(queue, input, payload, options)
+    return Effect.flatMap(Adder.toSingleJob(queue, input, payload, options), addOne)
+  }
+  const add: typeof addAny = (input, payload, options) =>
+    producing("send", name, Effect.suspend(() => addAny(input, payload, options)))
   const working = (rules: RunRules): JobQueue<A, B>["work"] => (perform, options = {}) =>
     Effect.andThen(
       refuseIf(Arguments.optionsNotNull(options)),

@@ -2,14 +2,18 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import * as Request from "effect/Request"
-import * as RequestResolver from "effect/RequestResolver"
 import { toCommands } from "../model/JobCommands.ts"
 import { isRefused, type RequestError } from "./QueueClient.ts"
 
-interface Item<A> extends Request.Request<boolean, RequestError> {
+interface Caller<A> {
   readonly item: A
+  /** Only the first call counts. */
+  readonly resume: (flag: Effect.Effect<boolean, RequestError>) => void
+  isInterrupted: boolean
 }
+
+const yes = Exit.succeed(true)
+const no = Exit.succeed(false)
 
 /** Returns a function that sends one item. `send` returns a flag for each of several. */
 export const shared = <A>(
@@ -17,24 +21,42 @@ export const shared = <A>(
   bytesOf: (item: A) => number,
   jobsOf: (item: A) => number
 ): (item: A) => Effect.Effect<boolean, RequestError> => {
-  const sendAll = Effect.fnUntraced(function*(entries: ReadonlyArray<Request.Entry<Item<A>>>): Effect.fn.Return<void> {
-    const sent = yield* Effect.exit(send(entries.map(({ request }) => request.item)))
+  type Callers = ReadonlyArray<Caller<A>>
+  const sendAll = Effect.fnUntraced(function*(callers: Callers): Effect.fn.Return<void> {
+    const sent = yield* Effect.exit(send(callers.map(({ item }) => item)))
+    if (Exit.isSuccess(sent)) return callers.forEach(({ resume }, i) => resume(sent.value[i] === true ? yes : no))
     // Without the largest one, there can be room for the others.
-    if (entries.length > 1 && Option.exists(Exit.findErrorOption(sent), isRefused)) {
-      return yield* Effect.forEach(entries, (entry) => sendAll([entry]), { discard: true })
+    if (callers.length > 1 && Option.exists(Exit.findErrorOption(sent), isRefused)) {
+      return yield* Effect.forEach(callers, (caller) => sendAll([caller]), { discard: true })
     }
-    for (const [i, entry] of entries.entries()) entry.completeUnsafe(Exit.map(sent, (flags) => flags[i] === true))
+    for (const { resume } of callers) resume(Exit.failCause(sent.cause))
   })
-  const sendInParts = (entries: ReadonlyArray<Request.Entry<Item<A>>>): Effect.Effect<void> => {
-    const parts = toCommands(entries, ({ request }) => bytesOf(request.item), ({ request }) => jobsOf(request.item))
+  const sendInParts = (callers: Callers): Effect.Effect<void> => {
+    const parts = toCommands(callers, ({ item }) => bytesOf(item), ({ item }) => jobsOf(item))
     return Effect.forEach(parts, sendAll, { concurrency: "unbounded", discard: true })
   }
+  let gathered: Array<Caller<A>> = []
   let underWay = 0
-  const resolver = RequestResolver.make<Item<A>>((entries) => {
+  const flush = Effect.suspend(() => {
+    const callers = gathered.filter(({ isInterrupted }) => !isInterrupted)
+    gathered = []
     underWay++
-    const sent = entries.length === 1 ? sendAll(entries) : sendInParts(entries)
-    return Effect.ensuring(sent, Effect.sync(() => void underWay--))
-  }).pipe(RequestResolver.setDelayEffect(Effect.suspend(() => underWay === 0 ? Effect.void : Effect.yieldNow)))
-  const toRequest = Request.of<Item<A>>()
-  return (item) => Effect.request(toRequest({ item }), resolver)
+    const sent = Effect.suspend(() => callers.length === 1 ? sendAll(callers) : sendInParts(callers))
+    return Effect.onExit(sent, (exit) =>
+      Effect.sync(() => {
+        underWay--
+        if (Exit.isFailure(exit)) callers.forEach(({ resume }) => resume(Exit.failCause(exit.cause)))
+      }))
+  })
+  const flushLater = Effect.andThen(Effect.yieldNow, flush)
+  return (item) =>
+    Effect.withFiber(({ context }) =>
+      Effect.callback((resume) => {
+        const caller: Caller<A> = { item, resume, isInterrupted: false }
+        gathered.push(caller)
+        // The batch has a fiber of its own, so that it outlives its first caller.
+        if (gathered.length === 1) Effect.runForkWith(context)(underWay === 0 ? flush : flushLater)
+        return Effect.sync(() => void (caller.isInterrupted = true))
+      })
+    )
 }

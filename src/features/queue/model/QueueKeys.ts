@@ -57,12 +57,20 @@ const priorityOf = (priority: number): string => {
   return `${priority > 0 ? "+" : "~"}${rank}-`
 }
 
+let latest = { revision: 0, text: `${padded(0)}-` }
+
+/** Reuses the latest text, because all jobs of a command have the same revision. */
+const revisionPart = (revision: number): string => {
+  if (latest.revision !== revision) latest = { revision, text: `${padded(revision)}-` }
+  return latest.text
+}
+
 /**
  * Returns a place in the queue: behind all jobs that were added up to this revision. `next` orders
  * the jobs that one client adds at the same revision.
  */
 export const placeAfter = (revision: number, next: number, priority: number = 0): string =>
-  `${priorityOf(priority)}${padded(revision)}-${String(next % 1e6).padStart(6, "0")}`
+  `${priorityOf(priority)}${revisionPart(revision)}${String(next % 1e6).padStart(6, "0")}`
 
 /** Returns the place of a suspect. It is as long as the usual one, so that its key fits. */
 export const asSuspect = (place: string): string => `!${place.replace("-", "")}`

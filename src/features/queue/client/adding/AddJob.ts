@@ -34,8 +34,10 @@ export const parsePayload = (text: string): unknown => text === "" ? undefined :
 
 /** JSON has no `undefined`, which work without a result returns. */
 export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => ({
-  encode: (value) =>
-    Effect.mapError(Effect.fromResult(toText(value === undefined ? null : value)), (message) => ({ message })),
+  encode: (value) => {
+    const text = toText(value === undefined ? null : value)
+    return text._tag === "Success" ? Effect.succeed(text.success) : Effect.fail({ message: text.failure })
+  },
   decode: (text) => Effect.sync(() => parsePayload(text) as never)
 })
 
@@ -43,29 +45,35 @@ export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => (
 export interface Input {
   readonly encode: (payload: unknown) => Effect.Effect<string, { readonly message: string }>
   readonly defaults: JobOptions & { readonly groupLimit?: number | undefined }
+  /** The defaults as a job without options stores them. */
+  readonly storedDefaults: StoredOptions | undefined
   readonly newId: () => string
 }
 
-export const toCheckedJob = Effect.fnUntraced(function*(
-  { defaults, encode, newId }: Input,
+const optionsProblem = (options: AddOptions): string | undefined =>
+  addProblem(options) ?? (options.debounce && "only add and run take debounce, for a job without children")
+
+const invalidPayload = ({ message }: { readonly message: string }): Malformed =>
+  malformed(`the payload is not valid: ${message}`)
+
+export const toCheckedJob = (
+  { defaults, encode, newId, storedDefaults }: Input,
   payload: unknown,
-  options: AddOptions
-): Effect.fn.Return<CheckedJob, Malformed> {
-  yield* refuseIf(
-    addProblem(options) ?? (options.debounce && "only add and run take debounce, for a job without children")
-  )
-  const json = yield* Effect.mapError(
-    encode(payload),
-    ({ message }) => malformed(`the payload is not valid: ${message}`)
-  )
-  return {
-    id: options.id ?? newId(),
-    payload: json,
-    isCustomId: options.id !== undefined,
-    delayMs: toMs(options.delay ?? 0) || undefined,
-    options: toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit)
-  }
-})
+  options: AddOptions | undefined
+): Effect.Effect<CheckedJob, Malformed> =>
+  Effect.suspend(() => {
+    const problem = options === undefined ? undefined : optionsProblem(options)
+    if (problem !== undefined) return Effect.fail(malformed(problem))
+    return Effect.mapEager(Effect.mapErrorEager(encode(payload), invalidPayload), (json) => ({
+      id: options?.id ?? newId(),
+      payload: json,
+      isCustomId: options?.id !== undefined,
+      delayMs: options?.delay === undefined ? undefined : toMs(options.delay) || undefined,
+      options: options === undefined
+        ? storedDefaults
+        : toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit)
+    }))
+  })
 
 /** Checks a job, and returns it as a command has it, with the trace of the present span. */
 export const toNewJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJob, RequestError> =>
@@ -82,18 +90,19 @@ const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJo
   const job = { id, element: Buffer.from(payload), ticket, ...(replaces === true && { replaces }) }
   // The job gets its longest key later, when nobody could be told that it is too long.
   const problem = byteKey(longestKey(keys, id, options?.group?.name))
-  return Effect.andThen(
-    problem === undefined && options?.onChildFailure !== undefined
-      ? queue.requireLevel(firstLevel.failurePolicy, "jobs with onChildFailure")
-      : refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
-    delayMs === undefined
-      ? Effect.succeed(job)
-      : Effect.map(clock.after(delayMs), (dueMs) => ({ ...job, dueMs: Math.min(Math.ceil(dueMs), timeMax) }))
-  )
+  if (problem !== undefined) {
+    return Effect.fail(malformed(`the id and the group of the job must fit into a key: ${problem}`))
+  }
+  const timed: Effect.Effect<NewJob, RequestError> = delayMs === undefined
+    ? Effect.succeed(job)
+    : Effect.map(clock.after(delayMs), (dueMs) => ({ ...job, dueMs: Math.min(Math.ceil(dueMs), timeMax) }))
+  return options?.onChildFailure === undefined
+    ? timed
+    : Effect.andThen(queue.requireLevel(firstLevel.failurePolicy, "jobs with onChildFailure"), timed)
 }
 
 /** Returns a job without children as a command has it. */
-export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, options: AddOptions = {}) =>
+export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, options?: AddOptions) =>
   options?.children === undefined
     ? Effect.flatMap(toCheckedJob(input, payload, options), (checked) => toNewJob(queue, checked))
     : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
@@ -128,6 +137,10 @@ export const adding = Effect.fnUntraced(
   }
 )
 
-/** Returns a function that adds a job, and returns true if its id is new. */
-export const make = (queue: QueueClient): (job: NewJob) => Effect.Effect<boolean, RequestError> =>
-  shared((jobs) => queue.add(jobs), bytesOf, ({ id }) => weightOf(queue.keys.root + id))
+type Add = (job: NewJob) => Effect.Effect<{ readonly id: string; readonly isNew: boolean }, RequestError>
+
+/** Returns a function that adds a job. */
+export const make = (queue: QueueClient): Add => {
+  const send = shared((jobs) => queue.add(jobs), bytesOf, ({ id }) => weightOf(queue.keys.root + id))
+  return (job) => Effect.map(send(job), (isNew) => ({ id: job.id, isNew }))
+}

@@ -23,7 +23,7 @@ import { anyJson, type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 type Store = KeyValueClient.Service
 
 /** This program knows no schema and no defaults for other queues. */
-const ofOthers: Omit<Input, "newId"> = { encode: anyJson(Json.toText).encode, defaults: {} }
+const ofOthers: Omit<Input, "newId"> = { encode: anyJson(Json.toText).encode, defaults: {}, storedDefaults: undefined }
 
 /** Returns the first problem with the shape of a flow. It ends at the limits, also in a cycle. */
 export const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
