@@ -105,7 +105,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...tested("features/sql/server/leader/DatabaseLeader"),
     id: "DB16",
     bug: "the log gets a client's pages if their session seems to have expired",
-    file: "src/services/node/requests/CommandRequests.ts",
+    file: "src/services/node/requests/CommandRegistration.ts",
     find: "work.voided(command)",
     replace: "command",
     property: /never reach the log/

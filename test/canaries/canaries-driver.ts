@@ -225,7 +225,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "C1c",
     rule: "callers",
     bug: "a caller that reuses its buffer changes the command it proposed",
-    file: "src/services/node/requests/CommandRequests.ts",
+    file: "src/services/node/RequestStages.ts",
     find: "for (const proposal of proposals) proposal.bytes = copy(proposal.bytes)",
     replace: "",
     caughtBy: "tests",

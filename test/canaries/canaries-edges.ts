@@ -122,5 +122,60 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/layers/kv/store/memory/ValueMemory.test.ts"],
     property: /at least half used/
+  },
+  {
+    id: "RS1",
+    rule: "R4",
+    bug: "a command that follows a refused one in its batch gets another place",
+    file: "src/services/node/RequestStages.ts",
+    find: "register(batch, at++, asked,",
+    replace: "register(batch, Math.min(at++, admitted), asked,",
+    caughtBy: "tests",
+    tests: ["test/services/node/RequestStages.test.ts"],
+    property: /partly refused applies/
+  },
+  {
+    id: "RS2",
+    rule: "R4",
+    bug: "the refusal of a query replaces another answer of its batch",
+    file: "src/services/node/requests/ReadRequests.ts",
+    find: "new Overloaded())), at)",
+    replace: "new Overloaded())), 0)",
+    caughtBy: "tests",
+    tests: ["test/services/node/RequestStages.test.ts"],
+    property: /queries that is partly refused/
+  },
+  {
+    id: "RS3",
+    rule: "R4",
+    bug: "only the first command of a batch notices that a new leader has replaced it",
+    file: "src/services/node/waiting/PendingRequests.ts",
+    find: "if (waiting.term !== entry.term ||",
+    replace: "if ((waiting.at === 0 && waiting.term !== entry.term) ||",
+    caughtBy: "tests",
+    tests: ["test/services/node/RequestStages.test.ts"],
+    property: /cut by a new leader/
+  },
+  {
+    id: "RS4",
+    rule: "R4",
+    bug: "an interrupted caller still counts as waiting",
+    file: "src/services/node/requests/CommandRequests.ts",
+    find: "requests.cancel(proposal.requestId)",
+    replace: "{}",
+    caughtBy: "tests",
+    tests: ["test/services/node/RequestStages.test.ts"],
+    property: /frees only its own room/
+  },
+  {
+    id: "RS5",
+    rule: "R4",
+    bug: "a second argument of propose counts as the head of an envelope",
+    file: "src/services/node/RequestStages.ts",
+    find: "(command) => inner.propose(command)",
+    replace: "inner.propose",
+    caughtBy: "tests",
+    tests: ["test/services/node/RequestStages.test.ts"],
+    property: /although the machine keeps them/
   }
 ]

@@ -194,11 +194,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4g",
     rule: "R4",
     bug: "a command that was refused because of a full disk is executed anyway",
-    file: "src/services/node/requests/CommandRequests.ts",
-    find: ` : Exit.fail(reception.error), at)
+    file: "src/services/node/requests/CommandRegistration.ts",
+    find: `resume(Exit.fail(admission.error), at)
     return undefined`,
-    replace: ` : Exit.fail(reception.error), at)
-    if (reception._tag !== "Refuse" || reception.error._tag !== "DiskFull") return undefined
+    replace: `resume(Exit.fail(admission.error), at)
+    if (admission.error._tag !== "DiskFull") return undefined
     return { requestId: requests.proposal(nowMs, command.length, () => {}), bytes: command, sequenced }`,
     caughtBy: "simulation",
     property: /^(?:not applied means not applied \(R4\)|Linearizability)/

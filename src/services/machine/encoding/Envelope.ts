@@ -10,6 +10,7 @@
  *
  * The name of a machine beside the store comes before the envelope.
  */
+import type * as Effect from "effect/Effect"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
 import * as NamedRequests from "./NamedRequests.ts"
 
@@ -100,6 +101,28 @@ const passes = Symbol.for("titan/passesRequests")
 export const passing = <F extends object>(send: F): F => Object.defineProperty(send, passes, { value: true })
 
 export const isPassing = (send: object | undefined): boolean => send !== undefined && passes in send
+
+type SendBytes<E> = (request: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E>
+
+/** Sends a request in an envelope. Others may share the reply, so the caller only decodes it. */
+export type Send<E> = (head: Uint8Array, request: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E>
+
+const takingApart = new WeakMap<object, Send<unknown>>()
+
+/** Gives a node's function a form that saves joining an envelope, only to take it off again. */
+export const takeApart = <E>(send: SendBytes<E>, apart: Send<E>): void => void takingApart.set(send, apart)
+
+export const apartOf = <E>(send: SendBytes<E>): Send<E> | undefined => takingApart.get(send) as Send<E> | undefined
+
+/** Returns a function that puts the name of `machine` and a head before a request, in one copy. */
+export const enclosing = (machine: string | undefined): typeof join => {
+  if (machine === undefined) return join
+  let latest: { readonly head: Uint8Array; readonly addressed: Uint8Array } | undefined
+  return (head, request) => {
+    if (latest?.head !== head) latest = { head, addressed: NamedRequests.encode(machine, head) }
+    return join(latest.addressed, request)
+  }
+}
 
 const bySchemas = Symbol.for("titan/answersBySchemas")
 

@@ -13,6 +13,13 @@ import { CurrentRead, type ReadContext } from "./Requests.ts"
 /** Returns an `Exit` if the answer is complete, and otherwise the rest of the work. */
 export type PromptQuery = (query: Uint8Array, read: ReadContext | undefined) => Effect.Effect<Uint8Array>
 
+/** A node also passes the head of the envelope, if that came apart from the query. */
+export type ReceivedQuery = (
+  query: Uint8Array,
+  read: ReadContext | undefined,
+  head?: Uint8Array
+) => Effect.Effect<Uint8Array>
+
 type Query = StateMachine["Service"]["query"]
 
 const prompt = new WeakMap<Query, PromptQuery>()
@@ -43,12 +50,13 @@ export const isComplete = (begun: Effect.Effect<Uint8Array>): begun is Exit.Exit
 
 /** Asks a machine. If it throws, the result is a defect. */
 export const begin = (
-  ask: PromptQuery,
+  ask: ReceivedQuery,
   query: Uint8Array,
-  read: ReadContext
+  read: ReadContext,
+  head?: Uint8Array
 ): Effect.Effect<Uint8Array> => {
   try {
-    return ask(query, read)
+    return ask(query, read, head)
   } catch (defect) {
     return Exit.die(defect)
   }

@@ -3,11 +3,11 @@ import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { bound } from "../../composition/BoundService.ts"
 import type { StaleAnswer } from "../../options/Reads.ts"
-import { isPassing } from "../encoding/Envelope.ts"
+import * as Envelope from "../encoding/Envelope.ts"
 import * as NamedRequests from "../encoding/NamedRequests.ts"
 import type { Malformed } from "../encoding/Reply.ts"
 import { isPositionQuery } from "../encoding/SubscriptionMessages.ts"
-import { finder } from "./LayoutNegotiation.ts"
+import { finder, type OnReply } from "./LayoutNegotiation.ts"
 import { nearest, type VersionSchemas } from "./Layouts.ts"
 
 interface Target<E1, E2, E3, E4> {
@@ -17,42 +17,66 @@ interface Target<E1, E2, E3, E4> {
   readonly subscribe?: ((request: Uint8Array) => Stream.Stream<Uint8Array, E4>) | undefined
 }
 
-type Checking = <E1, E2, E3, E4>(
-  target: Target<E1, E2, E3, E4>,
-  machine: string | undefined
-) => Target<E1 | Malformed, E2 | Malformed, E3 | Malformed, E4 | Malformed>
+/** Sends the bytes of typed calls. It takes `onReply`, so that a call has one continuation. */
+export interface Channel<E1, E2, E3, E4> {
+  readonly propose: <A>(command: Uint8Array, onReply: OnReply<A>) => Effect.Effect<A, E1 | Malformed>
+  readonly read: <A>(query: Uint8Array, onReply: OnReply<A>, options?: object) => Effect.Effect<A, E2 | Malformed>
+  readonly readStale: ((query: Uint8Array, options?: object) => Effect.Effect<StaleAnswer, E3 | Malformed>) | undefined
+  readonly subscribe: ((request: Uint8Array) => Stream.Stream<Uint8Array, E4 | Malformed>) | undefined
+}
 
-export const make = (versionSchemas: VersionSchemas): Checking => {
+type Connect = <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined) => Channel<E1, E2, E3, E4>
+
+/** Sends requests without envelopes. */
+export const unchecked: Connect = (target, machine) => {
+  const { propose, read, readStale, subscribe } = bound(target)
+  const addressed = (bytes: Uint8Array): Uint8Array =>
+    machine === undefined ? bytes : NamedRequests.encode(machine, bytes)
+  return {
+    propose: (command, onReply) => Effect.flatMap(propose(addressed(command)), onReply),
+    read: (query, onReply, options) => Effect.flatMap(read.call(target, addressed(query), options), onReply),
+    readStale: readStale && ((query, options) => readStale(addressed(query), options)),
+    subscribe: subscribe && ((request) => subscribe.call(target, addressed(request)))
+  }
+}
+
+export const make = (versionSchemas: VersionSchemas): Connect => {
   const find = finder(versionSchemas)
   // Without an envelope, a request would count as one of the oldest version.
-  const isChecked = nearest(versionSchemas, Infinity).version > 1 ? () => true : isPassing
-  return (target, machine) => {
-    const { propose, read, readStale, subscribe } = bound(target)
+  const isChecked = nearest(versionSchemas, Infinity).version > 1 ? () => true : Envelope.isPassing
+  return <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined): Channel<E1, E2, E3, E4> => {
+    const service = bound(target)
+    const { propose, read, readStale } = service
+    const plain = unchecked(target, machine)
+    const { subscribe } = plain
     const negotiation = find(target, machine)
-    const addressed = (bytes: Uint8Array): Uint8Array =>
-      machine === undefined ? bytes : NamedRequests.encode(machine, bytes)
-    const sendCommand: typeof propose = (command) => propose(addressed(command))
+    const enclose = Envelope.enclosing(machine)
+    const apartOf = machine === undefined ? Envelope.apartOf : undefined
+    const sendCommand: Envelope.Send<E1> = apartOf?.(propose) ?? ((head, command) => propose(enclose(head, command)))
+    const sendQuery: Envelope.Send<E2> = apartOf?.(read) ??
+      ((head, query, options) => read(enclose(head, query), options))
     return {
-      propose: isChecked(propose) ? (command) => negotiation.propose(command, sendCommand) : sendCommand,
-      read: (query, options) => {
-        if (!isChecked(read) || isPositionQuery(query)) return read.call(target, addressed(query), options)
-        const { open, request } = negotiation.ask(query)
-        return Effect.flatMap(read(addressed(request), options), open)
+      propose: isChecked(propose)
+        ? (command, onReply) => negotiation.propose(command, sendCommand, onReply)
+        : plain.propose,
+      read: (query, onReply, options) => {
+        if (!isChecked(read) || isPositionQuery(query)) return plain.read(query, onReply, options)
+        const expected = negotiation.expected("query")
+        return Effect.flatMap(
+          sendQuery(expected.head, query, options),
+          (reply) => negotiation.open(expected, query, reply, onReply)
+        )
       },
-      ...(readStale && {
-        readStale: (query, options) => {
-          if (!isChecked(readStale)) return readStale(addressed(query), options)
-          const { open, request } = negotiation.ask(query)
-          return Effect.flatMap(
-            readStale(addressed(request), options),
-            (stale) => Effect.map(open(stale.answer), (answer) => ({ ...stale, answer }))
-          )
-        }
-      }),
-      subscribe: subscribe && ((request) => {
-        const send: typeof subscribe = (bytes) => subscribe.call(target, addressed(bytes))
-        return isChecked(subscribe) ? negotiation.subscribe(request, send) : send(request)
-      })
+      readStale: readStale === undefined || !isChecked(readStale) ? plain.readStale : (query, options) => {
+        const expected = negotiation.expected("query")
+        return Effect.flatMap(
+          readStale(enclose(expected.head, query), options),
+          (stale) => negotiation.open(expected, query, stale.answer, (answer) => Effect.succeed({ ...stale, answer }))
+        )
+      },
+      subscribe: subscribe && isChecked(service.subscribe)
+        ? (request) => negotiation.subscribe(request, subscribe)
+        : subscribe
     }
   }
 }

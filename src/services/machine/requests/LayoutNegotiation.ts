@@ -14,7 +14,7 @@ import * as LayoutCheck from "./LayoutCheck.ts"
 import * as Layouts from "./Layouts.ts"
 
 /** Layouts that the client has compared with its own. */
-interface Known extends LayoutCheck.LayoutCheck {
+export interface Known extends LayoutCheck.LayoutCheck {
   readonly encoded: Uint8Array
   readonly head: Uint8Array
 }
@@ -62,7 +62,8 @@ const resultUnreadable = (problem: string): OutcomeUnknown =>
     value: `unknown: the command has run, so don't send it again, but ${problem}`
   })
 
-type Send<A, E> = (request: Uint8Array) => Effect.Effect<A, E>
+/** Decodes a reply that has passed the checks. */
+export type OnReply<A> = (reply: Uint8Array) => Effect.Effect<A, Reply.Malformed>
 
 /** The requests of one client to one machine. */
 export class LayoutNegotiation {
@@ -84,30 +85,31 @@ export class LayoutNegotiation {
     return this.#latest[kind] = this.#comparisons(kind).of(layouts)
   }
 
-  #expected(kind: Layouts.Kind): Known {
+  expected(kind: Layouts.Kind): Known {
     return this.#latest[kind] ??= this.#comparisons(kind).oldest
   }
 
-  propose<E>(
+  propose<A, E>(
     command: Uint8Array,
-    send: Send<Uint8Array, E>,
+    send: Envelope.Send<E>,
+    onReply: OnReply<A>,
     attempt = 1
-  ): Effect.Effect<Uint8Array, E | Reply.Malformed> {
-    const { oldest, own } = this.#comparisons("command")
+  ): Effect.Effect<A, E | Reply.Malformed> {
+    const { own } = this.#comparisons("command")
     const { command: latest = own } = this.#latest
     // The server may have changed since it told its layouts, so only its reply justifies a refusal.
     const expected = latest.request(command) === undefined ? latest : own
     return Effect.flatMap(
-      send(Envelope.join(expected.head, command)),
-      (bytes): Effect.Effect<Uint8Array, E | Reply.Malformed> => {
+      send(expected.head, command),
+      (bytes): Effect.Effect<A, E | Reply.Malformed> => {
         const noticed = Envelope.splitReply(bytes)
         const reply = noticed?.reply ?? bytes
         if (!Reply.isUnreadable(reply)) {
           const problem = LayoutCheck.replyProblem(noticed ? this.#learn("command", noticed.layouts) : expected, reply)
           // Every node and client has `OutcomeUnknown` among its errors.
-          return problem === undefined ? Effect.succeed(reply) : Effect.fail(resultUnreadable(problem) as E)
+          return problem === undefined ? onReply(reply) : Effect.fail(resultUnreadable(problem) as E)
         }
-        const actual = this.#learn("command", noticed?.layouts ?? oldest.encoded)
+        const actual = this.#learn("command", noticed?.layouts ?? this.#comparisons("command").oldest.encoded)
         const problem = actual.request(command)
         if (problem !== undefined) return this.#refuse("command", actual, problem)
         // A server without envelopes shows that no later version can have applied an attempt.
@@ -115,24 +117,23 @@ export class LayoutNegotiation {
         const mayWork = noticed === undefined
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1
-        return mayWork && attempt < attemptsMax ? this.propose(command, send, attempt + 1) : Effect.succeed(reply)
+        return mayWork && attempt < attemptsMax ? this.propose(command, send, onReply, attempt + 1) : onReply(reply)
       }
     )
   }
 
-  /** Returns the bytes of a query, and the function that checks its reply. */
-  ask(query: Uint8Array): { readonly request: Uint8Array; readonly open: Send<Uint8Array, Reply.Malformed> } {
-    const expected = this.#expected("query")
-    return {
-      request: Envelope.join(expected.head, query),
-      open: (bytes) => {
-        const noticed = Envelope.splitReply(bytes)
-        const actual = noticed === undefined ? expected : this.#learn("query", noticed.layouts)
-        const reply = noticed?.reply ?? bytes
-        const problem = LayoutCheck.answerProblem(actual, query, reply)
-        return problem === undefined ? Effect.succeed(reply) : this.#refuse("query", actual, problem)
-      }
-    }
+  /** Checks the reply to a query that was sent with the head of `expected`. */
+  open<A>(
+    expected: Known,
+    query: Uint8Array,
+    bytes: Uint8Array,
+    onReply: OnReply<A>
+  ): Effect.Effect<A, Reply.Malformed> {
+    const noticed = Envelope.splitReply(bytes)
+    const actual = noticed === undefined ? expected : this.#learn("query", noticed.layouts)
+    const reply = noticed?.reply ?? bytes
+    const problem = LayoutCheck.answerProblem(actual, query, reply)
+    return problem === undefined ? onReply(reply) : this.#refuse("query", actual, problem)
   }
 
   subscribe<E>(
@@ -141,7 +142,7 @@ export class LayoutNegotiation {
   ): Stream.Stream<Uint8Array, E | Reply.Malformed> {
     const request = requests.decode(bytes)
     const kind = LayoutCheck.kindOf(request)
-    let actual = this.#expected(kind)
+    let actual = this.expected(kind)
     return Stream.mapEffect(send(Envelope.join(actual.head, bytes)), (received) => {
       const noticed = Envelope.splitReply(received)
       if (noticed !== undefined) actual = this.#learn(kind, noticed.layouts)

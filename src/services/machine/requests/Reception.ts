@@ -16,42 +16,48 @@ export interface Received extends Translated {
 }
 
 export interface Reception {
-  /** Returns `undefined` for a command that needs no translation. */
-  readonly receive: (command: Uint8Array) => Received | undefined
-  readonly ask: PromptQueries.PromptQuery
+  /**
+   * Returns `undefined` for a command that needs no translation. `head` is the head of its
+   * envelope, if that came apart from it.
+   */
+  readonly receive: (command: Uint8Array, head?: Uint8Array) => Received | undefined
+  readonly ask: PromptQueries.ReceivedQuery
 }
 
 interface Route {
   readonly translator: Pick<Translator, "command" | "laterRoles" | "query" | "subscribe">
   readonly request: Uint8Array
   readonly addressed: (request: Uint8Array) => Uint8Array
+  /** Asks this machine a query that has no name. */
+  readonly ask: PromptQueries.PromptQuery
 }
 
 /** A typed client may talk to a machine over bytes, which has no layouts to compare. */
 const withoutSchemas: Route["translator"] = {
   command: (bytes) => ({ command: Envelope.strip(bytes) }),
   laterRoles: () => [],
-  query: (bytes, ask) => ask(Envelope.strip(bytes)),
+  query: (bytes, ask, read) => ask(Envelope.strip(bytes), read),
   subscribe: (bytes, serve) => serve(Envelope.strip(bytes))
 }
 
-type Router = (bytes: Uint8Array) => Route | undefined
+type Router = (bytes: Uint8Array, head?: Uint8Array) => Route | undefined
 
-const routerTo = (machine: Addressee, addressed: Route["addressed"]): Router => {
+const routerTo = (machine: Addressee, askAny: Route["ask"], addressed: Route["addressed"]): Router => {
   const versionSchemas = machine.nodeHooks?.versionSchemas
   const translator = versionSchemas === undefined ? withoutSchemas : new Translator(versionSchemas, machine)
   const hasVersions = versionSchemas !== undefined && versionSchemas.all.length > 1
-  return (request) =>
-    hasVersions || Envelope.versionOf(request) !== undefined ? { translator, request, addressed } : undefined
+  const ask: Route["ask"] = (query, read) => askAny(addressed(query), read)
+  return (request, head = request) =>
+    hasVersions || Envelope.versionOf(head) !== undefined ? { translator, request, addressed, ask } : undefined
 }
 
-const routerOf = (machine: Service): Router => {
-  if (machine.nodeHooks?.beside === undefined) return routerTo(machine, (request) => request)
+const routerOf = (machine: Service, ask: Route["ask"]): Router => {
+  if (machine.nodeHooks?.beside === undefined) return routerTo(machine, ask, (request) => request)
   const routers = new Map<string, Router>()
   for (const [name, one] of machine.nodeHooks.beside) {
     routers.set(
       name,
-      routerTo(one, (bytes) => NamedRequests.encode(name, bytes))
+      routerTo(one, ask, (bytes) => NamedRequests.encode(name, bytes))
     )
   }
   return (bytes) => {
@@ -76,17 +82,19 @@ export const queriedDirectly = (machine: Service): Service => {
 
 /** Returns the members of a machine that get the bytes of clients. */
 export const make = (machine: Service): Reception & Partial<Service> => {
-  const routeOf = routerOf(machine)
   const ask = PromptQueries.of(machine)
+  const routeOf = routerOf(machine, ask)
   const permit = machine.nodeHooks?.permit
   const subscribe = machine.subscribe?.bind(machine)
-  const receive: Reception["receive"] = (bytes) => {
-    const route = routeOf(bytes)
+  const receive: Reception["receive"] = (bytes, head) => {
+    const route = routeOf(bytes, head)
     if (route === undefined) return undefined
     const { addressed, request, translator } = route
-    const { command, finish, refusal } = translator.command(request)
-    const received = { command: addressed(command), finish }
-    return refusal === undefined ? received : { ...received, refusal, voided: addressed(voided) }
+    const result = translator.command(request, head)
+    const { finish, refusal } = result
+    const command = addressed(result.command)
+    if (refusal !== undefined) return { command, finish, refusal, voided: addressed(voided) }
+    return command === result.command ? result : { command, finish }
   }
   /** A token needs the rights for the request that the machine will get. */
   const translated = (kind: RequestKind, bytes: Uint8Array): Uint8Array => {
@@ -96,9 +104,9 @@ export const make = (machine: Service): Reception & Partial<Service> => {
   }
   return {
     receive,
-    ask: (bytes, read) => {
-      const route = routeOf(bytes)
-      return route?.translator.query(route.request, (query) => ask(route.addressed(query), read)) ?? ask(bytes, read)
+    ask: (bytes, read, head) => {
+      const route = routeOf(bytes, head)
+      return route?.translator.query(route.request, route.ask, read, head) ?? ask(bytes, read)
     },
     ...(machine.roleFor && {
       roleFor: (kind, bytes) => {

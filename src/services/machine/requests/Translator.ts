@@ -10,7 +10,8 @@ import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { Service } from "../interface/Machine.ts"
-import type { RequestKind } from "../interface/Requests.ts"
+import { isComplete, type PromptQuery } from "../interface/PromptQueries.ts"
+import type { ReadContext, RequestKind } from "../interface/Requests.ts"
 import { namedRole } from "../interface/RequiredRoles.ts"
 import * as LayoutCheck from "./LayoutCheck.ts"
 import * as Layouts from "./Layouts.ts"
@@ -86,24 +87,34 @@ export class Translator {
     return this.#withRoles.filter(({ versionSchema }) => versionSchema.version > version).map((
       { versionSchema, rules }
     ) =>
-      namedRole(rules, kind, kind === "command" ? this.command(bytes, versionSchema).command : Envelope.strip(bytes))
+      namedRole(
+        rules,
+        kind,
+        kind === "command" ? this.command(bytes, bytes, versionSchema).command : Envelope.strip(bytes)
+      )
     )
   }
 
-  command(bytes: Uint8Array, running: Layouts.VersionSchema = this.#running): Translated {
-    const client = Envelope.versionOf(bytes)
+  #readerFor(client: number | undefined, { version }: Layouts.VersionSchema): Layouts.VersionSchema {
+    return Layouts.nearest(this.#versionSchemas, Math.min(client ?? 1, version))
+  }
+
+  #expectsEarlier(head: Uint8Array, client: number, running: Layouts.VersionSchema): boolean {
+    return this.#versionSchemas.all.some((earlier) =>
+      earlier.version < running.version
+      && Envelope.hasFingerprint(head, this.#offer("command", earlier, this.#readerFor(client, earlier)).fingerprint)
+    )
+  }
+
+  command(bytes: Uint8Array, head: Uint8Array = bytes, running: Layouts.VersionSchema = this.#running): Translated {
+    const client = Envelope.versionOf(head)
     const command = Envelope.strip(bytes)
     if (this.#isUnchecked("command", running, client)) return { command }
-    const readerFor = ({ version }: Layouts.VersionSchema): Layouts.VersionSchema =>
-      Layouts.nearest(this.#versionSchemas, Math.min(client ?? 1, version))
-    const reader = readerFor(running)
+    const reader = this.#readerFor(client, running)
     const offer = this.#offer("command", running, reader)
-    if (client !== undefined && !Envelope.hasFingerprint(bytes, offer.fingerprint)) {
+    if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
       // If an earlier version has applied the command, its result has the layout that is expected.
-      const wasRight = this.#versionSchemas.all.some((earlier) =>
-        earlier.version < running.version
-        && Envelope.hasFingerprint(bytes, this.#offer("command", earlier, readerFor(earlier)).fingerprint)
-      )
+      const wasRight = this.#expectsEarlier(head, client, running)
       return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
     }
     // Released clients show the text of a failure, but no other.
@@ -126,19 +137,27 @@ export class Translator {
     }
   }
 
-  query(bytes: Uint8Array, ask: Service["query"]): Effect.Effect<Uint8Array> {
+  query(bytes: Uint8Array, ask: PromptQuery, read?: ReadContext, head: Uint8Array = bytes): Effect.Effect<Uint8Array> {
     const running = this.#running
-    const client = Envelope.versionOf(bytes)
     const query = Envelope.strip(bytes)
-    return Effect.flatMapEager(ask(query), (reply) => {
+    const begun = ask(query, read)
+    if (isComplete(begun) && begun._tag === "Success") return Effect.succeed(this.#checked(head, query, begun.value))
+    return Effect.flatMapEager(begun, (reply) =>
       // A decorated query can take so long that either version may have answered.
-      if (running !== this.#running) return this.query(bytes, ask)
-      if (this.#isUnchecked("query", running, client) || isPositionQuery(query)) return Effect.succeed(reply)
-      const { fingerprint, tell, withOldest } = this.#offer("query", running)
-      if (client !== undefined) return Effect.succeed(Envelope.hasFingerprint(bytes, fingerprint) ? reply : tell(reply))
-      const problem = LayoutCheck.answerProblem(withOldest, query, reply)
-      return Effect.succeed(problem === undefined ? reply : Reply.failure(problem))
-    })
+      running === this.#running
+        ? Effect.succeed(this.#checked(head, query, reply))
+        : this.query(query, ask, read, head))
+  }
+
+  /** Returns the reply that the client gets for an answer of the running version. */
+  #checked(head: Uint8Array, query: Uint8Array, reply: Uint8Array): Uint8Array {
+    const running = this.#running
+    const client = Envelope.versionOf(head)
+    if (this.#isUnchecked("query", running, client) || isPositionQuery(query)) return reply
+    const { fingerprint, tell, withOldest } = this.#offer("query", running)
+    if (client !== undefined) return Envelope.hasFingerprint(head, fingerprint) ? reply : tell(reply)
+    const problem = LayoutCheck.answerProblem(withOldest, query, reply)
+    return problem === undefined ? reply : Reply.failure(problem)
   }
 
   /**

@@ -1,8 +1,11 @@
 /** Makes a span for each command and query of a typed machine, by the conventions for RPCs. */
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import * as Spans from "../../observation/Spans.ts"
 
-type Request = (value: never, options?: never) => Effect.Effect<unknown, unknown>
+type Request<T, A, E> = (value: T, options?: object) => Effect.Effect<A, E>
+
+/** Makes a method of typed access. It calls `begin` each time that its effect runs. */
+export type Method = <T, A, E>(name: string, begin: Request<T, A, E>) => Request<T, A, E>
 
 const spanOf = (method: string, value: unknown) => {
   const { _tag } = Object(value)
@@ -11,11 +14,11 @@ const spanOf = (method: string, value: unknown) => {
   return { name: method, kind: "client", attributes } as const
 }
 
-export const traced = <A extends Readonly<Record<"propose" | "read" | "readStale", Request>>>(
-  access: A,
-  machine = "machine"
-): A => {
-  const method = (name: "propose" | "read" | "readStale"): Request => (value, options) =>
-    Spans.within(access[name](value, options), () => spanOf(`${machine}/${name}`, value))
-  return { ...access, propose: method("propose"), read: method("read"), readStale: method("readStale") }
-}
+export const untraced: Method = (_, begin) => (value, options) => Effect.suspend(() => begin(value, options))
+
+export const traced = (machine = "machine"): Method => (name, begin) => (value, options) =>
+  Effect.withFiber((fiber) =>
+    Spans.tracerOf(fiber) === undefined
+      ? begin(value, options)
+      : Spans.within(untraced(name, begin)(value, options), () => spanOf(`${machine}/${name}`, value))
+  )

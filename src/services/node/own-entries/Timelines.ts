@@ -49,9 +49,11 @@ export interface Parts extends WaitingParts {
   readonly clock: Clock.Clock
 }
 
+const knowsLeader = (state: NodeState): boolean => isLeader(state) || knownLeader(state) !== undefined
+
 /** Returns a function that tells whether a server takes a read, and does not refuse it. */
-export const isReader = (isForFollowers: boolean) => (state: NodeState): boolean =>
-  isLeader(state) || (isForFollowers && knownLeader(state) !== undefined)
+export const isReader = (isForFollowers: boolean): (state: NodeState) => boolean =>
+  isForFollowers ? knowsLeader : isLeader
 
 export class Timelines implements Source {
   readonly #parts: Parts
@@ -186,11 +188,16 @@ export class Timelines implements Source {
 
   /** Lets a request wait if this server would take it. Others are refused at once, as usual. */
   readonly held = <A, E>(
-    request: () => Effect.Effect<A, E>,
+    request: Effect.Effect<A, E>,
     isTaken: (state: NodeState) => boolean,
-    bytes: () => number = () => 0
-  ): Effect.Effect<A, E> =>
-    this.#hasBegun
-      ? request()
-      : Effect.suspend(() => isTaken(this.#parts.state()) ? Effect.andThen(this.#wait(bytes()), request()) : request())
+    bytes = 0
+  ): Effect.Effect<A, E> => this.#hasBegun ? request : this.#afterWait(request, isTaken, bytes)
+
+  #afterWait<A, E>(
+    request: Effect.Effect<A, E>,
+    isTaken: (state: NodeState) => boolean,
+    bytes: number
+  ): Effect.Effect<A, E> {
+    return Effect.suspend(() => isTaken(this.#parts.state()) ? Effect.andThen(this.#wait(bytes), request) : request)
+  }
 }

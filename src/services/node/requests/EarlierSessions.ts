@@ -8,7 +8,7 @@ import type { Sequenced, SessionId } from "../../../domain/Entry.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import { Overloaded, SessionExpired } from "../../errors/RaftErrors.ts"
 import { isSettled } from "../cluster/Leadership.ts"
-import type { NodeRequests } from "./NodeRequests.ts"
+import type { InnerRequests } from "./NodeRequests.ts"
 
 export interface Parts {
   /** Returns the id of the present timeline. */
@@ -19,7 +19,7 @@ export interface Parts {
 }
 
 /** Passes all other requests on. */
-export const refuse = (requests: NodeRequests, { firstSession, state, timeline }: Parts): NodeRequests => {
+export const refuse = (requests: InnerRequests, { firstSession, state, timeline }: Parts): InnerRequests => {
   const isOver = ({ sequenced }: { readonly sequenced: Sequenced | undefined }): boolean =>
     sequenced !== undefined && sequenced.session < firstSession() && isLeader(state())
 

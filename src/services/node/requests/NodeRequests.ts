@@ -163,6 +163,19 @@ export interface NodeRequests {
   readonly handOver: Effect.Effect<void>
 }
 
+/**
+ * Within a node, a request may come apart from the `head` of its envelope (`Envelope.takeApart`).
+ * Its answer is then not copied.
+ */
+export interface InnerRequests extends NodeRequests {
+  readonly propose: (command: Uint8Array, head?: Uint8Array) => Effect.Effect<Uint8Array, ProposeError>
+  readonly read: (
+    query: Uint8Array,
+    options?: { readonly consistency?: Consistency },
+    head?: Uint8Array
+  ) => Effect.Effect<Uint8Array, ReadError>
+}
+
 /** The requests of a caller that may use only its own sessions. */
 export interface OwnedRequests extends Pick<NodeRequests, "proposeInSession" | "proposeAll"> {
   readonly openSession: Effect.Effect<SessionId, OpenError | Forbidden>

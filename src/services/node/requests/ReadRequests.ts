@@ -1,7 +1,8 @@
 /** Answers queries, once the core has confirmed that the state is recent enough. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type { RequestId } from "../../../domain/Event.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { ReadBy, RequestId } from "../../../domain/Event.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
 import * as Replication from "../../../domain/Replication.ts"
 import { Behind, Cut, Overloaded, type ReadError, Stopped } from "../../errors/RaftErrors.ts"
@@ -10,8 +11,8 @@ import * as Reads from "../../options/Reads.ts"
 import type { Answered } from "../../options/Reads.ts"
 import { currentTeam } from "../../scheduling/Teams.ts"
 import { gathered } from "../waiting/BatchAnswers.ts"
-import type { Resume } from "../waiting/PendingRequests.ts"
-import type { NodeRequests, Parts } from "./NodeRequests.ts"
+import type { ResumeRead } from "../waiting/Waiting.ts"
+import type { InnerRequests, Parts } from "./NodeRequests.ts"
 
 const readBy = { linearizable: "Round", lease: "Lease", follower: "Leader" } as const
 
@@ -24,49 +25,66 @@ export const contactAgeMs = (state: NodeState.NodeState, nowMs: number): number 
   return contactMs === undefined ? undefined : Math.max(0, nowMs - contactMs)
 }
 
-export const make = (
-  { applier, isStopped, now, requests, turns: { offer, state } }: Parts
-): Pick<NodeRequests, "read" | "readAll" | "readStale"> => {
-  const read = (query: Uint8Array, submit: (requestId: number) => void): Effect.Effect<Answered, ReadError> =>
+/**
+ * Returns a function that takes a batch of queries, and returns those that wait. The core confirms
+ * them in the way that `by` names. With an index, they only wait until that entry is applied.
+ */
+const entering = ({ applier, isStopped, now, offer, requests }: Parts) =>
+(
+  queries: ReadonlyArray<Uint8Array>,
+  resume: ResumeRead,
+  by: ReadBy | LogIndex,
+  head?: Uint8Array
+): ReadonlyArray<RequestId> => {
+  const team = currentTeam()
+  const nowMs = now()
+  const requestIds = Array<RequestId>(queries.length)
+  let admitted = 0
+  let at = 0
+  for (const query of queries) {
+    if (isStopped()) resume(Exit.fail(new Stopped()), at)
+    else if (requests.isFullForQuery(team, query)) resume(Exit.fail(requests.counts.refuse(new Overloaded())), at)
+    else requestIds[admitted++] = requests.read(nowMs, query, resume, at, team, head)
+    at++
+  }
+  if (admitted < requestIds.length) requestIds.length = admitted
+  if (admitted === 0) return requestIds
+  if (typeof by === "number") applier.serve(requestIds, by, false)
+  else offer({ _tag: "Read", requestIds, by })
+  return requestIds
+}
+
+export const make = (parts: Parts): Pick<InnerRequests, "read" | "readAll" | "readStale"> => {
+  const { now, requests, state } = parts
+  const enter = entering(parts)
+  const cancelling = (id: RequestId | undefined): Effect.Effect<void> | undefined =>
+    id === undefined ? undefined : Effect.sync(() => requests.cancel(id))
+  const readAt = (query: Uint8Array, index: LogIndex): Effect.Effect<Answered, ReadError> =>
     Effect.callback((resume) => {
-      if (isStopped()) return resume(Effect.fail(new Stopped()))
-      const team = currentTeam()
-      if (requests.isFullForQuery(team, query)) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
-      const requestId = requests.read(now(), query, resume, 0, team)
-      submit(requestId)
-      return Effect.sync(() => requests.cancel(requestId))
+      const withIndex: ResumeRead = (exit, _, appliedIndex = 0) =>
+        resume(Exit.map(exit, (answer) => ({ answer, appliedIndex })))
+      return cancelling(enter([query], withIndex, index)[0])
     })
   return {
-    read: (query, options = {}) => {
-      const { consistency = "linearizable" } = options
-      return Reads.refused(options, { consistency: true }, "read") ?? Effect.map(
-        read(query, (requestId) => offer({ _tag: "Read", requestIds: [requestId], by: readBy[consistency] })),
-        ({ answer }) => Reads.own(answer)
-      )
+    read: (query, options, head) => {
+      const refused = options === undefined ? undefined : Reads.refused(options, { consistency: true }, "read")
+      if (refused !== undefined) return refused
+      const by = readBy[options?.consistency ?? "linearizable"]
+      const shared = Effect.callback<Uint8Array, ReadError>((resume) => cancelling(enter([query], resume, by, head)[0]))
+      return head === undefined ? Effect.map(shared, Reads.own) : shared
     },
     readAll: (queries, options = {}) => {
       const { bytesMax = Infinity, consistency = "linearizable", sharesMemory = false } = options
       const refused = Reads.refused(options, { bytesMax: true, consistency: true, sharesMemory: true }, "readAll")
       return refused ?? gathered<Uint8Array, ReadError | Cut>(requests, queries.length, (answer) => {
-        const team = currentTeam()
-        const requestIds: Array<RequestId> = []
         let bytes = 0
-        const kept = (exit: Exit.Exit<Answered, ReadError>): Exit.Exit<Uint8Array, ReadError | Cut> => {
-          if (Exit.isFailure(exit)) return Exit.failCause(exit.cause)
+        const kept = (exit: Exit.Exit<Uint8Array, ReadError>): Exit.Exit<Uint8Array, ReadError | Cut> => {
+          if (Exit.isFailure(exit)) return exit
           if (bytes > bytesMax) return Exit.fail(new Cut())
-          const { answer } = exit.value
-          bytes += answer.length
-          return Exit.succeed(sharesMemory ? answer : Reads.own(answer))
+          bytes += exit.value.length
+          return sharesMemory ? exit : Exit.succeed(Reads.own(exit.value))
         }
-        const resume: Resume<Answered, ReadError> = (exit, at) => answer(kept(exit), at)
-        const nowMs = now()
-        for (const [i, query] of queries.entries()) {
-          if (isStopped()) answer(Exit.fail(new Stopped()), i)
-          else if (requests.isFullForQuery(team, query)) answer(Exit.fail(requests.counts.refuse(new Overloaded())), i)
-          else requestIds.push(requests.read(nowMs, query, resume, i, team))
-        }
-        if (requestIds.length > 0) offer({ _tag: "Read", requestIds, by: readBy[consistency] })
-        return requestIds
+        return enter(queries, (exit, at) => answer(kept(exit), at), readBy[consistency])
       })
     },
     readStale: (query, options = {}) => {
@@ -76,7 +94,7 @@ export const make = (
         const index = Math.max(minIndex, state().log.prev.index)
         const refuse = () => Effect.fail(new Behind({ minIndex: index, hasDiverged: true }))
         if (NodeState.hasDiverged(state())) return refuse()
-        return read(query, (requestId) => applier.serve([requestId], index, false)).pipe(
+        return readAt(query, index).pipe(
           // The verdict may have come while the read waited for its index.
           Effect.flatMap(({ answer, appliedIndex }) =>
             NodeState.hasDiverged(state()) ? refuse() : Effect.succeed({

@@ -3,28 +3,29 @@ import * as Effect from "effect/Effect"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import { isReader, type Timelines } from "../own-entries/Timelines.ts"
 import * as EarlierSessions from "./EarlierSessions.ts"
-import type { NodeRequests } from "./NodeRequests.ts"
+import type { InnerRequests } from "./NodeRequests.ts"
 
 export const holding = (
-  all: NodeRequests,
+  all: InnerRequests,
   { firstSession, held, id }: Timelines,
   state: () => NodeState
-): NodeRequests => {
+): InnerRequests => {
   const requests = EarlierSessions.refuse(all, { timeline: id, firstSession, state })
   return {
     ...requests,
-    propose: (command) => held(() => requests.propose(command), isLeader, () => command.length),
+    propose: (command, head) => held(requests.propose(command, head), isLeader, command.length),
     proposeInSession: (command, sequenced, timeline) =>
-      held(() => requests.proposeInSession(command, sequenced, timeline), isLeader, () => command.length),
+      held(requests.proposeInSession(command, sequenced, timeline), isLeader, command.length),
     proposeAll: (commands, options) =>
       held(
-        () => requests.proposeAll(commands, options),
+        requests.proposeAll(commands, options),
         isLeader,
-        () => commands.reduce((sum, { command }) => sum + command.length, 0)
+        commands.reduce((sum, { command }) => sum + command.length, 0)
       ),
-    openSession: Effect.suspend(() => held(() => requests.openSession, isLeader)),
-    read: (query, options) => held(() => requests.read(query, options), isReader(options?.consistency === "follower")),
+    openSession: Effect.suspend(() => held(requests.openSession, isLeader)),
+    read: (query, options, head) =>
+      held(requests.read(query, options, head), isReader(options?.consistency === "follower")),
     readAll: (queries, options) =>
-      held(() => requests.readAll(queries, options), isReader(options?.consistency === "follower"))
+      held(requests.readAll(queries, options), isReader(options?.consistency === "follower"))
   }
 }

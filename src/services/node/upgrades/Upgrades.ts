@@ -10,7 +10,7 @@ import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { Topics } from "../cluster/PeerNotes.ts"
 import type { NodePart } from "../NodePart.ts"
 import type { Source } from "../own-entries/OwnEntries.ts"
-import type { NodeRequests } from "../requests/NodeRequests.ts"
+import type { InnerRequests } from "../requests/NodeRequests.ts"
 import { StateWaiters } from "../waiting/StateWaiters.ts"
 import { topic, type TrialNote } from "./TrialNotes.ts"
 import { type Parts as SwitchParts, UpgradeCoordinator } from "./UpgradeCoordinator.ts"
@@ -112,16 +112,16 @@ export class Upgrades implements NodePart {
   }
 
   /** Commands wait before the node takes them, because it reads them with the running version. */
-  holding(all: NodeRequests): NodeRequests {
+  holding(all: InnerRequests): InnerRequests {
     if (this.#coordinators.length === 0) return all
     const gates = this.#commandGates
     return {
       ...all,
-      propose: (command) => this.#after(gates, [command], all.propose(command)),
+      propose: (command, head) => this.#after(gates, [command], all.propose(command, head)),
       proposeInSession: (command, ...rest) => this.#after(gates, [command], all.proposeInSession(command, ...rest)),
       proposeAll: (commands, options) =>
         this.#after(gates, commands.map(({ command }) => command), all.proposeAll(commands, options)),
-      read: (query, options) => this.#after(this.#readGates, [query], all.read(query, options)),
+      read: (query, options, head) => this.#after(this.#readGates, [query], all.read(query, options, head)),
       readAll: (queries, options) => this.#after(this.#readGates, queries, all.readAll(queries, options))
     }
   }

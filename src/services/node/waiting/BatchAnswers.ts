@@ -2,7 +2,8 @@
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type { RequestId } from "../../../domain/Event.ts"
-import type { PendingRequests, Resume } from "./PendingRequests.ts"
+import type { PendingRequests } from "./PendingRequests.ts"
+import type { Resume } from "./Waiting.ts"
 
 /**
  * Asks `count` questions and collects the answers in order. `ask` gets the function that receives

@@ -1,0 +1,105 @@
+/**
+ * The way of a request into a node. Commands pass these stages as a batch, and a single command is
+ * a batch of one:
+ *
+ * 1. **Hold** until the timeline has begun, and then until a switch of versions has ended.
+ * 2. **Translate**: check the envelope, and convert the command of an older client.
+ * 3. **Admit** or refuse each command.
+ * 4. **Register** it as waiting, or give it to a machine that runs it before the log.
+ * 5. **Propose** the admitted commands as one event, at the pace of their team.
+ *
+ * Reads are held alike. `ReadRequests.ts` admits them, and they are translated when they are due.
+ */
+import type { Proposal } from "../../domain/Event.ts"
+import * as Envelope from "../machine/encoding/Envelope.ts"
+import { currentTeam } from "../scheduling/Teams.ts"
+import type { NodeParts } from "./NodeParts.ts"
+import * as ByteArena from "./requests/ByteArena.ts"
+import * as ChangeRequests from "./requests/ChangeRequests.ts"
+import * as CommandAdmission from "./requests/CommandAdmission.ts"
+import * as CommandRegistration from "./requests/CommandRegistration.ts"
+import * as CommandRequests from "./requests/CommandRequests.ts"
+import type { InnerRequests, NodeRequests, Parts } from "./requests/NodeRequests.ts"
+import * as ReadRequests from "./requests/ReadRequests.ts"
+import * as SessionOwners from "./requests/SessionOwners.ts"
+import * as TimelineRequests from "./requests/TimelineRequests.ts"
+
+/** Fewer bytes than this are cheaper to copy than to keep as memory of their own. */
+const keptBytesMin = 4096
+
+/**
+ * Returns whether the log may keep the memory of these commands. Anything else in the same memory,
+ * such as a command that was refused, would stay as long as they do.
+ */
+const fillTheirMemory = (proposals: ReadonlyArray<Proposal>): boolean => {
+  let bytes = 0
+  for (const proposal of proposals) bytes += proposal.bytes.length
+  if (bytes < keptBytesMin) return false
+  let memoryBytes = 0
+  let last: ArrayBufferLike | undefined
+  for (const { bytes: { buffer } } of proposals) {
+    if (buffer === last) continue
+    last = buffer
+    memoryBytes += buffer.byteLength
+  }
+  return 2 * bytes >= memoryBytes
+}
+
+/** Runs the stages from 2 on, in the fiber of the caller. */
+const entering = (parts: NodeParts): CommandRequests.Enter => {
+  const { earlyCommands, machine, now, offer, writePacing } = parts
+  const register = CommandRegistration.make(parts, earlyCommands, CommandAdmission.make(parts))
+  const copy = ByteArena.make()
+  return (commands, resume, sharesMemory, head) => {
+    const team = currentTeam()
+    const batch: CommandRegistration.Batch = { resume, team, nowMs: now() }
+    // An empty array would grow to 17 places for a single command.
+    const proposals = Array<CommandRegistration.Registered>(commands.length)
+    let admitted = 0
+    let at = 0
+    for (const asked of commands) {
+      const proposal = register(batch, at++, asked, machine.receive(asked.command, head))
+      if (proposal !== undefined) proposals[admitted++] = proposal
+    }
+    if (admitted < proposals.length) proposals.length = admitted
+    if (admitted === 0) return proposals
+    // A window may drop some commands of a batch, and the others would keep their memory.
+    const staysWhole = team === undefined || admitted === 1
+    if (!sharesMemory || !staysWhole || !fillTheirMemory(proposals)) {
+      // The log may send a command again long after the caller has reused its buffer.
+      for (const proposal of proposals) proposal.bytes = copy(proposal.bytes)
+    }
+    if (team === undefined) offer({ _tag: "Propose", proposals })
+    else writePacing.add(team, proposals)
+    return proposals
+  }
+}
+
+/** Hides the parameter `head`, because `Effect.forEach` would pass an index in its place. */
+const forPrograms = (inner: InnerRequests, { machine }: Parts): NodeRequests => {
+  const propose: NodeRequests["propose"] = (command) => inner.propose(command)
+  const read: NodeRequests["read"] = (query, options) => inner.read(query, options)
+  // The store must see the envelope of a request that lacks a machine's name, to refuse it.
+  if (machine.nodeHooks?.beside === undefined) {
+    Envelope.takeApart(propose, (head, command) => inner.propose(command, head))
+    Envelope.takeApart(read, (head, query, options) => inner.read(query, options, head))
+  }
+  return { ...inner, propose, read }
+}
+
+export interface RequestStages {
+  readonly ofPrograms: NodeRequests
+  /** The state machine's own requests don't wait for the timeline. */
+  readonly ofMachine: NodeRequests
+  readonly ownedBy: ReturnType<typeof SessionOwners.make>
+}
+
+export const make = (parts: NodeParts): RequestStages => {
+  const { openSessionOf, ...commands } = CommandRequests.make(parts, entering(parts))
+  const all = parts.upgrades.holding({ ...commands, ...ReadRequests.make(parts), ...ChangeRequests.make(parts) })
+  return {
+    ofPrograms: forPrograms(TimelineRequests.holding(all, parts.timelines, parts.state), parts),
+    ofMachine: all,
+    ownedBy: SessionOwners.make({ ...parts, all, openSessionOf })
+  }
+}

@@ -1,0 +1,133 @@
+/** Decides whether a node takes a command: by its size, the load, levels, room and quotas. */
+import type { Sequenced } from "../../../domain/Entry.ts"
+import * as NodeState from "../../../domain/NodeState.ts"
+import { DiskFull, type OutcomeUnknown, Overloaded, type ProposeError, Stopped } from "../../errors/RaftErrors.ts"
+import { unreadable } from "../../machine/encoding/Reply.ts"
+import type { Reservation } from "../../machine/interface/NodeHooks.ts"
+import type { Team } from "../../scheduling/Teams.ts"
+import { isSettled } from "../cluster/Leadership.ts"
+import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
+import { refusalOfSize } from "./CommandSizes.ts"
+import type { Parts } from "./NodeRequests.ts"
+
+/**
+ * Refuses commands on a leader whose disk is full. The remaining space is for votes, configurations
+ * and commands that were accepted before. The leader also transfers leadership to the other voters
+ * in turn, because one of them may have room. A server that does not lead redirects to the leader
+ * instead.
+ */
+export const refusalWhenFull = ({ handOvers, hasRoom, now, requests, turns: { offer, state } }: Parts) =>
+(
+  fits = hasRoom()
+): DiskFull | undefined => {
+  if (fits || !NodeState.isLeader(state())) return undefined
+  const decision = handOvers.decide({ _tag: "FullDisk", hasReserve: hasRoom() })
+  if (decision !== undefined) {
+    const { to } = decision
+    offer({ _tag: "TransferLeadership", requestId: requests.transfer(now(), to, () => {}), to })
+  }
+  return new DiskFull()
+}
+
+/**
+ * Returns true if the command has been applied, and so gets the answer that its session keeps,
+ * however full the server is (rule R4). A leader knows that once it has applied everything from
+ * earlier terms.
+ */
+const isRetry = ({ applier }: Parts, state: NodeState.NodeState, sequenced: Sequenced | undefined): boolean =>
+  sequenced !== undefined && isSettled(state) && !applier.sessions().isNew(sequenced)
+
+/**
+ * Refuses a command for which the state has no room, or that would take the disk space of deletes.
+ */
+const refusalOfGrowth = (
+  { disk, machine, memory }: Parts,
+  state: NodeState.NodeState,
+  command: Uint8Array,
+  team: Team,
+  full: (fits: boolean) => DiskFull | undefined
+): DiskFull | Overloaded | undefined => {
+  if (isSettled(state) && machine.isFullFor?.(command) === true) return MemoryRefusals.ofMachine(machine, command, team)
+  if (memory !== undefined) {
+    const inHeap = memory.admit(command)
+    if (inHeap === "Full" && isSettled(state)) return MemoryRefusals.ofHeap(memory.limit(memory.rooms.deciding), team)
+    // A new leader can't tell retries yet, so the client tries again.
+    if (inHeap !== "Fits") return new Overloaded()
+  }
+  const verdict = disk.admit(command)
+  if (verdict === "Fits") return undefined
+  return verdict === "Later" ? new Overloaded() : full(false)
+}
+
+/**
+ * Reserves room within the quotas. A new leader can't tell retries yet, so the client tries again.
+ */
+const reservation = (
+  { machine }: Parts,
+  state: NodeState.NodeState,
+  command: Uint8Array
+): Reservation => {
+  const reserved = machine.nodeHooks?.reserveQuota?.(command)
+  return reserved instanceof DiskFull && !isSettled(state) ? new Overloaded() : reserved
+}
+
+type Refusal = Exclude<ProposeError, OutcomeUnknown>
+
+/**
+ * The decision about a new command: the node refuses it, answers it at once, or sends it through
+ * the log. `ifUnreadable` then replaces the answer of a state machine that can't read it.
+ */
+export type Admission =
+  | { readonly _tag: "Refuse"; readonly error: Refusal; readonly isForQuota?: true }
+  | { readonly _tag: "Answer"; readonly answer: Uint8Array }
+  | {
+    readonly _tag: "Accept"
+    readonly ifUnreadable: Uint8Array | undefined
+    readonly release?: () => void
+    readonly isRetry?: true
+  }
+
+const refuse = (error: Refusal): Admission => ({ _tag: "Refuse", error })
+const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
+
+/** `isVoided` is true if the translation has replaced the command by one that no machine reads. */
+export type Admit = (command: Uint8Array, sequenced: Sequenced | undefined, isVoided: boolean, team: Team) => Admission
+
+export const make = (parts: Parts): Admit => {
+  const full = refusalWhenFull(parts)
+  const { disk, isStopped, levels, options, ownEntries, requests, turns } = parts
+  const commandRefusal = (command: Uint8Array, team: Team): Refusal | undefined => {
+    if (isStopped()) return new Stopped()
+    const tooLarge = refusalOfSize(command, options.commandBytesMax, parts.machine.nodeHooks?.early)
+    if (tooLarge !== undefined) return tooLarge
+    return requests.isFullFor(team) ? new Overloaded() : full()
+  }
+  return (command, sequenced, isVoided, team) => {
+    const problem = commandRefusal(command, team)
+    if (problem !== undefined) return refuse(problem)
+    const state = turns.state()
+    // The core refuses the command, and names the leader.
+    if (!NodeState.isLeader(state)) return accepted
+    const answer = isVoided ? undefined : ownEntries.refusalOf(command)
+    if (answer !== undefined) return { _tag: "Answer", answer }
+    const tooNew = levels.refusalOf(state, command) ?? ownEntries.tooNew(state, command)
+    // The level is about to rise, so the client tries again.
+    if (tooNew === "Soon") return refuse(new Overloaded())
+    // An earlier attempt may have been applied, which only the log can tell (rule R4).
+    if (isVoided) return sequenced === undefined ? { _tag: "Answer", answer: unreadable } : accepted
+    // A copy of a session's command may arrive after the level has risen, and must get the same
+    // answer (rule R4). So that command goes through the log even if it is too new.
+    if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
+    if (isRetry(parts, state, sequenced)) {
+      // Its entry takes disk space all the same.
+      disk.admit(command)
+      return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
+    }
+    const noRoom = refusalOfGrowth(parts, state, command, team, full)
+    if (noRoom !== undefined) return refuse(noRoom)
+    const release = reservation(parts, state, command)
+    if (typeof release === "function") return { _tag: "Accept", ifUnreadable: tooNew, release }
+    if (release !== undefined) return { _tag: "Refuse", error: release, isForQuota: true }
+    return tooNew === undefined ? accepted : { _tag: "Accept", ifUnreadable: tooNew }
+  }
+}

@@ -1,0 +1,130 @@
+/** Acts on the admission of a command: answers its caller, or lets the caller wait. */
+import * as Exit from "effect/Exit"
+import type { Sequenced } from "../../../domain/Entry.ts"
+import type { Proposal } from "../../../domain/Event.ts"
+import * as NodeState from "../../../domain/NodeState.ts"
+import { sequenceMax } from "../../../domain/Session.ts"
+import { NotLeader, Overloaded, type ProposeError, SessionExpired } from "../../errors/RaftErrors.ts"
+import { isUnreadable, refusedBySchema } from "../../machine/encoding/Reply.ts"
+import type { EarlyWork, Ending } from "../../machine/interface/EarlyWork.ts"
+import type { Received } from "../../machine/requests/Reception.ts"
+import type { Team } from "../../scheduling/Teams.ts"
+import { isSettled } from "../cluster/Leadership.ts"
+import * as BatchTimes from "../own-entries/BatchTimes.ts"
+import type { Finish, Resume } from "../waiting/Waiting.ts"
+import * as ByteArena from "./ByteArena.ts"
+import type { Admission, Admit } from "./CommandAdmission.ts"
+import type { EarlyCommands } from "./EarlyCommands.ts"
+import type { Asked, Parts } from "./NodeRequests.ts"
+
+/** A proposal whose command is still in the memory of its caller. */
+export type Registered = { -readonly [K in keyof Proposal]: Proposal[K] }
+
+/** The commands of one call share their caller and their time of arrival. */
+export interface Batch {
+  readonly resume: Resume<Uint8Array, ProposeError | SessionExpired>
+  readonly team: Team
+  readonly nowMs: number
+}
+
+const hasValidNumbers = (sequenced: Sequenced): boolean =>
+  [sequenced.session, sequenced.sequence, sequenced.firstUnanswered].every((number) =>
+    Number.isSafeInteger(number) && number >= 1 && number <= sequenceMax
+  )
+
+/** Gives the caller `reply` if the state machine can't read the command. */
+const replacing = (reply: Uint8Array, finish: Finish | undefined): Finish => (answer) => {
+  const replaced = isUnreadable(answer) ? reply : answer
+  return finish?.(replaced) ?? replaced
+}
+
+const finishOf = (received: Received | undefined): Finish | undefined =>
+  received?.refusal === undefined ? received?.finish : replacing(received.refusal, received.finish)
+
+/** Only the log can show that no earlier attempt was applied, so that the client may resend. */
+const replyWithoutLog = (received: Received | undefined, answer: Uint8Array): Uint8Array =>
+  received?.finish !== undefined && received.refusal === undefined && isUnreadable(answer)
+    ? refusedBySchema
+    : finishOf(received)?.(answer) ?? answer
+
+const earlyCaller = ({ resume }: Batch, at: number, finish: Finish | undefined) => (ending: Ending): void =>
+  resume(finish === undefined ? ending : Exit.map(ending, finish), at)
+
+/**
+ * Returns a function that gives a command to the machine instead of the log. It returns false for
+ * one that must not run, and gets its answer from its session. The log never gets such a command as
+ * it is, because a client could forge the entries that only leaders may write.
+ */
+const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommands) => {
+  const copy = ByteArena.make()
+  return (
+    work: EarlyWork,
+    { command, sequenced, span }: Asked,
+    { ifUnreadable, isRetry, release }: Extract<Admission, { readonly _tag: "Accept" }>,
+    team: Team,
+    caller: (ending: Ending) => void
+  ): boolean => {
+    if (!NodeState.isLeader(state())) {
+      const leader = NodeState.knownLeader(state())
+      caller(Exit.fail(requests.counts.refuse(new NotLeader(leader === undefined ? {} : { leader }))))
+    } else if (ifUnreadable !== undefined || isRetry === true) return false
+    else if (!isSettled(state())) {
+      // A new leader may not know the session yet, nor an earlier attempt.
+      release?.()
+      caller(Exit.fail(new Overloaded()))
+    } else early.run(work, { command: copy(command), sequenced, span }, team, caller, release)
+    return true
+  }
+}
+
+/**
+ * Returns a function that lets a command wait for its answer, and returns its proposal. A command
+ * that is refused or answered at once has none.
+ */
+export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
+  const { machine: { nodeHooks: { early: work } = {} }, requests, traces } = parts
+  const runEarly = runningEarly(parts, early)
+  return (batch: Batch, at: number, asked: Asked, received: Received | undefined): Registered | undefined => {
+    const { nowMs, resume, team } = batch
+    const { sequenced, span } = asked
+    const command = received?.voided ?? received?.command ?? asked.command
+    const finish = finishOf(received)
+    if (sequenced !== undefined && !hasValidNumbers(sequenced)) {
+      resume(Exit.die(new RangeError(`not applied: invalid session numbers: ${JSON.stringify(sequenced)}`)), at)
+      return undefined
+    }
+    if (sequenced !== undefined && BatchTimes.isReserved(sequenced)) {
+      resume(Exit.fail(new SessionExpired()), at)
+      return undefined
+    }
+    const isEarly = work?.levelFor(command) !== undefined
+    if (isEarly && sequenced && early.join(sequenced, earlyCaller(batch, at, finish), command.length)) return undefined
+    let admission: Admission
+    try {
+      admission = admit(command, sequenced, received?.voided !== undefined, team)
+    } catch (defect) {
+      // The state machine threw at this command. Others may have arrived with it.
+      resume(Exit.die(defect), at)
+      return undefined
+    }
+    if (admission._tag === "Accept") {
+      const { ifUnreadable, release } = admission
+      if (isEarly && runEarly(work, { ...asked, command }, admission, team, earlyCaller(batch, at, finish))) {
+        return undefined
+      }
+      const finishing = ifUnreadable === undefined ? finish : replacing(ifUnreadable, finish)
+      const requestId = requests.proposal(nowMs, command.length, resume, at, release, team, finishing)
+      traces?.began(requestId, nowMs, span)
+      if (isEarly) return { requestId, bytes: work.voided(command), sequenced }
+      return { requestId, bytes: ifUnreadable === undefined ? command : parts.ownEntries.voided(command), sequenced }
+    }
+    if (admission._tag === "Answer") {
+      resume(Exit.succeed(replyWithoutLog(received, admission.answer)), at)
+      return undefined
+    }
+    // A command that must wait for room in a quota doesn't mean that the server is overloaded.
+    requests.counts.refuse(admission.isForQuota === true ? { _tag: "QuotaFull" as const } : admission.error)
+    resume(Exit.fail(admission.error), at)
+    return undefined
+  }
+}

@@ -1,0 +1,79 @@
+/** The records that `PendingRequests.ts` keeps for its callers. */
+import type * as Exit from "effect/Exit"
+import type { LogIndex, SessionId, Term } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { ChangeError, OpenError, ProposeError, ReadError, SessionExpired } from "../../errors/RaftErrors.ts"
+import type { Team } from "../../scheduling/Teams.ts"
+
+/** Receives an answer, and the position of its question among those that the caller has asked. */
+export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void
+
+/** An answer to a query also comes with the last entry that was applied to its state. */
+export type ResumeRead = (answer: Exit.Exit<Uint8Array, ReadError>, at: number, appliedIndex?: LogIndex) => void
+
+/** Turns the result of a command into the reply for its client. */
+export type Finish = (result: Uint8Array) => Uint8Array
+
+/** The log entry of a command, with the term 0 until the leader has accepted the command. */
+interface Awaiting {
+  term: Term
+  index: LogIndex
+}
+
+interface WaitingProposal extends Awaiting {
+  readonly _tag: "Proposal"
+  readonly resume: Resume<Uint8Array, ProposeError | SessionExpired>
+  readonly at: number
+  readonly deadlineMs: number
+  /** The size of the command. */
+  readonly bytes: number
+  readonly team: Team
+  readonly finish: Finish | undefined
+  /** Releases the room that a quota has reserved for the command. */
+  release: (() => void) | undefined
+  /** Called when the wait ends, in whatever way. */
+  onEnd?: () => void
+  /** True if the command stays when its caller gives up. */
+  isKept: boolean
+}
+
+/** A session that is being opened. The index of its entry becomes the session's id. */
+interface WaitingOpening extends Awaiting {
+  readonly _tag: "Opening"
+  readonly resume: Resume<SessionId, OpenError>
+  readonly at: number
+  readonly deadlineMs: number
+}
+
+/** A membership change or a leadership transfer. */
+interface WaitingChange {
+  readonly _tag: "Change"
+  readonly resume: Resume<void, ChangeError>
+  readonly at: number
+  readonly deadlineMs: number
+  /** For a transfer, the server that is to lead; `undefined` for any server. */
+  readonly successor?: NodeId | undefined
+}
+
+interface WaitingRead {
+  readonly _tag: "Read"
+  readonly resume: ResumeRead
+  readonly at: number
+  readonly deadlineMs: number
+  readonly query: Uint8Array
+  readonly head: Uint8Array | undefined
+  readonly team: Team
+  /** Called when the wait ends, in whatever way. */
+  onEnd?: () => void
+}
+
+export type Waiting = WaitingProposal | WaitingOpening | WaitingRead | WaitingChange
+
+export const requestBytes = (waiting: Waiting): number =>
+  waiting._tag === "Proposal" ? waiting.bytes : waiting._tag === "Read" ? waiting.query.length : 0
+
+export const teamOf = (waiting: Waiting): Team =>
+  waiting._tag === "Proposal" || waiting._tag === "Read" ? waiting.team : undefined
+
+export const awaitsEntry = (waiting: Waiting): waiting is WaitingProposal | WaitingOpening =>
+  waiting._tag === "Proposal" || waiting._tag === "Opening"

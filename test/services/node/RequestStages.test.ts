@@ -1,0 +1,116 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import * as Reply from "../../../src/services/machine/encoding/Reply.ts"
+import type { Asked } from "../../../src/services/RaftNode.ts"
+import * as StateMachine from "../../../src/services/StateMachine.ts"
+import { leaderOf, on, others, settled } from "../cluster.ts"
+import { Register } from "../register.ts"
+
+const texts = StateMachine.codec(Schema.String)
+const lengths = StateMachine.codec(Schema.Int)
+
+const asked = (text: string): Asked => ({ command: texts.encode(text), sequenced: undefined })
+
+/** Returns the result of each command, or the tag of its error. */
+const outcomes = (answers: ReadonlyArray<Exit.Exit<Uint8Array, { readonly _tag: string }>>) =>
+  Effect.forEach(answers, (answer) =>
+    answer.pipe(
+      Effect.flatMap((reply) => Reply.read(reply, lengths)),
+      Effect.catch(({ _tag }) => Effect.succeed(_tag))
+    ))
+
+const start = Effect.forkChild({ startImmediately: true })
+
+describe("a batch", () => {
+  it.effect("that is partly refused applies the other commands, and answers each in its place", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled({ commandBytesMax: 1024, waitingRequestsMax: 3 })
+      const leader = yield* leaderOf(cluster)
+      const unreadable = { command: Uint8Array.of(9), sequenced: undefined }
+      const batch = [asked("a"), asked("x".repeat(2000)), asked("b"), unreadable, asked("c"), asked("d")]
+      const answers = yield* start(cluster.node(leader).proposeAll(batch))
+      yield* TestClock.adjust("100 millis")
+      assert.isDefined(answers.pollUnsafe())
+      assert.deepStrictEqual(yield* outcomes(yield* Fiber.join(answers)), [
+        1,
+        "TooLarge",
+        2,
+        "Malformed",
+        3,
+        "Overloaded"
+      ])
+      assert.deepStrictEqual(yield* on(cluster, leader).read(), ["a", "b", "c"])
+    }))
+
+  it.effect("of queries that is partly refused answers the others", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled({ waitingRequestsMax: 2 })
+      const query = StateMachine.codec(Schema.Void).encode()
+      const answers = yield* cluster.node(yield* leaderOf(cluster)).readAll([query, query, query])
+      assert.deepStrictEqual(answers.map(Exit.isSuccess), [true, true, false])
+    }))
+
+  it.effect("that is cut by a new leader gets none of that leader's results", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled({ requestTimeoutMs: 4000 })
+      const old = yield* leaderOf(cluster)
+      yield* cluster.isolate(old)
+      const answers = yield* start(cluster.node(old).proposeAll(["a", "b", "c"].map(asked)))
+      yield* TestClock.adjust("2 seconds")
+      // The new leader's empty entry replaces "a", and this command replaces "b".
+      const next = on(cluster, yield* leaderOf(cluster))
+      yield* next.propose("new")
+      yield* cluster.heal
+      yield* TestClock.adjust("3 seconds")
+      assert.deepStrictEqual(yield* outcomes(yield* Fiber.join(answers)), ["NotLeader", "NotLeader", "OutcomeUnknown"])
+      assert.deepStrictEqual(yield* next.read(), ["new"])
+    }))
+})
+
+describe("a single call", () => {
+  it.effect("frees only its own room when it is interrupted, and has its own deadline", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled({ requestTimeoutMs: 1000, waitingRequestsMax: 2 })
+      const leader = yield* leaderOf(cluster)
+      for (const id of others(cluster, leader)) yield* cluster.crash(id)
+      const failing = Effect.map(Effect.flip(on(cluster, leader).propose("x")), ({ _tag }) => _tag)
+      const first = yield* start(failing)
+      yield* Fiber.interrupt(yield* start(failing))
+      yield* TestClock.adjust(50)
+      const later = yield* start(failing)
+      assert.strictEqual(yield* failing, "Overloaded")
+      yield* TestClock.adjust(975)
+      assert.deepStrictEqual([first.pollUnsafe(), later.pollUnsafe()], [Exit.succeed("OutcomeUnknown"), undefined])
+      yield* TestClock.adjust(50)
+      assert.deepStrictEqual(later.pollUnsafe(), Exit.succeed("OutcomeUnknown"))
+    }))
+
+  it.effect.each([4, 5000])(
+    "may change the %i bytes of its answer, although the machine keeps them",
+    (length) =>
+      Effect.gen(function*() {
+        const bytes = Schema.Uint8Array
+        const encoded = () => Reply.success(StateMachine.codec(bytes).encode(new Uint8Array(length)))
+        const kept = encoded()
+        const keeping = Effect.map(StateMachine.StateMachine, ({ restore, snapshot }): StateMachine.Service => ({
+          apply: (commands) => Effect.succeed(commands.map(() => kept)),
+          query: () => Effect.succeed(kept),
+          restore,
+          snapshot
+        }))
+        const stateMachine = Layer.effect(StateMachine.StateMachine)(keeping).pipe(Layer.provide(Register.layer))
+        const node = (yield* settled({ size: 1, stateMachine })).node("n1")
+        const typed = StateMachine.protocol({ command: Schema.Int, result: bytes, query: Schema.Int, answer: bytes })
+          .on(node)
+        // `forEach` passes a second argument.
+        const raw = yield* Effect.forEach([Uint8Array.of(1)], node.propose)
+        for (const answer of [...raw, yield* typed.propose(1), yield* typed.read(1)]) answer.fill(7)
+        assert.deepStrictEqual(kept, encoded())
+      })
+  )
+})
