@@ -170,12 +170,12 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "RS5",
     rule: "R4",
-    bug: "a second argument of propose counts as the head of an envelope",
+    bug: "a node checks no layouts for typed calls from its own process",
     file: "src/services/node/RequestStages.ts",
-    find: "(command) => inner.propose(command)",
-    replace: "inner.propose",
+    find: "inner.propose(command, head)",
+    replace: "inner.propose(command)",
     caughtBy: "tests",
     tests: ["test/services/node/RequestStages.test.ts"],
-    property: /although the machine keeps them/
+    property: /if its layouts differ/
   }
 ]

@@ -2,14 +2,12 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as Reply from "../../../src/services/machine/encoding/Reply.ts"
 import type { Asked } from "../../../src/services/RaftNode.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import { leaderOf, on, others, settled } from "../cluster.ts"
-import { Register } from "../register.ts"
 
 const texts = StateMachine.codec(Schema.String)
 const lengths = StateMachine.codec(Schema.Int)
@@ -33,10 +31,9 @@ describe("a batch", () => {
       const leader = yield* leaderOf(cluster)
       const unreadable = { command: Uint8Array.of(9), sequenced: undefined }
       const batch = [asked("a"), asked("x".repeat(2000)), asked("b"), unreadable, asked("c"), asked("d")]
-      const answers = yield* start(cluster.node(leader).proposeAll(batch))
-      yield* TestClock.adjust("100 millis")
-      assert.isDefined(answers.pollUnsafe())
-      assert.deepStrictEqual(yield* outcomes(yield* Fiber.join(answers)), [
+      const answers = yield* cluster.node(leader).proposeAll(batch)
+      assert.lengthOf(Object.values(answers), batch.length)
+      assert.deepStrictEqual(yield* outcomes(answers), [
         1,
         "TooLarge",
         2,
@@ -90,27 +87,13 @@ describe("a single call", () => {
       assert.deepStrictEqual(later.pollUnsafe(), Exit.succeed("OutcomeUnknown"))
     }))
 
-  it.effect.each([4, 5000])(
-    "may change the %i bytes of its answer, although the machine keeps them",
-    (length) =>
-      Effect.gen(function*() {
-        const bytes = Schema.Uint8Array
-        const encoded = () => Reply.success(StateMachine.codec(bytes).encode(new Uint8Array(length)))
-        const kept = encoded()
-        const keeping = Effect.map(StateMachine.StateMachine, ({ restore, snapshot }): StateMachine.Service => ({
-          apply: (commands) => Effect.succeed(commands.map(() => kept)),
-          query: () => Effect.succeed(kept),
-          restore,
-          snapshot
-        }))
-        const stateMachine = Layer.effect(StateMachine.StateMachine)(keeping).pipe(Layer.provide(Register.layer))
-        const node = (yield* settled({ size: 1, stateMachine })).node("n1")
-        const typed = StateMachine.protocol({ command: Schema.Int, result: bytes, query: Schema.Int, answer: bytes })
-          .on(node)
-        // `forEach` passes a second argument.
-        const raw = yield* Effect.forEach([Uint8Array.of(1)], node.propose)
-        for (const answer of [...raw, yield* typed.propose(1), yield* typed.read(1)]) answer.fill(7)
-        assert.deepStrictEqual(kept, encoded())
-      })
-  )
+  it.effect("is refused if its layouts differ from those of the node in its process", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled({ size: 1 })
+      const schemas = { command: Schema.String, result: Schema.String, query: Schema.Void, answer: Schema.String }
+      const other = StateMachine.protocol(schemas).on(cluster.node("n1"))
+      assert.include(String(yield* Effect.exit(other.propose("a"))), "the client cannot read the result")
+      assert.include(String(yield* Effect.exit(other.read())), "the client cannot read the answer")
+      assert.deepStrictEqual(yield* on(cluster, "n1").read(), [])
+    }))
 })

@@ -8,7 +8,8 @@ import * as NodeState from "../../../domain/NodeState.ts"
 import * as Transfer from "../../../domain/Transfer.ts"
 import { type ChangeError, Overloaded, Stopped } from "../../errors/RaftErrors.ts"
 import { preparationMsMax, together } from "../../machine/interface/EarlyWork.ts"
-import { type Resume, toError } from "../waiting/PendingRequests.ts"
+import { toError } from "../waiting/PendingRequests.ts"
+import type { Resume } from "../waiting/Waiting.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
 
 type Requesting = Pick<Parts, "handOvers" | "isStopped" | "now" | "requests" | "turns">
