@@ -1,7 +1,7 @@
 /** Wraps every call of a service, whichever members it has. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { passingLike } from "../../services/machine/encoding/Envelope.ts"
+import * as Envelope from "../../services/machine/encoding/Envelope.ts"
 
 interface Wrappers {
   readonly effect: <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E>
@@ -14,7 +14,13 @@ const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
   if (Effect.isEffect(member)) return wrappers.effect(member as Effect.Effect<unknown>)
   if (Stream.isStream(member)) return wrappers.stream?.(member as Stream.Stream<unknown>) ?? member
   if (typeof member !== "function") return member
-  return passingLike(member, (...args: Array<unknown>) => wrapped(member(...args), wrappers))
+  const wrapper = (...args: Array<unknown>): unknown => wrapped(member(...args), wrappers)
+  // Typed calls must reach the node in the same form as on a real server.
+  const apart = Envelope.apartOf(member as Envelope.SendBytes<unknown>)
+  if (apart !== undefined) {
+    Envelope.takeApart(wrapper as Envelope.SendBytes<unknown>, (...args) => wrappers.effect(apart(...args)))
+  }
+  return Envelope.passingLike(member, wrapper)
 }
 
 /** Returns a copy with wrapped effects and streams, also those that its functions return. */

@@ -102,7 +102,7 @@ export const passing = <F extends object>(send: F): F => Object.defineProperty(s
 
 export const isPassing = (send: object | undefined): boolean => send !== undefined && passes in send
 
-type SendBytes<E> = (request: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E>
+export type SendBytes<E> = (request: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E>
 
 /** Sends a request in an envelope. Others may share the reply, so the caller only decodes it. */
 export type Send<E> = (head: Uint8Array, request: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E>
