@@ -237,7 +237,7 @@ const limits = {
     flag: "ignore-memory",
     type: "switch",
     default: false,
-    meaning: "Accept commands even when memory is nearly full; the server may then crash"
+    meaning: "Accept commands even when memory is nearly full; give it to every server, which may then crash"
   },
   storeBytesMax: {
     flag: "store-bytes-max",
