@@ -225,7 +225,9 @@ export interface Violation {
 export const judge = async (scenario: Scenario, whole: Trial): Promise<Violation | undefined> => {
   const { choices, events, firstCalls, sent, stops, stuck } = whole
   const fits = ({ code }: Pick<Event, "code">): boolean => stuck === undefined || code === "old"
-  const trial: Path = { events: events.filter(fits), choices: choices.filter(fits), firstCalls, sent, stops }
+  // A stuck run rejects its steps, which is no outcome. A limiter can stop the old code too.
+  const own = events.filter(({ text }) => stuck === undefined || !text.includes("this run of the job has ended"))
+  const trial: Path = { events: own.filter(fits), choices: choices.filter(fits), firstCalls, sent, stops }
   const seen = eventsOf(trial, "sees").filter(({ isNested }) => !isNested)
   const history = seen.filter((event) => seen.find(({ id }) => id === event.id) === event)
   const plain = await plainRun(scenario, history, trial.choices)
