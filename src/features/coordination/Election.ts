@@ -19,6 +19,7 @@ import { type Contender, toContender } from "./Contender.ts"
 import { type Held, whileHolding } from "./HeldLock.ts"
 import type { LockError } from "./Lock.ts"
 import * as Request from "./LockOptions.ts"
+import { piped } from "./Piped.ts"
 import { Patience } from "./WaitLimit.ts"
 import { awaitDeletion, nextChange } from "./WaitQueue.ts"
 
@@ -52,7 +53,17 @@ export type { Options, WorkOptions } from "./LockOptions.ts"
  * @category elections
  * @since 0.2.0
  */
-export const whileElected = <A, E, R>(
+export const whileElected: {
+  <A, E, R>(
+    name: string,
+    work: (term: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
+  (
+    name: string,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
+} = piped(1, <A, E, R>(
   name: string,
   work: (term: Held) => Effect.Effect<A, E, R>,
   options?: Request.WorkOptions
@@ -77,7 +88,7 @@ export const whileElected = <A, E, R>(
         )
         : Effect.void)
     return yield* Effect.retry(reported, { while: isOwn })
-  })
+  }))
 
 /** The leader as it was at `revision`. */
 interface View {

@@ -16,6 +16,7 @@ import { acquire as acquireFor, type LockTimeout } from "./Acquisition.ts"
 import { type Standing, standingOf } from "./Contender.ts"
 import { type Held, whileAcquired, whileHeld, whileHolding } from "./HeldLock.ts"
 import * as Request from "./LockOptions.ts"
+import { piped } from "./Piped.ts"
 import type { RequestError } from "./TransientFailures.ts"
 
 export { LockLost } from "../../layers/kv/KeyValueClient.ts"
@@ -100,25 +101,35 @@ export const acquire = (
  *   Effect.andThen(Effect.sleep("1 second"), lock.store.put("report", `written with token ${lock.token}`)))
  * ```
  *
- * **Example** (Moving money between two accounts)
+ * **Example** (Moving money between two accounts, in a pipe)
  *
  * ```ts
  * import { Effect } from "effect"
  * import { Lock } from "titan-raft"
  *
  * const move = (from: string, to: string) =>
- *   Lock.withLock([from, to], () => Effect.log(`moves money from ${from} to ${to}`))
+ *   Effect.log(`moves money from ${from} to ${to}`).pipe(Lock.withLock([from, to]))
  * ```
  *
  * @category locks
  * @since 0.2.0
  */
-export const withLock = <A, E, R>(
+export const withLock: {
+  <A, E, R>(
+    name: Names,
+    work: (lock: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
+  (
+    name: Names,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
+} = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
   options?: Request.WorkOptions
 ): Effect.Effect<A, E | LockError, R | KeyValueClient> =>
-  whileHolding(options, (others) => acquireKind("write", name, others), work)
+  whileHolding(options, (others) => acquireKind("write", name, others), work))
 
 /**
  * Runs work while no other program holds the lock with `withLock`. Readers share the lock. Those
@@ -137,12 +148,22 @@ export const withLock = <A, E, R>(
  * @category locks
  * @since 0.2.0
  */
-export const withReadLock = <A, E, R>(
+export const withReadLock: {
+  <A, E, R>(
+    name: Names,
+    work: (lock: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
+  (
+    name: Names,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
+} = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
   options?: Request.WorkOptions
 ): Effect.Effect<A, E | LockError, R | KeyValueClient> =>
-  whileHolding(options, (others) => acquireKind("read", name, others), work)
+  whileHolding(options, (others) => acquireKind("read", name, others), work))
 
 const acquireNow = (name: Names, options?: Omit<Request.Options, "wait">) =>
   Effect.andThen(
@@ -168,7 +189,19 @@ const acquireNow = (name: Names, options?: Omit<Request.Options, "wait">) =>
  * @category locks
  * @since 0.2.0
  */
-export const tryLock = <A, E, R>(
+export const tryLock: {
+  <A, E, R>(
+    name: Names,
+    work: (lock: Held) => Effect.Effect<A, E, R>,
+    options?: Omit<Request.WorkOptions, "wait">
+  ): Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
+  (
+    name: Names,
+    options?: Omit<Request.WorkOptions, "wait">
+  ): <A, E, R>(
+    work: Effect.Effect<A, E, R>
+  ) => Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
+} = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
   options?: Omit<Request.WorkOptions, "wait">
@@ -184,7 +217,7 @@ export const tryLock = <A, E, R>(
       Option.isNone(held)
         ? Effect.succeedNone
         : Effect.asSome(whileHeld(held.value, Effect.suspend(() => work(held.value))))
-  )
+  ))
 
 /**
  * Returns who holds a lock and who waits for it, in the order of their turns.

@@ -16,6 +16,7 @@ import { permitsMax } from "./Limits.ts"
 import type { LockError } from "./Lock.ts"
 import * as Request from "./LockOptions.ts"
 import { Seats } from "./Permits.ts"
+import { piped } from "./Piped.ts"
 import { isHolder } from "./SemaphoreKeys.ts"
 
 export { LockLost } from "../../layers/kv/KeyValueClient.ts"
@@ -97,13 +98,25 @@ export const acquire = Effect.fnUntraced(function*(
  * @category semaphores
  * @since 0.2.0
  */
-export const withPermits = <A, E, R>(
+export const withPermits: {
+  <A, E, R>(
+    name: string,
+    permits: Permits,
+    work: (held: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
+  (
+    name: string,
+    permits: Permits,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
+} = piped(2, <A, E, R>(
   name: string,
   permits: Permits,
   work: (held: Held) => Effect.Effect<A, E, R>,
   options?: Request.WorkOptions
 ): Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient> =>
-  whileHolding(options, (others) => acquire(name, permits, others), work)
+  whileHolding(options, (others) => acquire(name, permits, others), work))
 
 /**
  * Returns who has permits of a semaphore and who waits for them, in the order of their turns.
