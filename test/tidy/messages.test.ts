@@ -32,7 +32,8 @@ const readersOfOthers = [
   "features/sql/server/migrations/MigrationGate.ts",
   "promise/sql/Prisma.ts",
   "services/errors/Obstacle.ts",
-  "services/machine/encoding/Reply.ts"
+  "services/machine/encoding/Reply.ts",
+  "services/machine/encoding/UntaggedUnion.ts"
 ]
 
 const systemCode = /\bE[A-Z]{4,}\b/

@@ -1,0 +1,47 @@
+/** Explains why SchemaBinary refuses a union, because its own error names no place and no cure. */
+import * as SchemaAST from "effect/SchemaAST"
+
+const partsOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+  switch (ast._tag) {
+    case "Objects":
+      return [...ast.propertySignatures, ...ast.indexSignatures].map(({ type }) => type)
+    case "Arrays":
+      return [...ast.elements, ...ast.rest]
+    case "Union":
+      return ast.types
+    case "Declaration":
+      return ast.typeParameters
+    case "Suspend":
+      return [ast.thunk()]
+    default:
+      return []
+  }
+}
+
+const isUntagged = ({ propertySignatures }: SchemaAST.Objects): boolean =>
+  !propertySignatures.some(({ type }) => type._tag === "Literal" && !SchemaAST.isOptional(type))
+
+const shown = ({ propertySignatures }: SchemaAST.Objects): string =>
+  `{ ${propertySignatures.map(({ name }) => String(name)).join(", ")} }`
+
+/** Describes the first structs that share a union and have no tags. */
+const findStructs = (root: SchemaAST.AST): string | undefined => {
+  const all = new Set([SchemaAST.toEncoded(root)])
+  for (const ast of all) {
+    const structs = ast._tag === "Union" ? ast.types.filter(SchemaAST.isObjects).filter(isUntagged) : []
+    if (structs.length > 1) return `${structs.map(shown).join(" and ")} have no tag`
+    for (const part of partsOf(ast)) all.add(part)
+  }
+  return undefined
+}
+
+/** Returns a clearer error for such a union in `ast`, and any other error as it is. */
+export const explained = (cause: unknown, ast: SchemaAST.AST): unknown => {
+  if (!(cause instanceof Error) || !cause.message.includes("not uniquely identifiable")) return cause
+  const reason = findStructs(ast) ?? "two of them are encoded alike, such as two arrays or two kinds of string"
+  return new TypeError(
+    `a schema has a union whose members are not uniquely identifiable: ${reason}. `
+      + "Give each member a tag, with Schema.TaggedUnion or Schema.TaggedStruct",
+    { cause }
+  )
+}
