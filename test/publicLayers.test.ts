@@ -52,6 +52,7 @@ const declarations = Effect.gen(function*() {
     "Persistence.layerRateLimiterStore": [1],
     "RaftClient.layerNode": [1],
     "RaftClientHttp.layer": [1, { endpoints: [url] }],
+    "RaftClientHttp.layerConfig": [1, { endpoints: [url] }],
     "RaftClientHttp.layerEmbedded": [1, { url, urlOf }],
     "RaftHttp.layer": [0],
     "RaftNode.layer": [1, { configuration: Titan.Configuration.ofVoters(["n1"]) }],

@@ -13,6 +13,7 @@ import { lostDataAdvice } from "../layers/peer/LostData.ts"
 import * as OpenTelemetry from "../services/observation/OpenTelemetry.ts"
 import { ProgramTracer } from "../services/observation/ServerSpans.ts"
 import * as Spans from "../services/observation/Spans.ts"
+import * as Durations from "../services/options/Durations.ts"
 import { RaftClient } from "../services/RaftClient.ts"
 import type { RaftNode } from "../services/RaftNode.ts"
 import type { StateMachine } from "../services/StateMachine.ts"
@@ -72,7 +73,10 @@ const client = (
   { forProgram }: SqlDatabases.SqlDatabases
 ) =>
   Layer.provide(
-    Layer.effect(RaftClient, Effect.map(RaftClient, (plain) => forProgram(plain, options.deadlineMs))),
+    Layer.effect(
+      RaftClient,
+      Effect.map(RaftClient, (plain) => forProgram(plain, Durations.normalized(options.deadlineMs)))
+    ),
     Layer.unwrap(Effect.map(ServerTransport.urlOf, (urlOf) => EmbeddedClient.layer(cluster, tls, urlOf, options)))
   )
 

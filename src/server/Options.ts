@@ -10,9 +10,10 @@ import { shown } from "../layers/kv/Arguments.ts"
 import * as NamedLayers from "../layers/kv/machine/NamedLayers.ts"
 import * as OwnLayers from "../services/adapters/OwnLayers.ts"
 import type { SettingsError } from "../services/errors/RaftErrors.ts"
+import { type SettingsWithUnits, withoutUnits } from "../services/node/NodeOptions.ts"
+import * as Durations from "../services/options/Durations.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
 import type { Options as ClientOptions } from "../services/RaftClient.ts"
-import * as ByteSize from "../support/ByteSize.ts"
 import * as SecretFile from "./security/SecretFile.ts"
 import { invalid } from "./ServerError.ts"
 import type { PeerProtocol } from "./ServerLayer.ts"
@@ -28,7 +29,7 @@ type WithOtherTypes = "peers" | "databases" | "backupEvery" | "archive" | "archi
  * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
  * flag of `titan serve` that configures the server is an option too, in camel case: `heartbeatMs`
  * is `--heartbeat-ms`. A setting may be given under only one of its names. A size is a number of
- * bytes, or text such as `"64MiB"`.
+ * bytes, or text such as `"64MiB"`. A number of milliseconds may also be a `Duration`.
  *
  * @category options
  * @since 0.2.0
@@ -44,14 +45,14 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /** The directory of the log and the snapshots. Each server needs a directory of its own. */
   readonly directory: string
   /** With `backupDir`: the time between backups, such as "6h", or milliseconds. Default: "1h". */
-  readonly backupEvery?: string | number | undefined
+  readonly backupEvery?: string | Durations.Ms | undefined
   /**
    * The archive, from which any moment can be restored: a directory, `s3://BUCKET/PREFIX`, or your
    * own Layer. All servers need the same one. A start waits for a Layer, so connect on first use.
    */
   readonly archive?: string | Layer.Layer<Archive, ArchiveError> | undefined
   /** With `archive`: how far back it can restore, such as "7d", or milliseconds. Default: "30d". */
-  readonly archiveKeep?: string | number | undefined
+  readonly archiveKeep?: string | Durations.Ms | undefined
   /**
    * Base URLs of servers of an existing cluster, which this server joins. Then `peers` has only
    * this server.
@@ -93,7 +94,7 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /** Leadership moves to the healthy voter with the highest priority. Default 0, the lowest. */
   readonly leaderPriority?: number | undefined
   /** Settings of Raft, such as the election timeout. */
-  readonly settings?: ByteSize.WithUnits<Partial<Settings>> | undefined
+  readonly settings?: SettingsWithUnits | undefined
   /** Time limits of the clients in this program. */
   readonly client?: Omit<ClientOptions, "endpoints"> | undefined
   /** The most connections of clients. Default 12,000. */
@@ -244,7 +245,7 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
   return {
     description: {
       values: found.values,
-      raft: settings && ByteSize.allNormalized<Partial<Settings>>(settings),
+      raft: settings && withoutUnits<Partial<Settings>>(settings),
       databases,
       archive
     },
@@ -257,7 +258,8 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
  * A `heartbeatMs` that is too slow for the default election timeout brings its own, with the same
  * ratio as the defaults have.
  */
-const withElectionTimeout = ({ heartbeatMs }: Given, described: Described): Described => {
+const withElectionTimeout = (options: Given, described: Described): Described => {
+  const heartbeatMs = Durations.normalized(options.heartbeatMs)
   const { description } = described
   const settings = description.raft ?? {}
   const given = description.values.electionTimeoutMs ?? settings.electionTimeoutMsMin ?? settings.electionTimeoutMsMax

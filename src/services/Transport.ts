@@ -168,6 +168,8 @@ export interface Contact {
  * @since 0.1.0
  */
 export class Transport extends Context.Service<Transport, {
+  /** The id that receivers see as `from`. The node checks that its storage has the same one. */
+  readonly sendsAs?: NodeId
   /**
    * Called first, with the settings of the node, because time limits between servers depend on the
    * election timeout.

@@ -34,6 +34,7 @@ import type { Configuration } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Settings } from "../../domain/Settings.ts"
 import * as LogGate from "../../services/observation/LogGate.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import type { Storage } from "../../services/Storage.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
@@ -137,7 +138,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const moved = (): ReadonlyMap<NodeId, string> => movedMembers(state, urls, outboxes)
   const { isNew, isWaiting } = state
   const service = { configure, send, inbound, reconfigure, isNew, isWaiting, moved, ...levels, contacts, traffic }
-  return Context.make(Transport, { ...service, refuseDisk, useGrace }).pipe(
+  return Context.make(Transport, { ...service, refuseDisk, useGrace, sendsAs: id }).pipe(
     Context.add(PeerInbox, {
       id,
       clusterId: state.clusterId,
@@ -235,6 +236,9 @@ const optionNames: Readonly<Record<string, true>> = {
  */
 export const layer = (
   connect: PeerConnection.Connect,
-  options: Options
+  options: Durations.WithUnits<Options>
 ): Layer.Layer<Transport | PeerInbox, never, Storage> =>
-  Layer.effectContext(KnownOptions.refused<object>(options, optionNames, "a transport") ?? make(options, connect))
+  Layer.effectContext(
+    KnownOptions.refused<object>(options, optionNames, "a transport") ??
+      make(Durations.allNormalized<Options>(options), connect)
+  )

@@ -6,6 +6,7 @@
  * @since 0.1.0
  */
 import type * as Layer from "effect/Layer"
+import type * as Durations from "../../services/options/Durations.ts"
 import type { Storage } from "../../services/Storage.ts"
 import type { Transport } from "../../services/Transport.ts"
 import { PeerInbox } from "./connections/PeerInbox.ts"
@@ -43,5 +44,6 @@ export { defaults, diskRefused, type Limits, type Options, type PeerLimits, urlO
  * @category layers
  * @since 0.1.0
  */
-export const layer = (options: PeerTransport.Options): Layer.Layer<Transport | PeerInbox, never, Storage> =>
-  PeerTransport.layer(RpcConnection.connect, options)
+export const layer = (
+  options: Durations.WithUnits<PeerTransport.Options>
+): Layer.Layer<Transport | PeerInbox, never, Storage> => PeerTransport.layer(RpcConnection.connect, options)

@@ -408,6 +408,7 @@ export const layer = (options: { readonly network: Network; readonly id: NodeId 
         })
       )
     return {
+      sendsAs: id,
       send: Eager.lazy((to: NodeId, message: PeerMessage) =>
         to === id || levelOf(to) < inForce ? Effect.void : Eager.of(network, "send")(id, to, message)
       ),

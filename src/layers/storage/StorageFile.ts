@@ -31,6 +31,7 @@ import type { Configuration } from "../../domain/Configuration.ts"
 import { origin } from "../../domain/Entry.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { none } from "../../domain/Snapshot.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { type Identity, type Recovered, Storage, StorageError } from "../../services/Storage.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
@@ -84,7 +85,7 @@ export interface Options {
    * A write to the log that takes longer than this, in milliseconds, is reported in the server's
    * log output. The default is 1000.
    */
-  readonly slowWriteMs?: number
+  readonly slowWriteMs?: Durations.Ms
 }
 
 const segmentBytesMin = Segment.headerBytes + 1024
@@ -364,7 +365,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const { identity, knownDisks, segmentBytes, ...files } = yield* openDirectory(directory, wanted, options)
   const scope = yield* Effect.scope
   const verifying = yield* Verifying
-  const watch = new SlowWrites(directory, options.slowWriteMs ?? slowWriteMsDefault)
+  const watch = new SlowWrites(directory, Durations.normalized(options.slowWriteMs) ?? slowWriteMsDefault)
   const writing = Semaphore.makeUnsafe(1)
   const deleting = Semaphore.makeUnsafe(1)
   const writingThen = makeWritingThen(writing)

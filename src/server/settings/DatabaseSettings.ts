@@ -7,6 +7,7 @@ import type { Described } from "../../features/sql/server/Databases.ts"
 import { shown } from "../../layers/kv/Arguments.ts"
 import { flags } from "../../layers/kv/client/StoreArguments.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import { invalid } from "../ServerError.ts"
@@ -87,8 +88,8 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
       statementBytes.max,
       statementBytes.min
     )
-    ?? limitProblem("statementMsMax", given.statementMsMax, statementMsLongest)
-    ?? limitProblem("transactionIdleMs", given.transactionIdleMs, statementMsLongest)
+    ?? limitProblem("statementMsMax", Durations.normalized(given.statementMsMax), statementMsLongest)
+    ?? limitProblem("transactionIdleMs", Durations.normalized(given.transactionIdleMs), statementMsLongest)
     ?? flags(given, ["recordsChanges"])
     ?? additionsProblem(given)
   return unknown ?? (problem && `databases.${name}.${problem}`)
@@ -218,8 +219,8 @@ export const check = Effect.fnUntraced(function*(
         bytesMax: ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseBytesMax,
         statementBytesMax: ByteSize.ofOption("statementBytesMax", options.statementBytesMax) ??
           complete(values).statementBytesMax,
-        statementMsMax: options.statementMsMax ?? statementMsMax,
-        transactionIdleMs: options.transactionIdleMs ?? transactionIdleMs,
+        statementMsMax: Durations.normalized(options.statementMsMax) ?? statementMsMax,
+        transactionIdleMs: Durations.normalized(options.transactionIdleMs) ?? transactionIdleMs,
         recordsChanges: options.recordsChanges ?? recordsChanges
       }
     })

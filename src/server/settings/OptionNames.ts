@@ -4,6 +4,7 @@
  */
 import * as Raft from "../../domain/Settings.ts"
 import { shown } from "../../layers/kv/Arguments.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import type { Names } from "../../support/KnownOptions.ts"
 import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
@@ -20,9 +21,11 @@ type NamesOf<K extends Key> =
   | (Table[K] extends { readonly option: string } ? never : K)
 
 /** The options that the table of settings describes. A list or a size may also be a text. */
-export type FlagOptions = {
-  readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" | "size" ? string : never)
-}
+export type FlagOptions = Durations.WithUnits<
+  {
+    readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" | "size" ? string : never)
+  }
+>
 
 /** The settings of addresses, files and credentials. */
 export const deploymentKeys = [
@@ -103,10 +106,14 @@ const expected = (key: Key, value: unknown): string | undefined => {
   return Object.hasOwn(examples, key) ? `text, such as "${examples[key]}"` : "text"
 }
 
-/** Programs may give sizes with units, durations in milliseconds, and unset host names. */
+/** Programs may give sizes with units, times in any form, and unset host names. */
 const normalized = (key: Key, value: unknown): unknown => {
   if (describe(key).type === "size") return ByteSize.normalized(value)
-  if ((key === "backupEvery" || key === "archiveKeep") && typeof value === "number") return `${value}ms`
+  if (describe(key).type === "number" && namesOf(key).some(Durations.isTimeName)) return Durations.normalized(value)
+  if ((key === "backupEvery" || key === "archiveKeep") && typeof value !== "string") {
+    const ms = Durations.normalized(value)
+    return typeof ms === "number" ? `${ms}ms` : value
+  }
   return key === "allowedHosts" && Array.isArray(value) ? value.filter((one) => one !== undefined) : value
 }
 

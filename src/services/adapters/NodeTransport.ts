@@ -23,7 +23,7 @@ export type NodeInbound = Inbound | { readonly _tag: "Note"; readonly from: Node
 /** These have no default, because a node works differently without each. */
 type Abilities = { readonly [K in "isWaiting" | "moved" | "supportedLevels" | "supportedMachines"]: Service[K] }
 
-export interface NodeTransport extends Required<Omit<Service, keyof Abilities | "inbound">>, Abilities {
+export interface NodeTransport extends Required<Omit<Service, keyof Abilities | "inbound" | "sendsAs">>, Abilities {
   /** The eager form of `send` (`Eager.ts`). */
   readonly sendNow: Service["send"]
   readonly sendNote: (to: NodeId, note: Note) => Effect.Effect<void>

@@ -1,10 +1,12 @@
 /**
  * The options of a client, and their checks, because JavaScript programs have no compiler to do it.
  */
+import * as Durations from "../options/Durations.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
 
 /**
- * Options of a client: the servers, time limits, and how many requests may wait.
+ * Options of a client: the servers, time limits, and how many requests may wait. A time is a number
+ * of milliseconds, a `Duration`, or text such as "30 seconds".
  *
  * @category options
  * @since 0.1.0
@@ -16,19 +18,19 @@ export interface Options {
    */
   readonly endpoints: ReadonlyArray<string>
   /** The time limit for a whole request, in milliseconds. Default 5000. */
-  readonly deadlineMs?: number | undefined
+  readonly deadlineMs?: Durations.Ms | undefined
   /**
    * The time limit for connecting to a server, and for its answer to a request that may be sent
    * again, in milliseconds. After that the client tries another server. The limit grows for a
    * server that is slow, so `deadlineMs` alone decides whether a request succeeds. Default 1000.
    */
-  readonly attemptMs?: number | undefined
+  readonly attemptMs?: Durations.Ms | undefined
   /**
    * The first and the longest pause after a round in which all known servers failed, in
    * milliseconds, before jitter. Defaults 25 and 500.
    */
-  readonly backoffMsMin?: number | undefined
-  readonly backoffMsMax?: number | undefined
+  readonly backoffMsMin?: Durations.Ms | undefined
+  readonly backoffMsMax?: Durations.Ms | undefined
   /** Sends writes in a session. Default true. */
   readonly sessions?: boolean | undefined
   /**
@@ -48,7 +50,7 @@ const names: KnownOptions.Names<Options> = {
   waitingMax: true
 }
 
-const durations = ["deadlineMs", "attemptMs", "backoffMsMin", "backoffMsMax", "waitingMax"] as const
+const numbers = ["deadlineMs", "attemptMs", "backoffMsMin", "backoffMsMax", "waitingMax"] as const
 
 /**
  * Returns the first problem with the options: which one, and what is accepted. `others` are the
@@ -68,12 +70,12 @@ export const problem = (options: Options, others: Readonly<Record<string, true>>
     return `endpoints must be a list of URLs, and ${found}: write ${JSON.stringify([example])}`
   }
   if (endpoints.length === 0) return "a client needs at least one endpoint"
-  for (const name of durations) {
-    const value: unknown = options[name]
+  for (const name of numbers) {
+    const isTime = Durations.isTimeName(name)
+    const value: unknown = isTime ? Durations.normalized(options[name]) : options[name]
     if (value === undefined || (typeof value === "number" && value >= 0)) continue
-    return `${name} must be a number from 0, but is ${
-      typeof value === "string" ? JSON.stringify(value) : String(value)
-    }`
+    const expected = isTime ? "a number from 0 or a duration such as \"5 seconds\"" : "a number from 0"
+    return `${name} must be ${expected}, but is ${typeof value === "string" ? JSON.stringify(value) : String(value)}`
   }
   return sessions === undefined || typeof sessions === "boolean"
     ? undefined
@@ -81,3 +83,11 @@ export const problem = (options: Options, others: Readonly<Record<string, true>>
 }
 
 export const deadlineMsDefault = 5000
+
+/** Returns the times of valid options in milliseconds, with their defaults. */
+export const timesOf = (options: Options): Record<Exclude<typeof numbers[number], "waitingMax">, number> => ({
+  attemptMs: Durations.normalized(options.attemptMs) ?? 1000,
+  backoffMsMax: Durations.normalized(options.backoffMsMax) ?? 500,
+  backoffMsMin: Durations.normalized(options.backoffMsMin) ?? 25,
+  deadlineMs: Durations.normalized(options.deadlineMs) ?? deadlineMsDefault
+})

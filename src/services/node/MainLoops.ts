@@ -2,9 +2,12 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { members } from "../../domain/Configuration.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
 import * as NodeMachine from "../adapters/NodeMachine.ts"
 import * as NodeStorage from "../adapters/NodeStorage.ts"
 import * as NodeTransport from "../adapters/NodeTransport.ts"
+import { SettingsError } from "../errors/RaftErrors.ts"
 import * as Handoffs from "../scheduling/Handoffs.ts"
 import { StateMachine } from "../StateMachine.ts"
 import { Storage, type StorageError } from "../Storage.ts"
@@ -31,14 +34,32 @@ export interface MainLoops extends NodeBase {
   readonly persister: Persister.Persister
 }
 
+/** A node that is alone sends no messages, so it works with any transport until another joins. */
+const differentIds = (
+  id: NodeId,
+  sendsAs: NodeId,
+  { configuration }: NodeOptions.Checked
+): Effect.Effect<void, SettingsError> => {
+  const message = `the Storage has the nodeId "${id}", but the Transport has the id "${sendsAs}", `
+    + "so other servers cannot reach this node; give both Layers the same id"
+  const [first, second] = members(configuration)
+  return first === id && second === undefined ? Effect.logWarning(message) : Effect.fail(new SettingsError({ message }))
+}
+
 export const make = Effect.fnUntraced(function*(
   options: NodeOptions.Checked
-): Effect.fn.Return<[MainLoops, Recovered], StorageError, Storage | Transport | StateMachine | Scope.Scope> {
+): Effect.fn.Return<
+  [MainLoops, Recovered],
+  StorageError | SettingsError,
+  Storage | Transport | StateMachine | Scope.Scope
+> {
   const clock = yield* Clock.Clock
   const now = (): number => monotonicMs(clock)
   const run = Effect.runForkWith(yield* Effect.context<never>())
   const storage = NodeStorage.adapt(yield* Storage)
   const { hasRoom, identity: { clusterId, nodeId: id }, openSnapshot } = storage
+  const given = yield* Transport
+  if (given.sendsAs !== undefined && given.sendsAs !== id) yield* differentIds(id, given.sendsAs, options)
   const heap = yield* (yield* HeapSource)(id)
   const unopened = yield* NodeMachine.adopt(yield* StateMachine)
   const applyMonitor = new ApplyMonitor(now, () => unopened.patienceMs?.() ?? 0)
@@ -46,7 +67,7 @@ export const make = Effect.fnUntraced(function*(
   const local = { id, clusterId, options, clock, now, run, storage, hasRoom, heap, applyMonitor, verdict }
   const recovered = yield* recover({ ...local, machine: unopened })
   const { machine, replayed: { restored } } = recovered
-  const transport = yield* LevelExchange.around(NodeTransport.adapt(yield* Transport), now)
+  const transport = yield* LevelExchange.around(NodeTransport.adapt(given), now)
 
   // The turn loop owns the state. All others read it, and offer events.
   const handoffs = yield* Handoffs.make

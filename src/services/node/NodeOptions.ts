@@ -5,6 +5,7 @@ import * as EntryLimit from "../../domain/EntryLimit.ts"
 import * as Settings from "../../domain/Settings.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import { SettingsError } from "../errors/RaftErrors.ts"
+import * as Durations from "../options/Durations.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
 import { defaultOf } from "../options/MemoryLimits.ts"
 
@@ -55,9 +56,15 @@ export interface Options {
   readonly holdUpgrades?: boolean
 }
 
-/** Options whose sizes may be text, such as `"4MiB"`. */
-export type WithUnits = ByteSize.WithUnits<Omit<Options, "settings">> & {
-  readonly settings?: ByteSize.WithUnits<Partial<Settings.Settings>>
+export type SettingsWithUnits = Durations.WithUnits<ByteSize.WithUnits<Partial<Settings.Settings>>>
+
+/** Converts the sizes to bytes, and the times to milliseconds. */
+export const withoutUnits = <O extends object>(given: Durations.WithUnits<ByteSize.WithUnits<O>>): O =>
+  ByteSize.allNormalized<O>(Durations.allNormalized<ByteSize.WithUnits<O>>(given))
+
+/** Options whose sizes and times may have units, such as `"4MiB"` and `"5 seconds"`. */
+export type WithUnits = Durations.WithUnits<ByteSize.WithUnits<Omit<Options, "settings">>> & {
+  readonly settings?: SettingsWithUnits
 }
 
 /** Valid options with all defaults. */
@@ -120,13 +127,13 @@ const byMemory = (): Pick<typeof defaults, "subscriptionsMax" | "waitingBytesMax
 })
 
 export const check = (given: WithUnits): Effect.Effect<Checked, SettingsError> => {
-  const settings = ByteSize.allNormalized<Partial<Settings.Settings>>(given.settings ?? {})
+  const settings = withoutUnits<Partial<Settings.Settings>>(given.settings ?? {})
   const options = {
     ...defaults,
     ...byMemory(),
     holdUpgrades: false,
     ignoreMemory: false,
-    ...ByteSize.allNormalized<Options>({ ...given, settings })
+    ...withoutUnits<Options>({ ...given, settings })
   }
   const isSmall = logBytesMax(settings) < Settings.defaults.logBytesMax
   const made = Settings.make(isSmall ? { logBytesMax: logBytesMax(settings), ...settings } : settings)

@@ -7,6 +7,7 @@ import type { Databases } from "../../features/sql/model/Options.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import type { SharedOptions } from "../../server/Options.ts"
 import type { Cluster, OwnTransport } from "../../services/adapters/OwnLayers.ts"
+import type * as Durations from "../../services/options/Durations.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Storage, StorageError } from "../../services/Storage.ts"
 import type { Observed } from "../rules/Observed.ts"
@@ -79,7 +80,7 @@ export interface Options extends SharedOptions, TestedLayers {
   /** With `stateMachine`: the longest command, in bytes. Default 8 MiB. */
   readonly commandBytesMax?: number | string | undefined
   readonly network?: Omit<TransportMemory.NetworkOptions, "seed" | "tap">
-  readonly requestTimeoutMs?: number
+  readonly requestTimeoutMs?: Durations.Ms
   /** Called with the fate of every message. */
   readonly tap?: TransportMemory.NetworkOptions["tap"]
   /** Called with every step of every node, after the step was checked. */

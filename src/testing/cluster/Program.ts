@@ -14,6 +14,7 @@ import * as Assembly from "../../server/Assembly.ts"
 import { invalid } from "../../server/ServerError.ts"
 import * as DatabaseSettings from "../../server/settings/DatabaseSettings.ts"
 import { SettingNames } from "../../server/settings/SettingNames.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Options } from "./ClusterOptions.ts"
 import { StartingNode } from "./Nodes.ts"
@@ -77,7 +78,7 @@ const withDatabases = Effect.fnUntraced(
       prepare: (given, migrator = given) => {
         const client = { ...migrator, seeds }
         const migrating = Effect.provideService(migrate(client, client), References.MinimumLogLevel, "Warn")
-        const ownDatabases = own("the test cluster", limits?.deadlineMs)
+        const ownDatabases = own("the test cluster", Durations.normalized(limits?.deadlineMs))
         return Effect.as(Effect.forkScoped(migrating), { ...given, seeds, ownDatabases })
       }
     }

@@ -3,6 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import type { TestHooks, Timetable } from "../../services/time/TestHooks.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
@@ -210,7 +211,7 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
     const plan = withAimed(
       planOf(seed, ["the service"], { scale: scaleOf(options), kinds: atAnyTime }),
       wanted.filter((kind) => kind !== "KillScheduled" || startMs !== undefined),
-      service.client?.deadlineMs
+      Durations.normalized(service.client?.deadlineMs)
     )
     const faults = plan.faults.filter(({ number }) => keep?.includes(number) ?? true)
     return run(

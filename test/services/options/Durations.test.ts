@@ -1,4 +1,11 @@
 import { assert, it } from "@effect/vitest"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import { ofVoters } from "../../../src/domain/Configuration.ts"
+import { describeAlone } from "../../../src/server/Options.ts"
+import * as DatabaseSettings from "../../../src/server/settings/DatabaseSettings.ts"
+import * as ClientOptions from "../../../src/services/client/ClientOptions.ts"
+import * as NodeOptions from "../../../src/services/node/NodeOptions.ts"
 import * as Durations from "../../../src/services/options/Durations.ts"
 import { withClients } from "../../features/coordination/promiseClients.ts"
 
@@ -57,4 +64,32 @@ it.live("every option of a client takes the units of the command line", () =>
 
     await new Promise((ran) => void titan.cron.run("a", "* * * * * *", ran, { timeLimit: "1min", ttl: "1min" }))
     await titan.close({ finishWithin: "1min" })
+  }))
+
+it("a client refuses a time whose unit is unclear, and a duration as a count", () => {
+  for (const deadlineMs of ["5000", 5000n, [1, 2], null, {}, Duration.seconds(-1)]) {
+    assert.match(ClientOptions.problem({ endpoints: ["n1"], deadlineMs } as never) ?? "", /^deadlineMs .* a duration/)
+  }
+  assert.isDefined(ClientOptions.problem({ endpoints: ["n1"], waitingMax: "1s" } as never))
+})
+
+it.effect("nodes, servers and databases take durations for milliseconds", () =>
+  Effect.gen(function*() {
+    const hour = Duration.hours(1)
+    const settings = { sessionTimeoutMs: hour }
+    const node = yield* NodeOptions.check({ configuration: ofVoters(["n1"]), requestTimeoutMs: "2s", settings })
+    assert.deepStrictEqual([node.requestTimeoutMs, node.settings.sessionTimeoutMs], [2000, 3_600_000])
+
+    const withUnits = yield* describeAlone({ heartbeatMs: "1 second", backupEvery: hour, settings })
+    const plain = yield* describeAlone({
+      heartbeatMs: 1000,
+      backupEvery: 3_600_000,
+      settings: { sessionTimeoutMs: 3_600_000 }
+    })
+    assert.deepStrictEqual(withUnits.description, plain.description)
+
+    const databases = { shop: { statementMsMax: Duration.seconds(2), transactionIdleMs: "3s" } } as const
+    assert.isUndefined(DatabaseSettings.problem({ databases }))
+    const [shop] = yield* DatabaseSettings.check({}, databases)
+    assert.deepStrictEqual([shop?.statementMsMax, shop?.transactionIdleMs], [2000, 3000])
   }))

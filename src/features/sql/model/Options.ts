@@ -1,4 +1,5 @@
 /** The options of a server's databases. */
+import type * as Durations from "../../../services/options/Durations.ts"
 import type { Value } from "./Values.ts"
 
 /**
@@ -38,9 +39,9 @@ export interface DatabaseOptions {
   /** The size from which the database refuses writes that may need room. Default 10 GiB. */
   readonly bytesMax?: number | string | undefined
   /** The longest time of a statement or batch, in milliseconds. Default 5,000. */
-  readonly statementMsMax?: number | undefined
+  readonly statementMsMax?: Durations.Ms | undefined
   /** A transaction loses the write lock after so many idle milliseconds. Default 30,000. */
-  readonly transactionIdleMs?: number | undefined
+  readonly transactionIdleMs?: Durations.Ms | undefined
   /**
    * The largest statement or batch, and the largest result. From 1 MiB to the default, 32 MiB.
    *

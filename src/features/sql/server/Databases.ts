@@ -15,9 +15,9 @@ import type { LocalDatabase } from "./reads/LocalDatabase.ts"
 import type * as LocalReads from "./reads/LocalReads.ts"
 
 /** A database whose options are checked, and whose migrations are read. */
-export interface Described
-  extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "transactionIdleMs" | "recordsChanges">
-{
+export interface Described extends Pick<DatabaseOptions, "bytesMax" | "recordsChanges"> {
+  readonly statementMsMax?: number | undefined
+  readonly transactionIdleMs?: number | undefined
   readonly name: string
   readonly additions?: Additions
   readonly statementBytesMax?: number

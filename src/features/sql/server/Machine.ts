@@ -44,9 +44,9 @@ import { Replica } from "./Replica.ts"
 import * as RequestLimits from "./RequestLimits.ts"
 import { SizeLimit } from "./SizeLimit.ts"
 
-export interface Options
-  extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "transactionIdleMs" | "recordsChanges">
-{
+export interface Options extends Pick<DatabaseOptions, "bytesMax" | "recordsChanges"> {
+  readonly statementMsMax?: number | undefined
+  readonly transactionIdleMs?: number | undefined
   readonly additions?: Additions | undefined
   readonly statementBytesMax?: number | undefined
   /** The SQLite file. */
