@@ -13,13 +13,15 @@ import { rolldown } from "rolldown"
 import { freePorts } from "./processes/LocalCluster.ts"
 
 const root = resolve(import.meta.dirname, "..")
-const manifest: { readonly exports: Readonly<Record<string, string | { readonly default: string }>> } = JSON.parse(
+const manifest: { readonly exports: Readonly<Record<string, string | { readonly default?: string }>> } = JSON.parse(
   readFileSync(join(root, "package.json"), "utf8")
 )
 
 const modules = Object.fromEntries(
   Object.entries(manifest.exports).flatMap(([path, target]) =>
-    typeof target === "string" ? [] : [[path === "." ? "index" : path.slice(2), join(root, target.default)]]
+    typeof target === "string" || target.default === undefined
+      ? []
+      : [[path === "." ? "index" : path.slice(2), join(root, target.default)]]
   )
 )
 

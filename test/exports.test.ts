@@ -14,7 +14,7 @@ const manifest: {
   readonly bin: Readonly<Record<string, string>>
 } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 
-const paths = Object.entries(manifest.exports).filter(([path]) => path !== "./package.json")
+const paths = Object.entries(manifest.exports).filter(([path]) => !["./package.json", "./internal/*"].includes(path))
 
 /**
  * Returns all modules that `file` loads, directly or not. Reads the compiled files, which have no
@@ -62,6 +62,10 @@ describe("package.json", () => {
     }
     const outcome = await import(/* @vite-ignore */ `titan-raft/${"Requests"}`).catch((error: unknown) => String(error))
     assert.match(String(outcome), /Requests/)
+  })
+
+  it("has no code below `internal`, which only gives names to types", () => {
+    assert.throws(() => createRequire(import.meta.url)("titan-raft/internal/domain/Step"), /not defined by "exports"/)
   })
 
   it("lets CommonJS programs load every public module", () => {

@@ -66,7 +66,7 @@ const clusters = ["bank", "flags", "job"]
 
 /** The entries for Kysely and Drizzle need these libraries, and have a test of their own. */
 const modules = Object.keys(manifest.exports).filter((path) =>
-  !["./package.json", "./kysely", "./drizzle"].includes(path)
+  !["./package.json", "./internal/*", "./kysely", "./drizzle"].includes(path)
 )
 
 /**

@@ -21,7 +21,7 @@ type Doubt =
   | { readonly _tag: "Open"; readonly matchIndex: LogIndex; readonly round: number }
   | { readonly _tag: "Proved" }
 
-interface Known {
+export interface Known {
   /** The next entry to send. Always above `matchIndex`. */
   readonly nextIndex: LogIndex
   /**

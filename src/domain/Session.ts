@@ -108,7 +108,7 @@ interface Limits {
   readonly timeoutMs: number
 }
 
-interface Times {
+export interface Times {
   readonly timeMs: number
   readonly timeoutMs: number
 }

@@ -36,7 +36,7 @@ export interface StandardSchema<In = unknown, Out = In> {
 /** The result of a validation, as Standard Schema defines it. */
 type Validated<Out> = { readonly value: Out; readonly issues?: undefined } | { readonly issues: ReadonlyArray<Issue> }
 
-interface Issue {
+export interface Issue {
   readonly message: string
   readonly path?: ReadonlyArray<PropertyKey | { readonly key: PropertyKey }> | undefined
 }

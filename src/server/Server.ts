@@ -22,6 +22,7 @@ import { type Options, read as readOptions, type StoreLimits } from "./Options.t
 import type { Needs } from "./ports/UserRoutes.ts"
 import { type Failure, running, Server } from "./start/RunningServer.ts"
 
+export type { DatabaseOptions, Databases } from "../features/sql/model/Options.ts"
 export type { Options, StoreLimits } from "./Options.ts"
 export { ServerError } from "./ServerError.ts"
 export { type Failure, running, Server } from "./start/RunningServer.ts"

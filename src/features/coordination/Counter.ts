@@ -12,6 +12,8 @@ import { countMax } from "./Limits.ts"
 import { nameProblem } from "./LockOptions.ts"
 import type { RequestError } from "./TransientFailures.ts"
 
+export type { RequestError } from "./TransientFailures.ts"
+
 /**
  * Numbers that belong to the caller: `first`, `last` and all between them.
  *

@@ -2,6 +2,12 @@
 import type { RangeError, WriteError } from "../../layers/kv/KeyValueClient.ts"
 import { untilLevelPart } from "../../services/errors/Refusal.ts"
 
+/**
+ * The errors of a request to the store.
+ *
+ * @category errors
+ * @since 0.5.0
+ */
 export type RequestError = RangeError | WriteError
 
 /**

@@ -31,6 +31,7 @@ export {
 export type { JobEvent } from "./client/lookup/JobEvents.ts"
 export type { DeleteOptions } from "./client/managing/DrainAndDelete.ts"
 export type { Added, Counts, JobQueue, Options } from "./client/QueueApi.ts"
+export type { RequestError } from "./client/QueueClient.ts"
 export type { StepRetries } from "./client/RetryBackoff.ts"
 export type { StepError } from "./client/steps/records/StepJournal.ts"
 export type { AsJson, SendOptions, StepOptions, Steps } from "./client/steps/StepApi.ts"

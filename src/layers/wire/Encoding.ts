@@ -33,7 +33,7 @@ export interface Format<T> {
   readonly sliced?: Sliced<T>
 }
 
-interface Sliced<T> {
+export interface Sliced<T> {
   readonly write: (out: Output, value: T, pace: Pace) => Steps<void>
   readonly read: (input: Input, pace: Pace) => Steps<T>
 }
@@ -175,7 +175,7 @@ export const shortList = <T>(item: () => Format<T>): Format<ReadonlyArray<T>> =>
   }
 })
 
-interface AnyFormat {
+export interface AnyFormat {
   readonly read: (input: Input) => unknown
 }
 

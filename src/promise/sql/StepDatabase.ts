@@ -2,13 +2,13 @@
 import type { Database, Transaction } from "./Database.ts"
 
 /** The shape of a `Kysely` whose transactions have the type `T`. */
-interface OfKysely<T> {
+export interface OfKysely<T> {
   getExecutor(): { readonly adapter: object }
   transaction(): { execute(body: (trx: T) => Promise<never>): Promise<unknown> }
 }
 
 /** The shape of a database of Drizzle whose transactions have the type `T`. */
-interface OfDrizzle<T> {
+export interface OfDrizzle<T> {
   readonly $client: Database
   transaction(body: (tx: T) => Promise<never>): Promise<unknown>
 }

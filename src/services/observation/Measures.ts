@@ -92,6 +92,12 @@ export class Counts {
   }
 }
 
+/**
+ * The counters and histograms of a node, from which its metrics are made.
+ *
+ * @category models
+ * @since 0.5.0
+ */
 export interface Measures {
   /** The node's own counters. Callers must not change them. */
   readonly counts: Counts

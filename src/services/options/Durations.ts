@@ -61,3 +61,34 @@ export const toMs = (given: unknown): number => {
     return Number.NaN
   }
 }
+
+/**
+ * The value of an option such as `deadlineMs`: milliseconds, a `Duration`, or text such as "30s".
+ * It excludes bigints and pairs, because Effect would not read them as milliseconds.
+ */
+export type Ms = Exclude<Input, bigint | readonly [number, number]>
+
+/** Converts a duration to whole milliseconds. Other values stay, for the caller's own checks. */
+export const normalized = <A>(value: A): Exclude<A, Ms> | number => {
+  const hasUnit = typeof value === "string" || (typeof value === "object" && !Array.isArray(value))
+  const ms = hasUnit ? Math.ceil(toMs(value)) : Number.NaN
+  return Number.isNaN(ms) ? value as Exclude<A, Ms> : ms
+}
+
+type TimeName = `${string}Ms${"" | "Min" | "Max"}`
+
+export const isTimeName = (name: string): boolean => /Ms(?:Min|Max)?$/.test(name)
+
+/** Options whose numbers of milliseconds may be durations. */
+export type WithUnits<O> = {
+  readonly [K in keyof O]: K extends TimeName ? (number extends O[K] ? O[K] | Ms : O[K]) : O[K]
+}
+
+/** Applies `normalized` to all times among `options`. */
+export const allNormalized = <O extends object>(options: WithUnits<O>): O => {
+  const changed = Object.entries(options)
+    .filter(([name, value]) => isTimeName(name) && typeof value !== "number")
+    .map(([name, value]) => [name, normalized(value)])
+  // A copy would lose the getters of a class.
+  return changed.length === 0 ? options as O : { ...options, ...Object.fromEntries(changed) }
+}

@@ -11,7 +11,7 @@ import { monotonicMs, simulatedNanos } from "../../services/time/MonotonicClock.
 import type { IdleTime } from "./IdleTime.ts"
 
 /** The scheduler and the clock of the test. */
-interface Outer {
+type Outer = {
   readonly scheduler: Scheduler.Scheduler
   readonly clock: Clock.Clock
   /** Stops the monotonic clock of the process while its cluster is idle. */

@@ -10,7 +10,7 @@
 import { byKey, type Output, type Recorded } from "./History.ts"
 import * as Linearizability from "./Linearizability.ts"
 
-interface Stored {
+type Stored = {
   /** `undefined`: a value that no read has returned. */
   readonly value: string | undefined
   /**
@@ -57,7 +57,7 @@ export interface Input {
 }
 
 /** Facts about one revision of the key, from the answers of a whole history. */
-interface Shown {
+type Shown = {
   /** The next lower revision of this key that an answer shows, or 0. */
   readonly previous: number
   /**

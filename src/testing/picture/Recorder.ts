@@ -16,11 +16,11 @@ import type { Mark, RecordedCall } from "./Recording.ts"
 type Captured = ReturnType<Inspection["state"]>
 
 /** The recorder drops the oldest states, because each may hold a copy of all the user's data. */
-interface WithState {
+export interface WithState {
   state: Captured | undefined
 }
 
-interface OfNode {
+export interface OfNode {
   readonly node: NodeId
 }
 

@@ -84,7 +84,7 @@ export const holds = (
  */
 export type DiskOf = (id: NodeId) => Durable | undefined
 
-interface Committed extends EntryId {
+type Committed = EntryId & {
   /** The term of the first server that knew the entry to be committed. */
   readonly knownIn: number
 }

@@ -25,7 +25,7 @@ export type Target = NodeId | "leader"
  * A crash of a node. The first `keepUnits` of the data that its disk was writing survive (see
  * `StorageMemory.Disk.tear`).
  */
-interface Death {
+type Death = {
   readonly node: Target
   readonly keepUnits: number
 }

@@ -178,7 +178,7 @@ const scenario = Effect.fnUntraced(function*(
   return recovered
 }, Effect.scoped)
 
-interface Options {
+type Options = {
   /** Keeps one line per event. Default false. */
   readonly trace?: boolean
   /** Keeps everything that a picture of the run shows. Default false. */

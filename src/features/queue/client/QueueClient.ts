@@ -36,7 +36,12 @@ import type { LeaderClock } from "./LeaderClock.ts"
 import * as Fallback from "./legacy/OldServerFallback.ts"
 import { type ServerLevel, serverLevelOf } from "./ServerLevel.ts"
 
-/** The errors of a request to the store. */
+/**
+ * The errors of a request to the store.
+ *
+ * @category errors
+ * @since 0.5.0
+ */
 export type RequestError = KeyValueClient.WriteError | KeyValueClient.RangeError
 
 /** Returns the keys of a queue, or the problem with its name. */

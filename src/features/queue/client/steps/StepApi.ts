@@ -58,7 +58,7 @@ export type AsJson<A> = A extends { readonly toJSON: (key: never) => infer J } ?
   : A extends object ? { [K in keyof A]: AsJson<A[K]> }
   : A
 
-interface NoSchema {
+export interface NoSchema {
   readonly schema?: undefined
 }
 
