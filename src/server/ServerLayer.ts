@@ -37,6 +37,7 @@ import * as ServerArchive from "./background/ServerArchive.ts"
 import * as SymptomReport from "./background/SymptomReport.ts"
 import * as EventLoop from "./metrics/EventLoop.ts"
 import * as Metrics from "./metrics/Metrics.ts"
+import * as ProgramMetrics from "./metrics/ProgramMetrics.ts"
 import * as WorkloadSource from "./metrics/WorkloadSource.ts"
 import * as DashboardRoutes from "./ports/DashboardRoutes.ts"
 import * as EmbeddedClient from "./ports/EmbeddedClient.ts"
@@ -81,6 +82,8 @@ export interface Options extends Assembly.Options {
   readonly security: Pick<Security.Open, "tls" | "tokens">
   /** Servers of the program that pass on requests. */
   readonly programServers?: ProgramServers | undefined
+  /** Adds the server's metrics to Effect's registry, for the exporters of the program. */
+  readonly registersMetrics?: boolean
   readonly storage?: OwnStorage | undefined
   readonly transport?: OwnTransport | undefined
 }
@@ -131,14 +134,16 @@ const ownHosts = (
 const observed = (
   connections: ConnectionLimits.Connections,
   eventLoop: EventLoop.EventLoop,
-  { valueBytesMax }: Options
+  { registersMetrics = false, valueBytesMax }: Options
 ) =>
   Layer.unwrap(Effect.gen(function*() {
-    return Metrics.layer({
+    const sources: Metrics.Sources = {
       connections: () => connections.counts,
       eventLoop,
       ...(valueBytesMax === undefined ? {} : yield* WorkloadSource.make(yield* RaftNode.RaftNode))
-    })
+    }
+    if (registersMetrics) yield* ProgramMetrics.register(sources)
+    return Metrics.layer(sources)
   }))
 
 /** Returns the node with its storage and its transport. It needs a state machine. */

@@ -11,12 +11,13 @@ import * as Effect from "effect/Effect"
 import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
+import { MetricRegistry } from "effect/Metric"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
-import * as Catalogue from "./Catalogue.ts"
 import type { Sources } from "./Metric.ts"
-import { processUse } from "./ProcessUse.ts"
+import * as ProgramMetrics from "./ProgramMetrics.ts"
 import * as PrometheusText from "./PrometheusText.ts"
+import * as Reading from "./Reading.ts"
 
 export type { Sources } from "./Metric.ts"
 
@@ -48,16 +49,11 @@ const refused = (sources: Sources): Effect.Effect<void> =>
 export const text = (sources: Sources = {}): Effect.Effect<string, never, RaftNode> =>
   Effect.gen(function*() {
     yield* refused(sources)
-    const node = yield* RaftNode
-    const workload = yield* sources.workload ?? Effect.undefined
-    const use = yield* processUse
-    const status = yield* node.status
-    const measures = yield* node.measures
-    return PrometheusText.format(Catalogue.read({ ...sources, status, measures, use, workload }))
+    return PrometheusText.format(yield* Reading.take(sources))
   })
 
 /**
- * The route `GET /metrics`, for an `HttpRouter`.
+ * The route `GET /metrics`, for an `HttpRouter`. It also has your program's `Metric`s.
  *
  * **Gotchas**
  *
@@ -88,9 +84,10 @@ export const layer = (sources: Sources = {}): Layer.Layer<never, never, HttpRout
     yield* refused(sources)
     const router = yield* HttpRouter.HttpRouter
     const node = yield* RaftNode
-    const answer = Effect.map(
-      Effect.provideService(text(sources), RaftNode, node),
-      (body) => HttpServerResponse.text(body, { contentType: PrometheusText.contentType })
-    )
+    const registry = yield* MetricRegistry
+    const answer = Effect.map(Effect.provideService(Reading.take(sources), RaftNode, node), (families) => {
+      const body = PrometheusText.format(families) + ProgramMetrics.format(registry, families)
+      return HttpServerResponse.text(body, { contentType: PrometheusText.contentType })
+    })
     yield* router.add("GET", "/metrics", answer)
   }))
