@@ -10,6 +10,7 @@ import * as RequestBody from "../layers/http/RequestBody.ts"
 import { wrongListAdvice } from "../layers/peer/ClusterMismatch.ts"
 import type { OtherCluster } from "../layers/peer/connections/PeerInbox.ts"
 import { lostDataAdvice } from "../layers/peer/LostData.ts"
+import { announceStop } from "../layers/storage/wal/DirectoryLock.ts"
 import * as OpenTelemetry from "../services/observation/OpenTelemetry.ts"
 import { ProgramTracer } from "../services/observation/ServerSpans.ts"
 import * as Spans from "../services/observation/Spans.ts"
@@ -20,6 +21,7 @@ import * as Assembly from "./Assembly.ts"
 import type * as Options from "./Options.ts"
 import * as EmbeddedClient from "./ports/EmbeddedClient.ts"
 import { listenProblem } from "./ports/Listener.ts"
+import { OpenRequests } from "./ports/OpenRequests.ts"
 import * as ProgramServers from "./ports/ProgramServers.ts"
 import * as UserRoutes from "./ports/UserRoutes.ts"
 import * as QuickStart from "./QuickStart.ts"
@@ -89,8 +91,8 @@ const otherCluster = (cluster: Cluster, found: OtherCluster): ServerError => {
   return new ServerError({ reason: "OtherCluster", message })
 }
 
-/** Watches the server, and hands over its leadership before anything closes. */
-const watched = ({ composition: { cluster, security }, isNew, membership }: Startup.Prepared) =>
+/** Watches the server. Before anything closes, requests finish and then the leader hands over. */
+const watched = ({ composition: { cluster, security }, isNew, membership }: Startup.Prepared, requests: OpenRequests) =>
   Layer.effect(
     Server,
     Effect.gen(function*() {
@@ -101,17 +103,21 @@ const watched = ({ composition: { cluster, security }, isNew, membership }: Star
       )
       yield* untilStopped.pipe(Deferred.into(stopped), Effect.forkScoped)
       yield* Effect.addFinalizer(() => Deferred.isDoneUnsafe(stopped) ? Effect.void : beforeStop(membership.directory))
+      yield* Effect.addFinalizer(() => {
+        announceStop(membership.directory)
+        return Effect.annotateLogs(requests.drain, { node: cluster.id })
+      })
       return Server.of({ id: cluster.id, url: cluster.url, running: Deferred.await(stopped) })
     })
   )
 
-const served = (composition: ServerLayer.Options, routes: Given["routes"], name: Name) =>
+const served = (composition: ServerLayer.Options, routes: Given["routes"], requests: OpenRequests, name: Name) =>
   ServerLayer.served(
     composition,
     (connections) =>
       routes === undefined
         ? Layer.empty
-        : UserRoutes.layer(routes, ConnectionLimits.layerGuard(connections, RequestBody.drain)),
+        : UserRoutes.layer(routes, ConnectionLimits.layerGuard(connections, RequestBody.drain), requests),
     routes === undefined ? undefined : UserRoutes.upgrades
   ).pipe(
     Layer.catchTag("ServeError", ({ cause }: ServeError) => {
@@ -140,16 +146,18 @@ export const layer = <A, E>(
       ...(machine === undefined ? {} : { valueBytesMax: undefined, commandBytesMax }),
       storage,
       transport,
+      registersMetrics: true,
       programServers: yield* ProgramServers.Current
     }
     const sql = yield* SqlDatabases.open(prepared.composition)
     const beside = { ...machines, ...sql.machines }
     const fiber = yield* Effect.fiber
     const tracer = fiber.cache.tracerEnabled ? Spans.tracerOf(fiber) ?? OpenTelemetry.registered() : undefined
+    const requests = new OpenRequests()
     return QuickStart.layer(prepared.composition, (verifying) =>
-      watched(prepared).pipe(
+      watched(prepared, requests).pipe(
         Layer.provide(sql.migrating),
-        Layer.provideMerge(served(composition, routes, given.name)),
+        Layer.provideMerge(served(composition, routes, requests, given.name)),
         // Two servers in one program must not share these.
         Layer.provideMerge(Layer.fresh(clients)),
         Layer.provideMerge(client(prepared, { ...options, token: given.token }, sql)),

@@ -23,6 +23,7 @@ import type { RaftNode } from "../../services/RaftNode.ts"
 import { invalid } from "../ServerError.ts"
 import * as ServerTransport from "../ServerTransport.ts"
 import type { listening } from "./Listener.ts"
+import type { OpenRequests } from "./OpenRequests.ts"
 
 const ownPath = /^\/+(?:v1|raft|rpc|livez|readyz|metrics|openapi\.json)(?:[/?#;]|$)/i
 
@@ -93,7 +94,7 @@ type Served = Effect.Effect<HttpServerResponse.HttpServerResponse, Types.unhandl
  * Builds the routes with a router of their own. Fails if one of them has a path of Titan.
  * `HttpRouter.toHttpEffect` would reuse Titan's router with some versions of Effect.
  */
-const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.HttpRouter>) =>
+const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.HttpRouter>, requests: OpenRequests) =>
   Effect.gen(function*() {
     const clashes: Array<string> = []
     const router = yield* HttpRouter.make
@@ -102,7 +103,7 @@ const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.Ht
     yield* Layer.build(Layer.provide(routes, own))
     if (clashes.length === 0) {
       const served = ErrorResponse.redirecting(yield* ServerTransport.urlOf)(router.asHttpEffect())
-      return { answer: Effect.tapCause(served, logFailure) as unknown as Served }
+      return { answer: requests.track(Effect.tapCause(served, logFailure)) as unknown as Served }
     }
     return yield* invalid(
       `routes: ${
@@ -119,13 +120,14 @@ const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.Ht
 /** Serves `routes` for every path that isn't Titan's. `guarding` has middleware for all of them. */
 export const layer = <E, R>(
   routes: Routes<E, R>,
-  guarding: Routes<never, HttpRouter.HttpRouter>
+  guarding: Routes<never, HttpRouter.HttpRouter>,
+  requests: OpenRequests
 ): Routes<
   E | SettingsError,
   HttpRouter.HttpRouter | HttpServices | RaftNode | ServerTransport.Peers | Exclude<Needs<R>, Scope.Scope>
 > =>
   Layer.effectDiscard(Effect.gen(function*() {
-    const { answer } = yield* build(routes, guarding)
+    const { answer } = yield* build(routes, guarding, requests)
     const router = yield* HttpRouter.HttpRouter
     yield* router.addGlobalMiddleware((titan) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ url }) =>

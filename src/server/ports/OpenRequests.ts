@@ -1,0 +1,60 @@
+/** Lets the requests to a program's routes finish before its server stops. */
+import * as Effect from "effect/Effect"
+import { HttpServerRequest } from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Latch from "effect/Latch"
+import type * as Scope from "effect/Scope"
+import * as RequestBody from "../../layers/http/RequestBody.ts"
+import { Deadline } from "../../services/node/snapshots/FinalSnapshot.ts"
+
+type Response = HttpServerResponse.HttpServerResponse
+
+const refusal: Response = HttpServerResponse.text(
+  "this server is stopping and has not handled the request; send it to another server\n",
+  { status: 503, headers: { "retry-after": "1", connection: "close" } }
+)
+
+const overdue = "requests to the program's routes did not finish in time, so the stop interrupts them: "
+  + "move long work to a queue"
+
+export class OpenRequests {
+  readonly #open = new Set<HttpServerRequest>()
+  readonly #idle = Latch.makeUnsafe(true)
+  #isStopping = false
+
+  /**
+   * Counts a request until its response is sent. WebSockets and server-sent events don't count,
+   * because they have no end and would delay every stop.
+   */
+  track<E, R>(answer: Effect.Effect<Response, E, R>): Effect.Effect<Response, E, R | HttpServerRequest | Scope.Scope> {
+    return Effect.gen({ self: this }, function*() {
+      const request = yield* HttpServerRequest
+      if (this.#isStopping) return yield* Effect.as(RequestBody.drain(request), refusal)
+      if (request.headers.upgrade?.toLowerCase() === "websocket") return yield* answer
+      const remove = (): Effect.Effect<void> => Effect.sync(() => this.#remove(request))
+      yield* Effect.acquireRelease(Effect.sync(() => this.#add(request)), remove)
+      // A request without a route may go on to the dashboard, whose streams have no end either.
+      const response = yield* Effect.tapError(answer, remove)
+      if (response.headers["content-type"]?.startsWith("text/event-stream")) this.#remove(request)
+      return response
+    })
+  }
+
+  #add(request: HttpServerRequest): void {
+    this.#open.add(request)
+    this.#idle.closeUnsafe()
+  }
+
+  #remove(request: HttpServerRequest): void {
+    this.#open.delete(request)
+    if (this.#open.size === 0) this.#idle.openUnsafe()
+  }
+
+  /** Refuses new requests, and waits for the open ones until the deadline. */
+  readonly drain: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    this.#isStopping = true
+    if (this.#open.size === 0) return
+    yield* Effect.raceFirst(this.#idle.await, yield* Deadline)
+    if (this.#open.size > 0) yield* Effect.annotateLogs(Effect.logWarning(overdue), { requests: this.#open.size })
+  })
+}
