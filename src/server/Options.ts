@@ -8,6 +8,7 @@ import type { Archive, ArchiveError } from "../features/archive/Archive.ts"
 import type { Databases } from "../features/sql/model/Options.ts"
 import { shown } from "../layers/kv/Arguments.ts"
 import * as NamedLayers from "../layers/kv/machine/NamedLayers.ts"
+import * as MachineOption from "../services/adapters/MachineOption.ts"
 import * as OwnLayers from "../services/adapters/OwnLayers.ts"
 import type { SettingsError } from "../services/errors/RaftErrors.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
@@ -210,6 +211,7 @@ const findProblem = (options: Given): string | undefined =>
     ?? KnownOptions.problem<object>(options, { ...OptionNames.names, ...names, ...otherNames }, "a server")
     ?? tlsProblem(options.tls)
     ?? tokenProblem(options)
+    ?? MachineOption.problem(options.stateMachine)
     ?? machineProblem(options)
     ?? OwnLayers.problem(options)
     ?? DatabaseSettings.problem(options)

@@ -11,6 +11,7 @@ import * as Layer from "effect/Layer"
 import type { Machines } from "../features/KeyValueStore.ts"
 import type { Databases } from "../features/sql/model/Options.ts"
 import { KeyValueClient } from "../layers/kv/KeyValueClient.ts"
+import * as MachineOption from "../services/adapters/MachineOption.ts"
 import type { OwnStorage, OwnTransport } from "../services/adapters/OwnLayers.ts"
 import { RaftClient } from "../services/RaftClient.ts"
 import { RaftNode } from "../services/RaftNode.ts"
@@ -88,7 +89,8 @@ export interface StoreOptions<E = never, R = never> extends Options, StoreLimits
  * @since 0.2.0
  */
 export interface MachineOptions<ME = never, MR = never, E = never, R = never> extends Options, WithRoutes<E, R> {
-  readonly stateMachine: Layer.Layer<StateMachine, ME, MR>
+  /** The result of `StateMachine.make`, or a Layer. */
+  readonly stateMachine: Layer.Layer<StateMachine, ME, MR> | { readonly layer: Layer.Layer<StateMachine, ME, MR> }
   /** The longest command, in bytes. Default 8 MiB. */
   readonly commandBytesMax?: number | string | undefined
 }
@@ -114,7 +116,8 @@ export interface StoreOverrides<E = never, R = never>
 export interface MachineOverrides<ME = never, MR = never, E = never, R = never>
   extends Partial<Options>, WithRoutes<E, R>
 {
-  readonly stateMachine: Layer.Layer<StateMachine, ME, MR>
+  /** The result of `StateMachine.make`, or a Layer. */
+  readonly stateMachine: Layer.Layer<StateMachine, ME, MR> | { readonly layer: Layer.Layer<StateMachine, ME, MR> }
   /** The longest command, in bytes. Default 8 MiB. */
   readonly commandBytesMax?: number | string | undefined
 }
@@ -127,7 +130,7 @@ type StoreClient = KeyValueClient
 
 /** The options without the types of the layers in them, which only matter to the compiler. */
 interface Untyped extends Embedded.Given, Partial<Options>, StoreLimits, WithMachines {
-  readonly stateMachine?: Layer.Layer<StateMachine> | undefined
+  readonly stateMachine?: unknown
 }
 
 /** Other services, such as the router with Titan's API, would replace those of the program. */
@@ -137,9 +140,10 @@ const make = <E>(
   options: Untyped,
   settings: Effect.Effect<Embedded.Settings, E>
 ): Layer.Layer<Server, Failure | E> => {
-  const whole: Layer.Layer<Server, Failure | E> = options.stateMachine === undefined
+  const machine = MachineOption.layerOf(options.stateMachine)
+  const whole: Layer.Layer<Server, Failure | E> = machine === undefined
     ? Embedded.layer(options, settings, undefined, KeyValueClient.layer)
-    : Embedded.layer(options, settings, options.stateMachine, Layer.empty)
+    : Embedded.layer(options, settings, machine, Layer.empty)
   return Layer.flatMap(whole, (context) => Layer.succeedContext(declared(context)))
 }
 
@@ -158,7 +162,8 @@ const makeLayer = (options: Untyped): Layer.Layer<Server, Failure> => make(optio
  *
  * The layer is ready when the server listens. A new cluster has a leader a moment after all of its
  * servers have started, or after 15 seconds if only most of them have. Requests wait 5 seconds for
- * it. When the layer closes, the server first hands over its leadership.
+ * it. When the layer closes, requests to your `routes` get 5 seconds to finish. Then the server
+ * hands over its leadership.
  *
  * **Gotchas**
  *

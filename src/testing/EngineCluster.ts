@@ -7,6 +7,7 @@
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
+import * as MachineOption from "../services/adapters/MachineOption.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"
 import type { RaftClient } from "../services/RaftClient.ts"
 import type { StateMachine } from "../services/StateMachine.ts"
@@ -22,7 +23,8 @@ const needsStore = (): never => {
   })
 }
 
-const stateMachineOf = ({ stateMachine }: Options): Layer.Layer<StateMachine> => stateMachine ?? needsStore()
+const stateMachineOf = ({ stateMachine }: Options): Layer.Layer<StateMachine> =>
+  MachineOption.layerOf(stateMachine) ?? needsStore()
 
 const makeProgram: ClusterAssembly.MakeProgram = (options, { node }) =>
   Effect.succeed({
@@ -51,7 +53,7 @@ const makeProgram: ClusterAssembly.MakeProgram = (options, { node }) =>
  * @since 0.5.0
  */
 export const make = (
-  options: Options & { readonly stateMachine: Layer.Layer<StateMachine> }
+  options: Options & Required<Pick<Options, "stateMachine">>
 ): Effect.Effect<TestCluster, never, Scope.Scope> => ClusterAssembly.make(options, makeProgram)
 
 /**
@@ -72,5 +74,5 @@ export const make = (
  * @since 0.5.0
  */
 export const layer = (
-  options: LayerOptions & { readonly stateMachine: Layer.Layer<StateMachine> }
+  options: LayerOptions & Required<Pick<Options, "stateMachine">>
 ): Layer.Layer<TestCluster | RaftClient> => ClusterAssembly.layer(options, makeProgram)

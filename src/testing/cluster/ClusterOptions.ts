@@ -59,7 +59,7 @@ export interface Options extends SharedOptions, TestedLayers {
    */
   readonly spares?: number
   /** The state machine of every node. Default: the store, with `databases` and `machines`. */
-  readonly stateMachine?: Layer.Layer<StateMachine>
+  readonly stateMachine?: Layer.Layer<StateMachine> | { readonly layer: Layer.Layer<StateMachine> }
   /**
    * SQL databases beside the store, as a server takes them. Each node has temporary files, which
    * survive its crashes. Statements of `client` wait for the migrations.

@@ -14,6 +14,7 @@ import * as Assembly from "../../server/Assembly.ts"
 import { invalid } from "../../server/ServerError.ts"
 import * as DatabaseSettings from "../../server/settings/DatabaseSettings.ts"
 import { SettingNames } from "../../server/settings/SettingNames.ts"
+import * as MachineOption from "../../services/adapters/MachineOption.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Options } from "./ClusterOptions.ts"
 import { StartingNode } from "./Nodes.ts"
@@ -45,7 +46,7 @@ const storeWith = (machines: Store.Machines, { description }: ServerOptions.Chec
   Store.layerWithMachines(machines, Assembly.storeLimits(description.values))
 
 const withoutDatabases: Program["stateMachineOf"] = ({ machines = {}, stateMachine }, checked) =>
-  stateMachine ?? storeWith(machines, checked)
+  MachineOption.layerOf(stateMachine) ?? storeWith(machines, checked)
 
 const withDatabases = Effect.fnUntraced(
   function*(options: Options, checked: ServerOptions.Checked) {

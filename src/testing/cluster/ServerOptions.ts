@@ -9,6 +9,7 @@ import { checkNumbers } from "../../server/settings/NumberChecks.ts"
 import { sharedNames } from "../../server/settings/OptionNames.ts"
 import { complete } from "../../server/settings/ServerSettings.ts"
 import { SettingNames } from "../../server/settings/SettingNames.ts"
+import * as MachineOption from "../../services/adapters/MachineOption.ts"
 import * as ClientOptions from "../../services/client/ClientOptions.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import type * as KnownOptions from "../../services/options/KnownOptions.ts"
@@ -26,7 +27,8 @@ export interface Checked extends Described {
 }
 
 const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.fn.Return<Checked, SettingsError> {
-  const { client, machines, stateMachine } = options
+  const { client, machines } = options
+  const stateMachine = MachineOption.layerOf(options.stateMachine)
   const described = yield* describeAlone(
     Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(names, name)))
   )
@@ -37,7 +39,7 @@ const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.
   if (stateMachine !== undefined && needsStore !== undefined) {
     return yield* invalid(`${needsStore} needs the cluster's own key-value store, so leave out stateMachine`)
   }
-  const problem = ClientOptions.problem({ ...client, endpoints: ["n1"] })
+  const problem = MachineOption.problem(options.stateMachine) ?? ClientOptions.problem({ ...client, endpoints: ["n1"] })
   if (problem !== undefined) return yield* invalid(problem)
   const commandBytesMax = yield* Assembly.commandBytes(options.commandBytesMax)
   const isStore = stateMachine === undefined || (storeLayers.has(stateMachine) && commandBytesMax === undefined)

@@ -1,0 +1,15 @@
+/** The option `stateMachine` of servers and test clusters. */
+import * as Layer from "effect/Layer"
+import type { StateMachine } from "../machine/interface/Machine.ts"
+
+type MachineLayer = Layer.Layer<StateMachine>
+
+/** Returns `undefined` without the option, and for a value that `problem` refuses. */
+export const layerOf = (given: unknown): MachineLayer | undefined =>
+  [given, Object(given).layer].find((one): one is MachineLayer => Layer.isLayer(one))
+
+export const problem = (given: unknown): string | undefined =>
+  given === undefined || layerOf(given) !== undefined
+    ? undefined
+    : "stateMachine: expected the result of StateMachine.make, or a Layer; "
+      + "list a plain object with initial and apply in machines instead"
