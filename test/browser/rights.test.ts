@@ -17,7 +17,7 @@ import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 const markup = "<img/src=x/onerror=alert(1)>"
 const rights = `write:shop/ read:config/shop/ write:queue:emails read:queue:audit read:cron:report write:lock:till ` +
-  `read:database:stock read:${markup}`
+  `read:database:stock read:machine:orders read:${markup}`
 
 /** Starts a server on which the names of another team's things contain "secret". */
 const start = Effect.gen(function*() {
@@ -31,8 +31,12 @@ const start = Effect.gen(function*() {
   }
   limitTo(rights)
   const databases = { stock: { statementMsMax: 60_000 }, secret: {} }
+  const orders = { initial: {}, apply: () => 0, query: () => 0 }
+  const machines = { orders, secret: orders }
   const titan = yield* Effect.acquireRelease(
-    Effect.promise(() => serve({ id: "n1", peers: { n1: url }, directory: join(directory, "n1"), tokens, databases })),
+    Effect.promise(() =>
+      serve({ id: "n1", peers: { n1: url }, directory: join(directory, "n1"), tokens, databases, machines })
+    ),
     (started) => Effect.promise(() => started.close())
   )
   yield* Effect.promise(async () => {
@@ -110,9 +114,12 @@ describeInBrowser("the dashboard with a limited token", () => {
         await page.getByLabel("Token").fill(token)
         await page.keyboard.press("Enter")
         await Browser.connected(page)
-        await page.getByText("8 parts of the data").click()
+        await page.getByText("9 parts of the data").click()
         await page.getByText(`read:${markup}`, { exact: true }).waitFor()
         await page.getByText("Keys and values").waitFor()
+        const machines = page.getByRole("region", { name: "State machines" })
+        await machines.getByRole("cell", { name: "0", exact: true }).waitFor()
+        assert.deepStrictEqual(await machines.getByRole("cell").allTextContents(), ["orders", "1", "not measured", "0"])
         assert.deepStrictEqual(await pages(page), [
           "Overview",
           "Keys",

@@ -1,5 +1,6 @@
 /** Measures how fast the leader commits, from its successive statuses. */
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import type { MachineRate } from "./Protocol.ts"
 
 /** The time over which rates are averaged, in milliseconds. */
 const windowMs = 3000
@@ -14,6 +15,7 @@ export interface Rates {
   readonly writesPerSecond: number | null
   /** The mean time of a command, or null if there was none. */
   readonly commitMs: number | null
+  readonly machineRates?: ReadonlyArray<MachineRate>
 }
 
 const unknown: Rates = { writesPerSecond: null, commitMs: null }
@@ -26,6 +28,12 @@ const meanMs = ({ answered: before }: ServerStatus, { answered: now }: ServerSta
   before === undefined || now === undefined || now.commands <= before.commands
     ? null
     : (now.seconds - before.seconds) * 1000 / (now.commands - before.commands)
+
+const machineRates = (before: ServerStatus, now: ServerStatus, ms: number): ReadonlyArray<MachineRate> =>
+  (now.ownMachines ?? []).flatMap(({ entries, machine }) => {
+    const earlier = before.ownMachines?.find((one) => one.machine === machine)
+    return earlier === undefined ? [] : [{ machine, writesPerSecond: (entries - earlier.entries) * 1000 / ms }]
+  })
 
 export class LeaderRates {
   #samples: ReadonlyArray<Sample> = []
@@ -43,7 +51,8 @@ export class LeaderRates {
     if (ms <= 0) return unknown
     return {
       writesPerSecond: (latest.leader.commitIndex - first.leader.commitIndex) * 1000 / ms,
-      commitMs: meanMs(first.leader, latest.leader)
+      commitMs: meanMs(first.leader, latest.leader),
+      machineRates: machineRates(first.leader, latest.leader, ms)
     }
   }
 }

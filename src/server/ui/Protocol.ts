@@ -56,6 +56,12 @@ export interface StoreView
   readonly bytesMax: number | null
 }
 
+export interface MachineRate {
+  /** Absent for a machine that runs alone. */
+  readonly machine?: string | undefined
+  readonly writesPerSecond: number
+}
+
 export interface ClusterView {
   readonly clusterId: string
   /** The server that has collected this view. */
@@ -69,6 +75,8 @@ export interface ClusterView {
   readonly writesPerSecond: number | null
   /** The mean time in which the leader committed an entry, or null if there was none. */
   readonly commitMs: number | null
+  /** The rates of the leader's `ownMachines`, once they are known. */
+  readonly machineRates?: ReadonlyArray<MachineRate>
   /** Null if the servers run another state machine, or if no leader answers. */
   readonly store: StoreView | null
 }

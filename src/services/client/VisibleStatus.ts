@@ -14,7 +14,7 @@ const withoutCause = <A extends { readonly problem?: string }>(report: A): A =>
 
 /** Returns the status with only the state machines, limits and quotas of the caller's parts. */
 export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status => {
-  const { archive, backups, comparison, limits, machines } = status
+  const { archive, backups, comparison, limits, machines, ownMachines } = status
   const isVisible = (machine: string): boolean => {
     const { kind, name } = Rights.partOfMachine(machine)
     return Rights.coverNamed(rights, "read", kind, name)
@@ -39,6 +39,7 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
     // A broken check or a failed conversion shows keys and values of the state.
     ...(status.unfitStates && { unfitStates: [] }),
     ...(status.machineVersions && { machineVersions: [] }),
+    ...(ownMachines && { ownMachines: ownMachines.filter(({ machine }) => machine && isVisible(machine)) }),
     ...(backups && { backups: withoutCause(backups) }),
     ...(comparison && {
       comparison: { ...comparison, diverged: masked(comparison.diverged), disputed: masked(comparison.disputed) }

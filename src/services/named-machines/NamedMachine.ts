@@ -23,6 +23,7 @@ import type { Format } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import { type MemoryUser, userOf } from "../machine/interface/MemoryUse.ts"
 import type { ApplyToStore, Committed } from "../machine/interface/Requests.ts"
+import { type OwnMachine, ownMachine } from "../status/OwnMachine.ts"
 import type { Head } from "./NamedContent.ts"
 
 /** The level of a machine, and the schema of the commands that follow. */
@@ -87,6 +88,7 @@ export class NamedMachine {
   /** The last command that the log had at the start. */
   #storedIndex = 0
   #snapshotBytes = 0
+  #entries = 0
   #hasChanged = false
 
   constructor(name: string, machine: StateMachine["Service"]) {
@@ -107,6 +109,13 @@ export class NamedMachine {
 
   get opened(): Opened | undefined {
     return this.#opened
+  }
+
+  /** Is `undefined` for Titan's own machines, such as databases. */
+  get report(): OwnMachine | undefined {
+    const { hasFixedRules, versions } = this.machine.nodeHooks ?? {}
+    if (hasFixedRules === true) return undefined
+    return { machine: this.name, ...ownMachine(versions?.running(), this.#snapshotBytes, this.#entries) }
   }
 
   get #version(): number {
@@ -233,6 +242,7 @@ export class NamedMachine {
       if (opened === undefined) return Effect.succeed(commands.map(() => Reply.unreadable))
       if (this.#format?.wrapper === undefined) this.#check(commands)
       this.#hasChanged = true
+      this.#entries += commands.length
       const isRefused = isTooNew(this.machine, opened)
       if (!commands.some(({ command }) => isRefused(command))) return this.machine.apply(commands, store)
       const executed = commands.filter(({ command }) => !isRefused(command))

@@ -132,5 +132,6 @@ export const hooksBeside = (parts: ReadonlyMap<string, NamedMachine>): NodeHooks
   beside: new Map(Array.from(parts, ([name, { machine }]) => [name, machine])),
   clocks: clocksOf(parts),
   versionedMachines: [...parts.values()].flatMap(versionedOf),
+  ownMachines: () => [...parts.values()].flatMap(({ report }) => report ?? []),
   unfitStates: () => unfitStatesOf(parts)
 })

@@ -6,6 +6,7 @@ import * as Settings from "../../domain/Settings.ts"
 import type { Measures } from "../observation/Measures.ts"
 import * as NodeLimits from "../status/NodeLimits.ts"
 import { describeNode, type Status } from "../status/NodeStatus.ts"
+import { type OwnMachine, ownMachine } from "../status/OwnMachine.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ReadRequests from "./requests/ReadRequests.ts"
 
@@ -22,6 +23,12 @@ const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks
 const withoutMemory = ({ configuration }: NodeState, memory: NodeParts["memory"]): Pick<Status, "withoutMemory"> => {
   const full = configuration.latest.voters.filter((id) => memory?.rooms.hasRoom(id) === false)
   return full.length === 0 ? {} : { withoutMemory: full }
+}
+
+const ownMachines = (state: NodeState, { nodeHooks = {} }: NodeParts["machine"]): ReadonlyArray<OwnMachine> => {
+  if (nodeHooks.hasFixedRules === true) return []
+  return nodeHooks.ownMachines?.()
+    ?? [ownMachine(nodeHooks.versions?.running(), state.snapshot.sizeBytes, state.lastApplied)]
 }
 
 export const make = ({
@@ -78,6 +85,7 @@ export const make = ({
       ...(machine.timelines === undefined && diskMarks(diskId, peers)),
       machines: machine.machines?.statuses?.(),
       ...partList.reduce<Partial<Status>>((all, part) => Object.assign(all, part.report?.(state())), {}),
+      ownMachines: ownMachines(state(), machine),
       unfitStates: machine.nodeHooks?.unfitStates?.(),
       ...(compactor.isLogStuck() && { isLogStuck: true as const }),
       comparison: comparisons.status,

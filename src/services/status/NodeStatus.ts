@@ -12,6 +12,7 @@ import type { Contact } from "../Transport.ts"
 import type { Gap } from "./LeaderlessClock.ts"
 import type { Limit } from "./Limit.ts"
 import type { MachineStatus } from "./MachineStatus.ts"
+import type { OwnMachine } from "./OwnMachine.ts"
 import type { StateComparison } from "./StateComparison.ts"
 import type { UnfitState } from "./UnfitState.ts"
 import type { VersionStatus } from "./VersionStatus.ts"
@@ -127,6 +128,8 @@ export interface Status {
   readonly recent?: Readonly<Record<string, number>>
   /** The states of your own machines that did not fit their schemas when they were last checked. */
   readonly unfitStates?: ReadonlyArray<UnfitState> | undefined
+  /** Your own state machines, with their versions and sizes. */
+  readonly ownMachines?: ReadonlyArray<OwnMachine>
   /** The versions of your own machines, if the program has a later one than the first. */
   readonly machineVersions?: ReadonlyArray<VersionStatus>
   /** Present while the log is full, and the snapshot that would shorten it has failed. */
@@ -241,6 +244,7 @@ type Around =
   | "comparison"
   | "unfitStates"
   | "machineVersions"
+  | "ownMachines"
   | "isLogStuck"
 
 /**

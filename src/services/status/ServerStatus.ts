@@ -8,6 +8,7 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { majority } from "../../domain/Quorum.ts"
 import { MachineStatus } from "./MachineStatus.ts"
 import type { Status } from "./NodeStatus.ts"
+import { OwnMachine } from "./OwnMachine.ts"
 import * as Readiness from "./Readiness.ts"
 import { StateComparison } from "./StateComparison.ts"
 import { UnfitState } from "./UnfitState.ts"
@@ -76,6 +77,8 @@ const addedFields = {
   notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
   /** The states of your own machines that their schemas refuse. A limited token sees none. */
   unfitStates: Schema.optionalKey(Schema.Array(UnfitState)),
+  /** Your own state machines. A limited token sees those that it may read. */
+  ownMachines: Schema.optionalKey(Schema.Array(OwnMachine)),
   /** The versions of your own machines that have upgrades. A limited token sees none. */
   machineVersions: Schema.optionalKey(Schema.Array(VersionStatus)),
   /** The latest comparison of its state with those of the other servers. */
@@ -333,6 +336,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
   ...(status.comparison === undefined ? {} : { comparison: status.comparison }),
   ...(status.machineVersions?.length ? { machineVersions: status.machineVersions } : {}),
+  ...(status.ownMachines?.length ? { ownMachines: status.ownMachines } : {}),
   ...(status.unfitStates?.length ? { unfitStates: status.unfitStates } : {}),
   ...(status.machines?.length ? { machines: status.machines } : {})
 })

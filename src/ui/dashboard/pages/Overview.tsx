@@ -5,6 +5,7 @@ import { Archive } from "../overview/Archive.tsx"
 import { Chart } from "../overview/Chart.tsx"
 import { isTopic } from "../overview/Help.ts"
 import { HelpPanel } from "../overview/HelpPanel.tsx"
+import { Machines } from "../overview/Machines.tsx"
 import { countVoters, findProblems } from "../overview/Problems.ts"
 import { samples } from "../overview/Samples.ts"
 import { Servers } from "../overview/Servers.tsx"
@@ -95,6 +96,7 @@ export const Overview = (): VNode => {
       {help}
       <OtherProblems view={view} />
       <Servers view={view} />
+      <Machines view={view} />
       <div class="columns">
         {permits(limits, "read", { prefix: "" }) && <Timeline events={events} view={view} />}
         <div class="side">

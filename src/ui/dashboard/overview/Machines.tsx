@@ -1,0 +1,38 @@
+/** The user's state machines. A cluster without any has no panel. */
+import type { VNode } from "preact"
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
+import { byteSize } from "../../../services/text/Wording.ts"
+import { figure } from "./Numbers.ts"
+
+export const Machines = ({ view }: { readonly view: ClusterView }): VNode | null => {
+  const machinesOf = (server: string | null) => view.servers.find(({ id }) => id === server)?.status?.ownMachines
+  const machines = machinesOf(view.leader) ?? machinesOf(view.viewedFrom)
+  return machines === undefined ? null : (
+    <section class="panel machines" aria-label="State machines">
+      <h2>State machines</h2>
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">Name</th>
+            <th scope="col">Version</th>
+            <th scope="col">Size in the last snapshot</th>
+            <th scope="col">Writes per second</th>
+          </tr>
+        </thead>
+        <tbody>
+          {machines.map(({ bytes, machine, version }) => {
+            const rate = view.machineRates?.find((one) => one.machine === machine)
+            return (
+              <tr key={machine}>
+                <td>{machine ?? "(unnamed)"}</td>
+                <td>{version ?? "–"}</td>
+                <td>{bytes === undefined ? "not measured" : byteSize(bytes)}</td>
+                <td>{rate === undefined ? "–" : figure(rate.writesPerSecond)}</td>
+              </tr>
+            )
+          })}
+        </tbody>
+      </table>
+    </section>
+  )
+}
