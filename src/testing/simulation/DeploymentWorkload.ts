@@ -8,6 +8,7 @@ import type * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
+import { passingAll } from "../../services/machine/encoding/Envelope.ts"
 import { unreadable } from "../../services/machine/encoding/Reply.ts"
 import { type Chain, definitionsOf } from "../../services/machine/typed/Definition.ts"
 import * as StateMachine from "../../services/StateMachine.ts"
@@ -84,7 +85,11 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     const { command, machine, name, query } = number === 0 ? next : draws.pick([previous, next])
     const value = isRead ? query(draws) : command(draws)
     const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
-    const outcome = yield* ask((asked) => isRead ? machine.on(asked).read(value) : machine.on(asked).propose(value))
+    const outcome = yield* ask((asked) => {
+      // Real clients of version 1 compare layouts too, and so survive a result that they lack.
+      const access = machine.on(passingAll(asked))
+      return isRead ? access.read(value) : access.propose(value)
+    })
     ended(outcome, nowNs())
     counts[outcome._tag]++
     return outcome
