@@ -27,6 +27,7 @@ export * as Txn from "./layers/kv/client/Txn.ts"
 export * as KeyValueClient from "./layers/kv/KeyValueClient.ts"
 export * as KeyValueConfig from "./layers/kv/KeyValueConfig.ts"
 export * as Server from "./server/Server.ts"
+export * as Machine from "./services/Machine.ts"
 export * as RaftClient from "./services/RaftClient.ts"
 export * as StateMachine from "./services/StateMachine.ts"
 

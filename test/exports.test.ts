@@ -84,7 +84,7 @@ describe("package.json", () => {
 
   it("has a core and a client that do not need Node", () => {
     const core = ["Configuration", "Invariants", "Settings", "Step"]
-    const services = ["RaftNode", "StateMachine", "Storage", "Transport", "TransportMemory"]
+    const services = ["Machine", "RaftNode", "StateMachine", "Storage", "Transport", "TransportMemory"]
     const client = ["RaftClient", "KeyValueClient", "KeyValueProtocol"]
     const packagesOf = (name: string): ReadonlyArray<string> => {
       const target = manifest.exports[`./${name}`]

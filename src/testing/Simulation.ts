@@ -17,6 +17,7 @@ import { noBugs } from "./rules/Bugs.ts"
 import type { TestedMachine } from "./rules/TestedMachine.ts"
 import * as DeploymentWorkload from "./simulation/DeploymentWorkload.ts"
 import type { Previous } from "./simulation/DeploymentWorkload.ts"
+import * as DerivedRequests from "./simulation/DerivedRequests.ts"
 import * as Faults from "./simulation/Faults.ts"
 import * as Operator from "./simulation/Operator.ts"
 import { savePicture } from "./simulation/Pictures.ts"
@@ -392,7 +393,8 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
  * shows the last events and the call that runs only this seed.
  *
  * The expected answers come from your own `apply`. To find a wrong `apply`, state your rules in the
- * workload's `invariant`.
+ * workload's `invariant`. For a `Machine`, `command` and `query` default to random values of its
+ * schemas. Other machines need both.
  *
  * **Example** (A counter under faults of network and disk)
  *
@@ -439,8 +441,8 @@ export const check = <
   machine: TestedMachine<S, C, R, Q, A>,
   // The type parameters are `const` because of this option: otherwise the tag of `{ _tag: "Add" }`
   // would be inferred as `string`.
-  workload: WorkloadOptions<C, R, Q, A, S>,
-  options: CheckOptions<Previous<S0, C0, R0, Q0, A0>> = {}
+  given: Partial<WorkloadOptions<C, R, Q, A, S>>,
+  options: CheckOptions<Partial<Previous<S0, C0, R0, Q0, A0>> & { readonly machine: object }> = {}
 ): Effect.Effect<Hunted, SimulationFailed> =>
   Effect.gen(function*() {
     const { firstSeed = 1, picture, previous, seeds = 10, ...overrides } = options
@@ -449,9 +451,10 @@ export const check = <
     const file = picture === undefined ? {} : { file: picture }
     const replayOf = (changed: CheckOptions) =>
       `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed }, previous && ["previous"])})`
+    const workload = DerivedRequests.complete(machine, given) as WorkloadOptions<C, R, Q, A, S>
     const made = workloadOf(machine, workload)
     const deployment = previous === undefined ? undefined : DeploymentWorkload.workloadOf(
-      previous as Previous,
+      DerivedRequests.complete(previous?.machine, previous) as Previous,
       { ...workload, machine } as DeploymentWorkload.Changed
     )
     // Removing the last server with the previous program would make a deployment final.

@@ -1,0 +1,344 @@
+/**
+ * A replicated state machine whose commands and queries are procedures of `Rpc.make`, each with its
+ * own result and errors. It is a layer over `StateMachine.make`, with the same log and checks.
+ *
+ * @since 0.5.0
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
+import * as Schema from "effect/Schema"
+import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
+import * as KnownOptions from "./options/KnownOptions.ts"
+import * as Clients from "./procedures/Client.ts"
+import { type AnyOptions, type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
+import { MachineError } from "./procedures/MachineError.ts"
+import * as Procedures from "./procedures/Procedures.ts"
+import type { AnyReply, AnyRequest, Procedure, Reply, Request } from "./procedures/Procedures.ts"
+import { RaftClient } from "./RaftClient.ts"
+import * as StateMachine from "./StateMachine.ts"
+
+export type { Client } from "./procedures/Client.ts"
+export type { Handlers, ImplementOptions, Transition } from "./procedures/Handlers.ts"
+export { MachineError } from "./procedures/MachineError.ts"
+export type { Procedure, Reply, Request } from "./procedures/Procedures.ts"
+
+/**
+ * The requirement of a machine's `client`. `Machine.serve` and `layerClient` provide it.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Service<Name extends string, Version extends number = 1> {
+  readonly "~titan/Machine": readonly [Name, Version]
+}
+
+/**
+ * The definition that clients and servers share.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never> {
+  readonly name: string
+  readonly version: number
+  readonly client: Context.Service<Id, Clients.Client<C, Q, E>>
+  /**
+   * Provides `client` without the handlers, as in a remote program. Pass `alone: true` if the
+   * nodes have this machine as their `StateMachine`, instead of the store.
+   */
+  readonly layerClient: (options?: { readonly alone?: boolean }) => Layer.Layer<Id, never, RaftClient>
+  /** All procedures, for `RpcServer` and `RpcClient`. Each can also fail with `MachineError`. */
+  readonly protocol: RpcGroup.RpcGroup<Rpc.AddError<C | Q, typeof MachineError>>
+  /** The handlers of `protocol`, which pass each call to `client`. */
+  readonly layerRpc: Layer.Layer<Rpc.ToHandler<C | Q>, never, Id>
+  /**
+   * Adds the state, and then the handlers, which must be pure and leave the old state unchanged.
+   * They come in a second call, so that their literals need no `as const`.
+   */
+  readonly implement: <S, const UsesTime extends boolean = false>(
+    options: ImplementOptions<S, C, Q, UsesTime>
+  ) => (handlers: Handlers<S, C, Q, E, UsesTime>) => Implementation<Id, S, C, Q, E>
+  /** Holds the schemas of all versions for later ones. Programs don't use it. */
+  readonly "~versions": {
+    readonly chain: Previous<Request<C>>
+    readonly conversions: object | undefined
+  }
+}
+
+/**
+ * A machine with its handlers. It works wherever a result of `StateMachine.make` does.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Implementation<Id, S, C extends Procedure, Q extends Procedure, E = never>
+  extends StateMachine.Machine<S, Request<C>, Reply<C>, Request<Q>, Reply<Q>, E>
+{
+  readonly definition: Machine<Id, C, Q, E>
+}
+
+/**
+ * An earlier version with the commands `C`: a result of `Machine.make` or of `StateMachine.make`.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Previous<C> {
+  readonly name?: string
+  readonly "~versions"?: { readonly chain: Previous<C> }
+  readonly reducer?: { readonly apply: (state: never, command: C, at: never) => unknown }
+}
+
+/**
+ * The procedures of a machine, and its relation to earlier programs.
+ *
+ * @category options
+ * @since 0.5.0
+ */
+export interface Options<Version, C extends Procedure, Q extends Procedure, E, Old, Tag extends string = string>
+  extends StateMachine.AddedCommands<Request<NoInfer<C>>>
+{
+  /** Default 1. Each upgrade has the next number. */
+  readonly version?: Version
+  /** The procedures that may change the state. They go through the log. */
+  readonly commands: ReadonlyArray<C>
+  readonly queries: ReadonlyArray<Q>
+  /** The schema of the `events` that commands return. */
+  readonly event?: Schema.Codec<E, unknown>
+  /** The version before this one. With it, clients also work before the cluster has switched. */
+  readonly previous?: Previous<Old>
+  /** Converts the commands of older clients and waiting timers, if their form has changed. */
+  readonly convert?: (old: NoInfer<Old>) => Request<NoInfer<C>> & { readonly _tag: Tag }
+  /** Returns true for the commands that `previous` may apply. By default its schema decides. */
+  readonly isKnown?: (command: Request<NoInfer<C>>) => boolean
+}
+
+type Untyped = StateMachine.Machine<unknown, AnyRequest, AnyReply, AnyRequest, AnyReply>
+type UntypedOptions = Options<number, Procedure, Procedure, unknown, unknown>
+
+/** The signatures of this module have checked the types. */
+const makeUntyped = StateMachine.make as unknown as (options: object) => Untyped
+const upgradeUntyped = StateMachine.upgrade as unknown as <M>(previous: object, next: M, conversions: object) => M
+
+const optionNames: KnownOptions.Names<UntypedOptions> = {
+  version: true,
+  commands: true,
+  queries: true,
+  event: true,
+  levels: true,
+  previous: true,
+  convert: true,
+  isKnown: true
+}
+
+const problemOf = (name: string, { commands, previous, queries, version = 1 }: UntypedOptions): string | undefined => {
+  if (!isNodeId(name)) return `its name needs ${nodeIdRule}`
+  if (previous !== undefined && version === 1) return "it has a previous version, so state its own, such as version: 2"
+  if ((previous?.name ?? name) !== name) return `its previous version is named ${previous?.name}; keep that name`
+  return Procedures.problem(commands, queries)
+}
+
+const serving = (procedures: ReadonlyArray<Procedure>, client: Effect.Effect<object, never, unknown>): object => {
+  const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
+  const protocol = RpcGroup.make(...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError]))))
+  // `RpcServer` passes a second argument, which a query would take for its options.
+  const handlers = Effect.map(
+    client,
+    (methods) =>
+      Object.fromEntries(rpcs.map(({ _tag }) => [_tag, (payload: unknown) => Reflect.get(methods, _tag)(payload)]))
+  )
+  return { protocol, layerRpc: protocol.toLayer(handlers) }
+}
+
+const define = (name: string, options: UntypedOptions): object => {
+  KnownOptions.check(options, optionNames, "a machine")
+  const problem = problemOf(name, options)
+  if (problem !== undefined) throw new TypeError(`the machine ${JSON.stringify(name)}: ${problem}`)
+  const { commands, convert, event, isKnown, levels, previous, queries, version = 1 } = options
+  const procedures = [...commands, ...queries]
+  const schemas = {
+    command: Procedures.requests(commands),
+    result: Procedures.replies(commands),
+    query: Procedures.requests(queries),
+    answer: Procedures.replies(queries),
+    event,
+    levels,
+    version
+  }
+  // Clients need the schemas and conversions of all versions, but no state or rules.
+  const own = makeUntyped({ ...schemas, state: Schema.Void })
+  const conversions = previous && { command: convert, isKnown }
+  const chain = previous === undefined
+    ? own
+    : upgradeUntyped(previous["~versions"]?.chain ?? previous, own, { ...conversions, state: () => undefined })
+  const client = Context.Service<unknown, object>(`titan/Machine/${name}/${version}`)
+  const definition: object = {
+    name,
+    version,
+    client,
+    layerClient: (given: { readonly alone?: boolean } = {}) => {
+      KnownOptions.check(given, { alone: true }, "layerClient")
+      const access = Effect.map(RaftClient, (raft) => chain.on(raft, given.alone === true ? undefined : name))
+      return Layer.effect(client, Effect.map(access, (untyped) => Clients.make(commands, queries, untyped)))
+    },
+    ...serving(procedures, client),
+    implement: (given: AnyOptions) => (handlers: object) => ({
+      ...makeUntyped({ ...schemas, ...rulesOf(procedures, given, handlers) }),
+      definition
+    }),
+    "~versions": { chain, conversions }
+  }
+  return definition
+}
+
+/**
+ * Defines a machine by its name and its procedures.
+ *
+ * **Gotchas**
+ *
+ * The log stores the names of the machine, its procedures and their fields. A running cluster
+ * needs {@link upgrade} for a changed handler, and `levels` or an upgrade for a new command.
+ *
+ * **Example** (A replicated counter)
+ *
+ * ```ts
+ * import { Effect, Result, Schema } from "effect"
+ * import { Rpc } from "effect/rpc"
+ * import { Machine } from "titan-raft"
+ * import { TestCluster } from "titan-raft/testing"
+ *
+ * const Counter = Machine.make("counter", {
+ *   commands: [Rpc.make("Add", { payload: { by: Schema.Int }, success: Schema.Int })],
+ *   queries: [Rpc.make("Total", { success: Schema.Int })]
+ * })
+ *
+ * const CounterLive = Counter.implement({ state: Schema.Int, initial: 0 })({
+ *   Add: (total, { by }) => Result.succeed({ state: total + by, result: total + by }),
+ *   Total: (total) => Result.succeed(total)
+ * })
+ *
+ * const Cluster = Machine.serve([CounterLive], (machines) => TestCluster.layer({ machines }))
+ * const program = Effect.flatMap(Counter.client, (counter) => counter.Add({ by: 2 }))
+ *
+ * await Effect.runPromise(Effect.provide(program, Cluster)) // => 2
+ * ```
+ *
+ * @category constructors
+ * @since 0.5.0
+ */
+export const make: <
+  const Name extends string,
+  C extends Procedure,
+  Q extends Procedure,
+  const Version extends number = 1,
+  E = never,
+  Old = never,
+  // Keeps the tag that `convert` returns a literal.
+  Tag extends string = string
+>(name: Name, options: Options<Version, C, Q, E, Old, Tag>) => Machine<Service<Name, Version>, C, Q, E> =
+  define as never
+
+/**
+ * Joins the handlers of two versions, by the rules of `StateMachine.upgrade`. The definition of
+ * `next` must name its `previous`, which may also be a result of `StateMachine.make`.
+ *
+ * **Example** (A state with a new form)
+ *
+ * ```ts
+ * import { Result, Schema } from "effect"
+ * import { Rpc } from "effect/rpc"
+ * import { Machine } from "titan-raft"
+ *
+ * const procedures = { commands: [Rpc.make("Ring")], queries: [Rpc.make("HasRung", { success: Schema.Boolean })] }
+ * const First = Machine.make("bell", procedures)
+ * const Second = Machine.make("bell", { ...procedures, version: 2, previous: First })
+ *
+ * const FirstLive = First.implement({ state: Schema.Boolean, initial: false })({
+ *   Ring: () => Result.succeed({ state: true }),
+ *   HasRung: (hasRung) => Result.succeed(hasRung)
+ * })
+ * const SecondLive = Second.implement({ state: Schema.Int, initial: 0 })({
+ *   Ring: (rings) => Result.succeed({ state: rings + 1 }),
+ *   HasRung: (rings) => Result.succeed(rings > 0)
+ * })
+ *
+ * const BellLive = Machine.upgrade(FirstLive, SecondLive, { state: (hasRung) => hasRung ? 1 : 0 })
+ * ```
+ *
+ * @category constructors
+ * @since 0.5.0
+ */
+export const upgrade = <S1, C1, R1, Q1, A1, E1, Id, S, C extends Procedure, Q extends Procedure, E>(
+  previous: StateMachine.Machine<S1, C1, R1, Q1, A1, E1>,
+  next: Implementation<Id, S, C, Q, E>,
+  ...[given]: [S1] extends [S] ? [conversions?: NoInfer<Conversions<S1, S, E1, E>>]
+    : [conversions: NoInfer<Conversions<S1, S, E1, E>> & { readonly state: {} }]
+): Implementation<Id, S, C, Q, E> => {
+  KnownOptions.check<object>(given ?? {}, { state: true, event: true }, "Machine.upgrade")
+  const { definition } = next
+  const { conversions } = definition["~versions"]
+  if (conversions === undefined) {
+    throw new TypeError(
+      `the clients of ${definition.name} would fail until the switch; give Machine.make the options version and previous`
+    )
+  }
+  return { ...upgradeUntyped(previous, next, { ...given, ...conversions }), definition }
+}
+
+/**
+ * The functions that carry the state and the kept events into the next version.
+ *
+ * @category options
+ * @since 0.5.0
+ */
+export interface Conversions<S1, S2, E1, E2>
+  extends Pick<StateMachine.Conversions<S1, S2, never, never, E1, E2>, "event" | "state">
+{}
+
+/**
+ * Any machine with its handlers.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface AnyImplementation {
+  readonly layer: Layer.Layer<StateMachine.StateMachine>
+  readonly definition: { readonly name: string; readonly layerClient: () => Layer.Layer<never, never, RaftClient> }
+}
+
+/**
+ * Runs machines in a server or a test cluster, and adds their clients to its services. `host` gets
+ * the value for the option `machines`.
+ *
+ * **Example** (A server with its settings from `Config`)
+ *
+ * ```ts
+ * import { Machine, Server } from "titan-raft"
+ *
+ * const serverOf = <M extends Machine.AnyImplementation>(machine: M) =>
+ *   Machine.serve([machine], (machines) => Server.layerConfig({ machines }))
+ * ```
+ *
+ * @category layers
+ * @since 0.5.0
+ */
+export const serve = <M extends AnyImplementation, A, E, R>(
+  implementations: ReadonlyArray<M>,
+  host: (machines: Readonly<Record<string, AnyImplementation>>) => Layer.Layer<A | RaftClient, E, R>
+): Layer.Layer<A | RaftClient | Layer.Success<ReturnType<M["definition"]["layerClient"]>>, E, R> => {
+  if (!implementations.every((one) => "definition" in one)) {
+    throw new TypeError("serve needs machines with their handlers, such as Stock.implement(options)(handlers)")
+  }
+  const machines = Object.fromEntries(implementations.map((one) => [one.definition.name, one]))
+  const hidden = implementations.find((one) => machines[one.definition.name] !== one)
+  if (hidden !== undefined) {
+    throw new TypeError(
+      `two machines are named ${hidden.definition.name}; rename one, or join them with Machine.upgrade`
+    )
+  }
+  const clients = Layer.mergeAll(Layer.empty, ...implementations.map(({ definition }) => definition.layerClient()))
+  return Layer.provideMerge(clients, host(machines)) as never
+}

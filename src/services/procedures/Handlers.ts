@@ -1,0 +1,127 @@
+/** Turns one handler for each procedure into the functions of `StateMachine.make`. */
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import type { LogIndex, Term } from "../../domain/Entry.ts"
+import type { Role } from "../errors/RaftErrors.ts"
+import * as KnownOptions from "../options/KnownOptions.ts"
+import type { Applied, NeededRoles, Reducer } from "../StateMachine.ts"
+import { type AnyReply, type AnyRequest, failedTag, type Procedure, type Request } from "./Procedures.ts"
+
+/**
+ * The success of a command's handler. A procedure without `success` needs no `result`.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type Transition<S, A, C, E, UsesTime> =
+  & (undefined extends A ? { readonly result?: A } : { readonly result: A })
+  & {
+    readonly state: S
+    /** Needs the machine's schema `event`. */
+    readonly events?: ReadonlyArray<E> | undefined
+    /** Needs `usesTime: true`. */
+    readonly timers?: Applied<S, C, A>["timers"]
+  }
+  & (UsesTime extends true ? unknown : { readonly timers?: never })
+
+/**
+ * One pure function for each command and query.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type Handlers<S, C extends Procedure, Q extends Procedure, E = never, UsesTime = false> =
+  & {
+    readonly [P in C as P["_tag"]]: (
+      state: S,
+      payload: P["payloadSchema"]["Type"],
+      at:
+        & { readonly index: LogIndex; readonly term: Term }
+        & (UsesTime extends true ? { readonly timeMs: number } : unknown)
+    ) => Result.Result<Transition<S, P["successSchema"]["Type"], Request<C>, E, UsesTime>, P["errorSchema"]["Type"]>
+  }
+  & {
+    readonly [P in Q as P["_tag"]]: (
+      state: S,
+      payload: P["payloadSchema"]["Type"]
+    ) => Result.Result<P["successSchema"]["Type"], P["errorSchema"]["Type"]>
+  }
+
+/**
+ * The state of a machine, and the settings that only servers need.
+ *
+ * @category options
+ * @since 0.5.0
+ */
+export interface ImplementOptions<S, C extends Procedure, Q extends Procedure, UsesTime> {
+  readonly state: Schema.Codec<S, unknown>
+  readonly initial: NoInfer<S>
+  /** Gives commands the leader's `timeMs`, and lets them set timers. */
+  readonly usesTime?: UsesTime
+  /** The procedures that need a higher role than `write` for commands, or `read` for queries. */
+  readonly roles?: { readonly [Tag in (C | Q)["_tag"]]?: Role }
+  /** The commands that make the state no larger. The leader accepts them when memory is full. */
+  readonly shrinks?: ReadonlyArray<C["_tag"]>
+  /** Returns true if the leader must refuse a command with the reason `DiskFull`. */
+  readonly isFullFor?: (command: Request<C>, state: NoInfer<S>) => boolean
+}
+
+export type AnyOptions = ImplementOptions<unknown, Procedure, Procedure, boolean>
+
+type Handler = (state: unknown, payload: object, at?: object) => Result.Result<unknown, unknown>
+type Call = (state: unknown, request: AnyRequest, at?: object) => Result.Result<unknown, AnyReply>
+
+const callOf = (procedure: Procedure, handler: Handler | undefined): Call => {
+  if (typeof handler !== "function") throw new TypeError(`implement needs the function ${procedure._tag}`)
+  const encode = Schema.encodeSync(procedure.errorSchema)
+  const failed = (error: unknown): AnyReply => ({ _tag: failedTag(procedure), error: encode(error) })
+  // A handler may keep its payload in the state, whose schema has no such tag.
+  return (state, { _tag, ...payload }, at) => {
+    const outcome = handler(state, payload, at)
+    if (Result.isResult(outcome)) return Result.mapError(outcome, failed)
+    throw new TypeError(`the handler ${_tag} must return Result.succeed or Result.fail`)
+  }
+}
+
+const byTag = (tags: ReadonlyArray<string>): Record<string, true> => Object.fromEntries(tags.map((tag) => [tag, true]))
+
+const optionNames = byTag(["state", "initial", "usesTime", "roles", "shrinks", "isFullFor"])
+
+interface Rules
+  extends
+    Reducer<unknown, AnyRequest, AnyReply, AnyRequest, AnyReply>,
+    NeededRoles<AnyRequest, AnyRequest>,
+    Pick<AnyOptions, "isFullFor" | "state" | "usesTime">
+{
+  readonly shrinks: ((command: AnyRequest) => boolean) | undefined
+}
+
+export const rulesOf = (procedures: ReadonlyArray<Procedure>, options: AnyOptions, handlers: object): Rules => {
+  KnownOptions.check<object>(options, optionNames, "implement")
+  const { roles, shrinks, ...others } = options
+  // A misspelt name would leave its procedure without protection.
+  const tags = byTag(procedures.map(({ _tag }) => _tag))
+  KnownOptions.check<object>(roles ?? {}, tags, "roles")
+  KnownOptions.check<object>(byTag(shrinks ?? []), tags, "shrinks")
+  const calls = new Map(procedures.map((one) => [one._tag, callOf(one, Reflect.get(handlers, one._tag))]))
+  // The schemas admit no other tags.
+  const call: Call = (state, request, at) => (calls.get(request._tag) as Call)(state, request, at)
+  const roleOf = ({ _tag }: AnyRequest): Role | undefined => roles?.[_tag]
+  return {
+    ...others,
+    roles: roles && { command: roleOf, query: roleOf },
+    shrinks: shrinks && (({ _tag }) => shrinks.includes(_tag)),
+    apply: (state, command, at) => {
+      const outcome = call(state, command, at)
+      if (Result.isFailure(outcome)) return { state, result: outcome.failure }
+      const { _tag } = command
+      const next: Applied<unknown, AnyRequest, unknown> = Object(outcome.success)
+      if (!("state" in next)) throw new TypeError(`the handler ${_tag} must succeed with { state, result }`)
+      return { state: next.state, result: { _tag, value: next.result }, events: next.events, timers: next.timers }
+    },
+    respond: (state, query) => {
+      const outcome = call(state, query)
+      return Result.isFailure(outcome) ? outcome.failure : { _tag: query._tag, value: outcome.success }
+    }
+  }
+}

@@ -1,0 +1,53 @@
+/** The one error that the client of a `Machine` adds to those of its procedures. */
+import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../errors/ErrorIdentity.ts"
+import { rows } from "../errors/ErrorTable.ts"
+import { prefixes } from "../errors/OutcomePrefix.ts"
+
+/**
+ * The cluster has not given the procedure's reply. With the `outcome` "unknown", the command may
+ * have been applied.
+ *
+ * **Details**
+ *
+ * `cause` is Titan's original error, and `reason` is its tag. The schema leaves `cause` out,
+ * because it names the servers. So an `HttpApi` can declare this error.
+ *
+ * @category errors
+ * @since 0.5.0
+ */
+export class MachineError extends Schema.TaggedError<MachineError>()("MachineError", {
+  reason: Schema.Literals([
+    "Compacted",
+    "DeadlineExceeded",
+    "DiskFull",
+    "Malformed",
+    "NoLeader",
+    "OutcomeUnknown",
+    "Overloaded",
+    "SessionExpired",
+    "SubscriptionFailed",
+    "TooLarge",
+    "Unauthorized"
+  ]),
+  outcome: Schema.Literals(["not-applied", "unknown"])
+}, { httpApiStatus: rows.MachineError.status }) {
+  override get message(): string {
+    if (this.cause instanceof Error) return this.cause.message
+    const advice = this.outcome === "unknown" ? "read before you send it again" : "it is safe to send it again"
+    return `${prefixes[this.outcome]}the request has failed with ${this.reason}; ${advice}`
+  }
+}
+
+ErrorIdentity.share({ MachineError })
+
+export interface Original {
+  readonly _tag: MachineError["reason"]
+  /** Subscriptions have none, because they change nothing. */
+  readonly outcome?: MachineError["outcome"]
+}
+
+export const wrap = (cause: Original): MachineError => {
+  const error = new MachineError({ reason: cause._tag, outcome: cause.outcome ?? "not-applied" })
+  return Object.defineProperty(error, "cause", { value: cause, configurable: true, writable: true })
+}

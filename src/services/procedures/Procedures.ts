@@ -1,0 +1,99 @@
+/**
+ * Derives the schemas of `StateMachine.make` from procedures. Logs and snapshots store these forms:
+ *
+ * ```text
+ * request = { _tag: "Withdraw", ...payload }
+ * reply   = { _tag: "Withdraw", value } | { _tag: "Withdraw.Failed", error }
+ * ```
+ *
+ * Requests, replies and errors are unions even with one member, and SchemaBinary identifies members
+ * by their tags. So a new procedure or tagged error, or another order, changes no existing bytes.
+ */
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcSchema from "effect/rpc/RpcSchema"
+import * as Schema from "effect/Schema"
+
+/**
+ * A result of `Rpc.make` whose payload has fields or is absent, and whose schemas need no service.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Procedure extends Rpc.Any {
+  readonly payloadSchema: Schema.Codec<object | void, unknown>
+  readonly successSchema: Schema.Codec<unknown, unknown>
+  readonly errorSchema: Schema.Codec<unknown, unknown>
+}
+
+/**
+ * A call as a value, for timers, conversions and simulations: the tag and the payload's fields.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type Request<P extends Procedure> = P extends unknown
+  ? { readonly _tag: P["_tag"] } & (P["payloadSchema"]["Type"] extends object ? P["payloadSchema"]["Type"] : unknown)
+  : never
+
+/**
+ * The stored outcome of a call, which the invariants of a simulation get as `result`.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type Reply<P extends Procedure> = P extends unknown ?
+    | { readonly _tag: P["_tag"]; readonly value: P["successSchema"]["Type"] }
+    | { readonly _tag: `${P["_tag"]}.Failed`; readonly error: P["errorSchema"]["Encoded"] }
+  : never
+
+export type AnyRequest = Request<Procedure>
+export type AnyReply = Reply<Procedure>
+
+export const failedTag = ({ _tag }: Procedure): `${string}.Failed` => `${_tag}.Failed`
+
+const isStruct = (schema: Schema.Top): schema is Schema.Struct<{}> =>
+  schema.ast._tag === "Objects" && schema.ast.encoding === undefined && "mapFields" in schema
+
+const requestOf = ({ _tag, payloadSchema }: Procedure): Schema.Codec<AnyRequest, unknown> =>
+  isStruct(payloadSchema)
+    ? payloadSchema.mapFields((fields) => ({ _tag: Schema.tag(_tag), ...fields }), { unsafePreserveChecks: true })
+    : Schema.TaggedStruct(_tag, {})
+
+const repliesOf = (procedure: Procedure): ReadonlyArray<Schema.Codec<AnyReply, unknown>> => {
+  const { _tag, errorSchema, successSchema } = procedure
+  // A lone literal would count as a part of the tag, so that no second one could join it.
+  const value = successSchema.ast._tag === "Literal" ? Schema.Union([successSchema]) : successSchema
+  const success = Schema.TaggedStruct(_tag, { value })
+  if (errorSchema.ast._tag === "Never") return [success]
+  // With the class of an error in the schema, every success would lose the plain codec too.
+  const error = Schema.Union([Schema.toEncoded(errorSchema)])
+  return [success, Schema.TaggedStruct(failedTag(procedure), { error })]
+}
+
+export const requests = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyRequest, unknown> =>
+  Schema.Union(all.map(requestOf))
+
+export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, unknown> =>
+  Schema.Union(all.flatMap(repliesOf))
+
+const clientMembers = new Set(["events", "position", "watch", "withPosition"])
+
+const problemOf = (procedure: Procedure, all: ReadonlyArray<Procedure>): string | undefined => {
+  const { _tag, payloadSchema, successSchema } = procedure
+  if (all.filter((other) => other._tag === _tag).length > 1) return `two procedures are named ${_tag}; rename one`
+  if (clientMembers.has(_tag) || _tag.endsWith(".Failed")) return `the name ${_tag} is reserved; choose another one`
+  if (RpcSchema.isStreamSchema(successSchema)) return `${_tag} is a stream; make it a plain query, and watch it`
+  if (payloadSchema.ast._tag === "Void") return undefined
+  return isStruct(payloadSchema) && !("_tag" in payloadSchema.fields)
+    ? undefined
+    : `the payload of ${_tag} must be plain fields without _tag or primaryKey, such as payload: { order: Order }`
+}
+
+/** Returns the reason why no machine can have these procedures, if there is one. */
+export const problem = (commands: ReadonlyArray<Procedure>, queries: ReadonlyArray<Procedure>): string | undefined => {
+  if (![commands, queries].every((list) => Array.isArray(list) && list.length > 0 && list.every(Rpc.isRpc))) {
+    return "commands and queries must each list at least one result of Rpc.make"
+  }
+  const all = [...commands, ...queries]
+  return all.map((procedure) => problemOf(procedure, all)).find((found) => found !== undefined)
+}
