@@ -95,6 +95,7 @@ export default defineConfig({
         ["Quickstart", "/quickstart"],
         ["Your own state machine", "/tutorials/state-machine"],
         ["Timers and live queries", "/tutorials/reservations"],
+        ["A machine of procedures", "/machine"],
         ["In an Effect app", "/tutorials/service"],
         ["Tests in simulated time", "/tutorials/testing"],
         ["Tests under faults", "/tutorials/testing-faults"],

@@ -1,0 +1,41 @@
+/**
+ * One server of the wallet. For a cluster, list three servers in `TITAN_PEERS`, and start each.
+ *
+ * ```sh
+ * TITAN_ID=n1 TITAN_PEERS=n1=http://127.0.0.1:7101 TITAN_DATA_DIR=.titan/wallet PORT=8080 node examples/wallet/main.ts
+ * curl --json '{"account":"ada","cents":50}' http://127.0.0.1:8080/deposits
+ * ```
+ *
+ * It sends traces if `OTEL_TRACES_EXPORTER=otlp` and `OTEL_EXPORTER_OTLP_ENDPOINT` are set.
+ */
+import { NodeHttpServer, NodeRuntime } from "@effect/platform-node"
+import { Config, Effect, Layer } from "effect"
+import { FetchHttpClient, HttpRouter } from "effect/http"
+import { OtlpSerialization, OtlpTracer } from "effect/observability"
+import { createServer } from "node:http"
+import { Machine, Server } from "titan-raft"
+import { ApiLive } from "./api.ts"
+import { WalletLive } from "./handlers.ts"
+
+const HttpLive = NodeHttpServer.layerConfig(createServer, {
+  host: Config.String("HOST").pipe(Config.withDefault("127.0.0.1")),
+  port: Config.Port("PORT").pipe(Config.withDefault(8080))
+})
+
+const TitanLive = Machine.serve(
+  [WalletLive],
+  (machines) => Server.layerConfig({ machines, client: { deadlineMs: 30_000 } })
+)
+
+const TracesLive = OtlpTracer.layerFromConfig({ resource: { serviceName: "wallet" } }).pipe(
+  Layer.provide([FetchHttpClient.layer, OtlpSerialization.layerJson])
+)
+
+// Layers close from the top, so the API stops while Titan still answers.
+const MainLive = HttpRouter.serve(ApiLive).pipe(
+  Layer.provide(HttpLive),
+  Layer.provideMerge(TitanLive),
+  Layer.provide(TracesLive)
+)
+
+NodeRuntime.runMain(Effect.provide(Server.running, MainLive))
