@@ -30,7 +30,7 @@ describe("the architecture", () => {
   it("has only the services at the top of their folder", () => {
     assert.sameMembers(
       globSync("*.ts", { cwd: join(root, "src/services") }),
-      ["Archive.ts", "RaftClient.ts", "RaftNode.ts", "StateMachine.ts", "Storage.ts", "Transport.ts"]
+      ["Machine.ts", "RaftClient.ts", "RaftNode.ts", "StateMachine.ts", "Storage.ts", "Transport.ts"]
     )
   })
 })
