@@ -16,7 +16,7 @@
  * - `store`: operations per second and bytes per key of the key-value store's state machine alone
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
  * - `footprint`: the peak memory of servers beside etcd's, the jobs that fit into 2 GiB, and the
- *   snapshot of a busy database. `--row` selects `keys`, `jobs`, `million-jobs` or `database`
+ *   snapshot of a busy database. `--row` selects `keys`, `jobs` or `database`
  * - `import`: the time of an import of a SQLite file, and the peak memory of each server. Options:
  *   `--megabytes` (default 1000) and `--nodes`
  * - `archive`: `put-64` with and without an archive, and the restore of a database from one.

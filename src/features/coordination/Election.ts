@@ -54,15 +54,15 @@ export type { Options, WorkOptions } from "./LockOptions.ts"
  * @since 0.2.0
  */
 export const whileElected: {
-  (
-    name: string,
-    options?: Request.WorkOptions
-  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
   <A, E, R>(
     name: string,
     work: (term: Held) => Effect.Effect<A, E, R>,
     options?: Request.WorkOptions
   ): Effect.Effect<A, E | LockError, R | KeyValueClient>
+  (
+    name: string,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: string,
   work: (term: Held) => Effect.Effect<A, E, R>,

@@ -115,15 +115,15 @@ export const acquire = (
  * @since 0.2.0
  */
 export const withLock: {
-  (
-    name: Names,
-    options?: Request.WorkOptions
-  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
   <A, E, R>(
     name: Names,
     work: (lock: Held) => Effect.Effect<A, E, R>,
     options?: Request.WorkOptions
   ): Effect.Effect<A, E | LockError, R | KeyValueClient>
+  (
+    name: Names,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
@@ -149,15 +149,15 @@ export const withLock: {
  * @since 0.2.0
  */
 export const withReadLock: {
-  (
-    name: Names,
-    options?: Request.WorkOptions
-  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
   <A, E, R>(
     name: Names,
     work: (lock: Held) => Effect.Effect<A, E, R>,
     options?: Request.WorkOptions
   ): Effect.Effect<A, E | LockError, R | KeyValueClient>
+  (
+    name: Names,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
@@ -190,17 +190,17 @@ const acquireNow = (name: Names, options?: Omit<Request.Options, "wait">) =>
  * @since 0.2.0
  */
 export const tryLock: {
+  <A, E, R>(
+    name: Names,
+    work: (lock: Held) => Effect.Effect<A, E, R>,
+    options?: Omit<Request.WorkOptions, "wait">
+  ): Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
   (
     name: Names,
     options?: Omit<Request.WorkOptions, "wait">
   ): <A, E, R>(
     work: Effect.Effect<A, E, R>
   ) => Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
-  <A, E, R>(
-    name: Names,
-    work: (lock: Held) => Effect.Effect<A, E, R>,
-    options?: Omit<Request.WorkOptions, "wait">
-  ): Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,

@@ -99,17 +99,17 @@ export const acquire = Effect.fnUntraced(function*(
  * @since 0.2.0
  */
 export const withPermits: {
-  (
-    name: string,
-    permits: Permits,
-    options?: Request.WorkOptions
-  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
   <A, E, R>(
     name: string,
     permits: Permits,
     work: (held: Held) => Effect.Effect<A, E, R>,
     options?: Request.WorkOptions
   ): Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
+  (
+    name: string,
+    permits: Permits,
+    options?: Request.WorkOptions
+  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
 } = piped(2, <A, E, R>(
   name: string,
   permits: Permits,
