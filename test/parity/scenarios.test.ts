@@ -73,6 +73,7 @@ const withoutScenario: Readonly<Record<string, ReadonlyArray<Tag>>> = {
     "NotReady"
   ],
   "test clusters have no tokens": ["Unauthenticated", "Forbidden"],
+  "it only wraps the others": ["MachineError"],
   "a client tries again instead": ["NotLeader", "NoLeader", "ReadUnconfirmed", "Behind", "Stopped"]
 }
 
