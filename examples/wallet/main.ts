@@ -24,7 +24,7 @@ const HttpLive = NodeHttpServer.layerConfig(createServer, {
 
 const TitanLive = Machine.serve(
   [WalletLive],
-  (machines) => Server.layerConfig({ machines, client: { deadlineMs: 30_000 } })
+  (machines) => Server.layerConfig({ machines, shareMetrics: true, client: { deadlineMs: 30_000 } })
 )
 
 const TracesLive = OtlpTracer.layerFromConfig({ resource: { serviceName: "wallet" } }).pipe(

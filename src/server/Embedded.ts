@@ -41,6 +41,7 @@ export interface Given extends Pick<Options.Options, "client">, Pick<ServerLayer
   /** State machines beside the store. */
   readonly machines?: Machines | undefined
   /** `Server.layer` has the types of their errors and of the services that they need. */
+  readonly shareMetrics?: boolean | undefined
   readonly routes?: Layer.Layer<never> | undefined
 }
 
@@ -135,7 +136,7 @@ const served = (composition: ServerLayer.Options, routes: Given["routes"], reque
  * program.
  */
 export const layer = <A, E>(
-  { client: options, commandBytesMax: commandSize, machines, routes, storage, transport }: Given,
+  { client: options, commandBytesMax: commandSize, machines, routes, shareMetrics, storage, transport }: Given,
   settings: Effect.Effect<Settings, E>,
   machine: Layer.Layer<StateMachine> | undefined,
   clients: Layer.Layer<A, never, RaftClient>
@@ -150,7 +151,7 @@ export const layer = <A, E>(
       ...(machine === undefined ? {} : { valueBytesMax: undefined, commandBytesMax }),
       storage,
       transport,
-      registersMetrics: true,
+      shareMetrics: shareMetrics === true,
       programServers: yield* ProgramServers.Current
     }
     const sql = yield* SqlDatabases.open(prepared.composition)

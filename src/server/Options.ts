@@ -121,6 +121,11 @@ export interface StoreLimits {
   readonly valueBytesMax?: number | string | undefined
   /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
   readonly subscriptionsMax?: number | undefined
+  /**
+   * Lets Effect's exporters send Titan's metrics, which name all queues and locks, and adds your
+   * program's metrics to `/metrics`. Default false.
+   */
+  readonly shareMetrics?: boolean | undefined
   /** Turns off the refusals for lack of memory, so that a large state can end the process. */
   readonly ignoreMemory?: boolean | undefined
   /** The most memory for keys, values and history. Default: 5/8 of the heap's limit. */
@@ -141,6 +146,7 @@ const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = 
   token: true,
   tokenFile: true,
   settings: true,
+  shareMetrics: true,
   client: true
 }
 

@@ -83,7 +83,7 @@ export interface Options extends Assembly.Options {
   /** Servers of the program that pass on requests. */
   readonly programServers?: ProgramServers | undefined
   /** Adds the server's metrics to Effect's registry, for the exporters of the program. */
-  readonly registersMetrics?: boolean
+  readonly shareMetrics?: boolean
   readonly storage?: OwnStorage | undefined
   readonly transport?: OwnTransport | undefined
 }
@@ -134,7 +134,7 @@ const ownHosts = (
 const observed = (
   connections: ConnectionLimits.Connections,
   eventLoop: EventLoop.EventLoop,
-  { registersMetrics = false, valueBytesMax }: Options
+  { shareMetrics = false, valueBytesMax }: Options
 ) =>
   Layer.unwrap(Effect.gen(function*() {
     const sources: Metrics.Sources = {
@@ -142,8 +142,8 @@ const observed = (
       eventLoop,
       ...(valueBytesMax === undefined ? {} : yield* WorkloadSource.make(yield* RaftNode.RaftNode))
     }
-    if (registersMetrics) yield* ProgramMetrics.register(sources)
-    return Metrics.layer(sources)
+    if (shareMetrics) yield* ProgramMetrics.register(sources)
+    return Metrics.layer(sources, { shareMetrics })
   }))
 
 /** Returns the node with its storage and its transport. It needs a state machine. */

@@ -7,6 +7,6 @@ import * as Effect from "effect/Effect"
  */
 export const piped = <Forms>(at: number, run: (...args: Array<never>) => unknown): Forms =>
   ((...args: ReadonlyArray<unknown>): unknown =>
-    typeof args[at] === "function" || Effect.isEffect(args[at])
+    args.length > at + 1 || args[at] instanceof Promise || typeof args[at] === "function" || Effect.isEffect(args[at])
       ? run(...args as Array<never>)
       : (work: unknown) => run(...args.toSpliced(at, 0, () => work) as Array<never>)) as Forms

@@ -53,7 +53,7 @@ export const text = (sources: Sources = {}): Effect.Effect<string, never, RaftNo
   })
 
 /**
- * The route `GET /metrics`, for an `HttpRouter`. It also has your program's `Metric`s.
+ * The route `GET /metrics`, for an `HttpRouter`. With `shareMetrics`, it also has your program's `Metric`s.
  *
  * **Gotchas**
  *
@@ -79,14 +79,17 @@ export const text = (sources: Sources = {}): Effect.Effect<string, never, RaftNo
  * @category layers
  * @since 0.1.0
  */
-export const layer = (sources: Sources = {}): Layer.Layer<never, never, HttpRouter.HttpRouter | RaftNode> =>
+export const layer = (
+  sources: Sources = {},
+  { shareMetrics = false }: { readonly shareMetrics?: boolean } = {}
+): Layer.Layer<never, never, HttpRouter.HttpRouter | RaftNode> =>
   Layer.effectDiscard(Effect.gen(function*() {
     yield* refused(sources)
     const router = yield* HttpRouter.HttpRouter
     const node = yield* RaftNode
     const registry = yield* MetricRegistry
     const answer = Effect.map(Effect.provideService(Reading.take(sources), RaftNode, node), (families) => {
-      const body = PrometheusText.format(families) + ProgramMetrics.format(registry, families)
+      const body = PrometheusText.format(families) + (shareMetrics ? ProgramMetrics.format(registry, families) : "")
       return HttpServerResponse.text(body, { contentType: PrometheusText.contentType })
     })
     yield* router.add("GET", "/metrics", answer)

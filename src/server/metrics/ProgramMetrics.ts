@@ -24,11 +24,15 @@ type Series = Metric.Metadata<unknown, unknown>
 const ofProgram = (registry: ReadonlyMap<string, Series>): ReadonlyArray<readonly [string, Series]> =>
   [...registry].filter(([key]) => !key.startsWith(keyPrefix))
 
+/** Effect's formatter throws at other attributes, which would hide Titan's metrics too. */
+const isPrintable = ([, { attributes = {} }]: readonly [string, Series]): boolean =>
+  Object.values(attributes).every((value) => typeof value === "string")
+
 /** Formats the program's metrics, except those with a name in `taken`: a name may occur once. */
 export const format = (registry: ReadonlyMap<string, Series>, taken: ReadonlyArray<Family>): string => {
   const names = new Set(taken.map(({ name }) => name))
   const others = ofProgram(registry).filter(([, { id }]) => !names.has(id.replaceAll(/[^\w:]+/g, "_")))
-  return PrometheusMetrics.formatUnsafe(Context.make(MetricRegistry, new Map(others)))
+  return PrometheusMetrics.formatUnsafe(Context.make(MetricRegistry, new Map(others.filter(isPrintable))))
 }
 
 /** Histograms have no `min` and `max`, which Titan doesn't record and OTLP doesn't require. */

@@ -14,13 +14,22 @@ const refusal: Response = HttpServerResponse.text(
   { status: 503, headers: { "retry-after": "1", connection: "close" } }
 )
 
+const notReady: Response = HttpServerResponse.jsonUnsafe({ _tag: "NotReady", message: "this server is stopping" }, {
+  status: 503
+})
+
 const overdue = "requests to the program's routes did not finish in time, so the stop interrupts them: "
-  + "move long work to a queue"
+  + "move long work to a queue, and send endless streams as server-sent events or over a WebSocket"
 
 export class OpenRequests {
   readonly #open = new Set<HttpServerRequest>()
   readonly #idle = Latch.makeUnsafe(true)
   #isStopping = false
+
+  /** Tells load balancers about the stop, because the routes refuse requests from then on. */
+  readiness(path: string): Effect.Effect<Response> | undefined {
+    return this.#isStopping && path === "/readyz" ? Effect.succeed(notReady) : undefined
+  }
 
   /**
    * Counts a request until its response is sent. WebSockets and server-sent events don't count,

@@ -132,7 +132,7 @@ export const layer = <E, R>(
     yield* router.addGlobalMiddleware((titan) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ url }) =>
         isOwnPath(url)
-          ? titan
+          ? requests.readiness(requestPath({ url })) ?? titan
           : isDashboardPath(url)
           ? Effect.catchIf(answer, isUnknownRoute, () => titan)
           : answer)

@@ -34,7 +34,7 @@ const exported = Effect.gen(function*() {
 it.live("/metrics has the program's metrics, and every name once", () =>
   Effect.gen(function*() {
     const options = yield* single
-    yield* Layer.build(Server.layer(options))
+    yield* Layer.build(Server.layer({ ...options, shareMetrics: true }))
     yield* Metric.update(Metric.counter("orders_total"), 3)
     yield* Metric.update(Metric.counter("titan.raft.term"), 1)
     const lines = (yield* send(`${options.peers.n1}/metrics`)).body.toString().split("\n")
@@ -42,10 +42,22 @@ it.live("/metrics has the program's metrics, and every name once", () =>
     assert.lengthOf(lines.filter((line) => line.startsWith("titan_raft_term")), 1)
   }).pipe(isolated))
 
+it.live("a server shares no metrics unless the program asks for that", () =>
+  Effect.gen(function*() {
+    const options = yield* single
+    yield* Layer.build(Server.layer(options))
+    yield* Metric.update(Metric.counter("orders_total"), 3)
+    assert.notInclude((yield* send(`${options.peers.n1}/metrics`)).body.toString(), "orders_total")
+    assert.lengthOf(yield* Metric.snapshot, 1)
+  }).pipe(isolated))
+
 it.live("OtlpMetrics exports a server's metrics until it stops", () =>
   Effect.gen(function*() {
     const writing = KeyValueClient.use((store) => store.put("a", "1"))
-    const metrics = yield* Effect.provide(Effect.andThen(writing, exported), Server.layer(yield* single))
+    const metrics = yield* Effect.provide(
+      Effect.andThen(writing, exported),
+      Server.layer({ ...yield* single, shareMetrics: true })
+    )
     const named = (name: string) => metrics.find((one) => one.name === name)
     assert.isTrue(named("titan_raft_elections_total")?.sum?.isMonotonic)
     const roles = named("titan_raft_role")?.gauge?.dataPoints ?? []

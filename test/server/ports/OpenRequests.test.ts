@@ -46,6 +46,7 @@ it.live("a stop lets an open request write to the cluster, and refuses new ones"
     yield* begun.await
     const { stopped, waits } = yield* stopping
     assert.isTrue(waits)
+    assert.strictEqual((yield* send(`${url}/readyz`)).status, 503)
     const late = yield* send(`${url}/order`, "POST")
     yield* Effect.andThen(paid.open, stopped)
     assert.deepStrictEqual([late.status, late.headers["retry-after"]], [503, "1"])
