@@ -1,4 +1,7 @@
-/** The public HTTP API. It checks no users, so add your own middleware before you expose it. */
+/**
+ * The public HTTP API. It checks no users, so add your own middleware before you expose it.
+ * Payments have no ids, so a caller without an answer must read the balance before it pays again.
+ */
 import { Effect, Layer, Schema } from "effect"
 import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "effect/http-api"
 import { Machine } from "titan-raft"

@@ -104,6 +104,15 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly waitingRequestsMax?: number | undefined
   /** The most bytes of unanswered requests. Default 256 MiB. */
   readonly waitingBytesMax?: number | string | undefined
+  /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
+  readonly subscriptionsMax?: number | undefined
+  /**
+   * Lets Effect's exporters send Titan's metrics, which name all queues and locks, and adds your
+   * program's metrics to `/metrics`. Default false.
+   */
+  readonly shareMetrics?: boolean | undefined
+  /** Turns off the refusals for lack of memory, so that a large state can end the process. */
+  readonly ignoreMemory?: boolean | undefined
   /** The size of a file of the log, in bytes. */
   readonly logSegmentBytes?: number | string | undefined
   /** The protocol for calls to other servers. Default `frames`. */
@@ -119,15 +128,6 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
 export interface StoreLimits {
   /** The longest value, in bytes. Default 1 MiB. */
   readonly valueBytesMax?: number | string | undefined
-  /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
-  readonly subscriptionsMax?: number | undefined
-  /**
-   * Lets Effect's exporters send Titan's metrics, which name all queues and locks, and adds your
-   * program's metrics to `/metrics`. Default false.
-   */
-  readonly shareMetrics?: boolean | undefined
-  /** Turns off the refusals for lack of memory, so that a large state can end the process. */
-  readonly ignoreMemory?: boolean | undefined
   /** The most memory for keys, values and history. Default: 5/8 of the heap's limit. */
   readonly storeBytesMax?: number | string | undefined
   /** The most memory for the history alone. */

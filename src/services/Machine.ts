@@ -108,7 +108,7 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
   readonly queries: ReadonlyArray<Q>
   /** The schema of the `events` that commands return. */
   readonly event?: Schema.Codec<E, unknown>
-  /** The version before this one. With it, clients also work before the cluster has switched. */
+  /** The version before this one. Clients can then send the commands that it knows. */
   readonly previous?: Previous<Old>
   /** Converts the commands of older clients and waiting timers, if their form has changed. */
   readonly convert?: (old: NoInfer<Old>) => Request<NoInfer<C>> & { readonly _tag: Tag }
@@ -158,6 +158,7 @@ const define = (name: string, options: UntypedOptions): object => {
   const problem = problemOf(name, options)
   if (problem !== undefined) throw new TypeError(`the machine ${JSON.stringify(name)}: ${problem}`)
   const { commands, convert, event, isKnown, levels, previous, queries, version = 1 } = options
+  const convertedAt: number | undefined = convert === undefined ? Object(previous).convertedAt : version
   const procedures = [...commands, ...queries]
   const schemas = {
     command: Procedures.requests(commands),
@@ -184,7 +185,8 @@ const define = (name: string, options: UntypedOptions): object => {
       const access = Effect.map(RaftClient, (raft) => chain.on(raft, given.alone === true ? undefined : name))
       return Layer.effect(client, Effect.map(access, (untyped) => Clients.make(commands, queries, untyped)))
     },
-    ...serving(procedures, client),
+    convertedAt,
+    ...serving([...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
     implement: (given: AnyOptions) => (handlers: object) => ({
       ...makeUntyped({ ...schemas, ...rulesOf(procedures, given, handlers) }),
       definition

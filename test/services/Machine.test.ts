@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import * as RpcMiddleware from "effect/rpc/RpcMiddleware"
 import * as RpcTest from "effect/rpc/RpcTest"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -32,6 +33,31 @@ describe("Machine", () => {
       assert.strictEqual(yield* seat.Holder(undefined, { consistency: "follower" }), "ada")
       assert.isUndefined(yield* seat.Release())
     }).pipe(served(SeatLive)))
+
+  it.effect("fails a command whose handler returns a misspelt field", () =>
+    Effect.gen(function*() {
+      assert.include((yield* Effect.flip((yield* Seat.client).Release())).message, "returns timres")
+    }).pipe(served(Seat.implement(named)({ ...handlers, Release: () => Result.succeed({ state: "", timres: {} }) }))))
+
+  it("refuses a procedure with middleware, which its client would skip", () => {
+    class Auth extends RpcMiddleware.Service<Auth>()("Auth") {}
+    assert.throws(() => Machine.make("seat", { commands: [Hold.middleware(Auth)], queries: [Holder] }), "middleware")
+  })
+
+  it("takes no command by RPC from the other side of a conversion", () => {
+    const Next = Machine.make("seat", {
+      version: 2,
+      previous: Seat,
+      commands: [Hold, Release],
+      queries: [Holder],
+      convert: (old) => old
+    })
+    const schema = Schema.toCodecJson(Next.protocol.requests.get("Hold")?.payloadSchema as typeof Hold.payloadSchema)
+    const sent = Schema.encodeSync(schema)(schema.make({ name: "ada" }))
+    assert.deepStrictEqual(Schema.decodeSync(schema)(sent), { name: "ada" })
+    assert.throws(() => Schema.decodeSync(schema)({ name: "ada" }), "version2")
+    assert.throws(() => Schema.decodeUnknownSync(Hold.payloadSchema)(sent), "name")
+  })
 
   it.effect("fires timers, and serves watches and events", () =>
     Effect.gen(function*() {

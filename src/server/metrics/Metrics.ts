@@ -53,7 +53,8 @@ export const text = (sources: Sources = {}): Effect.Effect<string, never, RaftNo
   })
 
 /**
- * The route `GET /metrics`, for an `HttpRouter`. With `shareMetrics`, it also has your program's `Metric`s.
+ * The route `GET /metrics`, for an `HttpRouter`. With `shareMetrics`, it also has your program's
+ * `Metric`s.
  *
  * **Gotchas**
  *

@@ -21,6 +21,9 @@ export type Transition<S, A, C, E, UsesTime> =
     readonly events?: ReadonlyArray<E> | undefined
     /** Needs `usesTime: true`. */
     readonly timers?: Applied<S, C, A>["timers"]
+    /** Write `events` and `timers`. */
+    readonly event?: never
+    readonly timer?: never
   }
   & (UsesTime extends true ? unknown : { readonly timers?: never })
 
@@ -87,6 +90,20 @@ const byTag = (tags: ReadonlyArray<string>): Record<string, true> => Object.from
 
 const optionNames = byTag(["state", "initial", "usesTime", "roles", "shrinks", "isFullFor"])
 
+const fields: ReadonlySet<string> = new Set(["state", "result", "events", "timers"])
+
+/** TypeScript allows further fields in a result, so a misspelt timer would never fire. */
+const checkFields = (tag: string, next: { readonly timers?: unknown }, { usesTime }: AnyOptions): void => {
+  for (const name in next) {
+    if (!fields.has(name)) {
+      throw new TypeError(`the handler ${tag} returns ${name}; use state, result, events and timers`)
+    }
+  }
+  if (next.timers !== undefined && usesTime !== true) {
+    throw new TypeError(`the handler ${tag} returns timers; give implement usesTime: true`)
+  }
+}
+
 interface Rules
   extends
     Reducer<unknown, AnyRequest, AnyReply, AnyRequest, AnyReply>,
@@ -117,6 +134,7 @@ export const rulesOf = (procedures: ReadonlyArray<Procedure>, options: AnyOption
       const { _tag } = command
       const next: Applied<unknown, AnyRequest, unknown> = Object(outcome.success)
       if (!("state" in next)) throw new TypeError(`the handler ${_tag} must succeed with { state, result }`)
+      checkFields(_tag, next, options)
       return { state: next.state, result: { _tag, value: next.result }, events: next.events, timers: next.timers }
     },
     respond: (state, query) => {

@@ -4,6 +4,8 @@ import * as ErrorIdentity from "../errors/ErrorIdentity.ts"
 import { rows } from "../errors/ErrorTable.ts"
 import { prefixes } from "../errors/OutcomePrefix.ts"
 
+const needsChange: ReadonlySet<string> = new Set(["Malformed", "TooLarge", "Unauthorized"])
+
 /**
  * The cluster has not given the procedure's reply. With the `outcome` "unknown", the command may
  * have been applied.
@@ -34,7 +36,11 @@ export class MachineError extends Schema.TaggedError<MachineError>()("MachineErr
 }, { httpApiStatus: rows.MachineError.status }) {
   override get message(): string {
     if (this.cause instanceof Error) return this.cause.message
-    const advice = this.outcome === "unknown" ? "read before you send it again" : "it is safe to send it again"
+    const advice = this.outcome === "unknown"
+      ? "read before you send it again"
+      : needsChange.has(this.reason)
+      ? "check the request, the token and the versions of the programs"
+      : "it is safe to send it again"
     return `${prefixes[this.outcome]}the request has failed with ${this.reason}; ${advice}`
   }
 }

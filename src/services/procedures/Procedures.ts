@@ -12,6 +12,7 @@
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcSchema from "effect/rpc/RpcSchema"
 import * as Schema from "effect/Schema"
+import * as SchemaGetter from "effect/SchemaGetter"
 
 /**
  * A result of `Rpc.make` whose payload has fields or is absent, and whose schemas need no service.
@@ -76,6 +77,21 @@ export const requests = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyRequest
 export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, unknown> =>
   Schema.Union(all.flatMap(repliesOf))
 
+/**
+ * Nests the payload of a command under its version, for RPC. A browser tells no version, so a
+ * server would otherwise take an old command without its conversion.
+ */
+export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
+  const { payloadSchema } = procedure
+  if (version === undefined || !isStruct(payloadSchema)) return procedure
+  const key = `version${version}`
+  const nested = Schema.Struct({ [key]: payloadSchema }).pipe(Schema.decodeTo(Schema.toType(payloadSchema), {
+    decode: SchemaGetter.transform((outer) => outer[key] as {}),
+    encode: SchemaGetter.transform((payload) => ({ [key]: payload }))
+  }))
+  return (procedure as unknown as Rpc.Rpc<string>).setPayload(nested)
+}
+
 const clientMembers = new Set(["events", "position", "watch", "withPosition"])
 
 const problemOf = (procedure: Procedure, all: ReadonlyArray<Procedure>): string | undefined => {
@@ -83,6 +99,9 @@ const problemOf = (procedure: Procedure, all: ReadonlyArray<Procedure>): string 
   if (all.filter((other) => other._tag === _tag).length > 1) return `two procedures are named ${_tag}; rename one`
   if (clientMembers.has(_tag) || _tag.endsWith(".Failed")) return `the name ${_tag} is reserved; choose another one`
   if (RpcSchema.isStreamSchema(successSchema)) return `${_tag} is a stream; make it a plain query, and watch it`
+  if (Reflect.get(procedure, "middlewares").size > 0) {
+    return `${_tag} has middleware, which the machine's client would skip; add it to the machine's protocol, or use roles`
+  }
   if (payloadSchema.ast._tag === "Void") return undefined
   return isStruct(payloadSchema) && !("_tag" in payloadSchema.fields)
     ? undefined
