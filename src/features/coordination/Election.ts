@@ -63,6 +63,12 @@ export const whileElected: {
     name: string,
     options?: Request.WorkOptions
   ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
+  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  <A, E, R>(
+    name: string,
+    work: (term: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: string,
   work: (term: Held) => Effect.Effect<A, E, R>,

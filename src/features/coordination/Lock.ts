@@ -124,6 +124,12 @@ export const withLock: {
     name: Names,
     options?: Request.WorkOptions
   ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
+  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  <A, E, R>(
+    name: Names,
+    work: (lock: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
@@ -158,6 +164,12 @@ export const withReadLock: {
     name: Names,
     options?: Request.WorkOptions
   ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
+  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  <A, E, R>(
+    name: Names,
+    work: (lock: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
@@ -201,6 +213,12 @@ export const tryLock: {
   ): <A, E, R>(
     work: Effect.Effect<A, E, R>
   ) => Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
+  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  <A, E, R>(
+    name: Names,
+    work: (lock: Held) => Effect.Effect<A, E, R>,
+    options?: Omit<Request.WorkOptions, "wait">
+  ): Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
 } = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,

@@ -110,6 +110,13 @@ export const withPermits: {
     permits: Permits,
     options?: Request.WorkOptions
   ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
+  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  <A, E, R>(
+    name: string,
+    permits: Permits,
+    work: (held: Held) => Effect.Effect<A, E, R>,
+    options?: Request.WorkOptions
+  ): Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
 } = piped(2, <A, E, R>(
   name: string,
   permits: Permits,
