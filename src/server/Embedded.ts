@@ -40,8 +40,8 @@ export interface Given extends Pick<Options.Options, "client">, Pick<ServerLayer
   readonly commandBytesMax?: number | string | undefined
   /** State machines beside the store. */
   readonly machines?: Machines | undefined
-  /** `Server.layer` has the types of their errors and of the services that they need. */
   readonly shareMetrics?: boolean | undefined
+  /** `Server.layer` has the types of their errors and of the services that they need. */
   readonly routes?: Layer.Layer<never> | undefined
 }
 

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import * as Rpc from "effect/rpc/Rpc"
 import * as RpcMiddleware from "effect/rpc/RpcMiddleware"
 import * as RpcTest from "effect/rpc/RpcTest"
 import * as Schema from "effect/Schema"
@@ -44,19 +45,22 @@ describe("Machine", () => {
     assert.throws(() => Machine.make("seat", { commands: [Hold.middleware(Auth)], queries: [Holder] }), "middleware")
   })
 
-  it("takes no command by RPC from the other side of a conversion", () => {
-    const Next = Machine.make("seat", {
-      version: 2,
-      previous: Seat,
-      commands: [Hold, Release],
-      queries: [Holder],
-      convert: (old) => old
-    })
-    const schema = Schema.toCodecJson(Next.protocol.requests.get("Hold")?.payloadSchema as typeof Hold.payloadSchema)
-    const sent = Schema.encodeSync(schema)(schema.make({ name: "ada" }))
-    assert.deepStrictEqual(Schema.decodeSync(schema)(sent), { name: "ada" })
-    assert.throws(() => Schema.decodeSync(schema)({ name: "ada" }), "version2")
-    assert.throws(() => Schema.decodeUnknownSync(Hold.payloadSchema)(sent), "name")
+  it.each([
+    ["required fields", Hold, { name: "ada" }],
+    ["optional fields", Rpc.make("Clear", { payload: { name: Schema.optionalKey(Schema.String) } }), { name: "ada" }],
+    ["no payload", Release, undefined]
+  ])("takes no command with %s by RPC from the other side of a conversion", (_, command, payload) => {
+    const procedures = { commands: [command], queries: [Holder] }
+    const previous = Machine.make("seat", procedures)
+    const next = Machine.make("seat", { ...procedures, version: 2, previous, convert: (old) => old })
+    const schemaOf = ({ protocol }: Pick<typeof previous, "protocol">) =>
+      Schema.toCodecJson(protocol.requests.get(command._tag)?.payloadSchema as Schema.Codec<unknown>)
+    const [before, after] = [schemaOf(previous), schemaOf(next)]
+    const sent = Schema.encodeSync(after)(after.make(payload))
+    const sentBefore = Schema.encodeSync(before)(payload)
+    assert.deepStrictEqual(Schema.decodeSync(after)(sent), payload)
+    assert.throws(() => Schema.decodeSync(after)(sentBefore))
+    assert.throws(() => Schema.decodeSync(before)(sent))
   })
 
   it.effect("fires timers, and serves watches and events", () =>

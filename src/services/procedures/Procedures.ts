@@ -78,18 +78,20 @@ export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, u
   Schema.Union(all.flatMap(repliesOf))
 
 /**
- * Nests the payload of a command under its version, for RPC. A browser tells no version, so a
- * server would otherwise take an old command without its conversion.
+ * Pairs the payload of a command with its version, for RPC. A browser tells no version, so a
+ * server would otherwise take an old command without its conversion. An old server refuses the
+ * pair, whereas it would ignore a further field.
  */
 export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
   const { payloadSchema } = procedure
-  if (version === undefined || !isStruct(payloadSchema)) return procedure
-  const key = `version${version}`
-  const nested = Schema.Struct({ [key]: payloadSchema }).pipe(Schema.decodeTo(Schema.toType(payloadSchema), {
-    decode: SchemaGetter.transform((outer) => outer[key] as {}),
-    encode: SchemaGetter.transform((payload) => ({ [key]: payload }))
-  }))
-  return (procedure as unknown as Rpc.Rpc<string>).setPayload(nested)
+  if (version === undefined) return procedure
+  const pair = Schema.Tuple([Schema.Literal(version), payloadSchema]).pipe(
+    Schema.decodeTo(Schema.toType(payloadSchema), {
+      decode: SchemaGetter.transform(([, payload]) => payload),
+      encode: SchemaGetter.transform((payload) => [version, payload] as const)
+    })
+  )
+  return (procedure as unknown as Rpc.Rpc<string>).setPayload(pair)
 }
 
 const clientMembers = new Set(["events", "position", "watch", "withPosition"])
