@@ -50,7 +50,7 @@ const madeByTitan = new Set([
   "PeerInbox.PeerInbox",
   "EarlyWork.EarlyWork",
   "EarlyWork.NodeAccess",
-  "TestCluster.TestCluster"
+  "ClusterAssembly.TestCluster"
 ])
 
 /** Changes that are intended, although an unusual program may notice them. */
@@ -60,6 +60,8 @@ const intended: ReadonlyArray<RegExp> = [
   /^ClusterOptions\.Options\.stateMachine can now be undefined$/,
   // Programs write these sizes, and may now add a unit.
   /^\w+\.\w*(?:Options|Overrides|Limits|WithUnits)\.\w*[bB]ytes\w* can now be string$/,
+  // Programs write these times, and may now give a `Duration` or add a unit.
+  /^\w+\.\w*(?:Options|Overrides|WithUnits|Service)\.[\w.]+ can now be (?:Duration\w*|"-?Infinity"|`\$\{number\} ?\w+`)$/,
   // The function needs less of a client.
   /^index\.RaftClient\.subscribe\(client\)\.\w+ is gone$/,
   // Iterators are iterables too, which the compiler can't confirm for generic items.
