@@ -3,7 +3,7 @@
 /** Growth ends at this share of the memory. V8 ends a process that stays far above it. */
 export const fullShare = 3 / 4
 
-/** Coordination, timers, the ends of jobs and small states go on up to this share. */
+/** Coordination, timers, the ends of jobs and a small store go on up to this share. */
 export const reserveShare = 7 / 8
 
 /** Bounds the room for a state's copy, so that a program's own objects don't count twice. */

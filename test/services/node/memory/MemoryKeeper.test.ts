@@ -30,8 +30,12 @@ const texts: PlainMachine.PlainMachine<{ all: Array<string> }, number> = {
 }
 
 const setup = Effect.fnUntraced(
-  function*(stateMachine = KeyValueStore.layerWithMachines({ orders: texts, small: texts }), options = {}) {
-    const heaps = new Map(["n1", "n2", "n3"].map((id) => [id, new FakeHeap()]))
+  function*(
+    stateMachine = KeyValueStore.layerWithMachines({ orders: texts, small: texts }),
+    options = {},
+    heapBytes?: number
+  ) {
+    const heaps = new Map(["n1", "n2", "n3"].map((id) => [id, new FakeHeap(heapBytes)]))
     const heapOf = (id: string) => heaps.get(id) ?? assert.fail(id)
     const cluster = yield* Effect.provideService(
       settled({ stateMachine, ...options }),
@@ -70,10 +74,21 @@ it.effect("a machine in a full heap is named, and refused until it shrinks, even
     assert.deepInclude(yield* limit, { max: 750_000, isReached: true })
     assert.notInclude(yield* refusal(Effect.provideService(add(1), CurrentTeam, "shop")), "orders")
     assert.notInclude(JSON.stringify(visibleStatus(yield* node.status, { name: "shop", rights: [] }).limits), "orders")
-    yield* whileTimePasses(Effect.andThen(add(10, "small"), add(0)))
+    yield* whileTimePasses(add(0))
     yield* TestClock.adjust(1000)
     assert.notProperty(yield* limit, "isReached")
     yield* whileTimePasses(add(10_000))
+  }))
+
+it.effect("a small machine gets half of the reserve", () =>
+  Effect.gen(function*() {
+    const { add, collect } = yield* setup(undefined, {}, 10_000_000)
+    yield* whileTimePasses(add(10_000))
+    yield* collect(8_000_000)
+    yield* refusal(add(1))
+    yield* whileTimePasses(add(10, "small"))
+    yield* collect(8_300_000)
+    yield* refusal(add(10, "small"))
   }))
 
 it.effect.each(["full", "healthy"])(

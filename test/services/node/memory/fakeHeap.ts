@@ -1,15 +1,19 @@
-/** A heap of 1 MB whose live bytes a test sets. The rest is garbage. */
+/** A heap, by default of 1 MB, whose live bytes a test sets. The rest is garbage. */
 import type { Heap } from "../../../../src/services/node/memory/Heap.ts"
 
 export class FakeHeap implements Heap {
-  readonly max = { heap: 1_000_000, process: 4_000_000 }
+  readonly max: { heap: number; process: number }
   readonly atStart = { heap: 0, process: 0 }
   #outside = 0
   #collected: number | undefined
-  readonly used = () => ({ heap: 990_000, process: 990_000 + this.#outside })
+  readonly used = () => ({ heap: 0.99 * this.max.heap, process: 0.99 * this.max.heap + this.#outside })
 
   littered = 0
   readonly litter = () => void this.littered++
+
+  constructor(bytes = 1_000_000) {
+    this.max = { heap: bytes, process: 4 * bytes }
+  }
 
   collect(live: number, outside = 0): void {
     this.#collected = live
