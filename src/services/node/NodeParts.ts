@@ -57,7 +57,7 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
   const snapshots = yield* SnapshotWork.make(base)
   const { compactor, disk } = snapshots
   const takeSnapshot = Effect.ignore(compactor.take)
-  const memory = heap && new MemoryKeeper({ ...base, subscriptions, takeSnapshot }, heap)
+  const memory = heap && new MemoryKeeper({ ...base, subscriptions, takeSnapshot, compactor }, heap)
   const hashing = machine.stateHashing
   const comparisons = new Comparisons({ ...base, hashing })
   const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy() && memory?.hasSpareRoom !== false

@@ -6,6 +6,7 @@ import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import * as Bootstrap from "../../../domain/Bootstrap.ts"
@@ -72,6 +73,8 @@ export interface Compactor {
   readonly renew: Effect.Effect<Snapshot, SnapshotFailed>
   /** True while the log is full, and the snapshot that would shorten it has failed. */
   readonly isLogStuck: () => boolean
+  /** Waits until no unfinished snapshot keeps an earlier state in memory. */
+  readonly released: Effect.Effect<void>
   readonly run: Effect.Effect<never, StorageError>
 }
 
@@ -151,8 +154,9 @@ const handleFailure =
  * `undefined` if a later snapshot from the leader has replaced the log, because that configuration
  * is then unknown. It still reads the copy to its end, which the state machine relies on.
  */
-const capture = Effect.fnUntraced(function*({ applier, state }: Parts) {
+const capture = Effect.fnUntraced(function*({ applier, state }: Parts, released: Latch.Latch) {
   const { content, last, level } = yield* applier.capture
+  released.closeUnsafe()
   if (last.index >= state().log.prev.index) {
     const configuration = configurationAt(state(), last.index)
     return { content, of: { last, configuration, ...(level === undefined ? {} : { level }) } }
@@ -202,6 +206,12 @@ const report = Effect.fnUntraced(function*({ counts, state }: Parts, taken: Snap
   yield* Effect.annotateLogs(Effect.logInfo("took a snapshot"), fields)
 })
 
+/** Tells the core that no new snapshot comes, and returns the one that stays. */
+const skip = ({ offer }: Parts, latest: Snapshot): Snapshot => {
+  offer({ _tag: "SnapshotFailed" })
+  return latest
+}
+
 const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
   Effect.suspend(() => {
     const waiting: Waiting = Deferred.makeUnsafe()
@@ -227,6 +237,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
   let requested: Waiting | undefined
   /** The latest snapshot that this loop has taken. The core may not know it yet. */
   let taken = state().snapshot
+  const released = Latch.makeUnsafe(true)
 
   const take = Effect.fnUntraced(function*(isDamaged: boolean) {
     const { snapshot } = state()
@@ -234,22 +245,18 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     // Checked before the state is copied, because a copy that nobody reads would stay open.
     const isNew = isDamaged || applier.lastApplied() > latest.last.index
     if (!isNew || applier.lastApplied() < Math.max(1, state().aheadIndex) || mustMove(state())) {
-      offer({ _tag: "SnapshotFailed" })
-      return latest
+      return skip(parts, latest)
     }
     const beganMs = yield* Clock.currentTimeMillis
-    const captured = yield* capture(parts)
-    if (captured === undefined) {
-      offer({ _tag: "SnapshotFailed" })
-      return state().snapshot
-    }
+    const captured = yield* capture(parts, released)
+    if (captured === undefined) return skip(parts, state().snapshot)
     const onSaved = parts.onCapture?.()
     taken = yield* storage.saveSnapshot(captured.of, captured.content)
     onSaved?.(taken.sizeBytes)
     offer({ _tag: "SnapshotTaken", snapshot: taken })
     yield* report(parts, taken, beganMs)
     return taken
-  })
+  }, Effect.ensuring(released.open))
 
   const perform = (job: Job): Effect.Effect<unknown, StorageError> => {
     switch (job._tag) {
@@ -284,6 +291,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
       return Deferred.await(waiting)
     }),
     renew: renewing(jobs),
+    released: released.await,
     isLogStuck: storage.isLogStuck,
     run: Effect.forever(Effect.flatMap(Queue.take(jobs), perform), { disableYield: true })
   } satisfies Compactor

@@ -1,6 +1,8 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
@@ -15,6 +17,7 @@ import * as PlainMachine from "../../../../src/services/named-machines/PlainMach
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { CurrentTeam } from "../../../../src/services/scheduling/Teams.ts"
 import { requestTo } from "../../../../src/services/StateMachine.ts"
+import { Storage } from "../../../../src/services/Storage.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others, settled } from "../../cluster.ts"
 import { bytes, journal } from "../../journal.ts"
@@ -206,6 +209,30 @@ it.effect("a follower ends its subscriptions before it drops its state for a sna
       cluster.heal
     ])
     assert.deepStrictEqual(yield* whileTimePasses(Fiber.join(seen)), [1, 2])
+  }))
+
+it.effect("a follower reads a received snapshot only after its own one has released the old state", () =>
+  Effect.gen(function*() {
+    const disk = Latch.makeUnsafe()
+    let slow = ""
+    const storage = (id: string, memory: Layer.Layer<Storage>) =>
+      Layer.effect(Storage)(Effect.map(Storage, (plain): Storage["Service"] => ({
+        ...plain,
+        saveSnapshot: (of, content) =>
+          Effect.tap(plain.saveSnapshot(of, content), id === slow ? disk.await : Effect.void)
+      }))).pipe(Layer.provide(memory))
+    const { add, cluster, collect, leader } = yield* setup(undefined, { settings: { logTailEntriesMax: 0 }, storage })
+    yield* Effect.all([whileTimePasses(add(1000)), collect(0), TestClock.adjust(1000)])
+    slow = others(cluster, leader)[0] ?? ""
+    const applied = Effect.map(cluster.node(slow).status, ({ lastApplied }) => lastApplied)
+    yield* Effect.all([whileTimePasses(add(1)), TestClock.adjust(300)])
+    yield* Effect.forkChild(cluster.node(slow).takeSnapshot)
+    const before = yield* applied
+    yield* Effect.all([cluster.isolate(slow), whileTimePasses(add(1)), collect(0, [leader]), cluster.heal])
+    yield* TestClock.adjust(3000)
+    assert.strictEqual(yield* applied, before)
+    yield* Effect.andThen(disk.open, TestClock.adjust(1000))
+    assert.isAbove(yield* applied, before)
   }))
 
 it.effect("isFullFor of a plain object sees the state, can't change it, and may throw", () =>
