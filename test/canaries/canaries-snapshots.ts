@@ -204,8 +204,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "snapshot",
     bug: "a server takes no more snapshots after an installed one has overtaken its own",
     file: "src/services/node/snapshots/Compactor.ts",
-    find: `      offer({ _tag: "SnapshotFailed" })
-      return latest`,
+    find: "      return skip(parts, latest)",
     replace: "      return latest",
     caughtBy: "tests",
     tests: ["test/services/node/snapshots/Compactor.test.ts"],
