@@ -55,7 +55,8 @@ describe("Machine", () => {
     const next = Machine.make("seat", { ...procedures, version: 2, previous, convert: (old) => old })
     const schemaOf = ({ protocol }: Pick<typeof previous, "protocol">) =>
       Schema.toCodecJson(protocol.requests.get(command._tag)?.payloadSchema as Schema.Codec<unknown>)
-    const [before, after] = [schemaOf(previous), schemaOf(next)]
+    const before = schemaOf(previous)
+    const after = schemaOf(next)
     const sent = Schema.encodeSync(after)(after.make(payload))
     const sentBefore = Schema.encodeSync(before)(payload)
     assert.deepStrictEqual(Schema.decodeSync(after)(sent), payload)
