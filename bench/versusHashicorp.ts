@@ -1,7 +1,7 @@
 /**
  * Compares the engine with hashicorp/raft: three processes with synced logs, and callers in the
  * leader's process. Titan runs twice, as `Server.layer` and as the README's Layers. The rounds of
- * each row alternate between the three clusters, of which two are always stopped.
+ * each row alternate between the three clusters. Only one cluster runs at a time.
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"

@@ -132,7 +132,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "register(batch, Math.min(at++, admitted), asked,",
     caughtBy: "tests",
     tests: ["test/services/node/RequestStages.test.ts"],
-    property: /partly refused applies/
+    property: /other commands if some are refused/
   },
   {
     id: "RS2",
@@ -143,7 +143,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "new Overloaded())), 0)",
     caughtBy: "tests",
     tests: ["test/services/node/RequestStages.test.ts"],
-    property: /queries that is partly refused/
+    property: /other queries if some are refused/
   },
   {
     id: "RS3",

@@ -25,7 +25,7 @@ const outcomes = (answers: ReadonlyArray<Exit.Exit<Uint8Array, { readonly _tag: 
 const start = Effect.forkChild({ startImmediately: true })
 
 describe("a batch", () => {
-  it.effect("that is partly refused applies the other commands, and answers each in its place", () =>
+  it.effect("applies the other commands if some are refused, and answers in order", () =>
     Effect.gen(function*() {
       const cluster = yield* settled({ commandBytesMax: 1024, waitingRequestsMax: 3 })
       const leader = yield* leaderOf(cluster)
@@ -44,7 +44,7 @@ describe("a batch", () => {
       assert.deepStrictEqual(yield* on(cluster, leader).read(), ["a", "b", "c"])
     }))
 
-  it.effect("of queries that is partly refused answers the others", () =>
+  it.effect("answers the other queries if some are refused", () =>
     Effect.gen(function*() {
       const cluster = yield* settled({ waitingRequestsMax: 2 })
       const query = StateMachine.codec(Schema.Void).encode()
@@ -52,7 +52,7 @@ describe("a batch", () => {
       assert.deepStrictEqual(answers.map(Exit.isSuccess), [true, true, false])
     }))
 
-  it.effect("that is cut by a new leader gets none of that leader's results", () =>
+  it.effect("gets no results of other commands when it is cut by a new leader", () =>
     Effect.gen(function*() {
       const cluster = yield* settled({ requestTimeoutMs: 4000 })
       const old = yield* leaderOf(cluster)

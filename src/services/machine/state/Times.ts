@@ -41,7 +41,7 @@ export const dateTime = (schema: Schema.Codec<DateTime.DateTime, unknown>, isSor
   const regular = codec(schema)
   return {
     encode: (time: DateTime.DateTime, run: Run) => {
-      // Nothing reads the sorted form, so it keeps the hashes of 0.4.0 for all whole numbers.
+      // The sorted form is only hashed. Whole numbers must keep the hashes of 0.4.0.
       if (Number.isInteger(time.epochMilliseconds) && (isSorted || isInRange(time))) return regular.encode(time)
       run.hasIrregularTimes = true
       return toIrregular(time)

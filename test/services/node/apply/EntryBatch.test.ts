@@ -79,7 +79,7 @@ const numbered = (sequence: number, firstUnanswered = 1): Payload => ({
 })
 
 describe("a batch of entries", () => {
-  it("that is partly retried executes only its new commands, and repeats the first answers", () => {
+  it("executes only new commands when it is partly retried, and repeats the first answers", () => {
     const sessions = new Sessions()
     const log = logOf([opening, ...[1, 2, 2, 3, 4, 3, 1, 5].map((sequence) => numbered(sequence))])
     apply(sessions, log.slice(0, 3))

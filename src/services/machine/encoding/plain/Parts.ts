@@ -169,7 +169,7 @@ const readNext = (reader: Reader, { head, isOptional, part }: Field, end: number
   return part.readField(reader, (bytes[at] as number) & 7, end)
 }
 
-/** `fields` has the order of the bytes, and `keys` that of a decoded object. */
+/** `fields` are in encoded order. `keys` are in the order of the decoded object. */
 export const struct = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag: Tag | undefined): Part => {
   const places = fields.map(({ name }) => keys.indexOf(name))
   // No plain schema is recursive, so all calls can share this array.
