@@ -5,10 +5,12 @@ import * as Effect from "effect/Effect"
 import * as References from "effect/References"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import { advisedArchive } from "../../src/cli/data/OtherHistories.ts"
 import { type Archive, ArchiveError } from "../../src/features/archive/Archive.ts"
 import * as ObjectNames from "../../src/features/archive/formats/ObjectNames.ts"
 import * as ArchiveMemory from "../../src/features/archive/places/ArchiveMemory.ts"
 import * as ArchiveReader from "../../src/features/archive/reading/ArchiveReader.ts"
+import * as UsedRevisions from "../../src/features/archive/reading/UsedRevisions.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import { whileTimePasses } from "../../src/testing/TestCluster.ts"
 import type { Memory } from "./archivedCluster.ts"
@@ -26,6 +28,8 @@ interface Cluster {
   readonly directories: Tree.Directories
   /** Includes those that it has inherited. */
   readonly writes: Array<Write>
+  /** The `--archive` that its restore has printed. */
+  readonly advised?: string
   running?: Tree.Running | undefined
   isCutOff?: boolean
 }
@@ -41,9 +45,10 @@ interface World {
 const keysOf = (all: ReadonlyArray<{ readonly key: string }>): string => all.map(({ key }) => key).join()
 
 const write = Effect.fnUntraced(function*({ archive, draws, uploaders, writes }: World, cluster: Cluster) {
+  const { view } = yield* Tree.locate(archive, cluster.advised ?? archive.location)
   const put: Archive["Service"]["put"] = (name, ...rest) =>
-    Effect.map(archive.put(name, ...rest), () => void uploaders.set(name, cluster))
-  const seen = Tree.reachable({ ...archive, put }, () => cluster.isCutOff === true)
+    Effect.map(view.put(name, ...rest), () => void uploaders.set(name, cluster))
+  const seen = Tree.reachable({ ...view, put }, () => cluster.isCutOff === true)
   cluster.running ??= yield* Tree.start(cluster.directories, draws.below(2 ** 30), seen)
   const key = `k${1000 + writes.length}`
   const { revision } = yield* cluster.running.put(key)
@@ -61,6 +66,7 @@ const isArchived = ({ running, writes }: Cluster): boolean =>
   running !== undefined && running.archivedIndex() >= (writes.at(-1)?.revision ?? 0)
 
 interface Choice {
+  readonly location: string
   readonly opened: ArchiveReader.Opened
   /** The cluster that has uploaded the end of the chosen location. */
   readonly cluster: Cluster
@@ -88,18 +94,20 @@ const choices = Effect.fnUntraced(function*(
   const bases = yield* Stream.runCollect(ObjectNames.bases(view, opened.history))
   const logs = yield* Stream.runCollect(ObjectNames.logs(view, opened.history, bases.at(-1)?.index))
   const name = prefix + (logs.at(-1) ?? bases.at(-1))?.name
-  return [{ opened, cluster: world.uploaders.get(name) ?? assert.fail(name) }]
+  return [{ location: view.location, opened, cluster: world.uploaders.get(name) ?? assert.fail(name) }]
 })
 
 /** Restores a cluster, and compares its keys with the record of the chosen one. */
 const restore = Effect.fnUntraced(
-  function*({ archive, draws }: World, { cluster, opened }: Choice, moment: ArchiveReader.Moment, size: number) {
+  function*({ archive, draws }: World, choice: Choice, moment: ArchiveReader.Moment, size: number) {
+    const { cluster, location, opened } = choice
     const { index = opened.log.last.index, timeMs } = moment
     const writes = cluster.writes.filter((one) => timeMs === undefined ? one.revision <= index : one.timeMs <= timeMs)
     const directories = yield* Tree.restore(archive, opened, size)
     const { items } = yield* Tree.start(Tree.copy(directories), draws.below(2 ** 30))
     assert.strictEqual(keysOf(yield* items), keysOf(writes), `${opened.folder} at ${JSON.stringify(moment)}`)
-    return { directories, writes }
+    const advised = advisedArchive(location, opened, yield* UsedRevisions.list(archive))
+    return { directories, writes, advised: advised ?? assert.fail(`a restore of ${location} names no archive`) }
   },
   Effect.scoped
 )

@@ -98,8 +98,8 @@ export const locate = Effect.fnUntraced(function*(archive: Memory, given: string
         archive.list(prefix + name, after && prefix + after),
         (one) => ({ ...one, name: one.name.slice(prefix.length) })
       ),
-    put: () => assert.fail("a restore only reads"),
-    remove: () => assert.fail("a restore only reads")
+    put: () => assert.fail(`${location} is a history, and so only for reading`),
+    remove: () => assert.fail(`${location} is a history, and so only for reading`)
   }
   return { view: side === undefined ? folder : yield* Forks.side(folder, side), prefix }
 })

@@ -8,6 +8,7 @@ import * as Forks from "../../features/archive/reading/Forks.ts"
 import * as Histories from "../../features/archive/reading/Histories.ts"
 import * as Periods from "../../features/archive/reading/Periods.ts"
 import { locationOf } from "../../features/archive/reading/RestorePlan.ts"
+import type { Used } from "../../features/archive/reading/UsedRevisions.ts"
 import { listed } from "../../services/text/Wording.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as BackupSource from "./BackupSource.ts"
@@ -16,6 +17,13 @@ import * as BackupSource from "./BackupSource.ts"
 export const archiveOf = (location: string, { folder, head, history }: Opened): string | undefined => {
   if (history !== "") return location
   return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
+}
+
+/** Returns the `--archive` for a restored cluster. `used` lists the result of `archiveOf`. */
+export const advisedArchive = (location: string, opened: Opened, used: ReadonlyArray<Used>): string | undefined => {
+  const whole = archiveOf(location, opened)
+  // `whole` may itself be a history, in which no server begins another.
+  return whole && (used.some(({ history, last }) => history === "" && last > 0) ? dirname(whole) : whole)
 }
 
 const unchecked = (what: string) => ({ message }: { readonly message: string }): Effect.Effect<void> =>

@@ -8,7 +8,7 @@ import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { dirname, resolve } from "node:path"
+import { resolve } from "node:path"
 import { termAt } from "../../domain/Numbering.ts"
 import * as ArchiveReader from "../../features/archive/reading/ArchiveReader.ts"
 import { formatTime } from "../../features/archive/reading/Periods.ts"
@@ -30,7 +30,7 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 import * as ArchivedMachines from "./ArchivedMachines.ts"
 import * as BackupSource from "./BackupSource.ts"
 import * as Moment from "./Moment.ts"
-import { archiveOf, warnOfForks, withAllHistories } from "./OtherHistories.ts"
+import { advisedArchive, archiveOf, warnOfForks, withAllHistories } from "./OtherHistories.ts"
 import { toFailed } from "./SnapshotSave.ts"
 
 interface Flags extends Moment.Flags {
@@ -188,9 +188,7 @@ const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Momen
           state: `state that cluster ${opened.head.clusterId} had at revision ${revision}, as of ${time}`,
           source: { kind: "revision", arguments: `${shellWord(location)} --at-revision ${revision}` },
           history: location,
-          // `whole` may itself be a history, in which no server begins another.
-          archive: archiveOf(archive.location, opened) &&
-            (used.some(({ history, last }) => history === "" && last > 0) ? dirname(whole) : whole),
+          archive: advisedArchive(archive.location, opened, used),
           needsReplay: revision > opened.snapshot.last.index,
           json: { machines: machines(), skipRevisions: skippedIndices, archive: { location, revision, time } }
         } satisfies Restored
