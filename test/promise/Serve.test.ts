@@ -7,7 +7,7 @@ import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import { connect, type LogLine, serve, type ServeOptions } from "../../src/promise.ts"
-import { directory } from "../cli/titan.ts"
+import { directory, runHere } from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
 
 /** Runs `use` with the options of a single server. */
@@ -108,6 +108,23 @@ describe("serve of titan-raft/promise", () => {
       assert.match(String(await failure(theirs.read(7, null as never))), /the options must be an object, but are null/)
       assert.throws(() => other.machine(""), "a name has 1 to 64 characters")
     }))
+
+  it.live(
+    "keeps the archive of its predecessor after a start with an empty disk",
+    () =>
+      withOptions(async ({ url, ...options }) => {
+        const archive = `${options.directory}-archive`
+        for (const disk of ["lost", "empty"]) {
+          await using titan = await serve({ ...options, archive, directory: `${options.directory}-${disk}` })
+          await titan.put("disk", disk)
+        }
+        const target = ["--id", "n1", "--peer", `n1=${url}`, "--data-dir", options.directory]
+        const { code, stderr } = await Effect.runPromise(runHere(["snapshot", "restore", archive, ...target]))
+        assert.notStrictEqual(code, 0)
+        assert.include(stderr, "several clusters")
+      }),
+    { tags: "slow" }
+  )
 
   it.live("says that the server has stopped by itself, without an unhandled rejection", () =>
     withOptions(async ({ url, ...options }) => {

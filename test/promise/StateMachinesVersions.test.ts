@@ -20,6 +20,14 @@ describe("a client of an upgraded plain object", () => {
     assert.strictEqual(await titan.connect().machine("till").propose(5), 515)
   })
 
+  it("sends the old version only the commands that it knows", async () => {
+    await using titan = await serveInMemory({ machines: { till: euros } })
+    const till = titan.machine("till", upgrade(euros, euros, { isKnown: (add) => add > 0 }))
+    const refusal = await till.propose(-1).catch((error: unknown) => error)
+    assert.deepInclude(refusal, { reason: "TooNew", outcome: "not-applied" })
+    assert.strictEqual(await till.propose(5), 5)
+  })
+
   it("works after the first version has left the program", async () => {
     await using titan = await serveInMemory({ machines: { till: { ...euros, version: 2 } } })
     assert.strictEqual(await titan.machine("till").propose(5), 5)

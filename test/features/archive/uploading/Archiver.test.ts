@@ -161,29 +161,6 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
       assert.isDefined(status("n1").gap)
     }).pipe(silently))
 
-  it.effect.each([false, true])(
-    "reports a gap after a restart only if it is empty: %s",
-    (isEmpty) =>
-      Effect.gen(function*() {
-        const { archive, restart, status, stop } = yield* start({ size: 1 })
-        yield* stop("n1")
-        if (isEmpty) archive.objects.clear()
-        yield* Effect.andThen(restart("n1"), TestClock.adjust("5 seconds"))
-        assert.strictEqual(status("n1").gap !== undefined, isEmpty)
-      }).pipe(silently)
-  )
-
-  it.effect("gets no history inside of another, and a restore overlooks none there", () =>
-    Effect.gen(function*() {
-      const { archive } = yield* start({ size: 1 })
-      const [history = ""] = yield* archive.folders
-      const outer = Archived.folderOf(archive, history)
-      const { status } = yield* start({ size: 1, seed: 2, archive: outer })
-      assert.include(status("n1").problem, "the folder above it")
-      for (const [name, bytes] of archive.objects) outer.objects.set(name, bytes)
-      assert.include((yield* Effect.flip(ArchiveReader.open(outer, {}))).message, `memory/${history}`)
-    }).pipe(silently))
-
   it.effect("reports that it was emptied even if it had an older gap", () =>
     Effect.gen(function*() {
       const { archive, faults, loseLogs, put, status } = yield* start({ size: 1 })
@@ -345,4 +322,51 @@ describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
         assert.deepStrictEqual(yield* copy.archive.folders, [fork])
       }).pipe(silently)
   )
+})
+
+describe.each([
+  ["the store", {}],
+  ["an own machine", { stateMachine: counter.layer }]
+])("the archive of %s", { tags: "slow", timeout: 120_000 }, (_, program) => {
+  const startOne = Effect.fnUntraced(function*(options: Partial<Archived.Options> = {}) {
+    const started = yield* Archived.start({ size: 1, seed: 1, settings, skipIdleTime: true, ...program, ...options })
+    const { client } = started.cluster
+    const request: Effect.Effect<unknown, unknown> = "stateMachine" in program
+      ? counter.on(client).propose(1)
+      : KeyValueClient.make(client).put("k", "")
+    const write = Effect.andThen(whileTimePasses(request), TestClock.adjust("2 seconds"))
+    yield* write
+    return { ...started, write }
+  })
+
+  it.effect.each([false, true])(
+    "reports a gap after a restart only if it is empty: %s",
+    (isEmpty) =>
+      Effect.gen(function*() {
+        const { archive, restart, status, stop } = yield* startOne()
+        yield* stop("n1")
+        if (isEmpty) archive.objects.clear()
+        yield* Effect.andThen(restart("n1"), TestClock.adjust("5 seconds"))
+        assert.strictEqual(status("n1").gap !== undefined, isEmpty)
+      }).pipe(silently)
+  )
+
+  it.effect("gets a base after a restart only if the rules may have changed", () =>
+    Effect.gen(function*() {
+      const { archive, restart, stop, write } = yield* startOne()
+      yield* Effect.all([write, stop("n1"), restart("n1"), TestClock.adjust("5 seconds")])
+      const bases = [...archive.objects.keys()].filter((name) => name.endsWith(".snapshot"))
+      assert.lengthOf(bases, "stateMachine" in program ? 2 : 1)
+    }))
+
+  it.effect("gets no history inside of another, and a restore overlooks none there", () =>
+    Effect.gen(function*() {
+      const { archive } = yield* startOne()
+      const [history = ""] = yield* archive.folders
+      const outer = Archived.folderOf(archive, history)
+      const { status } = yield* startOne({ seed: 2, archive: outer })
+      assert.include(status("n1").problem, "the folder above it")
+      for (const [name, bytes] of archive.objects) outer.objects.set(name, bytes)
+      assert.include((yield* Effect.flip(ArchiveReader.open(outer, {}))).message, `memory/${history}`)
+    }).pipe(silently))
 })

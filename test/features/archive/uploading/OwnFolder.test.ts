@@ -156,7 +156,7 @@ describe("a cluster with an own machine that begins again", { tags: "slow", time
       const archive = ArchiveMemory.make()
       const live = Effect.gen(function*() {
         const numbering = Numbering.at(yield* Clock.currentTimeMillis)
-        const { cluster, kill, restart } = yield* Archived.start({
+        const { cluster, kill, restart, status } = yield* Archived.start({
           size,
           numbering,
           seed: 1,
@@ -169,13 +169,15 @@ describe("a cluster with an own machine that begins again", { tags: "slow", time
         yield* TestCluster.whileTimePasses(Sum.on(cluster.client).propose(1))
         yield* TestClock.adjust("5 minutes")
         const leader = yield* cluster.awaitLeader
+        const { forkAgeMs } = status(leader)
         yield* Effect.all([kill(leader), restart(leader), TestClock.adjust("5 minutes")])
+        return forkAgeMs
       })
       yield* TestClock.setTime(Date.UTC(2027, 0, 1))
-      yield* Effect.scoped(live)
+      assert.isUndefined(yield* Effect.scoped(live))
       const [history = ""] = yield* archive.folders
       const before = Archived.folderOf(archive, history).objects
-      yield* live
+      assert.isDefined(yield* live, "the new history raises no alert")
       assert.lengthOf(yield* archive.folders, 2)
       assert.deepStrictEqual(Archived.folderOf(archive, history).objects, before)
       assert.include((yield* Effect.flip(ArchiveReader.open(archive, {}))).message, "several clusters")

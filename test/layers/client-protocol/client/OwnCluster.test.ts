@@ -54,18 +54,28 @@ describe("a client", () => {
       assert.include(yield* Effect.promise(() => put().then(String, String)), "without a path")
     }))
 
-  it.live("connects again while a load balancer leads it to a server that hangs", () =>
-    Effect.gen(function*() {
-      const port = Number(new URL((yield* start()).url).port)
-      const balancer = createServer().removeAllListeners("connection")
-      let count = 0
-      balancer.on("connection", (client) => {
-        client.on("error", () => {}).on("end", () => client.destroy())
-        if (++count <= 2) client.resume()
-        else client.pipe(dial(port, "127.0.0.1").on("error", () => {})).pipe(client)
-      })
-      const client = RaftClientHttp.layer({ endpoints: [yield* listen(balancer)], deadlineMs: 20_000 })
-      const [answer] = yield* Effect.provide(Effect.flatMap(RaftClient, ({ status }) => status), client)
-      assert.strictEqual(answer?._tag, "Up")
-    }), { tags: "slow" })
+  it.live.each(["Effect", "promises"])(
+    "connects again while a load balancer leads to a hung server: %s",
+    (side) =>
+      Effect.gen(function*() {
+        const port = Number(new URL((yield* start()).url).port)
+        const balancer = createServer().removeAllListeners("connection")
+        let count = 0
+        balancer.on("connection", (client) => {
+          client.on("error", () => {}).on("end", () => client.destroy())
+          if (++count <= 2) client.resume()
+          else client.pipe(dial(port, "127.0.0.1").on("error", () => {})).pipe(client)
+        })
+        const options = { endpoints: [yield* listen(balancer)], deadlineMs: 20_000 }
+        if (side === "promises") {
+          const titan = connect(options)
+          const { revision } = yield* Effect.promise(() => titan.put("k", "").finally(() => titan.close()))
+          return assert.isAbove(revision, 0)
+        }
+        const client = RaftClientHttp.layer(options)
+        const [answer] = yield* Effect.provide(Effect.flatMap(RaftClient, ({ status }) => status), client)
+        assert.strictEqual(answer?._tag, "Up")
+      }),
+    { tags: "slow" }
+  )
 })

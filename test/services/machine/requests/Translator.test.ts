@@ -124,6 +124,37 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
       assert.strictEqual(yield* run(propose({ add: 2 })), 3)
     }))
 
+  it.effect.each([[{}, 2], [{ version: 2 }, undefined]] as const)(
+    "warns unless it has a number: %j",
+    ([stated, found]) =>
+      Effect.gen(function*() {
+        const { lines, logged } = warnings()
+        const next = StateMachine.make({
+          ...shared,
+          ...stated,
+          command: Add,
+          apply: (total) => reached(total),
+          respond
+        })
+        const { node } = yield* logged(serving(StateMachine.upgrade(First, next, {}), name))
+        assert.strictEqual((yield* node().status).machineVersions?.[0]?.unnumbered, found)
+        assert.strictEqual(lines.join().includes("version: 2"), found !== undefined)
+      })
+  )
+
+  it.effect("works after the first version has left the program", () =>
+    Effect.gen(function*() {
+      const Only = StateMachine.make({
+        ...shared,
+        version: 2,
+        command: Add,
+        apply: (_, { add }) => reached(add),
+        respond
+      })
+      const { client } = yield* serving(Only, name)
+      assert.strictEqual(yield* run(Only.on(client, name).propose({ add: 5 })), 5)
+    }))
+
   it.effect("lets a test read a node's own machine", () =>
     Effect.gen(function*() {
       const program = name === undefined ? { stateMachine: Second.layer } : { machines: { [name]: Second } }
@@ -210,6 +241,21 @@ describe("an upgrade of a plain object", () => {
         assert.strictEqual(lines.join().includes("version: 2"), found !== undefined)
       })
   )
+
+  it.effect("doesn't switch if its conversion of events throws", () =>
+    Effect.gen(function*() {
+      const first = {
+        initial: {},
+        usesEvents: true as const,
+        apply: (_: object, one: number, at: { index: number; emit?: (event: number) => void }) => at.emit?.(one)
+      }
+      const { client, deploy, node } = yield* serving(PlainMachine.make(first), "till")
+      yield* run(PlainMachine.on(client, "till", first).propose(1))
+      yield* deploy(PlainMachine.make(PlainMachine.upgrade(first, first, { event: () => assert.fail("too old") })))
+      const [versions] = (yield* node().status).machineVersions ?? []
+      assert.strictEqual(versions?.running, 1)
+      assert.include(versions?.failure, "the function event failed")
+    }))
 
   it.effect("tells equal commands of two versions apart", () =>
     Effect.gen(function*() {
