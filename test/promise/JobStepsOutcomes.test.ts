@@ -132,6 +132,25 @@ describe("a step of a workflow", () => {
     assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", []])
   })
 
+  it("never gets stuck behind a limiter of its own job, and names a shared one that has changed the order", async () => {
+    const { advance, jobs, titan, warnings } = await startWithWarnings()
+    let shared = inTurns()
+    void shared(() => titan.clock.sleep("1 hour"))
+    void jobs.workflow(async (_, job) => {
+      const own = inTurns()
+      const pay = () => job.step("pay", () => 1).then(() => job.step("book", () => 1)).then(() => job.waitFor("go"))
+      const limit = job.id === "own" ? own : shared
+      await Promise.all([own(pay), limit(() => job.step("mail", () => 1))])
+    })
+    for (const id of ["own", "shared"]) await jobs.add(1, { id })
+    await advance("10 seconds")
+    shared = inTurns()
+    for (const id of ["own", "shared"]) await jobs.send(id, "go", 1)
+    await advance("10 seconds")
+    assert.strictEqual((await jobs.get("own"))?.state, "completed")
+    assert.include(warnings.join(), "move its limiters")
+  })
+
   it.each([10_000, 600_000])(
     "retries before `finally`, with the job's attempts and pause of %d ms",
     async (backoff) => {

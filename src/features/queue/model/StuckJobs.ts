@@ -19,7 +19,8 @@ export const stuck = (expected: string, actual: string | undefined): Extract<Out
 })
 
 export const stuckInWords = ({ actual, expected }: Mismatch): string =>
-  `stuck: expected ${expected}, but got ${actual}; roll the code back, or put the change behind job.patched`
+  `stuck: expected ${expected}, but got ${actual}; roll the code back, or put the change behind job.patched. `
+  + "If the code is unchanged, move its limiters and timers into steps"
 
 /** Returns an end that servers below feature level 6 know, and that a full store accepts. */
 export const withoutStuck = (end: AttemptEnd, nowMs: number): AttemptEnd => {
