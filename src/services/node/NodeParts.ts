@@ -57,9 +57,9 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
   const snapshots = yield* SnapshotWork.make(base)
   const { compactor, disk } = snapshots
   const takeSnapshot = Effect.ignore(compactor.take)
-  const memory = heap && new MemoryKeeper({ ...base, subscriptions, takeSnapshot, compactor }, heap)
   const hashing = machine.stateHashing
   const comparisons = new Comparisons({ ...base, hashing })
+  const memory = heap && new MemoryKeeper({ ...base, subscriptions, takeSnapshot, compactor, comparisons }, heap)
   const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy() && memory?.hasSpareRoom !== false
   const notes = machine.nodeHooks?.hasFixedRules === true ? undefined : storage.checksumNotes
   const checksums = notes && new ChecksumKeeper({ ...base, notes, hashing, canCopy }, replayed)

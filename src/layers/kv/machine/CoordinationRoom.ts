@@ -36,6 +36,10 @@ export const sharedShare = 1 / 16
 const ownShare = 1 / 64
 const ownBytesMin = 256 << 10
 
+/** Returns the size of all coordination. */
+export const bytesIn = (state: State): number =>
+  [...areas].reduce((sum, area) => sum + state.areas.of(area), state.grants.size * grantBytes)
+
 export interface Need {
   readonly bytes: number
   readonly hasOwnRoom: boolean

@@ -51,7 +51,11 @@ export class Usage {
   /** The same for a full heap, in which all states may take `bytesMax`. */
   demandInHeap(command: Uint8Array, grows: (command: Uint8Array) => boolean, bytesMax: number): Demand {
     const need = this.#coordination(command, bytesMax)
-    if (need !== undefined) return need.hasOwnRoom ? "None" : "Reserve"
+    if (need !== undefined) {
+      // This share is counted, because other data can pass the heap's reserve between measurements.
+      const sharedBytes = CoordinationRoom.bytesIn(this.#store.state) + need.bytes
+      return need.hasOwnRoom || sharedBytes <= CoordinationRoom.sharedShare * bytesMax ? "None" : "Reserve"
+    }
     const demand = this.demandOf(command, grows)
     // Workers can join a queue however full the heap is, because they have room of their own.
     return demand === "Reserve" && this.#fitsReserves(command, 0) ? "None" : demand

@@ -15,6 +15,7 @@ import { visibleStatus } from "../../../../src/services/client/VisibleStatus.ts"
 import type { CommandContext } from "../../../../src/services/named-machines/PlainContext.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
+import { MemoryKeeper } from "../../../../src/services/node/memory/MemoryKeeper.ts"
 import { CurrentTeam } from "../../../../src/services/scheduling/Teams.ts"
 import { requestTo } from "../../../../src/services/StateMachine.ts"
 import { Storage } from "../../../../src/services/Storage.ts"
@@ -171,6 +172,34 @@ it.effect("keys that fill the heap are refused before locks", () =>
     yield* collect(800_000)
     assert.include(yield* refusal(put("b")), "for store (mostly plain keys)")
     yield* whileTimePasses(put("_titan/locks/report/1"))
+  }))
+
+it.effect("coordination keeps its share if a late measurement finds the reserve used up", () =>
+  Effect.gen(function*() {
+    const { collect, node } = yield* setup(KeyValueStore.layer, {}, 64_000_000)
+    const lock = (name: string) =>
+      KeyValueProtocol.wire.on(node).propose({ _tag: "Put", key: `_titan/locks/${name}/1`, value: new Uint8Array(4e5) })
+    yield* Effect.andThen(whileTimePasses(lock("a")), collect(60_000_000))
+    yield* whileTimePasses(lock("b"))
+    yield* refusal(lock("c"))
+  }))
+
+it.effect("a state is dropped only after a comparison has released it", () =>
+  Effect.gen(function*() {
+    let isHashing = true
+    const done: Array<string> = []
+    const keeper = new MemoryKeeper({
+      machine: { nodeHooks: { stateInHeap: { bytes: () => 900_000, drop: () => done.push("drop") } } },
+      compactor: { released: Effect.void },
+      comparisons: { holdsCopy: () => isHashing },
+      subscriptions: { pausedFor: (work: unknown) => work }
+    } as never, new FakeHeap())
+    yield* Effect.forkChild(keeper.withRoom(Effect.sync(() => done.push("read"))))
+    yield* TestClock.adjust(1000)
+    assert.isEmpty(done)
+    isHashing = false
+    yield* TestClock.adjust(100)
+    assert.deepStrictEqual(done, ["drop", "read"])
   }))
 
 it.effect.each([true, false])(
