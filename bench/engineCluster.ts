@@ -10,6 +10,7 @@ import * as Directory from "./directory.ts"
 import type { Place, Round } from "./engineServer.ts"
 
 export interface Cluster {
+  readonly pids: ReadonlyArray<number>
   /** Returns the calls per second of a round. */
   readonly run: (round: Round) => Effect.Effect<number, InvalidRound>
   /** Returns the answer of each server. */
@@ -52,7 +53,8 @@ export const startCluster = Effect.fnUntraced(function*(
       Effect.repeat({ until: (answer) => answer !== undefined, schedule: Schedule.spaced(100), times: 300 }),
       Effect.filterOrFail((answer) => answer !== undefined, () => new InvalidRound({ message: "no server leads" }))
     )
-  return { askAll, run, signal } satisfies Cluster
+  const pids = servers.flatMap(({ child }) => child.pid ?? [])
+  return { askAll, pids, run, signal } satisfies Cluster
 })
 
 const idOf = (address: string): string => `n${address.split(":")[1]}`

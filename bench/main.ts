@@ -37,6 +37,7 @@
  *   slower by 20 ms or 300 ms, or hangs, and the puts that fail
  * - `busy`: the elections of Titan and etcd beside 64 busy processes
  * - `idle`: the processor time of three processes without requests
+ * - `groups`: three processes with 1, 4 and 8 independent clusters, idle and busy
  * - `catch-up`: how fast a follower that was down catches up, and the effect on puts
  * - `coordination`: the cost of 10,000 watches and of 10,000 leases next to a full load of puts
  * - `leases`: the leader's processor time for leases, of one client and of many, at a fixed rate of
@@ -99,6 +100,7 @@ import * as Elections from "./elections.ts"
 import * as Entities from "./entities.ts"
 import * as Failover from "./failover.ts"
 import * as Footprint from "./footprint.ts"
+import * as Groups from "./groups.ts"
 import * as Http from "./http.ts"
 import * as Idle from "./idle.ts"
 import * as Import from "./import.ts"
@@ -230,6 +232,7 @@ const benches = {
   footprint: Footprint.bench(options),
   "slow-disk": SlowDisk.bench(options),
   busy: Busy.bench(options),
+  groups: Groups.bench(options),
   idle: Idle.bench(options),
   import: Import.bench({ ...options, megabytes: Number(flags.megabytes), nodes: Number(flags.nodes) }),
   "catch-up": CatchUp.bench(options),
