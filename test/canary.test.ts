@@ -17,12 +17,12 @@ import { root } from "./imports.ts"
 const sourceOf = ({ file }: Canary): string => readFileSync(join(root, file), "utf8")
 
 /**
- * The rules that are not implemented yet, out of thirty-six. A rule that enters the glossary
+ * The rules that are not implemented yet, out of thirty-six. A rule that enters the table
  * leaves this list and gets a canary.
  */
 const later: ReadonlyArray<string> = []
 
-const implemented = [...readFileSync(join(root, "docs/GLOSSARY.md"), "utf8").matchAll(/^\| ([VLMR]\d+) \|/gm)]
+const implemented = [...readFileSync(join(root, "docs/PROOF.md"), "utf8").matchAll(/^\| ([VLMR]\d+) \|/gm)]
   .flatMap(([, rule]) => rule ?? [])
 
 describe("the list of canaries", () => {
@@ -48,7 +48,7 @@ describe("the list of canaries", () => {
     assert.deepStrictEqual(files.filter((file) => !existsSync(join(root, file))), [])
   })
 
-  it("covers every rule of the glossary and of durability, and no rule that is not implemented", () => {
+  it("covers every rule of Raft and of durability, and no rule that is not implemented", () => {
     assert.isAtLeast(implemented.length, 23)
     const rules = new Set(canaries.map(({ rule }) => rule))
     const expected = [...implemented, "D1", "D2", "D3", "D4", "D5"]

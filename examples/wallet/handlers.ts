@@ -51,8 +51,6 @@ const V2 = Wallet.implement({
   Count: (accounts) => Result.succeed(HashMap.size(accounts))
 })
 
-// #region upgrade
 export const WalletLive = Machine.upgrade(V1, V2, {
   state: (accounts) => HashMap.map(accounts, (balance) => ({ balance, isFrozen: false }))
 })
-// #endregion

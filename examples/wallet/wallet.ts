@@ -32,11 +32,9 @@ export const WalletV1 = Machine.make("wallet", { commands: [Deposit, Withdraw], 
 
 const Freeze = Rpc.make("Freeze", { payload: { account, isFrozen: Schema.Boolean }, error: NoAccount })
 
-// #region version
 export const Wallet = Machine.make("wallet", {
   version: 2,
   previous: WalletV1,
   commands: [Deposit, Withdraw.setError(Schema.Union([NoAccount, Insufficient, Frozen])), Freeze],
   queries: [Balance, Count]
 })
-// #endregion

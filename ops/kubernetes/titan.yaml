@@ -105,7 +105,7 @@ spec:
             httpGet: { path: /readyz, port: https, scheme: HTTPS }
             periodSeconds: 5
           # Node's heap, which has all keys, may take half of the memory. Values need the rest:
-          # docs/explanation/limits.md
+          # docs/reference/limits.md
           resources:
             requests: { cpu: "1", memory: 2Gi }
             limits: { memory: 2Gi }

@@ -276,7 +276,7 @@ groups:
           severity: warning
         annotations:
           summary: "The limit {{ $labels.limit }} is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
-          action: "titan status says what to do. docs/explanation/limits.md says what happens beyond the limit."
+          action: "titan status says what to do. docs/reference/limits.md says what happens beyond the limit."
 
       - alert: TitanCertificateExpires
         expr: titan_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -18,7 +18,9 @@ const at = (path: string): URL => new URL(path, import.meta.url)
 
 // Copies the pages, because pages outside of this package would not find Vue.
 rmSync(at("../pages"), { recursive: true, force: true })
-for (const path of ["docs", "bench/README.md", "AGENTS.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"]) {
+for (
+  const path of ["docs", "decisions", "bench/README.md", "AGENTS.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"]
+) {
   cpSync(at(`../../${path}`), at(`../pages/${path}`), { recursive: true })
 }
 
@@ -38,7 +40,7 @@ const isPage = (href: string): boolean => /^(?:\w+:|#)/.test(href) || /\.(?:md|h
 const onSite = (href: string): string =>
   href
     .replace(/^(?:\.\.\/)*docs\//, "/")
-    .replace(/^(?:\.\.\/)+((?:AGENTS|CHANGELOG|CONTRIBUTING|SECURITY)\.md)/, "/$1")
+    .replace(/^(?:\.\.\/)+((?:AGENTS|CHANGELOG|CONTRIBUTING|SECURITY)\.md|decisions\/)/, "/$1")
     .replace(/^(?:\.\.\/)*bench\/README\.md/, "/bench.md")
     .replace("README.md", "index.md")
 
@@ -50,7 +52,7 @@ export default defineConfig({
   cleanUrls: false,
   rewrites: {
     "docs/README.md": "index.md",
-    "docs/decisions/README.md": "decisions/index.md",
+    "decisions/README.md": "decisions/index.md",
     "docs/:page(.*)": ":page",
     "bench/README.md": "bench.md"
   },
@@ -86,25 +88,19 @@ export default defineConfig({
     search: { provider: "local" },
     outline: [2, 3],
     nav: [
-      { text: "Quickstart", link: "/quickstart" },
+      { text: "Start", link: "/quickstart" },
       { text: "Operating", link: "/operations/deploy" },
       { text: "HTTP", link: "/reference/http" }
     ],
     sidebar: [
       group("The engine", [
-        ["Quickstart", "/quickstart"],
-        ["Your own state machine", "/tutorials/state-machine"],
-        ["Timers and live queries", "/tutorials/reservations"],
-        ["A machine of procedures", "/machine"],
-        ["In an Effect app", "/tutorials/service"],
-        ["Tests in simulated time", "/tutorials/testing"],
-        ["Tests under faults", "/tutorials/testing-faults"],
+        ["Start", "/quickstart"],
+        ["Your machine", "/machine"],
+        ["In an Effect app", "/app"],
+        ["Tests", "/testing"],
         ["Guarantees", "/guarantees"],
         ["How it works", "/ARCHITECTURE"],
-        ["How Titan is tested", "/PROOF"],
-        ["Change a machine", "/how-to/change-machines"],
-        ["Test a deployment", "/how-to/test-deployments"],
-        ["Your own Storage or Transport", "/how-to/own-layers"]
+        ["Change a machine", "/change-machines"]
       ]),
       group("Built on it", [
         ["Store and locks", "/features/store"],
@@ -113,7 +109,8 @@ export default defineConfig({
         ["SQL", "/features/sql"],
         ["Effect's services", "/features/effect-services"],
         ["Without Effect", "/features/promises"],
-        ["Other clients", "/features/other-clients"]
+        ["Other clients", "/features/other-clients"],
+        ["Your own Layers", "/features/own-layers"]
       ]),
       group("Operate a cluster", [
         ["Deploy", "/operations/deploy"],
@@ -123,10 +120,7 @@ export default defineConfig({
       ]),
       group("Reference", [
         ["State machines", "/reference/state-machines"],
-        ["Changes within a version", "/reference/schema-changes"],
-        ["Clients of state machines", "/reference/machine-clients"],
         ["Test clusters", "/reference/test-clusters"],
-        ["Simulated time", "/reference/simulated-time"],
         ["Settings", "/reference/settings"],
         ["Rules of commands", "/reference/cli"],
         ["All commands", "/api/commands"],
@@ -134,14 +128,13 @@ export default defineConfig({
         ["Errors", "/reference/errors"],
         ["Metrics", "/reference/metrics"],
         ["Files", "/reference/files"],
-        ["Limits and sizing", "/explanation/limits"]
+        ["Limits and sizing", "/reference/limits"]
       ]),
       { text: "TypeScript API", link: "/api/", items: apiGroups, collapsed: true },
       group("More", [
         ["Questions and answers", "/faq"],
-        ["Titan and others", "/comparison"],
-        ["Snapshots", "/explanation/snapshots"],
-        ["Log pointers", "/LOG_POINTERS"],
+        ["How Titan is tested", "/PROOF"],
+        ["Decisions", "/decisions/"],
         ["Glossary", "/GLOSSARY"],
         ["Benchmarks", "/bench"],
         ["Security", "/SECURITY"],

@@ -105,7 +105,7 @@ export interface Identity {
 
 /**
  * The disks that a server knows in its cluster. They are stored beside its log
- * (`docs/decisions/lost-disks.md`).
+ * (`decisions/lost-disks.md`).
  *
  * @category models
  * @since 0.1.0

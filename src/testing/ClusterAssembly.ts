@@ -370,6 +370,23 @@ export const layer = (
  * works in {@link layer}, {@link whileTimePasses} and `Simulation.checkService`. Without a test
  * cluster, it only runs `effect`.
  *
+ * A call that waits for the cluster meanwhile moves the clock no faster than real time, so a lock
+ * lasts as it does on a real server. `layer` first stands still for 250 ms, and `serveInMemory`
+ * gives requests their first 500 ms at once. `checkService` always stands still, and fails if a
+ * fiber waits four seconds for a promise outside of `realWork`.
+ *
+ * On Node, the clock detects the following work by itself, even in concurrent tests. It waits
+ * up to two real seconds, and then warns and ignores that work.
+ *
+ * - Files, DNS, compression and `node:crypto`, but not files and streams that are only open.
+ * - An HTTP request, until its response ends or the program stops reading it.
+ * - The answer on another socket, unless it stays silent for 250 ms outside of a callback.
+ * - A child process or worker thread, unless it is unreferenced or older than the cluster.
+ * - A fiber or job that waits for real work that it has begun.
+ * - Short real timers of a server in the process, while it owes an answer.
+ * - Outside of `adjust`, timers of under a second that feed a Node stream, or that begin while a
+ *   transaction of `begin` has the write lock.
+ *
  * **Example** (A time limit doesn't overtake real work)
  *
  * ```ts

@@ -48,7 +48,7 @@ import { canaries as votes } from "./canaries-votes.ts"
 interface Substitution {
   readonly id: string
   /**
-   * A rule from the table in docs/GLOSSARY.md. `canaries-driver.ts`, `-connections`, `-limits` and
+   * A rule from the table in docs/PROOF.md. `canaries-driver.ts`, `-connections`, `-limits` and
    * `-access` use D1 to D5 and names for the guarantees of the driver.
    */
   readonly rule: string

@@ -12,10 +12,11 @@
  * | `… file=NAME` | a file that the reader saves under this name; for TypeScript see `TypeScriptExamples.ts` |
  *
  * The line `<!-- shell: NAME -->` starts a new shell in an empty directory. With `long` after the
- * name, CI leaves its commands to the long checks.
+ * name, CI leaves its commands to the long checks. After `<!-- files: PAGE -->`, the directory
+ * also has the files of that page.
  */
 import { readdirSync, readFileSync } from "node:fs"
-import { join, resolve } from "node:path"
+import { dirname, join, resolve } from "node:path"
 
 export const root = resolve(import.meta.dirname, "../..")
 
@@ -68,7 +69,9 @@ export const walkthroughsOf = ({ path, text: whole }: Page): ReadonlyArray<Walkt
     const [, name = "", long] = /^<!-- shell: (\S+)( long)? -->/.exec(part) ?? []
     // Empty lines replace the earlier parts, so that fences keep their line numbers.
     const text = whole.slice(0, whole.indexOf(part)).replaceAll(/.+/g, "") + part
-    return { path, text, fences: fencesOf(text), name, isLong: long !== undefined }
+    const earlier = /^<!-- files: (\S+) -->$/m.exec(part)?.[1]
+    const saved = earlier === undefined ? [] : pageOf(join(dirname(path), earlier)).fences.filter(isFile)
+    return { path, text, fences: [...saved, ...fencesOf(text)], name, isLong: long !== undefined }
   })
 
 /** Returns the value of a mark such as `file=counter.ts`. */

@@ -11,7 +11,7 @@
  * | `ts file=counter.ts` | a file that the reader saves: type-checked, imported by other blocks, and run by the page's commands |
  * | `ts shows=examples/counter.ts` | an exact copy of this project file; `#part` selects the lines between `// #region part` and `// #endregion` |
  *
- * A page that uses the files of another page names it: `<!-- files: state-machine.md -->`. A block
+ * A page that uses the files of another page names it: `<!-- files: machine.md -->`. A block
  * that equals a whole file in `examples/` counts as `shows=`; those files have their own tests. A
  * line may state its value: `await total // => 5` fails if the value differs.
  */

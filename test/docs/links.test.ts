@@ -1,4 +1,4 @@
-/** Parses every page, and checks its fences, links and anchors. */
+/** Parses every page, and checks its fences, links, anchors and versions. */
 import { assert, describe, it } from "@effect/vitest"
 import { lexer, type Token, walkTokens } from "marked"
 import { existsSync } from "node:fs"
@@ -70,17 +70,31 @@ describe("links", () => {
 
   it("in messages, alerts and comments do so too", () => {
     const links = files.filter((file) => /^(?:src\/|ops\/|examples\/|Dockerfile|compose)/.test(file))
-      .flatMap((file) => (read(file).match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []).map((to) => ({ file, to })))
+      .flatMap((file) =>
+        (read(file).match(/\b(?:docs|decisions)\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []).map((to) => ({ file, to }))
+      )
     assert.isAbove(links.length, 30)
     assertNone(links.flatMap(({ file, to }) => problemsOf(file, to)))
   })
 
   it("in the index and in the site's navigation lead to every page of the manual", () => {
-    // The decisions have their own index.
-    const manual = pages.filter((page) => /^docs\/(?!decisions\/|README)/.test(page))
+    const manual = pages.filter((page) => /^docs\/(?!README)/.test(page))
     assert.include(manual, "docs/guarantees.md")
     assert.includeMembers([...targetsOf("docs/README.md")], manual)
     const navigation = read("site/.vitepress/config.ts")
     assertNone(manual.filter((page) => !navigation.includes(`"${page.slice("docs".length, -".md".length)}"`)))
+  })
+})
+
+describe("the manual", () => {
+  const manual = pages.filter((page) => /^(?:docs\/|README|AGENTS)/.test(page))
+  const pagesWith = (pattern: RegExp): ReadonlyArray<string> => manual.filter((page) => pattern.test(read(page)))
+
+  it("has the required versions only on its first page", () => {
+    assert.deepStrictEqual(pagesWith(/Node 22\.\d|Node 24 from|effect@\d/), ["docs/quickstart.md"])
+  })
+
+  it("has the numbers of feature levels only on the page about upgrades", () => {
+    assert.deepStrictEqual(pagesWith(/\blevel \d/), ["docs/operations/change.md"])
   })
 })

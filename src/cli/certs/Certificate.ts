@@ -1,7 +1,7 @@
 /**
  * Creates X.509 v3 certificates (RFC 5280) for clusters that have no other CA: ECDSA with P-256 and
  * SHA-256. Node can read certificates but not create them. This module needs one page, whereas a
- * general library has some twenty packages (docs/decisions/who-may-talk.md).
+ * general library has some twenty packages (decisions/who-may-talk.md).
  */
 import {
   createHash,

@@ -4,7 +4,7 @@
  * server, so servers of one cluster may use either transport.
  *
  * `titan serve` uses it by default. It saves the work of RPC, Schema and WebSockets for each
- * message (`docs/decisions/peer-transport.md` has figures), but no tool other than Titan can
+ * message (`decisions/peer-transport.md` has figures), but no tool other than Titan can
  * read it.
  *
  * @since 0.1.0

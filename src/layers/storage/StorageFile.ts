@@ -15,7 +15,7 @@
  * - `SnapshotReading.ts`, `SnapshotBlocks.ts`: reading a snapshot, or only parts of it
  * - `pages/`: the pages of databases, which snapshots share
  *
- * The reasons for this design are in `docs/decisions/write-ahead-log.md`, `snapshots.md`
+ * The reasons for this design are in `decisions/write-ahead-log.md`, `snapshots.md`
  * and `lost-disks.md`.
  *
  * @since 0.1.0

@@ -1,5 +1,5 @@
 /**
- * The words and the advice for the limits of a server. `docs/explanation/limits.md` says what
+ * The words and the advice for the limits of a server. `docs/reference/limits.md` says what
  * happens beyond them. `titan status`, `titan doctor` and the log warn at the same shares.
  */
 import {
@@ -150,7 +150,7 @@ const quota = (part: string): Kind => ({
 })
 
 /** A limit that only a later version knows. */
-const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/explanation/limits.md" })
+const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/reference/limits.md" })
 
 /** Returns the name of the SQL database, if this is the limit of one. */
 export const databaseLimitedBy = ({ name }: Limit): string | undefined => /^sql\.(.+)-bytes$/.exec(name)?.[1]

@@ -1,6 +1,6 @@
 /**
  * The server's end of a connection of HTTP/2 (RFC 9113).
- * `docs/decisions/http2.md` says why it is not Node's.
+ * `decisions/http2.md` says why it is not Node's.
  *
  * There is no server push, and priorities are ignored, as in most servers.
  */

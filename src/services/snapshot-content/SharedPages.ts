@@ -1,6 +1,6 @@
 /**
  * The interfaces of a storage whose snapshots share the pages of databases
- * (`docs/decisions/shared-pages.md`). The bytes of a snapshot are the same with any storage.
+ * (`decisions/shared-pages.md`). The bytes of a snapshot are the same with any storage.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -5,7 +5,7 @@
  * - as far as a request to the cluster needs, and otherwise
  * - up to `patienceMs` after the test has last run or written anything.
  *
- * It waits for the program's real work, as docs/reference/simulated-time.md says. Fibers run in the
+ * It waits for the program's real work, as docs/reference/test-clusters.md says. Fibers run in the
  * order in which they became ready, so a run repeats exactly.
  */
 import type * as Clock from "effect/Clock"

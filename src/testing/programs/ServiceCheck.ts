@@ -69,10 +69,24 @@ export interface ServiceOptions extends TestedLayers {
   readonly faultyMs?: number
   /**
    * The simulated time between the last request and the rules, in milliseconds. Default 60,000.
-   * Both times pass step by step, so each is at most an hour.
+   * Both times pass step by step, so each is at most an hour. Keep it above the `ttl` of workers
+   * and leaders, so that a killed one is replaced in time.
    */
   readonly settleMs?: number
-  /** The kinds of faults that a seed chooses from. Default: all. */
+  /**
+   * The kinds of faults that a seed chooses from. Default: all. These wait for an action of the
+   * service:
+   *
+   * - `PauseHolder`, `CutHolder`: the holder of a lock, job or lease is away for longer than its
+   *   `ttl`, which lengthens the run. No fault outlasts a `ttl` above an hour, or a key's lease
+   *   above five minutes.
+   * - `PauseAfterRead`, `PauseAfterWrite`: other programs act between two calls.
+   * - `LoseAnswer`, `LateWrite`: a write takes effect before or after its call fails.
+   * - `LagFollower`: a follower is seconds behind.
+   * - `KillScheduled`: a program dies in the run of a rare schedule, such as a nightly one. Each
+   *   seed runs a second time for that, shortly before the job is due. To test the job's next run
+   *   too, schedule it every minute.
+   */
   readonly kinds?: ReadonlyArray<typeof kinds[number]>
   /** Keeps only the faults with these numbers, as a failure lists them. */
   readonly keep?: ReadonlyArray<number>

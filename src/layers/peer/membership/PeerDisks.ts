@@ -6,7 +6,7 @@
  * another disk under the same name does not know its promises, and could help to elect a leader
  * that lacks an entry that the server once acknowledged. So each server remembers, durably and
  * before any message of a member counts, with which disk it first met the member. It talks to no
- * other disk under that name (`docs/decisions/lost-disks.md`).
+ * other disk under that name (`decisions/lost-disks.md`).
  *
  * Any process can call under an id, but only one answers at its address. So while this server is
  * new itself, the disk of a new caller is tentative until it is reached there. Otherwise a second

@@ -27,7 +27,7 @@ import * as Rehearsal from "./Rehearsal.ts"
 import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
 
 const keepCommands =
-  `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or declare the change with upgrade (docs/how-to/change-machines.md). Or ${CommandGuard.replaceCommands}`
+  `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or declare the change with upgrade (docs/change-machines.md). Or ${CommandGuard.replaceCommands}`
 
 /** Lists the commands of clients that follow the snapshot and can be checked. */
 function* unappliedIn(

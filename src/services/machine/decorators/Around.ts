@@ -50,6 +50,27 @@ const decorated = (machine: Service, { apply, query, restore, snapshot }: Around
  * Adds tracing, metrics or logging to a state machine, which keeps all its checks and optional
  * members.
  *
+ * **Gotchas**
+ *
+ * A wrapper of the form `{ ...machine, apply }` may also change commands, for example to unpack
+ * them. Titan then checks the bytes that reach the inner `apply`:
+ *
+ * - After an incompatible change of the schema, a starting server passes the doubtful commands to
+ *   the wrapper twice, and interrupts it before the inner `apply`. If that changes the wrapper's
+ *   state, the server refuses to start. So put side effects after the inner `apply`.
+ * - The wrapper may convert a field to another type, if the old schema can't read the result. Titan
+ *   can verify this for structs, arrays, tagged unions and primitive values. Otherwise it refuses,
+ *   so keep the old form in the schema.
+ * - Titan's own entries, such as those that fire timers, skip the wrapper.
+ * - `levels` and `roles` see the bytes that the client sent, so they don't work with packed
+ *   commands.
+ * - At version 1, the schemas of clients are not compared with the server's if your own code
+ *   handles the bytes, on either side. From version 2 on, requests must reach the node unchanged.
+ *
+ * A wrapper without `...machine` has no `levels`, and refuses subscriptions if it replaces `query`.
+ * It can also lose the checks, timers and comparisons; the machine then logs a warning at its first
+ * command.
+ *
  * **Example** (A span for each batch of commands)
  *
  * ```ts

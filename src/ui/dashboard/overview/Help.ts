@@ -76,7 +76,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     meaning:
       "Limits keep a server from running out of memory or disk. Beyond a limit, it refuses requests, or its process ends.",
     steps: [],
-    page: "docs/explanation/limits.md"
+    page: "docs/reference/limits.md"
   },
   certificates: {
     title: "A certificate expires, or is not trusted",
