@@ -39,6 +39,15 @@ describe("state machines beside the store", () => {
       assert.strictEqual(yield* whileTimePasses(orders.propose({ add: 4 })), 7)
     }))
 
+  it.effect("need their name, unlike a machine that runs alone, and the error says so", () =>
+    Effect.gen(function*() {
+      for (const [program, name] of [[both, undefined], [Counter.layer, "orders"]] as const) {
+        const { cluster } = yield* clusterOf(program)
+        const { message } = yield* failureOf(Counter.on(cluster.client, name).propose({ add: 1 }))
+        assert.include(message, "Check the machine's name")
+      }
+    }))
+
   it.effect("reach a new server as part of a snapshot", () =>
     Effect.gen(function*() {
       const { cluster, totalAt } = yield* clusterOf(both)
