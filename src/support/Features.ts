@@ -25,6 +25,8 @@ export const firstLevel = {
   machineVersions: 6,
   /** Servers note checksums of results and states. Earlier versions would leave them outdated. */
   checkedReplays: 6,
+  /** Snapshots keep the values that Effect's schemas would round (`state/PreciseValues.ts`). */
+  preciseValues: 7,
 
   // The key-value store
 

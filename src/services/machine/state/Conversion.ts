@@ -46,6 +46,12 @@ export interface Run {
   unfit: number
   /** True once a time needs format 4 (`Times.ts`). */
   hasIrregularTimes?: boolean
+  /** True once a value needs format 5 (`PreciseValues.ts`). */
+  hasPreciseValues?: boolean
+  /** Describes the first value of which only the encoded form is stored. */
+  inexact?: string
+  /** True if the JSON of an instance has a bigint as text. Otherwise a bigint fails the run. */
+  readonly isLenient?: boolean
 }
 
 /** Converts a declared type that has no parts. */

@@ -27,6 +27,7 @@ import {
   type Work
 } from "./Conversion.ts"
 import { isCollection, isContainer, typeOf } from "./Declarations.ts"
+import * as PreciseValues from "./PreciseValues.ts"
 import * as RawValues from "./RawValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import { Box, KeyLists } from "./Tree.ts"
@@ -78,15 +79,15 @@ const mayBeUnreadable = (ast: SchemaAST.AST): boolean =>
   (ast.encoding !== undefined && !RawValues.isClass(ast)) || ast._tag === "ObjectKeyword" || typeOf(ast) === "TimeZone"
 
 /** Converts a value as a whole. */
-const whole = (form: "Ordered" | "Exact" | "Sorted", ast: SchemaAST.AST): Convert => {
-  const write = strict[form].of(ast)
-  const readsBack = form !== "Sorted" && allParts(ast).some(mayBeUnreadable)
+const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict.Reading): Convert => {
+  const write = writing.of(ast)
+  const readsBack = !writing.isSorted && allParts(ast).some(mayBeUnreadable)
   const slowly = inSlices(function*(value, run) {
     try {
       const tree = yield* attempt(write, value, run)
       if (!readsBack || tree instanceof Refusal) return tree
       // The tree shares parts with the state, and a transformation may change its input.
-      const copy = yield* attempt(strict.Reading.of(ast), yield* copyOf(tree), { ...run })
+      const copy = yield* attempt(reading.of(ast), yield* copyOf(tree), { ...run })
       return copy instanceof Refusal ? copy : tree
     } catch (cause) {
       return refusalFor(cause)
@@ -119,8 +120,8 @@ const orElse = (convert: Convert, otherwise: Convert): Convert => {
   }
 }
 
-const checking: SchemaCompiler.Around = (ast, convert) => {
-  const checked = takesUnfitParts(ast) ? convert : whole("Exact", ast)
+const checking = (writing: Compiler, reading?: Compiler): SchemaCompiler.Around => (ast, convert) => {
+  const checked = takesUnfitParts(ast) ? convert : whole(writing, ast, reading)
   // A record would take a map for an empty object.
   return ast._tag === "Objects"
     ? (value, run) => isCollection(value) ? expected("object") : checked(value, run)
@@ -128,7 +129,7 @@ const checking: SchemaCompiler.Around = (ast, convert) => {
 }
 
 /** Refuses the first unfit part of a state. */
-export const checker: Compiler = SchemaCompiler.make("Exact", checking)
+export const checker: Compiler = SchemaCompiler.make("Exact", checking(strict.Exact))
 
 /**
  * An unfit object may have properties outside its schema, which a restarted server has lost before.
@@ -137,21 +138,26 @@ export const checker: Compiler = SchemaCompiler.make("Exact", checking)
  */
 export const sorter: Compiler = SchemaCompiler.make("Sorted", (ast, convert) =>
   orElse(
-    takesUnfitParts(ast) || RawValues.isClass(ast) ? convert : whole("Sorted", ast),
+    takesUnfitParts(ast) || RawValues.isClass(ast) ? convert : whole(strict.Sorted, ast),
     (value) => new Box(unfitType, typeof value === "object" ? null : value)
   ))
 
-export const writer = (root: SchemaAST.AST): Compiler =>
+export const writer = (root: SchemaAST.AST, checked: SchemaCompiler.Around = checking(strict.Exact)): Compiler =>
   SchemaCompiler.make("Exact", (ast, convert) => {
     let raw: Convert | undefined
     let fingerprint: number | undefined
     const unfit = inSlices(function*(value, run) {
-      raw ??= RawValues.writer(ast, root, (declared) => whole("Ordered", declared))
+      raw ??= RawValues.writer(ast, root, (declared) => whole(strict.Ordered, declared))
       fingerprint ??= fingerprintOf(ast)
       return new Box(unfitType, [fingerprint, yield* attempt(raw, value, run)])
     })
-    return orElse(checking(ast, convert), unfit)
+    return orElse(checked(ast, convert), unfit)
   })
+
+export const preciseWriter = (root: SchemaAST.AST): Compiler => {
+  const reading = SchemaCompiler.make("Reading", PreciseValues.reading(root))
+  return writer(root, checking(PreciseValues.writer("Exact", root), reading))
+}
 
 const schemaChanged = "This part was stored although its schema refused it, and that schema has changed. "
   + "With the earlier schema, correct the value by a command, and take snapshots on all servers"
@@ -163,8 +169,10 @@ function* fits(ast: SchemaAST.AST, value: unknown, run: Run): Work<boolean> {
   return !((yield* attempt(checker.of(ast), value, trial)) instanceof Refusal) && trial.dropped === 0
 }
 
-export const reader = (root: SchemaAST.AST): Compiler =>
-  SchemaCompiler.make("Reading", (ast, convert) => {
+export const reader = (root: SchemaAST.AST): Compiler => {
+  const precisely = PreciseValues.reading(root)
+  return SchemaCompiler.make("Reading", (ast, plain) => {
+    const convert = precisely(ast, plain)
     let raw: Convert | undefined
     let fingerprint: number | undefined
     const unfit = inSlices(function*(content, run) {
@@ -178,3 +186,4 @@ export const reader = (root: SchemaAST.AST): Compiler =>
     })
     return (tree, run) => tree instanceof Box && tree.type === unfitType ? unfit(tree.value, run) : convert(tree, run)
   })
+}

@@ -6,6 +6,7 @@
  *         | "\0tree 2" · tree       with unfit parts, from `firstLevel.exactStates` on
  *         | "\0tree 3" · tree       also with marked defaults, from the same level on
  *         | "\0tree 4" · tree       also with irregular times; see `Times.ts`
+ *         | "\0tree 5" · tree       also with precise values, from `firstLevel.preciseValues` on
  *         | whole state             see `legacy/WholeState.ts`
  * ```
  */
@@ -23,6 +24,7 @@ import * as DeepJson from "../json/DeepJson.ts"
 import * as WholeState from "../legacy/WholeState.ts"
 import { attempt, type Compiler, complete, Refusal, type Run } from "./Conversion.ts"
 import * as ExactState from "./ExactState.ts"
+import * as PreciseValues from "./PreciseValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import { Box, jsonType, KeyLists } from "./Tree.ts"
 import { TreeReader } from "./TreeReader.ts"
@@ -34,11 +36,15 @@ import * as TreeWriter from "./TreeWriter.ts"
  * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
  * - `Exact` is `Ordered`, but also takes a state that its schema refuses (`ExactState.ts`).
  * - `Marked` is `Exact` for snapshots: it marks fields that have their defaults (`Defaults.ts`).
+ * - `Lenient` is `Exact`, but also takes a bigint in an untyped instance. Hashes use it, because
+ *   a server may have values that an earlier snapshot has rounded.
+ * - `Precise` is `Lenient` for snapshots: it marks defaults, and has `PreciseValues.ts`.
+ * - `Audited` is `Ordered` with precise values, for the checks in tests.
  * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`. An
  *   optional field that is `undefined` counts as absent.
  * - `Unordered` is `Sorted`, but also sorts the keys of a plain object's JSON.
  */
-export type Form = "Whole" | "Ordered" | "Exact" | "Marked" | "Sorted" | "Unordered"
+export type Form = "Whole" | "Ordered" | "Exact" | "Marked" | "Lenient" | "Precise" | "Audited" | "Sorted" | "Unordered"
 
 /** Learns whether a state that was written or read as a tree fits its schema. */
 export type Observer = (found: UnfitState | undefined) => Effect.Effect<void>
@@ -64,21 +70,30 @@ const defaultsMark = new TextEncoder().encode("\0tree 3")
 
 const timesMark = new TextEncoder().encode("\0tree 4")
 
+const preciseMark = new TextEncoder().encode("\0tree 5")
+
+export const snapshotForm = (form: Form): Form => form === "Lenient" ? "Precise" : form === "Exact" ? "Marked" : form
+
 export const hasIrregularTimes = (bytes: Uint8Array): boolean => timesMark.every((byte, i) => bytes[i] === byte)
 
-const markFor = ({ defaults = 0, hasIrregularTimes = false, unfit }: Run): Uint8Array => {
+const markFor = ({ defaults = 0, hasIrregularTimes = false, hasPreciseValues = false, unfit }: Run): Uint8Array => {
+  if (hasPreciseValues) return preciseMark
   if (hasIrregularTimes) return timesMark
   return defaults > 0 ? defaultsMark : unfit > 0 ? unfitMark : mark
 }
 
 const hasMark = (bytes: Uint8Array): boolean =>
-  [mark, unfitMark, defaultsMark, timesMark].some((one) => one.every((byte, i) => bytes[i] === byte))
+  [mark, unfitMark, defaultsMark, timesMark, preciseMark].some((one) => one.every((byte, i) => bytes[i] === byte))
 
 const pieceBytes = 64 << 10
 
 const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), lists, dropped: 0, lost: 0, unfit: 0 })
 
-const beginWriting = (form: Form): Run => form === "Marked" ? { ...begin(), defaults: 0 } : begin()
+const beginWriting = (form: Form): Run => ({
+  ...begin(),
+  ...(form === "Marked" || form === "Precise") && { defaults: 0 },
+  isLenient: form === "Lenient" || form === "Precise" || form === "Audited"
+})
 
 const jsonSorter: Compiler = { ...ExactState.sorter }
 
@@ -87,7 +102,12 @@ function* writing(schema: Schema.Constraint, state: unknown, writer: Compiler, r
   const isJson = isJsonText(schema)
   const tree = isJson ? new Box(jsonType, state) : yield* complete(writer.of(schema.ast), state, run)
   if (!writer.isSorted) yield markFor(run).slice()
-  yield* TreeWriter.pieces(tree, run.lists, writer.isSorted && (!isJson || writer === jsonSorter))
+  yield* TreeWriter.pieces(
+    tree,
+    run.lists,
+    writer.isSorted && (!isJson || writer === jsonSorter),
+    run.isLenient === true && !isJson
+  )
 }
 
 /** Returns equal bytes for JSON values that differ only in the order of their keys. */
@@ -109,6 +129,14 @@ function* finding(
   return { problem: problems.map(inOneLine).join("; "), isStorable: failure === undefined }
 }
 
+const inexact = "a snapshot keeps only the encoded form of a value, so a restarted server may have another state: "
+  + "give the value a schema of its own, or store plain data"
+
+const warnIfInexact = (run: Run): Effect.Effect<void> =>
+  run.inexact === undefined
+    ? Effect.void
+    : Effect.annotateLogs(Effect.logWarning(inexact), { problem: inOneLine(run.inexact) })
+
 const writeTree = (
   schema: Schema.Constraint,
   state: unknown,
@@ -122,7 +150,7 @@ const writeTree = (
     Stream.tap(() => Effect.yieldNow),
     Stream.filter(Predicate.isUint8Array),
     Stream.tapCause((cause) => Cause.hasDies(cause) ? report(Reply.describe(Cause.squash(cause))) : Effect.void),
-    Stream.onEnd(Effect.suspend(() => report()))
+    Stream.onEnd(Effect.suspend(() => Effect.andThen(warnIfInexact(run), report())))
   )
 }
 
@@ -172,6 +200,9 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
     Ordered: SchemaCompiler.strict.Ordered,
     Exact: exact,
     Marked: exact,
+    Lenient: exact,
+    Precise: ExactState.preciseWriter(schema.ast),
+    Audited: PreciseValues.writer("Ordered", schema.ast),
     Sorted: ExactState.sorter,
     Unordered: jsonSorter
   }

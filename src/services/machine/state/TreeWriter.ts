@@ -23,27 +23,31 @@ interface Open {
 
 const isData = (value: object): boolean => isPlain(value) && typeof (value as Properties)["toJSON"] !== "function"
 
+const bigIntAsText = (_: string, value: unknown): unknown => typeof value === "bigint" ? String(value) : value
+
 /** Returns what `JSON.stringify` would write in place of a value, without visiting plain parts. */
-const asJson = (given: unknown): unknown => {
+const asJson = (given: unknown, isLenient: boolean): unknown => {
   if (typeof given === "number") return Number.isFinite(given) ? given + 0 : null
   if (typeof given === "function" || typeof given === "symbol") return undefined
   if (typeof given !== "object" || given === null) return given
   const value = settled(given)
-  return isData(value) ? value : JSON.parse(JSON.stringify(value) ?? "null")
+  return isData(value) ? value : JSON.parse(JSON.stringify(value, isLenient ? bigIntAsText : undefined) ?? "null")
 }
 
 class Writer {
   readonly #lists: KeyLists
   readonly #isSorted: boolean
+  readonly #isLenient: boolean
   readonly #open: Array<Open> = []
   readonly #names = new Map<string, number>()
   #tokens: Array<Token> = []
   #bytes: Array<Uint8Array> = []
   #size = 0
 
-  constructor(lists: KeyLists, isSorted: boolean) {
+  constructor(lists: KeyLists, isSorted: boolean, isLenient: boolean) {
     this.#lists = lists
     this.#isSorted = isSorted
+    this.#isLenient = isLenient
   }
 
   #text(text: string): void {
@@ -81,7 +85,7 @@ class Writer {
       const keys = this.#lists.take(value)
       const isBare = !isJson && !this.#isSorted && Object.getPrototypeOf(value) === null
       this.#begin(isBare ? Code.ObjectWithoutPrototype : Code.Object, value, keys.length, isJson, keys)
-    } else this.#value(asJson(value), true)
+    } else this.#value(asJson(value, this.#isLenient), true)
   }
 
   #value(value: unknown, isJson: boolean): void {
@@ -108,7 +112,7 @@ class Writer {
 
   #property({ isJson, length, value }: Open, key: string): void {
     const given = (value as Properties)[key]
-    const part = isJson ? asJson(given) : given
+    const part = isJson ? asJson(given, this.#isLenient) : given
     if (isJson && part === undefined) return
     if (length <= fieldsMax && !this.#isSorted) this.#name(key)
     else this.#text(key)
@@ -124,7 +128,7 @@ class Writer {
       if (!(value instanceof Uint8Array)) this.#tokens.push(Code.End)
     } else if (keys !== undefined) this.#property(top, keys[at] as string)
     else if (Array.isArray(value)) {
-      if (isJson) this.#value(asJson(value[at]), true)
+      if (isJson) this.#value(asJson(value[at], this.#isLenient), true)
       else if (at in value || this.#isSorted) this.#value(value[at], false)
       else this.#tokens.push(Code.Hole)
     } else {
@@ -166,5 +170,5 @@ export const gathered = (slices: Iterable<unknown>): Uint8Array =>
   Bytes.concat(Array.from(slices).filter((slice) => slice instanceof Uint8Array))
 
 /** Each `yield` ends a slice, and most of them give a piece. */
-export const pieces = (tree: unknown, lists: KeyLists, isSorted: boolean): Iterable<unknown> =>
-  new Writer(lists, isSorted).pieces(tree)
+export const pieces = (tree: unknown, lists: KeyLists, isSorted: boolean, isLenient = false): Iterable<unknown> =>
+  new Writer(lists, isSorted, isLenient).pieces(tree)

@@ -131,7 +131,7 @@ export const make = (definition: Definition, history: EventHistory): Version => 
         { isFullFor: TypedGrowth.overBytes("isFullFor", codecs.command, (one) => isFullFor(one, held.state)) })
     },
     audit: (report, observe, cluster = {}) => {
-      const state = { encode: (value: unknown) => content.encode(value, "Ordered"), decode: content.decode }
+      const state = { encode: (value: unknown) => content.encode(value, "Audited"), decode: content.decode }
       held.audit = new Audit({ state, result: codecs.result }, report, KnownOutcomes.of(cluster, reducer.apply))
       held.state = held.audit.copyOf(held.state)
       held.observe = observe

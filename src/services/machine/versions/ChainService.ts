@@ -110,6 +110,7 @@ export const make = (chain: Chain): Service => {
         for (const { held } of all) {
           held.hasLevel = level >= firstLevel.ownMachines
           if (held.hasLevel) held.form = level >= firstLevel.exactStates ? "Exact" : "Ordered"
+          if (level >= firstLevel.preciseValues) held.form = "Lenient"
           if (level >= firstLevel.checkedReplays) held.results ??= new ResultSum()
         }
         if (running.current.held.hasLevel) history.advance(index)

@@ -13,6 +13,7 @@ import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
 import type { Trial } from "../interface/UpgradeHooks.ts"
+import { snapshotForm } from "../state/StateContent.ts"
 import { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { Chain } from "../typed/Definition.ts"
 import * as ReducerMachine from "../typed/ReducerMachine.ts"
@@ -193,7 +194,7 @@ export class RunningVersion {
     const { definition: { content }, held, timers } = this.current
     const parts = [timers, this.history]
     if (this.#isMissing) return ReducerContent.write(parts, Stream.empty, notBegun)
-    const state = content.write(held.state, held.form === "Exact" ? "Marked" : held.form, held.unfit.observe)
+    const state = content.write(held.state, snapshotForm(held.form), held.unfit.observe)
     return held.hasLevel || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state
   })
 

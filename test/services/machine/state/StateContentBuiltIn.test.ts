@@ -22,12 +22,15 @@ const contentOf = (value: unknown): unknown => {
 }
 
 /** Returns each value with its copy from a snapshot. Servers also hash such a copy. */
-const restored = (schema: AnySchema): ReadonlyArray<readonly [unknown, unknown]> => {
+const restored = (
+  schema: AnySchema,
+  form: StateContent.Form = "Marked"
+): ReadonlyArray<readonly [unknown, unknown]> => {
   const { decode, encode } = StateContent.make(schema)
   const values = valuesOf(schema, seed)
   assert.isNotEmpty(values)
   return values.map((value) => {
-    const copy = decode(encode(value, "Marked"))
+    const copy = decode(encode(value, form))
     assert.isNotEmpty(encode(copy, "Unordered"))
     return [value, copy]
   })
@@ -51,6 +54,18 @@ describe("Effect's built-in schemas", () => {
   it.each(lossy)("restore a valid value of %s", (name) => {
     for (const [, copy] of restored(schemaOf(name))) assert.isTrue(Schema.is(schemaOf(name))(copy))
   })
+
+  const inexact = new Set(["ErrorInstance", "JsonFromUrlParamsField", "UnknownFromJsonString"])
+
+  it.each([...exact, ...lossy, ...Object.keys(constructed)].filter((name) => !inexact.has(name)))(
+    "keep %s precisely",
+    (name) => {
+      for (const [value, copy] of restored(schemaOf(name), "Precise")) {
+        if (value instanceof Error || value instanceof RegExp) continue
+        expect(contentOf(copy)).toStrictEqual(contentOf(value))
+      }
+    }
+  )
 
   it.each(refused)("refuse %s before any command", (name) => {
     assert.throws(() => StateContent.make(schemaOf(name)), /has no toCodecJson|not uniquely identifiable/)

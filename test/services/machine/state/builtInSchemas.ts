@@ -29,7 +29,7 @@ export const exact = words(`
   Uint8ArrayFromBase64Url Uint8ArrayFromHex Undefined UnixPathAddressFromString UrlParams
 `)
 
-/** Effect's encoding defines what these schemas keep. */
+/** Effect's encoding changes some values of these schemas (`PreciseValues.ts`). */
 export const lossy = words(`
   Any BigDecimalFromString DateTimeUtcFromDate DateTimeUtcFromHttpDate DateTimeUtcFromString
   DateTimeZonedFromString Defect DurationFromIsoString DurationFromMillis DurationFromNanos ErrorInstance
