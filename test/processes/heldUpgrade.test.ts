@@ -17,7 +17,7 @@ import { temporaryDirectory } from "./withCluster.ts"
 
 const ids = ["n1", "n2", "n3"]
 
-/** Both optional fields are written or hashed otherwise than by the release. */
+/** Both optional fields are written or hashed otherwise than by 0.3.0. */
 const Order = Schema.Struct({
   item: Schema.String,
   note: Schema.optional(Schema.String),

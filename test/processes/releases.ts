@@ -44,7 +44,9 @@ export const withStatements: Release = releaseAt("0.2.0 with databases", 3, "c7e
 
 export const withPages: Release = releaseAt("0.2.0 with pages", 4, "bccb7410af820c666f9e3256df46dcdd6080b527")
 
-export const latest: Release = releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c3802865c99fd1dfd62f")
+const withOwnMachines: Release = releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c3802865c99fd1dfd62f")
+
+export const latest: Release = releaseAt("0.4.0", 6, "54282f861ee530cd954456485898e1b14bda2402")
 
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
@@ -53,6 +55,7 @@ export const releases: ReadonlyArray<Release> = [
   releaseAt("0.2.0", 2, "9108b42b9cb721176c05506a212445747cde328f"),
   withStatements,
   withPages,
+  withOwnMachines,
   latest
 ]
 

@@ -14,7 +14,7 @@ export const loadOne = async (release: Release): Promise<Version> => {
   if (release.level === 1) return version
   if (release.level > 2) {
     if (release.level === 3) countJobs((await moduleAt("layers/effect/queue/QueueAccess.js")).operationsOf)
-    else countJobs((await moduleAt("services/TestHooks.js")).none.serial)
+    else countJobs((await moduleAt(`services/${release.level < 6 ? "" : "time/"}TestHooks.js`)).none.serial)
     return version
   }
   // This release counts the jobs of a process, and orders them by the last six digits.
