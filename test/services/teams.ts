@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import * as GuardedNode from "../../src/services/client/GuardedNode.ts"
+import * as GuardedNode from "../../src/layers/teams/GuardedNode.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 import type { Options } from "../../src/testing/TestCluster.ts"
 import { leaderOf, settled } from "./cluster.ts"

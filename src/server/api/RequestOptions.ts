@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { Sequenced } from "../../domain/Entry.ts"
-import type { GuardedNode } from "../../services/client/GuardedNode.ts"
+import type { GuardedNode } from "../../layers/teams/GuardedNode.ts"
 import type { Forbidden } from "../../services/errors/RaftErrors.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import type * as StateMachine from "../../services/StateMachine.ts"

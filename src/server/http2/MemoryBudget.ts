@@ -3,7 +3,7 @@
  * Above the limit, the team that holds the most data loses its largest connection.
  */
 import type { Socket } from "node:net"
-import { heaviestFirst, type Team } from "../../services/scheduling/Teams.ts"
+import { heaviestFirst, type Team } from "../../layers/teams/Teams.ts"
 
 interface Held {
   readonly socket: Socket

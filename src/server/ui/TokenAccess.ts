@@ -1,6 +1,6 @@
 /** Describes a token to the page, which hides and disables what the server would refuse. */
 import { keysWith } from "../../layers/kv/rights/Decision.ts"
-import type { Holder } from "../../services/client/GuardedNode.ts"
+import type { Holder } from "../../layers/teams/GuardedNode.ts"
 import * as Rights from "../../services/machine/interface/Rights.ts"
 import type { Reach, TokenAccess } from "./Protocol.ts"
 

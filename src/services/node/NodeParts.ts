@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
+import { WritePacing } from "../../layers/teams/WritePacing.ts"
 import { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { LogProgress } from "../status/LogProgress.ts"
 import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
@@ -32,7 +33,6 @@ import * as SnapshotWork from "./snapshots/SnapshotWork.ts"
 import { DiskMonitor } from "./stalls/DiskMonitor.ts"
 import { findOutage } from "./stalls/Outage.ts"
 import { Upgrades } from "./upgrades/Upgrades.ts"
-import { WritePacing } from "./waiting/WritePacing.ts"
 
 /** Builds the parts that others call by name. */
 export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replayed, schemas }: Recovered) {

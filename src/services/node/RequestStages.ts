@@ -11,8 +11,8 @@
  * Reads are held alike. `ReadRequests.ts` admits them, and they are translated when they are due.
  */
 import type { Proposal } from "../../domain/Event.ts"
+import { currentTeam } from "../../layers/teams/Teams.ts"
 import * as Envelope from "../machine/encoding/Envelope.ts"
-import { currentTeam } from "../scheduling/Teams.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ByteArena from "./requests/ByteArena.ts"
 import * as ChangeRequests from "./requests/ChangeRequests.ts"

@@ -1,8 +1,8 @@
 /** The archive as operators see it: its lag, its problems, and what a limited token may know. */
 import { assert, describe, it } from "@effect/vitest"
 import * as StatusTable from "../../../src/cli/cluster/StatusTable.ts"
+import { visibleStatus } from "../../../src/layers/teams/VisibleStatus.ts"
 import { judge } from "../../../src/server/health/Judge.ts"
-import { visibleStatus } from "../../../src/services/client/VisibleStatus.ts"
 import { report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
 import { surveyOf, up, view } from "../../ui/overview/views.ts"

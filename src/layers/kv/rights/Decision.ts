@@ -1,6 +1,6 @@
 /**
  * Decides whether a limited token may send a request to the store. Every protocol asks here,
- * through `services/client/GuardedNode.ts`. A request that this module does not name is refused.
+ * through `layers/teams/GuardedNode.ts`. A request that this module does not name is refused.
  *
  * The decision depends only on the request and the rights. The store checks the owners of leases,
  * and leaves out the keys of a list or watch that the token may not see (`v2/Scoped.ts`).

@@ -1,8 +1,8 @@
 /** Words refusals for lack of memory. A limited caller doesn't learn the names of others' data. */
+import type { Team } from "../../../layers/teams/Teams.ts"
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
-import type { Team } from "../../scheduling/Teams.ts"
 import { describeAs, type Limit, statesAdvice, statesWords, withParts } from "../../status/Limit.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */

@@ -3,14 +3,14 @@
  * part that it reads. The copies share memory with the state until commands change it, so only a
  * few queries may have one at the same time. The others wait. Brief ones among them have places of
  * their own, so that they don't wait for those that take seconds. Teams share the places
- * of each kind (`../../scheduling/Teams.ts`), and take turns.
+ * of each kind (`../../../layers/teams/Teams.ts`), and take turns.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { CurrentTeam, Shares, type Team } from "../../../layers/teams/Teams.ts"
 import { LinkedMap, LinkedSet } from "../../../support/LinkedMap.ts"
-import { CurrentTeam, Shares, type Team } from "../../scheduling/Teams.ts"
 
 /** The most queries of each kind, brief or not, that go on at the same time. */
 export const longQueriesMax = 4

@@ -12,13 +12,13 @@ import * as Fiber from "effect/Fiber"
 import type * as Pull from "effect/Pull"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import { CurrentTeam, Shares, type Team } from "../../../layers/teams/Teams.ts"
 import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import { describe } from "../../machine/encoding/Reply.ts"
 import type { SubscriptionContext } from "../../machine/interface/Extensions.ts"
 import type { StateMachine } from "../../machine/interface/Machine.ts"
 import { inSlices } from "../../scheduling/Slices.ts"
-import { CurrentTeam, Shares, type Team } from "../../scheduling/Teams.ts"
 
 export interface Parts extends SubscriptionContext {
   readonly timeline: NonNullable<SubscriptionContext["timeline"]>

@@ -1,10 +1,10 @@
 /** Decides whether a node takes a command: by its size, the load, levels, room and quotas. */
 import type { Sequenced } from "../../../domain/Entry.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
+import type { Team } from "../../../layers/teams/Teams.ts"
 import { DiskFull, type OutcomeUnknown, Overloaded, type ProposeError, Stopped } from "../../errors/RaftErrors.ts"
 import { unreadable } from "../../machine/encoding/Reply.ts"
 import type { Reservation } from "../../machine/interface/NodeHooks.ts"
-import type { Team } from "../../scheduling/Teams.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
 import { refusalOfSize } from "./CommandSizes.ts"

@@ -7,12 +7,12 @@
  */
 import type { Sequenced } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
+import type { WritePacing } from "../../../layers/teams/WritePacing.ts"
 import { OutcomeUnknown } from "../../errors/RaftErrors.ts"
 import { isRefusal } from "../../errors/Refusal.ts"
 import type * as Applier from "../apply/Applier.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
-import type { WritePacing } from "../waiting/WritePacing.ts"
 
 /** The most entries that are searched for an earlier attempt. */
 const searchedMax = 1024

@@ -5,6 +5,7 @@ import type * as Tracer from "effect/Tracer"
 import type { Change, Configuration } from "../../../domain/Configuration.ts"
 import type { LogIndex, Sequenced, SessionId } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import type { WritePacing } from "../../../layers/teams/WritePacing.ts"
 import type {
   ChangeError,
   Cut,
@@ -24,7 +25,6 @@ import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntries } from "../own-entries/OwnEntries.ts"
 import type { Compactor } from "../snapshots/Compactor.ts"
-import type { WritePacing } from "../waiting/WritePacing.ts"
 
 /**
  * One of several commands that are proposed together.

@@ -2,8 +2,8 @@
 import type * as Exit from "effect/Exit"
 import type { LogIndex, SessionId, Term } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import type { Team } from "../../../layers/teams/Teams.ts"
 import type { ChangeError, OpenError, ProposeError, ReadError, SessionExpired } from "../../errors/RaftErrors.ts"
-import type { Team } from "../../scheduling/Teams.ts"
 
 /** Receives an answer, and the position of its question among those that the caller has asked. */
 export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void

@@ -2,11 +2,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as GuardedNode from "../../../src/services/client/GuardedNode.ts"
+import * as GuardedNode from "../../../src/layers/teams/GuardedNode.ts"
 import { Forbidden } from "../../../src/services/errors/RaftErrors.ts"
 import * as Reply from "../../../src/services/machine/encoding/Reply.ts"
 import type { Service } from "../../../src/services/node/NodeService.ts"
-import * as FakeNode from "../../layers/fakeNode.ts"
+import * as FakeNode from "../fakeNode.ts"
 
 const echo = (all: ReadonlyArray<Uint8Array>) => Effect.succeed(all.map((one) => Exit.succeed(one)))
 

@@ -6,14 +6,14 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import * as GuardedNode from "../../../src/services/client/GuardedNode.ts"
+import * as GuardedNode from "../../../src/layers/teams/GuardedNode.ts"
+import { heaviestFirst } from "../../../src/layers/teams/Teams.ts"
 import { Subscriptions } from "../../../src/services/node/reads/Subscriptions.ts"
 import { PendingRequests } from "../../../src/services/node/waiting/PendingRequests.ts"
-import { heaviestFirst } from "../../../src/services/scheduling/Teams.ts"
 import { CurrentRead } from "../../../src/services/StateMachine.ts"
 import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
-import { bytes, text } from "../journal.ts"
-import { holderOf, openMachine, outcomeOf, start, tally, withTeams } from "../teams.ts"
+import { bytes, text } from "../../services/journal.ts"
+import { holderOf, openMachine, outcomeOf, start, tally, withTeams } from "../../services/teams.ts"
 
 const empty = new Uint8Array()
 

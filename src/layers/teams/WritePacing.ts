@@ -1,5 +1,5 @@
 /**
- * Paces the commands of each team (`../../scheduling/Teams.ts`) on a leader.
+ * Paces the commands of each team (`./Teams.ts`) on a leader.
  *
  * The log is one queue for all, so a command waits until every earlier one is written, replicated
  * and applied. A team therefore has only a small window of commands in the log that are not applied
@@ -9,14 +9,14 @@
  * that times out and retries would fill the log faster the slower the server is.
  */
 import type * as Effect from "effect/Effect"
-import type { Sequenced } from "../../../domain/Entry.ts"
-import type { Event, Proposal, RequestId } from "../../../domain/Event.ts"
-import * as Log from "../../../domain/Log.ts"
-import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
-import { LinkedSet } from "../../../support/LinkedMap.ts"
-import { inSlices } from "../../scheduling/Slices.ts"
-import { Shares } from "../../scheduling/Teams.ts"
-import type { PendingRequests } from "./PendingRequests.ts"
+import type { Sequenced } from "../../domain/Entry.ts"
+import type { Event, Proposal, RequestId } from "../../domain/Event.ts"
+import * as Log from "../../domain/Log.ts"
+import { isLeader, type LeaderState, type NodeState } from "../../domain/NodeState.ts"
+import type { PendingRequests } from "../../services/node/waiting/PendingRequests.ts"
+import { inSlices } from "../../services/scheduling/Slices.ts"
+import { LinkedSet } from "../../support/LinkedMap.ts"
+import { Shares } from "./Teams.ts"
 
 /** The window of a team, in bytes. A larger command goes alone. */
 const windowBytes = 2 << 20

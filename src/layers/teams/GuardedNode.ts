@@ -4,20 +4,20 @@
  *
  * The state machine names the role that a request needs (`roleFor`). If the token is limited to
  * parts of the data, the machine must also permit the request (`permit`). The node then counts
- * the request against the share of the token's team (`../scheduling/Teams.ts`).
+ * the request against the share of the token's team (`./Teams.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
-import { Forbidden, type Role } from "../errors/RaftErrors.ts"
-import { foreignLeasePart } from "../errors/Refusal.ts"
-import * as Reply from "../machine/encoding/Reply.ts"
-import type { RequestKind } from "../machine/interface/Requests.ts"
-import * as RequiredRoles from "../machine/interface/RequiredRoles.ts"
-import * as Rights from "../machine/interface/Rights.ts"
-import type { Service } from "../node/NodeService.ts"
-import type { OwnedRequests } from "../node/requests/NodeRequests.ts"
-import { CurrentTeam, type Team } from "../scheduling/Teams.ts"
+import { Forbidden, type Role } from "../../services/errors/RaftErrors.ts"
+import { foreignLeasePart } from "../../services/errors/Refusal.ts"
+import * as Reply from "../../services/machine/encoding/Reply.ts"
+import type { RequestKind } from "../../services/machine/interface/Requests.ts"
+import * as RequiredRoles from "../../services/machine/interface/RequiredRoles.ts"
+import * as Rights from "../../services/machine/interface/Rights.ts"
+import type { Service } from "../../services/node/NodeService.ts"
+import type { OwnedRequests } from "../../services/node/requests/NodeRequests.ts"
+import { CurrentTeam, type Team } from "./Teams.ts"
 import { visibleStatus } from "./VisibleStatus.ts"
 
 type OrForbidden<T> = T extends Effect.Effect<infer A, infer E> ? Effect.Effect<A, E | Forbidden>

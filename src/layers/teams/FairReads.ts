@@ -1,13 +1,13 @@
 /**
- * The reads of teams (`../../scheduling/Teams.ts`) that are ready to be answered. The apply loop
+ * The reads of teams (`./Teams.ts`) that are ready to be answered. The apply loop
  * answers a slice for each team in turn, and applies commands between two rounds. So the reads of
  * one team delay others by one slice, however many they are. After slow commands, the rounds go on
  * for as long as those took, because reads would otherwise starve.
  */
-import type { RequestId } from "../../../domain/Event.ts"
-import { LinkedSet } from "../../../support/LinkedMap.ts"
-import type { ReadContext } from "../../machine/interface/Requests.ts"
-import type { Team } from "../../scheduling/Teams.ts"
+import type { RequestId } from "../../domain/Event.ts"
+import type { ReadContext } from "../../services/machine/interface/Requests.ts"
+import { LinkedSet } from "../../support/LinkedMap.ts"
+import type { Team } from "./Teams.ts"
 
 export interface ReadyRead {
   readonly id: RequestId
