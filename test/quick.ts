@@ -12,6 +12,7 @@ export const quick: Array<string> = [
   "test/services/{client,node/apply,node/loops,node/reads,node/requests}/*",
   // The disk and the network
   "test/layers/wire/*",
+  "test/layers/teams/GuardedNode",
   "test/layers/storage/{StorageFile,StorageMemory}",
   "test/layers/peer/{TransportMemory,TransportSocket}",
   "test/layers/client-protocol/RaftClientHttp",

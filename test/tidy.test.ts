@@ -46,8 +46,8 @@ const layerOf = (file: string): string | undefined =>
     /^src\/server\/(api|etcd|health|http2|libsql|metrics|ui)\//.exec(file)?.[1] ??
     (file.startsWith("src/server/") ? "server" : undefined)
 
-/** The encodings and the HTTP server, which all other layers may import. */
-const foundations = new Set(["wire", "http"])
+/** The encodings, teams and the HTTP server, which all other layers may import. */
+const foundations = new Set(["wire", "teams", "http"])
 
 /** The layers that are built on others, and which ones they may import. */
 const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
@@ -104,7 +104,7 @@ describe("the tree is tidy", () => {
     ))
   })
 
-  it("a layer imports only its own folder, the encodings and the HTTP server", () => {
+  it("a layer imports only its own folder, the encodings, teams and the HTTP server", () => {
     assertNone(
       [...importsWithin(sources.filter((file) => layerOf(file) !== undefined))].flatMap(([file, targets]) =>
         targets.filter((target) => {

@@ -115,8 +115,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "limits",
     bug: "any number of long queries go on at the same time",
     file: "src/services/node/reads/LongQueries.ts",
-    find: "hasRoom(team, max - this.running.size)",
-    replace: "hasRoom(team, max + 1e6 - this.running.size)",
+    find: "hasRoom(first?.origin, max - this.running.size)",
+    replace: "hasRoom(first?.origin, max + 1e6 - this.running.size)",
     caughtBy: "tests",
     tests: long,
     property: /waits if several others/

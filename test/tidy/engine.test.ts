@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { assertNone, linesWhere, sources } from "./tree.ts"
 
-const feature = /database|sql|etcd|archive|workflow|\bcron|job-?queue/i
+const feature = /database|sql|etcd|archive|workflow|\bcron|job-?queue|team|quota/i
 
 /** The driver has queues and jobs of its own, so these words count only in texts. */
 const inText = /\b(?:queue|job)s?\b/i
@@ -23,12 +23,15 @@ const released: Readonly<Record<string, RegExp>> = {
   "Transport.ts": /etcdUrl/,
   "status/NodeStatus.ts": /\barchive\b/,
   "status/ServerStatus.ts": /\barchive\b/,
-  "client/VisibleStatus.ts": /\barchive\b/,
   "status/Readiness.ts": /database/,
+  // `DiskFull` has the field `quota`, and the metric of refusals has the label `QuotaFull`.
+  "errors/Refusal.ts": /\bquota\b|leasesQuota/,
+  "observation/Measures.ts": /\bquota\b|QuotaFull/,
+  "node/requests/CommandRegistration.ts": /"QuotaFull"/,
   // One table has the tags of all public errors.
   "errors/ErrorTable.ts": /\betcd\??:|Database|errors\.md#/,
   // These are released messages, and decide nothing.
-  "errors/RaftErrors.ts": /delete keys or jobs|for SQL it is/,
+  "errors/RaftErrors.ts": /delete keys or jobs|for SQL it is|\bquota\b/,
   "status/Limit.ts": /delete keys or jobs/,
   "adapters/NodeStorage.ts": /all pages of the databases/,
   "node/disk/DiskKeeper.ts": /this server's database files/,
@@ -40,7 +43,7 @@ const folder = "src/services/"
 
 describe("the engine names no feature", () => {
   it("the check finds names and texts, but not the driver's own queues", () => {
-    const found = ["if (isDatabase) return", `name.startsWith("queue:")`]
+    const found = ["if (isDatabase) return", "teamOf(id)", "reserveQuota()", `name.startsWith("queue:")`]
     assert.deepStrictEqual([...found, "queue.add(job)", "// A database has pages."].filter(namesFeature), found)
   })
 

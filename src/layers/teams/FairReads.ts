@@ -1,24 +1,17 @@
 /**
- * The reads of teams (`./Teams.ts`) that are ready to be answered. The apply loop
+ * The reads of teams (`Teams.ts`) that are ready to be answered. The apply loop
  * answers a slice for each team in turn, and applies commands between two rounds. So the reads of
  * one team delay others by one slice, however many they are. After slow commands, the rounds go on
  * for as long as those took, because reads would otherwise starve.
  */
-import type { RequestId } from "../../domain/Event.ts"
-import type { ReadContext } from "../../services/machine/interface/Requests.ts"
+import type { ReadTurns, ReadyRead } from "../../services/node/Fairness.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"
 import type { Team } from "./Teams.ts"
-
-export interface ReadyRead {
-  readonly id: RequestId
-  readonly present: ReadContext
-  readonly team: Team
-}
 
 /** A slice ends after this time, in milliseconds, unless the apply loop ends it earlier. */
 const sliceMs = 5
 
-export class FairReads {
+export class FairReads implements ReadTurns {
   readonly #queues = new Map<Team, LinkedSet<ReadyRead>>()
   readonly #now: () => number
   #dueUntilMs = -Infinity
@@ -43,8 +36,8 @@ export class FairReads {
   }
 
   add(read: ReadyRead): void {
-    const queue = this.#queues.get(read.team) ?? new LinkedSet<ReadyRead>()
-    this.#queues.set(read.team, queue.add(read))
+    const queue = this.#queues.get(read.origin?.name) ?? new LinkedSet<ReadyRead>()
+    this.#queues.set(read.origin?.name, queue.add(read))
   }
 
   /** Returns the next slice of each team. A read leaves its queue when a slice yields it. */

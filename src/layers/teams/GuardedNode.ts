@@ -4,48 +4,33 @@
  *
  * The state machine names the role that a request needs (`roleFor`). If the token is limited to
  * parts of the data, the machine must also permit the request (`permit`). The node then counts
- * the request against the share of the token's team (`./Teams.ts`).
+ * the request against the share of the token's team (`Teams.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
+import type { GuardedNode } from "../../services/client/GuardedRequests.ts"
 import { Forbidden, type Role } from "../../services/errors/RaftErrors.ts"
 import { foreignLeasePart } from "../../services/errors/Refusal.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
 import type { RequestKind } from "../../services/machine/interface/Requests.ts"
 import * as RequiredRoles from "../../services/machine/interface/RequiredRoles.ts"
 import * as Rights from "../../services/machine/interface/Rights.ts"
+import { CurrentOrigin, type Fairness } from "../../services/node/Fairness.ts"
 import type { Service } from "../../services/node/NodeService.ts"
 import type { OwnedRequests } from "../../services/node/requests/NodeRequests.ts"
-import { CurrentTeam, type Team } from "./Teams.ts"
+import { FairReads } from "./FairReads.ts"
+import { Shares, type Team } from "./Teams.ts"
 import { visibleStatus } from "./VisibleStatus.ts"
+import { WritePacing } from "./WritePacing.ts"
 
-type OrForbidden<T> = T extends Effect.Effect<infer A, infer E> ? Effect.Effect<A, E | Forbidden>
-  : T extends Stream.Stream<infer A, infer E> ? Stream.Stream<A, E | Forbidden>
-  : T extends (...given: infer P) => infer R ? (...given: P) => OrForbidden<R>
-  : never
+export type { GuardedNode }
 
-type EachOrForbidden<T> = T extends (...given: infer P) => Effect.Effect<ReadonlyArray<Exit.Exit<infer A, infer E>>>
-  ? (...given: P) => Effect.Effect<ReadonlyArray<Exit.Exit<A, E | Forbidden>>>
-  : never
-
-type Single =
-  | "propose"
-  | "proposeInSession"
-  | "openSession"
-  | "read"
-  | "readStale"
-  | "subscribe"
-  | "reconfigure"
-  | "previewReconfigure"
-  | "transferLeadership"
-  | "takeSnapshot"
-  | "status"
-
-/** The requests that clients can send to a node. A node itself refuses none of them. */
-export type GuardedNode =
-  & { readonly [K in Single]: OrForbidden<Service[K]> }
-  & { readonly [K in "proposeAll" | "readAll"]: EachOrForbidden<Service[K]> }
+export const fairness: Fairness = {
+  shares: () => new Shares(),
+  writes: (parts) => new WritePacing(parts),
+  reads: (now) => new FairReads(now)
+}
 
 /** The permissions of a token. Without `rights`, the role counts for all data. */
 export interface Holder {
@@ -158,7 +143,7 @@ const same = (reply: Uint8Array): Uint8Array => reply
 const asTeamOf = (holder: () => Holder | undefined) => <A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.suspend(() => {
     const team = teamOf(holder())
-    return team === undefined ? request : Effect.provideService(request, CurrentTeam, team)
+    return team === undefined ? request : Effect.provideService(request, CurrentOrigin, { name: team, fairness })
   })
 
 /** A token that may not write everything has only the sessions of its name. */
@@ -221,7 +206,7 @@ export const make = (node: Service, holder: () => Holder | undefined): GuardedNo
         if (permitted instanceof Forbidden) return Stream.fail(permitted)
         const messages = node.subscribe(permitted)
         const team = teamOf(holder())
-        return team === undefined ? messages : Stream.provideService(messages, CurrentTeam, team)
+        return team === undefined ? messages : Stream.provideService(messages, CurrentOrigin, { name: team, fairness })
       }),
     reconfigure: (changes) => asAdmin(node.reconfigure(changes)),
     previewReconfigure: (changes) => asAdmin(node.previewReconfigure(changes)),

@@ -5,17 +5,9 @@
  * So one team takes at most half, two take a third each, and the next team always finds room. The
  * rule needs no setting and no list of teams. Callers without a team have only the overall limit.
  */
-import * as Context from "effect/Context"
-import * as Fiber from "effect/Fiber"
 
 /** `undefined` stands for the server itself, and for clients without a limited token. */
 export type Team = string | undefined
-
-/** The team that has sent the present request. `client/GuardedNode.ts` provides it. */
-export const CurrentTeam = Context.Reference<Team>("titan/CurrentTeam", { defaultValue: () => undefined })
-
-/** Returns the team of the running fiber. Call it from the code of an effect. */
-export const currentTeam = (): Team => Fiber.getCurrent()?.getRef(CurrentTeam)
 
 /** Counts how much of one resource each team holds. */
 export class Shares {

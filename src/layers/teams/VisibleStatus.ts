@@ -1,9 +1,10 @@
 /** Removes other teams' parts, and the places of backups and the archive, from a status. */
 import * as Struct from "effect/Struct"
 import * as Rights from "../../services/machine/interface/Rights.ts"
-import { type Limit, partLimitedBy } from "../../services/status/Limit.ts"
+import type { Limit } from "../../services/status/Limit.ts"
 import type { Status } from "../../services/status/NodeStatus.ts"
 import { type Difference, storeName, unnamed } from "../../services/status/StateComparison.ts"
+import { partLimitedBy } from "./QuotaLimits.ts"
 
 const touches = (rights: Rights.Caller["rights"], part: Rights.Part | Rights.Problem): boolean =>
   !("problem" in part) && rights.some((right) => right.kind === "everything" || Rights.overlap(right, part))

@@ -1,5 +1,5 @@
 /**
- * Paces the commands of each team (`./Teams.ts`) on a leader.
+ * Paces the commands of each team (`Teams.ts`) on a leader.
  *
  * The log is one queue for all, so a command waits until every earlier one is written, replicated
  * and applied. A team therefore has only a small window of commands in the log that are not applied
@@ -8,12 +8,11 @@
  * A command in the log keeps its part of the window even if its caller gives up. Otherwise a client
  * that times out and retries would fill the log faster the slower the server is.
  */
-import type * as Effect from "effect/Effect"
 import type { Sequenced } from "../../domain/Entry.ts"
-import type { Event, Proposal, RequestId } from "../../domain/Event.ts"
+import type { Proposal, RequestId } from "../../domain/Event.ts"
 import * as Log from "../../domain/Log.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../domain/NodeState.ts"
-import type { PendingRequests } from "../../services/node/waiting/PendingRequests.ts"
+import type { PacingParts } from "../../services/node/Fairness.ts"
 import { inSlices } from "../../services/scheduling/Slices.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"
 import { Shares } from "./Teams.ts"
@@ -31,14 +30,6 @@ const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
 
 const keyOf = ({ sequence, session }: Sequenced): string => `${session}/${sequence}`
 
-interface Parts {
-  readonly requests: PendingRequests
-  readonly now: () => number
-  readonly state: () => NodeState
-  readonly offer: (event: Event) => void
-  readonly run: (effect: Effect.Effect<void>) => void
-}
-
 /** The entries and bytes that each team has added to the log while a snapshot is written. */
 interface Growth {
   readonly after: NodeState["snapshot"]
@@ -47,7 +38,7 @@ interface Growth {
 }
 
 export class WritePacing {
-  readonly #parts: Parts
+  readonly #parts: PacingParts
   /** Only teams with waiting commands have a queue. */
   readonly #queues = new Map<string, LinkedSet<Proposal>>()
   /** The number of waiting attempts of each command of a session. */
@@ -56,7 +47,7 @@ export class WritePacing {
   #inFlightBytes = 0
   #growth: Growth | undefined
 
-  constructor(parts: Parts) {
+  constructor(parts: PacingParts) {
     this.#parts = parts
   }
 

@@ -2,7 +2,8 @@
  * Judges a cluster by the answers of its servers. A server of an earlier version lacks some fields,
  * which is never a problem. `Problems.ts` has the thresholds and the words.
  */
-import { isReached, partLimitedBy, usedShare, withParts } from "../../services/status/Limit.ts"
+import { partLimitedBy } from "../../layers/teams/QuotaLimits.ts"
+import { isReached, usedShare, withParts } from "../../services/status/Limit.ts"
 import { databasesIn } from "../../services/status/MachineStatus.ts"
 import { describeStalledWork } from "../../services/status/Readiness.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"

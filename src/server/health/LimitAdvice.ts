@@ -2,11 +2,10 @@
  * The words and the advice for the limits of a server. `docs/reference/limits.md` says what
  * happens beyond them. `titan status`, `titan doctor` and the log warn at the same shares.
  */
+import { partLimitedBy, quotaWarnFrom } from "../../layers/teams/QuotaLimits.ts"
 import {
   describeAs,
   type Limit,
-  partLimitedBy,
-  quotaWarnFrom,
   statesAdvice,
   statesLimitName,
   statesWords,

@@ -267,9 +267,9 @@ const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnaps
 })
 
 /** Applies the quotas of the store also to its commands within those of other machines. */
-const reserving = (reserve: NodeHooks["reserveQuota"], parts: Parts): NodeHooks =>
+const reserving = (reserve: NodeHooks["reserveRoom"], parts: Parts): NodeHooks =>
   reserve === undefined ? {} : {
-    reserveQuota: (command) => {
+    reserveRoom: (command) => {
       const ofStore = NamedRequests.isNamed(command) ? storeCommandIn(parts, command) : command
       return ofStore === undefined ? undefined : reserve(ofStore)
     }
@@ -293,7 +293,7 @@ const limitedBy = (store: Machine) => (machine: Machine, request: Uint8Array): b
 const hooksOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): NodeHooks => ({
   ...store.nodeHooks,
   ...hooksBeside(parts),
-  ...reserving(store.nodeHooks?.reserveQuota, parts),
+  ...reserving(store.nodeHooks?.reserveRoom, parts),
   hasFixedRules: all.every(({ nodeHooks }) => nodeHooks?.hasFixedRules === true),
   disk: diskUseOf(store, parts, all),
   statesInHeap: memoryOf(store, parts),

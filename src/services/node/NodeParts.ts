@@ -4,7 +4,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import { WritePacing } from "../../layers/teams/WritePacing.ts"
 import { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { LogProgress } from "../status/LogProgress.ts"
 import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
@@ -14,6 +13,7 @@ import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
 import * as NewServer from "./cluster/NewServer.ts"
 import { UpgradeHold } from "./cluster/UpgradeHold.ts"
 import { Comparisons } from "./comparisons/Comparisons.ts"
+import { PacedWrites } from "./Fairness.ts"
 import type { MainLoops } from "./MainLoops.ts"
 import { MemoryKeeper } from "./memory/MemoryKeeper.ts"
 import type { NodePart } from "./NodePart.ts"
@@ -86,7 +86,7 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
     clocks,
     ownEntries: new OwnEntries(sources, offer, yield* BatchClock),
     leadership: new Leadership(),
-    writePacing: new WritePacing(base),
+    pacedWrites: new PacedWrites(),
     handOvers: new HandOvers({
       ...base,
       ...monitors,
@@ -113,7 +113,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.timelines,
     parts.upgrades,
     parts.ownEntries,
-    parts.writePacing,
+    parts.pacedWrites,
     parts.handOvers,
     parts.snapshots,
     parts.checksums,

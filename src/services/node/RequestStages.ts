@@ -6,13 +6,13 @@
  * 2. **Translate**: check the envelope, and convert the command of an older client.
  * 3. **Admit** or refuse each command.
  * 4. **Register** it as waiting, or give it to a machine that runs it before the log.
- * 5. **Propose** the admitted commands as one event, at the pace of their team.
+ * 5. **Propose** the admitted commands as one event, at the pace of their origin.
  *
  * Reads are held alike. `ReadRequests.ts` admits them, and they are translated when they are due.
  */
 import type { Proposal } from "../../domain/Event.ts"
-import { currentTeam } from "../../layers/teams/Teams.ts"
 import * as Envelope from "../machine/encoding/Envelope.ts"
+import { currentOrigin } from "./Fairness.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ByteArena from "./requests/ByteArena.ts"
 import * as ChangeRequests from "./requests/ChangeRequests.ts"
@@ -47,12 +47,12 @@ const fillTheirMemory = (proposals: ReadonlyArray<Proposal>): boolean => {
 
 /** Runs the stages from 2 on, in the fiber of the caller. */
 const entering = (parts: NodeParts): CommandRequests.Enter => {
-  const { earlyCommands, machine, now, offer, writePacing } = parts
+  const { earlyCommands, machine, now, offer, pacedWrites } = parts
   const register = CommandRegistration.make(parts, earlyCommands, CommandAdmission.make(parts))
   const copy = ByteArena.make()
   return (commands, resume, sharesMemory, head) => {
-    const team = currentTeam()
-    const batch: CommandRegistration.Batch = { resume, team, nowMs: now() }
+    const origin = currentOrigin()
+    const batch: CommandRegistration.Batch = { resume, origin, nowMs: now() }
     // An empty array would grow to 17 places for a single command.
     const proposals = Array<CommandRegistration.Registered>(commands.length)
     let admitted = 0
@@ -64,13 +64,16 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
     if (admitted < proposals.length) proposals.length = admitted
     if (admitted === 0) return proposals
     // A window may drop some commands of a batch, and the others would keep their memory.
-    const staysWhole = team === undefined || admitted === 1
+    const staysWhole = origin === undefined || admitted === 1
     if (!sharesMemory || !staysWhole || !fillTheirMemory(proposals)) {
       // The log may send a command again long after the caller has reused its buffer.
       for (const proposal of proposals) proposal.bytes = copy(proposal.bytes)
     }
-    if (team === undefined) offer({ _tag: "Propose", proposals })
-    else writePacing.add(team, proposals)
+    if (origin === undefined) offer({ _tag: "Propose", proposals })
+    else {
+      pacedWrites.pacing ??= origin.fairness.writes(parts)
+      pacedWrites.pacing.add(origin.name, proposals)
+    }
     return proposals
   }
 }

@@ -45,14 +45,6 @@ export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): s
 /** The behavior of a full store, for messages. Small writes may still fit. */
 export const whenStoreFull = "refuses writes that need more room than is left"
 
-export const quotaWarnFrom = 0.8
-
-/** Returns the name of the limit for the quota of a part, such as `shop/`. */
-export const quotaLimitName = (part: string): string => `quota:${part}-bytes`
-
-/** Returns the part of the store, if this is its quota. */
-export const partLimitedBy = ({ name }: Limit): string | undefined => /^quota:(.+)-bytes$/.exec(name)?.[1]
-
 export const usedShare = ({ max, used }: Limit): number => max > 0 ? used / max : 1
 
 export const isReached = (limit: Limit): boolean => limit.isReached === true || usedShare(limit) >= 1

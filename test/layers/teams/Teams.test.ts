@@ -38,7 +38,8 @@ describe("a team", () => {
 
   it("gets half of the waiting bytes, and the next team half of the rest", () => {
     const requests = new PendingRequests({ timeoutMs: 5000, waitingMax: 1000, waitingBytesMax: 800 })
-    const fill = (team: string | undefined): number => {
+    const fill = (name: string | undefined): number => {
+      const team = name === undefined ? undefined : { name, fairness: GuardedNode.fairness }
       const before = requests.bytes
       while (!requests.isFullFor(team)) requests.proposal(0, 10, () => {}, 0, undefined, team)
       return requests.bytes - before

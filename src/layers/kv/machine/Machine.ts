@@ -280,7 +280,7 @@ export const make = (
       hasFixedRules: true,
       disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
       stateInHeap: inHeap(store, usage, onDisk, grows),
-      ...(quotas && { reserveQuota: (command: Uint8Array) => quotas.reserve(store.state, command) }),
+      ...(quotas && { reserveRoom: (command: Uint8Array) => quotas.reserve(store.state, command) }),
       permit: (...given) => permit(extension, ...given),
       changes: store.changes
     },

@@ -6,7 +6,8 @@ import { DiskFull, Overloaded, TooLarge } from "../../../services/errors/RaftErr
 import { leasesQuota } from "../../../services/errors/Refusal.ts"
 import type { Reservation } from "../../../services/machine/interface/NodeHooks.ts"
 import { formatPart } from "../../../services/machine/interface/Rights.ts"
-import { type Limit, quotaLimitName, quotaWarnFrom } from "../../../services/status/Limit.ts"
+import type { Limit } from "../../../services/status/Limit.ts"
+import { quotaLimitName, quotaWarnFrom } from "../../teams/QuotaLimits.ts"
 import { KeySet } from "../rights/KeySet.ts"
 import { prefixesOf } from "../rights/Parts.ts"
 import type { Quota } from "../rights/Quota.ts"
@@ -89,7 +90,7 @@ export class Quotas {
     this.counted = this.#all.flatMap(({ all, workers }) => [all, workers])
   }
 
-  /** See `NodeHooks.reserveQuota`. */
+  /** See `NodeHooks.reserveRoom`. */
   reserve(state: State, command: Uint8Array): Reservation {
     const { changes, isWork, leaseOwner, markOwner } = estimate(state, command, this.#extension)
     if (leaseOwner !== undefined) return this.#reserveLease(state, leaseOwner)

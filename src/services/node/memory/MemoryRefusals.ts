@@ -1,21 +1,21 @@
 /** Words refusals for lack of memory. A limited caller doesn't learn the names of others' data. */
-import type { Team } from "../../../layers/teams/Teams.ts"
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
 import { describeAs, type Limit, statesAdvice, statesWords, withParts } from "../../status/Limit.ts"
+import type { Origin } from "../Fairness.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */
-export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, team: Team): DiskFull => {
+export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, origin: Origin): DiskFull => {
   const { stateInHeap, statesInHeap } = nodeHooks
   const user = statesInHeap === undefined ? stateInHeap : statesInHeap.claimOf(command)?.user
-  const parts = team === undefined ? user?.parts?.() ?? [] : []
+  const parts = origin === undefined ? user?.parts?.() ?? [] : []
   if (parts.length === 0) return new DiskFull({ isStoreFull: true })
   return new DiskFull({ isStoreFull: true, detail: withParts(storeFullText, parts) })
 }
 
-export const ofHeap = (limit: Limit, team: Team): DiskFull => {
+export const ofHeap = (limit: Limit, origin: Origin): DiskFull => {
   const use = describeAs(statesWords, limit)
-  const advice = withParts(statesAdvice(limit), team === undefined ? limit.parts : [])
+  const advice = withParts(statesAdvice(limit), origin === undefined ? limit.parts : [])
   return new DiskFull({ isStoreFull: true, detail: `the command has no room, because ${use}; ${advice}` })
 }

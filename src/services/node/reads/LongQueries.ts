@@ -2,15 +2,14 @@
  * Long queries, which go on beside the apply loop. Each has its own copy of the state, or of the
  * part that it reads. The copies share memory with the state until commands change it, so only a
  * few queries may have one at the same time. The others wait. Brief ones among them have places of
- * their own, so that they don't wait for those that take seconds. Teams share the places
- * of each kind (`../../../layers/teams/Teams.ts`), and take turns.
+ * their own, so that they don't wait for those that take seconds. Origins take turns.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { CurrentTeam, Shares, type Team } from "../../../layers/teams/Teams.ts"
 import { LinkedMap, LinkedSet } from "../../../support/LinkedMap.ts"
+import { CurrentOrigin, Holdings, type Origin } from "../Fairness.ts"
 
 /** The most queries of each kind, brief or not, that go on at the same time. */
 export const longQueriesMax = 4
@@ -19,7 +18,7 @@ type Query = Fiber.Fiber<Uint8Array>
 
 interface Waiting {
   readonly query: unknown
-  readonly team: Team
+  readonly origin: Origin
   readonly copy: () => void
   readonly resume: (go: Effect.Effect<void>) => void
 }
@@ -27,21 +26,24 @@ interface Waiting {
 /** The queries of one kind. */
 class Lane {
   readonly waiting = new Map<unknown, Waiting>()
-  readonly running = new Map<unknown, Team>()
-  /** The waiting queries of each team. The team whose turn is next comes first. */
-  readonly #queues = new LinkedMap<Team, LinkedSet<Waiting>>()
-  readonly #shares = new Shares()
+  readonly running = new Map<unknown, Origin>()
+  /** The waiting queries of each origin. The origin whose turn is next comes first. */
+  readonly #queues = new LinkedMap<string | undefined, LinkedSet<Waiting>>()
+  readonly #shares = new Holdings()
 
   add(waiting: Waiting): void {
     this.waiting.set(waiting.query, waiting)
-    this.#queues.set(waiting.team, (this.#queues.get(waiting.team) ?? new LinkedSet<Waiting>()).add(waiting))
+    this.#queues.set(
+      waiting.origin?.name,
+      (this.#queues.get(waiting.origin?.name) ?? new LinkedSet<Waiting>()).add(waiting)
+    )
   }
 
   remove(waiting: Waiting): void {
-    const queue = this.#queues.get(waiting.team)
+    const queue = this.#queues.get(waiting.origin?.name)
     if (queue?.delete(waiting) !== true) return
     this.waiting.delete(waiting.query)
-    if (queue.size === 0) this.#queues.delete(waiting.team)
+    if (queue.size === 0) this.#queues.delete(waiting.origin?.name)
   }
 
   /** Frees the place of a query. Returns false if it had none. */
@@ -50,10 +52,10 @@ class Lane {
     return this.running.delete(query)
   }
 
-  /** Returns the oldest query of the first team that may have another place. */
+  /** Returns the oldest query of the first origin that may have another place. */
   #next(max: number): Waiting | undefined {
-    for (const [team, queue] of this.#queues) {
-      if (this.#shares.hasRoom(team, max - this.running.size)) return queue.first
+    for (const [, { first }] of this.#queues) {
+      if (this.#shares.hasRoom(first?.origin, max - this.running.size)) return first
     }
     return undefined
   }
@@ -61,11 +63,11 @@ class Lane {
   /** Gives waiting queries their copies, until `max` have one. */
   start(max: number, onStart: (query: unknown) => void): void {
     for (let next = this.#next(max); next !== undefined; next = this.#next(max)) {
-      const { copy, query, resume, team } = next
+      const { copy, query, resume, origin } = next
       this.remove(next)
-      this.#queues.moveToEnd(team)
-      this.running.set(query, team)
-      this.#shares.add(team, 1)
+      this.#queues.moveToEnd(origin?.name)
+      this.running.set(query, origin)
+      this.#shares.add(origin, 1)
       onStart(query)
       try {
         copy()
@@ -99,7 +101,7 @@ export class LongQueries {
     Effect.withFiber((fiber) =>
       Effect.callback((resume) => {
         const lane = isBrief ? this.#brief : this.#others
-        const waiting: Waiting = { query: fiber, copy, resume, team: fiber.getRef(CurrentTeam) }
+        const waiting: Waiting = { query: fiber, copy, resume, origin: fiber.getRef(CurrentOrigin) }
         lane.add(waiting)
         this.#onDetached?.()
         // A query that was not brief asks for its second copy.

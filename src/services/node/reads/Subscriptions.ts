@@ -12,13 +12,13 @@ import * as Fiber from "effect/Fiber"
 import type * as Pull from "effect/Pull"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { CurrentTeam, Shares, type Team } from "../../../layers/teams/Teams.ts"
 import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import { describe } from "../../machine/encoding/Reply.ts"
 import type { SubscriptionContext } from "../../machine/interface/Extensions.ts"
 import type { StateMachine } from "../../machine/interface/Machine.ts"
 import { inSlices } from "../../scheduling/Slices.ts"
+import { CurrentOrigin, Holdings, type Origin } from "../Fairness.ts"
 
 export interface Parts extends SubscriptionContext {
   readonly timeline: NonNullable<SubscriptionContext["timeline"]>
@@ -47,7 +47,7 @@ type Messages = readonly [Uint8Array, ...Array<Uint8Array>]
 export class Subscriptions {
   readonly #parts: Parts
   readonly #open = new Set<Subscription>()
-  readonly #shares = new Shares()
+  readonly #shares = new Holdings()
   #messages = 0
   #isClosed = false
   #isEnding = false
@@ -113,23 +113,23 @@ export class Subscriptions {
       const message = "the state machine of this server has no subscriptions"
       return Effect.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
     }
-    const refusal = this.#refusal(Context.get(context, CurrentTeam))
+    const refusal = this.#refusal(Context.get(context, CurrentOrigin))
     if (refusal !== undefined) return Effect.fail(refusal)
     const answer = Channel.suspend(() => Stream.toChannel(subscribe(request, { clusterId, query, timeline })))
     return Effect.flatMap(Channel.toPullScoped(answer, scope), (pull) => this.#opened(pull, scope, context))
   }
 
-  #refusal(team: Team): SubscriptionFailed | undefined {
+  #refusal(origin: Origin): SubscriptionFailed | undefined {
     const outage = this.#isClosed ? "this server is stopping" : this.#pause ?? this.#parts.outage()
     if (outage !== undefined) {
       return new SubscriptionFailed({ reason: "Unavailable", message: `${outage}; ask another one` })
     }
     const { max } = this.#parts
     const free = max - this.#open.size
-    if (this.#shares.hasRoom(team, free)) return undefined
+    if (this.#shares.hasRoom(origin, free)) return undefined
     const message = free > 0
       ? `this token already has ${
-        this.#shares.of(team)
+        this.#shares.of(origin)
       } subscriptions, which is its share of this server's ${max}; ask another server, or end some`
       : `this server already has ${max} subscriptions; ask another one, or end some`
     return new SubscriptionFailed({ reason: "TooMany", message })
@@ -137,12 +137,12 @@ export class Subscriptions {
 
   #opened(pull: Pull.Pull<Messages, SubscriptionFailed>, scope: Scope.Scope, context: Context.Context<never>) {
     const subscription: Subscription = { ended: undefined, waiting: undefined }
-    const team = Context.get(context, CurrentTeam)
+    const origin = Context.get(context, CurrentOrigin)
     this.#open.add(subscription)
-    this.#shares.add(team, 1)
+    this.#shares.add(origin, 1)
     const ended = Effect.sync(() => {
       this.#open.delete(subscription)
-      this.#shares.add(team, -1)
+      this.#shares.add(origin, -1)
     })
     return Effect.as(Scope.addFinalizer(scope, ended), this.#pull(subscription, pull, context))
   }

@@ -1,11 +1,11 @@
 /** Decides whether a node takes a command: by its size, the load, levels, room and quotas. */
 import type { Sequenced } from "../../../domain/Entry.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
-import type { Team } from "../../../layers/teams/Teams.ts"
 import { DiskFull, type OutcomeUnknown, Overloaded, type ProposeError, Stopped } from "../../errors/RaftErrors.ts"
 import { unreadable } from "../../machine/encoding/Reply.ts"
 import type { Reservation } from "../../machine/interface/NodeHooks.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import type { Origin } from "../Fairness.ts"
 import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
 import { refusalOfSize } from "./CommandSizes.ts"
 import type { Parts } from "./NodeRequests.ts"
@@ -44,13 +44,15 @@ const refusalOfGrowth = (
   { disk, machine, memory }: Parts,
   state: NodeState.NodeState,
   command: Uint8Array,
-  team: Team,
+  origin: Origin,
   full: (fits: boolean) => DiskFull | undefined
 ): DiskFull | Overloaded | undefined => {
-  if (isSettled(state) && machine.isFullFor?.(command) === true) return MemoryRefusals.ofMachine(machine, command, team)
+  if (isSettled(state) && machine.isFullFor?.(command) === true) {
+    return MemoryRefusals.ofMachine(machine, command, origin)
+  }
   if (memory !== undefined) {
     const inHeap = memory.admit(command)
-    if (inHeap === "Full" && isSettled(state)) return MemoryRefusals.ofHeap(memory.limit(memory.rooms.deciding), team)
+    if (inHeap === "Full" && isSettled(state)) return MemoryRefusals.ofHeap(memory.limit(memory.rooms.deciding), origin)
     // A new leader can't tell retries yet, so the client tries again.
     if (inHeap !== "Fits") return new Overloaded()
   }
@@ -67,7 +69,7 @@ const reservation = (
   state: NodeState.NodeState,
   command: Uint8Array
 ): Reservation => {
-  const reserved = machine.nodeHooks?.reserveQuota?.(command)
+  const reserved = machine.nodeHooks?.reserveRoom?.(command)
   return reserved instanceof DiskFull && !isSettled(state) ? new Overloaded() : reserved
 }
 
@@ -78,7 +80,7 @@ type Refusal = Exclude<ProposeError, OutcomeUnknown>
  * the log. `ifUnreadable` then replaces the answer of a state machine that can't read it.
  */
 export type Admission =
-  | { readonly _tag: "Refuse"; readonly error: Refusal; readonly isForQuota?: true }
+  | { readonly _tag: "Refuse"; readonly error: Refusal; readonly isUnreserved?: true }
   | { readonly _tag: "Answer"; readonly answer: Uint8Array }
   | {
     readonly _tag: "Accept"
@@ -91,19 +93,24 @@ const refuse = (error: Refusal): Admission => ({ _tag: "Refuse", error })
 const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
 
 /** `isVoided` is true if the translation has replaced the command by one that no machine reads. */
-export type Admit = (command: Uint8Array, sequenced: Sequenced | undefined, isVoided: boolean, team: Team) => Admission
+export type Admit = (
+  command: Uint8Array,
+  sequenced: Sequenced | undefined,
+  isVoided: boolean,
+  origin: Origin
+) => Admission
 
 export const make = (parts: Parts): Admit => {
   const full = refusalWhenFull(parts)
   const { disk, isStopped, levels, options, ownEntries, requests, turns } = parts
-  const commandRefusal = (command: Uint8Array, team: Team): Refusal | undefined => {
+  const commandRefusal = (command: Uint8Array, origin: Origin): Refusal | undefined => {
     if (isStopped()) return new Stopped()
     const tooLarge = refusalOfSize(command, options.commandBytesMax, parts.machine.nodeHooks?.early)
     if (tooLarge !== undefined) return tooLarge
-    return requests.isFullFor(team) ? new Overloaded() : full()
+    return requests.isFullFor(origin) ? new Overloaded() : full()
   }
-  return (command, sequenced, isVoided, team) => {
-    const problem = commandRefusal(command, team)
+  return (command, sequenced, isVoided, origin) => {
+    const problem = commandRefusal(command, origin)
     if (problem !== undefined) return refuse(problem)
     const state = turns.state()
     // The core refuses the command, and names the leader.
@@ -123,11 +130,11 @@ export const make = (parts: Parts): Admit => {
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }
-    const noRoom = refusalOfGrowth(parts, state, command, team, full)
+    const noRoom = refusalOfGrowth(parts, state, command, origin, full)
     if (noRoom !== undefined) return refuse(noRoom)
     const release = reservation(parts, state, command)
     if (typeof release === "function") return { _tag: "Accept", ifUnreadable: tooNew, release }
-    if (release !== undefined) return { _tag: "Refuse", error: release, isForQuota: true }
+    if (release !== undefined) return { _tag: "Refuse", error: release, isUnreserved: true }
     return tooNew === undefined ? accepted : { _tag: "Accept", ifUnreadable: tooNew }
   }
 }

@@ -4,12 +4,12 @@ import type { Sequenced } from "../../../domain/Entry.ts"
 import type { Proposal } from "../../../domain/Event.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
 import { sequenceMax } from "../../../domain/Session.ts"
-import type { Team } from "../../../layers/teams/Teams.ts"
 import { NotLeader, Overloaded, type ProposeError, SessionExpired } from "../../errors/RaftErrors.ts"
 import { isUnreadable, refusedBySchema } from "../../machine/encoding/Reply.ts"
 import type { EarlyWork, Ending } from "../../machine/interface/EarlyWork.ts"
 import type { Received } from "../../machine/requests/Reception.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import type { Origin } from "../Fairness.ts"
 import * as BatchTimes from "../own-entries/BatchTimes.ts"
 import type { Finish, Resume } from "../waiting/Waiting.ts"
 import * as ByteArena from "./ByteArena.ts"
@@ -23,7 +23,7 @@ export type Registered = { -readonly [K in keyof Proposal]: Proposal[K] }
 /** The commands of one call share their caller and their time of arrival. */
 export interface Batch {
   readonly resume: Resume<Uint8Array, ProposeError | SessionExpired>
-  readonly team: Team
+  readonly origin: Origin
   readonly nowMs: number
 }
 
@@ -61,7 +61,7 @@ const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommand
     work: EarlyWork,
     { command, sequenced, span }: Asked,
     { ifUnreadable, isRetry, release }: Extract<Admission, { readonly _tag: "Accept" }>,
-    team: Team,
+    origin: Origin,
     caller: (ending: Ending) => void
   ): boolean => {
     if (!NodeState.isLeader(state())) {
@@ -72,7 +72,7 @@ const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommand
       // A new leader may not know the session yet, nor an earlier attempt.
       release?.()
       caller(Exit.fail(new Overloaded()))
-    } else early.run(work, { command: copy(command), sequenced, span }, team, caller, release)
+    } else early.run(work, { command: copy(command), sequenced, span }, origin, caller, release)
     return true
   }
 }
@@ -85,7 +85,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
   const { machine: { nodeHooks: { early: work } = {} }, requests, traces } = parts
   const runEarly = runningEarly(parts, early)
   return (batch: Batch, at: number, asked: Asked, received: Received | undefined): Registered | undefined => {
-    const { nowMs, resume, team } = batch
+    const { nowMs, resume, origin } = batch
     const { sequenced, span } = asked
     const command = received?.voided ?? received?.command ?? asked.command
     const finish = finishOf(received)
@@ -101,7 +101,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
     if (isEarly && sequenced && early.join(sequenced, earlyCaller(batch, at, finish), command.length)) return undefined
     let admission: Admission
     try {
-      admission = admit(command, sequenced, received?.voided !== undefined, team)
+      admission = admit(command, sequenced, received?.voided !== undefined, origin)
     } catch (defect) {
       // The state machine threw at this command. Others may have arrived with it.
       resume(Exit.die(defect), at)
@@ -109,11 +109,11 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
     }
     if (admission._tag === "Accept") {
       const { ifUnreadable, release } = admission
-      if (isEarly && runEarly(work, { ...asked, command }, admission, team, earlyCaller(batch, at, finish))) {
+      if (isEarly && runEarly(work, { ...asked, command }, admission, origin, earlyCaller(batch, at, finish))) {
         return undefined
       }
       const finishing = ifUnreadable === undefined ? finish : replacing(ifUnreadable, finish)
-      const requestId = requests.proposal(nowMs, command.length, resume, at, release, team, finishing)
+      const requestId = requests.proposal(nowMs, command.length, resume, at, release, origin, finishing)
       traces?.began(requestId, nowMs, span)
       if (isEarly) return { requestId, bytes: work.voided(command), sequenced }
       return { requestId, bytes: ifUnreadable === undefined ? command : parts.ownEntries.voided(command), sequenced }
@@ -123,7 +123,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
       return undefined
     }
     // A command that must wait for room in a quota doesn't mean that the server is overloaded.
-    requests.counts.refuse(admission.isForQuota === true ? { _tag: "QuotaFull" as const } : admission.error)
+    requests.counts.refuse(admission.isUnreserved === true ? { _tag: "QuotaFull" as const } : admission.error)
     resume(Exit.fail(admission.error), at)
     return undefined
   }

@@ -7,11 +7,11 @@
  */
 import type { Sequenced } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
-import type { WritePacing } from "../../../layers/teams/WritePacing.ts"
 import { OutcomeUnknown } from "../../errors/RaftErrors.ts"
 import { isRefusal } from "../../errors/Refusal.ts"
 import type * as Applier from "../apply/Applier.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import type { PacedWrites } from "../Fairness.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
 
 /** The most entries that are searched for an earlier attempt. */
@@ -20,17 +20,17 @@ const searchedMax = 1024
 interface Parts {
   readonly applier: Pick<Applier.Applier, "lastApplied" | "sessions">
   readonly turns: Pick<TurnLoop.TurnLoop, "hasProposals" | "state">
-  readonly writePacing: Pick<WritePacing, "holds">
+  readonly pacedWrites: PacedWrites
 }
 
 /**
  * Returns whether an earlier attempt may have been applied, or still be. A leader that has applied
  * an entry of its own term knows every entry that can be committed.
  */
-const mayExist = ({ applier, turns, writePacing }: Parts, sequenced: Sequenced): boolean => {
+const mayExist = ({ applier, turns, pacedWrites }: Parts, sequenced: Sequenced): boolean => {
   const state = turns.state()
   if (!isSettled(state) || turns.hasProposals() || !applier.sessions().isNew(sequenced)) return true
-  if (writePacing.holds(sequenced)) return true
+  if (pacedWrites.pacing?.holds(sequenced) === true) return true
   const from = applier.lastApplied() + 1
   if (state.log.lastIndex - from >= searchedMax) return true
   return Log.entriesFrom(state.log, from, { entriesMax: searchedMax, bytesMax: Infinity }).some(({ payload }) =>

@@ -8,7 +8,6 @@ import * as Exit from "effect/Exit"
 import type { Sequenced } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
 import { hasDiverged } from "../../../domain/NodeState.ts"
-import { Shares, type Team } from "../../../layers/teams/Teams.ts"
 import { Overloaded, type ProposeError, type SessionExpired, Stopped } from "../../errors/RaftErrors.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import { commandIn } from "../../machine/encoding/SchemaNotes.ts"
@@ -17,6 +16,7 @@ import * as SessionContent from "../../snapshot-content/SessionContent.ts"
 import type { Storage } from "../../Storage.ts"
 import * as Timer from "../../time/Timer.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import { Holdings, type Origin } from "../Fairness.ts"
 import { noQuery } from "../reads/NoQuery.ts"
 import { forMachine } from "./ChangeRequests.ts"
 import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
@@ -59,7 +59,7 @@ const running = Exit.succeed(Reply.running)
 
 type Appending = Pick<Parts, "isStopped" | "now" | "requests" | "turns"> & Partial<Pick<Parts, "traces">>
 
-/** Passes the windows of teams by, because they would change the order of entries. */
+/** Skips the pacing of writes, because it would change the order of entries. */
 const append = (parts: Appending, asked: Asked, onEnd: Caller, release?: () => void): void => {
   if (parts.isStopped()) return onEnd(Exit.fail(new Stopped()))
   const requestId = parts.requests.proposal(parts.now(), asked.command.length, onEnd, 0, release)
@@ -71,7 +71,7 @@ export class EarlyCommands {
   readonly #parts: Appending
   readonly #isStalled: () => boolean
   readonly #inSessions = new Map<string, Running>()
-  readonly #shares = new Shares()
+  readonly #shares = new Holdings()
   #bytes = 0
   readonly timer: Timer.Timer
 
@@ -105,39 +105,45 @@ export class EarlyCommands {
     return true
   }
 
-  #count(team: Team, bytes: number): void {
+  #count(origin: Origin, bytes: number): void {
     this.#bytes += bytes
-    this.#shares.add(team, bytes)
+    this.#shares.add(origin, bytes)
   }
 
-  #keep(key: string, one: Running, team: Team, answer: Uint8Array): void {
+  #keep(key: string, one: Running, origin: Origin, answer: Uint8Array): void {
     const bytes = answer.length + overheadBytes
     const forget = (): void => {
       this.#inSessions.delete(key)
-      this.#count(team, -bytes)
+      this.#count(origin, -bytes)
     }
-    this.#count(team, bytes)
+    this.#count(origin, bytes)
     one.kept = { answer, forget }
     one.sinceMs = this.#parts.now()
   }
 
   /** `release` frees the room that a quota has reserved for the command. */
-  run(work: EarlyWork, { command, sequenced, span }: Asked, team: Team, caller: Caller, release?: () => void): void {
+  run(
+    work: EarlyWork,
+    { command, sequenced, span }: Asked,
+    origin: Origin,
+    caller: Caller,
+    release?: () => void
+  ): void {
     const { now, requests } = this.#parts
     const isLarge = command.length > smallBytesMax && work.isContinuation?.(command) !== true
-    if (!this.#shares.hasRoom(team, (isLarge ? largeBytesMax : bytesMax) - this.#bytes)) {
+    if (!this.#shares.hasRoom(origin, (isLarge ? largeBytesMax : bytesMax) - this.#bytes)) {
       release?.()
       return caller(Exit.fail(requests.counts.refuse(new Overloaded())))
     }
     const bytes = command.length + overheadBytes
     const key = sequenced && keyOf(sequenced)
     const one: Running = { callers: [caller], waitMs: Infinity, sinceMs: now() }
-    this.#count(team, bytes)
+    this.#count(origin, bytes)
     if (key !== undefined && this.#inSessions.set(key, one).size === 1) this.timer.arm(one.sinceMs + pollMs)
     const end = (ending: Ending, isInLog: boolean): void => {
-      this.#count(team, -bytes)
+      this.#count(origin, -bytes)
       if (key !== undefined && !isInLog && Exit.isSuccess(ending) && one.callers.length === 0) {
-        return this.#keep(key, one, team, ending.value)
+        return this.#keep(key, one, origin, ending.value)
       }
       if (key !== undefined) this.#inSessions.delete(key)
       for (const waiting of one.callers.splice(0)) waiting(ending)

@@ -5,7 +5,6 @@ import type * as Tracer from "effect/Tracer"
 import type { Change, Configuration } from "../../../domain/Configuration.ts"
 import type { LogIndex, Sequenced, SessionId } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { WritePacing } from "../../../layers/teams/WritePacing.ts"
 import type {
   ChangeError,
   Cut,
@@ -20,6 +19,7 @@ import type { Consistency, StaleAnswer } from "../../options/Reads.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import type { HandOvers } from "../cluster/HandOvers.ts"
 import type { DiskKeeper } from "../disk/DiskKeeper.ts"
+import type { PacedWrites } from "../Fairness.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
@@ -194,7 +194,7 @@ export type Entrance = NodeRequests
 export interface Parts extends NodeBase {
   readonly turns: TurnLoop.TurnLoop
   readonly ownEntries: OwnEntries
-  readonly writePacing: WritePacing
+  readonly pacedWrites: PacedWrites
   readonly compactor: Pick<Compactor, "take">
   readonly memory: MemoryKeeper | undefined
   readonly disk: DiskKeeper

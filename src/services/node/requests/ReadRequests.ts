@@ -5,11 +5,11 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ReadBy, RequestId } from "../../../domain/Event.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
 import * as Replication from "../../../domain/Replication.ts"
-import { currentTeam } from "../../../layers/teams/Teams.ts"
 import { Behind, Cut, Overloaded, type ReadError, Stopped } from "../../errors/RaftErrors.ts"
 import * as KnownOptions from "../../options/KnownOptions.ts"
 import * as Reads from "../../options/Reads.ts"
 import type { Answered } from "../../options/Reads.ts"
+import { currentOrigin } from "../Fairness.ts"
 import { gathered } from "../waiting/BatchAnswers.ts"
 import type { ResumeRead } from "../waiting/Waiting.ts"
 import type { InnerRequests, Parts } from "./NodeRequests.ts"
@@ -36,15 +36,15 @@ const entering = ({ applier, isStopped, now, offer, requests }: Parts) =>
   by: ReadBy | LogIndex,
   head?: Uint8Array
 ): ReadonlyArray<RequestId> => {
-  const team = currentTeam()
+  const origin = currentOrigin()
   const nowMs = now()
   const requestIds = Array<RequestId>(queries.length)
   let admitted = 0
   let at = 0
   for (const query of queries) {
     if (isStopped()) resume(Exit.fail(new Stopped()), at)
-    else if (requests.isFullForQuery(team, query)) resume(Exit.fail(requests.counts.refuse(new Overloaded())), at)
-    else requestIds[admitted++] = requests.read(nowMs, query, resume, at, team, head)
+    else if (requests.isFullForQuery(origin, query)) resume(Exit.fail(requests.counts.refuse(new Overloaded())), at)
+    else requestIds[admitted++] = requests.read(nowMs, query, resume, at, origin, head)
     at++
   }
   if (admitted < requestIds.length) requestIds.length = admitted

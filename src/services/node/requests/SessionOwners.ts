@@ -27,7 +27,7 @@ import * as EarlierAttempts from "./EarlierAttempts.ts"
 import type { NodeRequests, OwnedRequests, Parts as RequestParts } from "./NodeRequests.ts"
 import * as TimelineRequests from "./TimelineRequests.ts"
 
-interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "writePacing"> {
+interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "pacedWrites"> {
   readonly all: NodeRequests
   readonly openSessionOf: CommandRequests["openSessionOf"]
   readonly levels: Pick<FeatureLevels, "adviceFor" | "announced" | "hold">

@@ -89,7 +89,7 @@ interface Parts {
   readonly users: ReadonlyArray<Pick<DiskUser, "delaySnapshot">>
 }
 
-/** The longest delay of a snapshot, for which teams and followers may be waiting. */
+/** The longest delay of a snapshot, for which paced writes and followers may be waiting. */
 const deferredMsMax = 30_000
 
 const logUseOf = ({ log, settings }: NodeState): LogUse => ({

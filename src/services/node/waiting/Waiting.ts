@@ -2,8 +2,8 @@
 import type * as Exit from "effect/Exit"
 import type { LogIndex, SessionId, Term } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { Team } from "../../../layers/teams/Teams.ts"
 import type { ChangeError, OpenError, ProposeError, ReadError, SessionExpired } from "../../errors/RaftErrors.ts"
+import type { Origin } from "../Fairness.ts"
 
 /** Receives an answer, and the position of its question among those that the caller has asked. */
 export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void
@@ -27,7 +27,7 @@ interface WaitingProposal extends Awaiting {
   readonly deadlineMs: number
   /** The size of the command. */
   readonly bytes: number
-  readonly team: Team
+  readonly origin: Origin
   readonly finish: Finish | undefined
   /** Releases the room that a quota has reserved for the command. */
   release: (() => void) | undefined
@@ -62,7 +62,7 @@ interface WaitingRead {
   readonly deadlineMs: number
   readonly query: Uint8Array
   readonly head: Uint8Array | undefined
-  readonly team: Team
+  readonly origin: Origin
   /** Called when the wait ends, in whatever way. */
   onEnd?: () => void
 }
@@ -72,8 +72,8 @@ export type Waiting = WaitingProposal | WaitingOpening | WaitingRead | WaitingCh
 export const requestBytes = (waiting: Waiting): number =>
   waiting._tag === "Proposal" ? waiting.bytes : waiting._tag === "Read" ? waiting.query.length : 0
 
-export const teamOf = (waiting: Waiting): Team =>
-  waiting._tag === "Proposal" || waiting._tag === "Read" ? waiting.team : undefined
+export const originOf = (waiting: Waiting): Origin =>
+  waiting._tag === "Proposal" || waiting._tag === "Read" ? waiting.origin : undefined
 
 export const awaitsEntry = (waiting: Waiting): waiting is WaitingProposal | WaitingOpening =>
   waiting._tag === "Proposal" || waiting._tag === "Opening"

@@ -10,11 +10,12 @@ import * as KeyValueProtocol from "../../../../src/features/KeyValueProtocol.ts"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
 import { unknown } from "../../../../src/layers/kv/store/memory/ValueMemory.ts"
-import { CurrentTeam } from "../../../../src/layers/teams/Teams.ts"
+import { fairness } from "../../../../src/layers/teams/GuardedNode.ts"
 import { visibleStatus } from "../../../../src/layers/teams/VisibleStatus.ts"
 import { failuresTolerated } from "../../../../src/server/metrics/FailuresTolerated.ts"
 import type { CommandContext } from "../../../../src/services/named-machines/PlainContext.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
+import { CurrentOrigin } from "../../../../src/services/node/Fairness.ts"
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { MemoryKeeper } from "../../../../src/services/node/memory/MemoryKeeper.ts"
 import { requestTo } from "../../../../src/services/StateMachine.ts"
@@ -76,7 +77,10 @@ it.effect("a machine in a full heap is named, and refused until it shrinks, even
     yield* collect(760_000)
     assert.match(yield* refusal(add(1)), /heap of n.*In use: [\d.]+ KiB for machine:orders/)
     assert.deepInclude(yield* limit, { max: 750_000, isReached: true })
-    assert.notInclude(yield* refusal(Effect.provideService(add(1), CurrentTeam, "shop")), "orders")
+    assert.notInclude(
+      yield* refusal(Effect.provideService(add(1), CurrentOrigin, { name: "shop", fairness })),
+      "orders"
+    )
     assert.notInclude(JSON.stringify(visibleStatus(yield* node.status, { name: "shop", rights: [] }).limits), "orders")
     yield* whileTimePasses(add(0))
     yield* TestClock.adjust(1000)

@@ -1,0 +1,10 @@
+/** Quotas among the limits of a status. */
+import type { Limit } from "../../services/status/Limit.ts"
+
+export const quotaWarnFrom = 0.8
+
+/** Returns the name of the limit for the quota of a part, such as `shop/`. */
+export const quotaLimitName = (part: string): string => `quota:${part}-bytes`
+
+/** Returns the part of the store, if this is its quota. */
+export const partLimitedBy = ({ name }: Limit): string | undefined => /^quota:(.+)-bytes$/.exec(name)?.[1]

@@ -1,0 +1,94 @@
+/**
+ * The driver has only overall limits, and serves requests in their order. A request may bring rules
+ * that divide the node between callers. So whoever authenticates it needs no option of the node.
+ */
+import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type { Sequenced } from "../../domain/Entry.ts"
+import type { Event, Proposal, RequestId } from "../../domain/Event.ts"
+import type { NodeState } from "../../domain/NodeState.ts"
+import type { ReadContext } from "../machine/interface/Requests.ts"
+
+/** A node builds each part when a request first needs it, so all must bring the same rules. */
+export interface Fairness {
+  readonly shares: () => Shares
+  readonly writes: (parts: PacingParts) => Pacing
+  readonly reads: (now: () => number) => ReadTurns
+}
+
+/** The sender of a request. `undefined` if only the overall limits apply. */
+export type Origin = { readonly name: string; readonly fairness: Fairness } | undefined
+
+export const CurrentOrigin = Context.Reference<Origin>("titan/CurrentOrigin", { defaultValue: () => undefined })
+
+/** Call it from the code of an effect. */
+export const currentOrigin = (): Origin => Fiber.getCurrent()?.getRef(CurrentOrigin)
+
+interface Shares {
+  of(name: string | undefined): number
+  hasRoom(name: string | undefined, free: number): boolean
+  add(name: string, amount: number): void
+}
+
+interface Pacing {
+  holds(sequenced: Sequenced): boolean
+  add(name: string, proposals: ReadonlyArray<Proposal>): void
+  observe(state: NodeState): void
+}
+
+export interface PacingParts {
+  readonly requests: {
+    readonly timeoutMs: number
+    arrivedMsOf(id: RequestId): number | undefined
+    keep(id: RequestId, isKept: boolean): void
+    onEnd(id: RequestId, end: () => void): void
+    refuse(ids: ReadonlyArray<RequestId>, reason: { readonly _tag: "Overloaded" }): void
+  }
+  readonly now: () => number
+  readonly state: () => NodeState
+  readonly offer: (event: Event) => void
+  readonly run: (effect: Effect.Effect<void>) => void
+}
+
+export interface ReadyRead {
+  readonly id: RequestId
+  readonly present: ReadContext
+  readonly origin: Origin
+}
+
+export interface ReadTurns {
+  readonly isEmpty: boolean
+  readonly isDue: boolean
+  waitedSince(sinceMs: number): void
+  add(read: ReadyRead): void
+  round(): ReadonlyArray<Iterable<ReadyRead>>
+}
+
+/** Counts how much of one resource each origin holds. */
+export class Holdings {
+  #shares: Shares | undefined
+
+  of(origin: Origin): number {
+    return this.#shares?.of(origin?.name) ?? 0
+  }
+
+  hasRoom(origin: Origin, free: number): boolean {
+    return this.#shares?.hasRoom(origin?.name, free) ?? free > 0
+  }
+
+  add(origin: Origin, amount: number): void {
+    if (origin === undefined) return
+    this.#shares ??= origin.fairness.shares()
+    this.#shares.add(origin.name, amount)
+  }
+}
+
+/** Keeps the place of the pacing in the list of the node's parts. */
+export class PacedWrites {
+  pacing: Pacing | undefined
+
+  observe(state: NodeState): void {
+    this.pacing?.observe(state)
+  }
+}
