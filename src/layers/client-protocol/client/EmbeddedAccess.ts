@@ -1,5 +1,5 @@
 import * as Context from "effect/Context"
-import type { GuardedNode } from "../../../services/client/GuardedNode.ts"
+import type { GuardedNode } from "../../../services/client/GuardedRequests.ts"
 import type { Service } from "../../../services/node/NodeService.ts"
 
 /** Guards the requests that an embedded client sends to its own node. By default all pass. */

@@ -19,12 +19,12 @@ import type { Consistency, StaleAnswer } from "../../options/Reads.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import type { HandOvers } from "../cluster/HandOvers.ts"
 import type { DiskKeeper } from "../disk/DiskKeeper.ts"
+import type { PacedWrites } from "../Fairness.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntries } from "../own-entries/OwnEntries.ts"
 import type { Compactor } from "../snapshots/Compactor.ts"
-import type { WritePacing } from "../waiting/WritePacing.ts"
 
 /**
  * One of several commands that are proposed together.
@@ -194,7 +194,7 @@ export type Entrance = NodeRequests
 export interface Parts extends NodeBase {
   readonly turns: TurnLoop.TurnLoop
   readonly ownEntries: OwnEntries
-  readonly writePacing: WritePacing
+  readonly pacedWrites: PacedWrites
   readonly compactor: Pick<Compactor, "take">
   readonly memory: MemoryKeeper | undefined
   readonly disk: DiskKeeper
