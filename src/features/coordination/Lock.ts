@@ -154,23 +154,7 @@ export const withLock: {
  * @category locks
  * @since 0.2.0
  */
-export const withReadLock: {
-  <A, E, R>(
-    name: Names,
-    work: (lock: Held) => Effect.Effect<A, E, R>,
-    options?: Request.WorkOptions
-  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
-  (
-    name: Names,
-    options?: Request.WorkOptions
-  ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
-  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
-  <A, E, R>(
-    name: Names,
-    work: (lock: Held) => Effect.Effect<A, E, R>,
-    options?: Request.WorkOptions
-  ): Effect.Effect<A, E | LockError, R | KeyValueClient>
-} = piped(1, <A, E, R>(
+export const withReadLock: typeof withLock = piped(1, <A, E, R>(
   name: Names,
   work: (lock: Held) => Effect.Effect<A, E, R>,
   options?: Request.WorkOptions

@@ -55,13 +55,11 @@ export const finish = <T>(steps: Steps<T>): T => {
   }
 }
 
-const copyAtOnce = (copy: () => void): Effect.Effect<void> => Effect.sync(copy)
-
 /**
  * Runs the first step, and returns an effect for the others, if there are any. They let the event
  * loop run before each. Queries pass the `detach` function of `CurrentRead`.
  */
-export const begin = <T>(steps: Steps<T>, detach: Detach = copyAtOnce): Effect.Effect<T> => {
+export const begin = <T>(steps: Steps<T>, detach: Detach = Effect.sync): Effect.Effect<T> => {
   const step = steps.next()
   if (step.done === true) return Effect.succeed(step.value)
   const copying: Copying | void = step.value

@@ -11,6 +11,12 @@ import * as Expect from "./Expect.ts"
 import { heartbeat } from "./Samples.ts"
 import { type Harness, listen, roundOf } from "./TransportCalls.ts"
 
+const startPair = Effect.fnUntraced(function*({ configuration, start }: Harness) {
+  const n1 = yield* start("n1")
+  const n2 = yield* start("n2")
+  return { configuration, n1, n2, events1: yield* listen(n1), events2: yield* listen(n2) }
+})
+
 export const configurations: ReadonlyArray<Claim<Harness>> = [
   claim(
     "messages reach a server once the configuration contains it, and stay in order through later changes",
@@ -34,11 +40,7 @@ export const configurations: ReadonlyArray<Claim<Harness>> = [
   claim(
     "a server receives messages from a server outside its configuration, and its answers arrive",
     function*(create) {
-      const { configuration, start } = yield* create
-      const n1 = yield* start("n1")
-      const n2 = yield* start("n2")
-      const events1 = yield* listen(n1)
-      const events2 = yield* listen(n2)
+      const { configuration, events1, events2, n1, n2 } = yield* startPair(yield* create)
       yield* n1.reconfigure(configuration("n1", "n2"))
       yield* n2.reconfigure(configuration("n2"))
       yield* n1.send("n2", heartbeat(1))
@@ -50,11 +52,7 @@ export const configurations: ReadonlyArray<Claim<Harness>> = [
   claim(
     "a server that waits to be added receives messages from the leader that adds it, and its answers arrive",
     function*(create) {
-      const { configuration, start } = yield* create
-      const n1 = yield* start("n1")
-      const n2 = yield* start("n2")
-      const events1 = yield* listen(n1)
-      const events2 = yield* listen(n2)
+      const { configuration, events1, events2, n1, n2 } = yield* startPair(yield* create)
       yield* n2.reconfigure(Configuration.unknown)
       yield* n1.reconfigure(configuration("n1", "n2"))
       yield* n1.send("n2", heartbeat(1))
@@ -67,11 +65,7 @@ export const configurations: ReadonlyArray<Claim<Harness>> = [
     }
   ),
   claim("a removed server still receives the news of its removal, and its answers arrive", function*(create) {
-    const { configuration, start } = yield* create
-    const n1 = yield* start("n1")
-    const n2 = yield* start("n2")
-    const events1 = yield* listen(n1)
-    const events2 = yield* listen(n2)
+    const { configuration, events1, events2, n1, n2 } = yield* startPair(yield* create)
     for (const transport of [n1, n2]) yield* transport.reconfigure(configuration("n1", "n2"))
     yield* n1.send("n2", heartbeat(1))
     Expect.equal("the round of the received message", roundOf(yield* Queue.take(events2)), 1)
