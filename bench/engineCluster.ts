@@ -57,15 +57,24 @@ export const startCluster = Effect.fnUntraced(function*(
   return { askAll, pids, run, signal } satisfies Cluster
 })
 
+/** Wakes a stopped cluster for one round. It may need an election first. */
+export const alone = ({ run, signal }: Cluster, round: Round): Effect.Effect<number, InvalidRound> =>
+  Effect.andThen(signal("SIGCONT"), Effect.ensuring(Effect.delay(run(round), "2 seconds"), signal("SIGSTOP")))
+
+interface Options {
+  readonly nodeOptions: ReadonlyArray<string>
+  readonly program?: string
+}
+
 const idOf = (address: string): string => `n${address.split(":")[1]}`
 
 export const startTitan = (
   kind: Place["kind"],
   accounts: number,
-  { nodeOptions }: { readonly nodeOptions: ReadonlyArray<string> }
+  { nodeOptions, program = resolve("bench/engineServer.ts") }: Options
 ) =>
   startCluster((directory, own, all) => {
     const peers = Object.fromEntries(all.map((address) => [idOf(address), `http://${address}`]))
     const place: Place = { kind, accounts, id: idOf(own), peers, directory }
-    return [process.execPath, ...nodeOptions, resolve("bench/engineServer.ts"), JSON.stringify(place)]
+    return [process.execPath, ...nodeOptions, program, JSON.stringify(place)]
   })

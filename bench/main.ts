@@ -60,6 +60,8 @@
  * `--vs hashicorp` measures a counter and a machine with 100,000 accounts on Titan and on
  * hashicorp/raft. `--row counter-write-64` selects a row.
  *
+ * `--vs release --titan DIRECTORY` measures commands, puts and jobs here and in another checkout.
+ *
  * `--vs postgres` measures persisted requests to entities of Effect Cluster, with its storage in
  * Titan and in PostgreSQL.
  *
@@ -127,6 +129,7 @@ import * as Versus from "./versus.ts"
 import * as VersusBullMQ from "./versusBullMQ.ts"
 import * as VersusDbos from "./versusDbos.ts"
 import * as VersusHashicorp from "./versusHashicorp.ts"
+import * as VersusRelease from "./versusRelease.ts"
 import * as Wal from "./wal.ts"
 import * as Workers from "./workers.ts"
 
@@ -256,6 +259,7 @@ const benches = {
   "--vs dqlite": Sql.bench("dqlite", options),
   "--vs etcd": Versus.bench(options),
   "--vs hashicorp": VersusHashicorp.bench(options),
+  "--vs release": VersusRelease.bench({ ...options, titan: flags.titan }),
   "--vs postgres": Entities.bench(options),
   "--vs postgres-sql": Sql.bench("postgres", options)
 }

@@ -7,7 +7,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import type { InvalidRound } from "./clients.ts"
 import * as Directory from "./directory.ts"
-import { type Cluster, startCluster, startTitan } from "./engineCluster.ts"
+import { alone, type Cluster, startCluster, startTitan } from "./engineCluster.ts"
 import type { Round } from "./engineServer.ts"
 import * as Go from "./go.ts"
 import * as Table from "./table.ts"
@@ -43,15 +43,11 @@ const warmUp = (cluster: Cluster, accounts: number): Effect.Effect<unknown, Inva
     cluster.run({ operation: "read", callers: 4, seconds: 2, timesMin: 0 })
   ])
 
-/** Wakes a cluster for one round. It may need an election first. */
-const alone = <A, E>({ signal }: Cluster, round: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Effect.andThen(signal("SIGCONT"), Effect.ensuring(Effect.delay(round, "2 seconds"), signal("SIGSTOP")))
-
 const measure = Effect.fnUntraced(function*(clusters: ReadonlyArray<Cluster>, row: Row, { rounds, seconds }: Options) {
   const round: Round = { operation: row.operation, callers: row.callers, seconds, timesMin: 0 }
   yield* Table.progress(row.name)
   const rates = yield* Effect.replicateEffect(
-    Effect.forEach(clusters, (cluster) => alone(cluster, cluster.run(round))),
+    Effect.forEach(clusters, (cluster) => alone(cluster, round)),
     rounds
   )
   const [hashicorp = 0, server = 0, layers = 0] = clusters.map((_, i) => Table.median(rates.map((all) => all[i] ?? 0)))
