@@ -12,7 +12,7 @@ import { isJsonText, unorderedJson } from "../../services/machine/state/StateCon
 import { encodingOf, eventConverter } from "../../services/machine/subscriptions/EventHistory.ts"
 import { commandConverter, type Definition } from "../../services/machine/typed/Definition.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
-import { calling } from "../../services/machine/versions/VersionConversion.ts"
+import { calling, preciseForms } from "../../services/machine/versions/VersionConversion.ts"
 import { attempted } from "../history/Replay.ts"
 import { ifOnPurpose, isBug, type IsRefusal } from "../rules/Bugs.ts"
 import { demand, Violation } from "../rules/Violation.ts"
@@ -56,7 +56,7 @@ const unreadable = (what: string, value: unknown, reason: string): Violation =>
 /** Returns a state of the previous program as the next one reads it from a snapshot. */
 export const restored = ({ next, previous }: Twins, state: unknown): unknown => {
   try {
-    return next.content.decode(previous.content.encode(state, "Ordered"))
+    return next.content.decode(previous.content.encode(state, "Audited"))
   } catch (error) {
     throw unreadable("state", state, describe(error))
   }
@@ -147,13 +147,13 @@ const checkPure = (name: string, { version }: Definition, old: unknown, convert:
 /** Returns the state after an upgrade. */
 export const converted = (from: Definition, to: Definition, state: unknown): unknown => {
   const convert = (): unknown => {
-    const copy = from.content.decode(from.content.encode(state, "Exact"))
+    const copy = from.content.decode(from.content.encode(state, preciseForms.old))
     const steps = calling(to.conversions?.state ?? identity, copy)
     let step = steps.next()
     while (step.done !== true) step = steps.next()
-    return to.content.decode(to.content.encode(step.value, "Ordered"))
+    return to.content.decode(to.content.encode(step.value, preciseForms.next))
   }
-  checkPure("state", to, state, () => hexadecimal(to.content.encode(convert(), "Sorted")))
+  checkPure("state", to, state, () => hexadecimal(to.content.encode(convert(), preciseForms.hash)))
   try {
     return convert()
   } catch (error) {

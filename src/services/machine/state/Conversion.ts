@@ -46,8 +46,8 @@ export interface Run {
   unfit: number
   /** True once a time needs format 4 (`Times.ts`). */
   hasIrregularTimes?: boolean
-  /** True once a value needs format 5 (`PreciseValues.ts`). */
-  hasPreciseValues?: boolean
+  /** Counts the boxes that `PreciseValues.ts` writes. It is absent unless the format is 5. */
+  preciseValues?: number
   /** Describes the first value of which only the encoded form is stored. */
   inexact?: string
   /** True if the JSON of an instance has a bigint as text. Otherwise a bigint fails the run. */

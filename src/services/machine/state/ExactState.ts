@@ -87,7 +87,7 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
       const tree = yield* attempt(write, value, run)
       if (!readsBack || tree instanceof Refusal) return tree
       // The tree shares parts with the state, and a transformation may change its input.
-      const copy = yield* attempt(reading.of(ast), yield* copyOf(tree), { ...run })
+      const copy = yield* attempt(reading.of(ast), yield* copyOf(PreciseValues.doubtfulPart(tree)), { ...run })
       return copy instanceof Refusal ? copy : tree
     } catch (cause) {
       return refusalFor(cause)
@@ -155,8 +155,8 @@ export const writer = (root: SchemaAST.AST, checked: SchemaCompiler.Around = che
   })
 
 export const preciseWriter = (root: SchemaAST.AST): Compiler => {
-  const reading = SchemaCompiler.make("Reading", PreciseValues.reading(root))
-  return writer(root, checking(PreciseValues.writer("Exact", root), reading))
+  const reading = SchemaCompiler.make("Reading", PreciseValues.reading)
+  return writer(root, checking(PreciseValues.writer("Exact"), reading))
 }
 
 const schemaChanged = "This part was stored although its schema refused it, and that schema has changed. "
@@ -169,10 +169,9 @@ function* fits(ast: SchemaAST.AST, value: unknown, run: Run): Work<boolean> {
   return !((yield* attempt(checker.of(ast), value, trial)) instanceof Refusal) && trial.dropped === 0
 }
 
-export const reader = (root: SchemaAST.AST): Compiler => {
-  const precisely = PreciseValues.reading(root)
-  return SchemaCompiler.make("Reading", (ast, plain) => {
-    const convert = precisely(ast, plain)
+export const reader = (root: SchemaAST.AST): Compiler =>
+  SchemaCompiler.make("Reading", (ast, plain) => {
+    const convert = PreciseValues.reading(ast, plain)
     let raw: Convert | undefined
     let fingerprint: number | undefined
     const unfit = inSlices(function*(content, run) {
@@ -186,4 +185,3 @@ export const reader = (root: SchemaAST.AST): Compiler => {
     })
     return (tree, run) => tree instanceof Box && tree.type === unfitType ? unfit(tree.value, run) : convert(tree, run)
   })
-}

@@ -4,20 +4,36 @@
  *
  * ```
  * precise value = Box "Precise" of [name of the leaf, encoded tree, raw value]
+ *               | Box "Precise" of ["Unknown", plain data that holds precise values]
  * ```
  */
+import * as BigDecimal from "effect/BigDecimal"
+import * as DateTime from "effect/DateTime"
+import * as Duration from "effect/Duration"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
 import * as Reply from "../encoding/Reply.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
-import { absent, attempt, type Compiler, type Convert, inSlices, Refusal, type Run, type Work } from "./Conversion.ts"
+import {
+  absent,
+  attempt,
+  type Compiler,
+  type Convert,
+  inSlices,
+  Refusal,
+  type Run,
+  Task,
+  type Work
+} from "./Conversion.ts"
 import { typeOf } from "./Declarations.ts"
 import * as RawValues from "./RawValues.ts"
+import { replacing } from "./Replacing.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import { Box, KeyLists } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
+import { isJson } from "./Unions.ts"
 
 const preciseType = "Precise"
 
@@ -50,6 +66,9 @@ const isUntyped = ({ _tag }: SchemaAST.AST): boolean => _tag === "Unknown" || _t
 const writesUnchanged = ({ transformation }: SchemaAST.Link): boolean =>
   transformation._tag !== "Middleware" && transformation.encode === SchemaGetter.passthrough()
 
+const lossyOf = ({ transformation }: SchemaAST.Link): readonly [string, Schema.Constraint] | undefined =>
+  Object.entries(lossy()).find(([, one]) => one.ast.encoding?.[0].transformation === transformation)
+
 const leafOf = (ast: SchemaAST.AST): string | undefined => {
   const [first, ...others] = ast.encoding ?? []
   if (first === undefined) {
@@ -57,7 +76,7 @@ const leafOf = (ast: SchemaAST.AST): string | undefined => {
     return ast._tag === "Void" ? "Void" : ["TimeZone", "Error"].find((type) => type === typeOf(ast))
   }
   if (!others.every(writesUnchanged) || ast.encoding?.some(({ to }) => to.encoding !== undefined)) return undefined
-  return Object.entries(lossy()).find(([, one]) => one.ast.encoding?.[0].transformation === first.transformation)?.[0]
+  return lossyOf(first)?.[0]
 }
 
 const hasLeaf = (ast: SchemaAST.AST, name: string): boolean => {
@@ -84,6 +103,44 @@ function* orThrow(convert: Convert, value: unknown, run: Run): Work {
   return result
 }
 
+/** A program's classes are left out, because a later program may rename or change them. */
+const rawWriter = (): Convert => RawValues.writer(Schema.TimeZoneNamed.ast, SchemaAST.unknown, strict.Ordered.of)
+
+const rawReader = (): Convert => RawValues.reader(Schema.TimeZoneNamed.ast, SchemaAST.unknown)
+
+type Content = readonly [name: string, tree: unknown, raw?: unknown]
+
+const contentOf = (tree: unknown): Content | undefined =>
+  tree instanceof Box && tree.type === preciseType ? tree.value as Content : undefined
+
+const boxed = (content: Content, run: Run): Box => {
+  run.preciseValues = (run.preciseValues ?? 0) + 1
+  return new Box(preciseType, content)
+}
+
+/** Returns the part of a tree that may be unreadable. The raw form of a decimal never is. */
+export const doubtfulPart = (tree: unknown): unknown => {
+  const content = contentOf(tree)
+  return content?.[0] === "BigDecimalFromString" ? content[1] : tree
+}
+
+/** Recognizes common values that their encoding keeps, which saves reading them back. */
+const isKept = (name: string, value: unknown): boolean => {
+  switch (name) {
+    case "DateTimeUtcFromDate":
+    case "DateTimeUtcFromString":
+      return DateTime.isDateTime(value) && Number.isInteger(value.epochMilliseconds)
+    case "DurationFromMillis":
+      return Duration.isDuration(value) && value.value._tag === "Millis" && Number.isInteger(value.value.millis)
+    case "DurationFromNanos":
+      return Duration.isDuration(value) && value.value._tag === "Nanos"
+    case "BigDecimalFromString":
+      return BigDecimal.isBigDecimal(value) && value.scale >= 0 && value.value % 10n !== 0n
+    default:
+      return name === "Unknown" && typeof value !== "object" && typeof value !== "function" && typeof value !== "symbol"
+  }
+}
+
 /** Returns the raw form of a value, or `absent` if its tree needs no box. */
 function* lostValue(ast: SchemaAST.AST, raw: Convert, value: unknown, tree: unknown, run: Run): Work {
   const precise = yield* orThrow(raw, value, run)
@@ -95,50 +152,114 @@ function* lostValue(ast: SchemaAST.AST, raw: Convert, value: unknown, tree: unkn
   return areSame(bytesOf(precise), bytesOf(yield* attempt(raw, copy, run))) ? absent : precise
 }
 
-/** Refuses the same values as the strict compiler of that purpose. */
-export const writer = (purpose: "Ordered" | "Exact", root: SchemaAST.AST): Compiler => {
+const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
   let raw: Convert | undefined
   let read: Convert | undefined
-  return SchemaCompiler.make(purpose, (ast, convert) => {
-    const name = leafOf(ast)
-    if (name === undefined) return mayExpectJson(ast) ? strict[purpose].of(ast) : convert
-    return inSlices(function*(value, run) {
-      const tree = yield* attempt(strict[purpose].of(ast), value, run)
-      if (tree instanceof Refusal || tree === absent || value === absent) return tree
-      raw ??= RawValues.writer(Schema.TimeZoneNamed.ast, root, strict.Ordered.of)
-      try {
-        const precise = yield* lostValue(ast, raw, value, tree, aside(run))
-        if (precise === absent) return tree
-        read ??= RawValues.reader(Schema.TimeZoneNamed.ast, root)
-        // Servers compare the encoded form, which may have more than a kind keeps of a subclass.
-        const copy = yield* orThrow(read, precise, aside(run))
-        const again = yield* orThrow(strict[purpose].of(ast), copy, aside(run))
-        if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
-        run.hasPreciseValues = true
-        return new Box(preciseType, [name, tree, precise])
-      } catch (cause) {
-        if (Reply.isLocal(cause)) throw cause
-        run.inexact ??= `${name}: ${Reply.describe(cause)}`
-        return tree
-      }
-    })
+  return inSlices(function*(value, run) {
+    const tree = yield* attempt(encode, value, run)
+    if (tree instanceof Refusal || tree === absent || value === absent) return tree
+    if (name === "BigDecimalFromString") {
+      // Trailing zeros are too common for the search for a kind, and for the checks below.
+      const decimal = yield* attempt(strict.Ordered.of(Schema.BigDecimal.ast), value, run)
+      return boxed([name, tree, new Box("BigDecimal", decimal)], run)
+    }
+    try {
+      const precise = yield* lostValue(ast, raw ??= rawWriter(), value, tree, aside(run))
+      if (precise === absent) return tree
+      // Servers compare the encoded form, which may have more than a kind keeps of a subclass.
+      const copy = yield* orThrow(read ??= rawReader(), precise, aside(run))
+      const again = yield* orThrow(encode, copy, aside(run))
+      if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
+      return boxed([name, tree, precise], run)
+    } catch (cause) {
+      if (Reply.isLocal(cause)) throw cause
+      run.inexact ??= `${name}: ${Reply.describe(cause)}`
+      return tree
+    }
   })
 }
 
-/** Returns the precise value while the schema has its leaf, and otherwise decodes the tree. */
-export const reading = (root: SchemaAST.AST): SchemaCompiler.Around => {
+/** Boxes each instance. The outer box tells a union that its untyped member has the value. */
+const untypedLeaf = (encode: Convert): Convert => {
+  const boxInstances = replacing(leaf("Unknown", SchemaAST.unknown, (value) => value))
+  return inSlices(function*(value, run) {
+    const plain = yield* attempt(encode, value, run)
+    if (plain instanceof Refusal) return plain
+    const tree = yield* attempt(boxInstances, plain, run)
+    return tree === plain || tree instanceof Box ? tree : boxed(["Unknown", tree], run)
+  })
+}
+
+/** Notes a loss if the input of a transformation has more precise values than its tree. */
+const watched = (compiler: Compiler, ast: SchemaAST.AST, convert: Convert): Convert => {
+  if (ast.encoding === undefined || RawValues.isClass(ast)) return convert
+  const input = lossyOf(ast.encoding[0])?.[1].ast ?? SchemaCompiler.changed(ast, { encoding: undefined })
+  if (!allParts(input).some((part) => leafOf(part) !== undefined)) return convert
+  return inSlices(function*(value, run) {
+    const before = run.preciseValues ?? 0
+    const tree = yield* attempt(convert, value, run)
+    if (tree instanceof Refusal || run.inexact !== undefined) return tree
+    const trial = aside(run)
+    try {
+      yield* attempt(compiler.of(input), value, trial)
+    } catch (cause) {
+      if (Reply.isLocal(cause)) throw cause
+      trial.inexact = Reply.describe(cause)
+    }
+    if (trial.inexact !== undefined) run.inexact = trial.inexact
+    else if ((trial.preciseValues ?? 0) > (run.preciseValues ?? 0) - before) {
+      run.inexact = "a transformation wraps a value that its schema rounds or turns into JSON"
+    }
+    return tree
+  })
+}
+
+/** Refuses the same values as the strict compiler of that purpose. */
+export const writer = (purpose: "Ordered" | "Exact"): Compiler => {
+  const compiler: Compiler = SchemaCompiler.make(purpose, (ast, convert) => {
+    const name = leafOf(ast)
+    const encode = strict[purpose].of(ast)
+    if (name === undefined) return watched(compiler, ast, mayExpectJson(ast) ? encode : convert)
+    const precisely = name === "Unknown" ? untypedLeaf(encode) : leaf(name, ast, encode)
+    return (value, run) => isKept(name, value) ? encode(value, run) : precisely(value, run)
+  })
+  return compiler
+}
+
+/** Removes all precise boxes. Those of the leaf `kept` give their values, others their trees. */
+const unboxing = (kept?: string): Convert => {
   let raw: Convert | undefined
-  return (ast, convert) => {
-    const passesOn = ast.encoding !== undefined || ast._tag === "Union" || ast._tag === "Suspend"
-    const open = inSlices(function*(box, run) {
-      const [name, tree, precise] = (box as Box).value as readonly [string, unknown, unknown]
-      if (!hasLeaf(ast, name)) return yield* attempt(convert, passesOn && !mayExpectJson(ast) ? box : tree, run)
-      raw ??= RawValues.reader(Schema.TimeZoneNamed.ast, root)
-      const value = yield* attempt(raw, precise, aside(run))
+  const convert: Convert = replacing(inSlices(function*(box, run) {
+    if (!(box instanceof Box)) return box
+    const content = contentOf(box)
+    if (content?.length === 3 && content[0] === kept) return yield* attempt(raw ??= rawReader(), content[2], aside(run))
+    let tree = convert(content === undefined ? box.value : content[1], run)
+    if (tree instanceof Task) tree = yield tree
+    return content !== undefined || tree instanceof Refusal ? tree : new Box(box.type, tree)
+  }))
+  return convert
+}
+
+/** Returns the precise value while the schema has its leaf, and otherwise decodes the tree. */
+export const reading: SchemaCompiler.Around = (ast, convert) => {
+  const passesOn = ast.encoding !== undefined || ast._tag === "Union" || ast._tag === "Suspend"
+  // These schemas don't visit the parts of a tree, where another schema may have left boxes.
+  const isOpaque = leafOf(ast) === "Unknown" || mayExpectJson(ast) || (ast._tag === "Declaration" && isJson(ast))
+  const encoded = unboxing()
+  const precise: Record<string, Convert> = {}
+  const open = inSlices(function*(tree, run) {
+    const [name, inner]: Content = contentOf(tree) ?? ["Unknown", tree]
+    if (hasLeaf(ast, name)) {
+      const value = yield* attempt(precise[name] ??= unboxing(name), tree, run)
+      if (value instanceof Refusal) return value
       const check = strict.Ordered.inner().of(SchemaAST.toType(ast))
-      const checked = value instanceof Refusal ? value : yield* attempt(check, value, aside(run))
-      return checked instanceof Refusal ? yield* attempt(convert, tree, run) : value
-    })
-    return (tree, run) => tree instanceof Box && tree.type === preciseType ? open(tree, run) : convert(tree, run)
+      if (!((yield* attempt(check, value, aside(run))) instanceof Refusal)) return value
+    } else if (!isOpaque) return yield* attempt(convert, passesOn ? tree : inner, run)
+    const result = convert(yield* attempt(encoded, tree, run), run)
+    return result instanceof Task ? yield result : result
+  })
+  return (tree, run) => {
+    const mayHaveBoxes = run.preciseValues !== undefined && typeof tree === "object"
+    return mayHaveBoxes && (isOpaque || contentOf(tree) !== undefined) ? open(tree, run) : convert(tree, run)
   }
 }

@@ -39,12 +39,23 @@ import * as TreeWriter from "./TreeWriter.ts"
  * - `Lenient` is `Exact`, but also takes a bigint in an untyped instance. Hashes use it, because
  *   a server may have values that an earlier snapshot has rounded.
  * - `Precise` is `Lenient` for snapshots: it marks defaults, and has `PreciseValues.ts`.
- * - `Audited` is `Ordered` with precise values, for the checks in tests.
+ * - `Audited` is `Ordered` with precise values, for initial and converted states, and tests.
  * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`. An
  *   optional field that is `undefined` counts as absent.
- * - `Unordered` is `Sorted`, but also sorts the keys of a plain object's JSON.
+ * - `SortedLenient` is `Sorted`, but also takes a bigint in an untyped instance.
+ * - `Unordered` is `SortedLenient`, but also sorts the keys of a plain object's JSON.
  */
-export type Form = "Whole" | "Ordered" | "Exact" | "Marked" | "Lenient" | "Precise" | "Audited" | "Sorted" | "Unordered"
+export type Form =
+  | "Whole"
+  | "Ordered"
+  | "Exact"
+  | "Marked"
+  | "Lenient"
+  | "Precise"
+  | "Audited"
+  | "Sorted"
+  | "SortedLenient"
+  | "Unordered"
 
 /** Learns whether a state that was written or read as a tree fits its schema. */
 export type Observer = (found: UnfitState | undefined) => Effect.Effect<void>
@@ -76,8 +87,10 @@ export const snapshotForm = (form: Form): Form => form === "Lenient" ? "Precise"
 
 export const hasIrregularTimes = (bytes: Uint8Array): boolean => timesMark.every((byte, i) => bytes[i] === byte)
 
-const markFor = ({ defaults = 0, hasIrregularTimes = false, hasPreciseValues = false, unfit }: Run): Uint8Array => {
-  if (hasPreciseValues) return preciseMark
+export const hasPreciseValues = (bytes: Uint8Array): boolean => preciseMark.every((byte, i) => bytes[i] === byte)
+
+const markFor = ({ defaults = 0, hasIrregularTimes = false, preciseValues = 0, unfit }: Run): Uint8Array => {
+  if (preciseValues > 0) return preciseMark
   if (hasIrregularTimes) return timesMark
   return defaults > 0 ? defaultsMark : unfit > 0 ? unfitMark : mark
 }
@@ -92,7 +105,12 @@ const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), l
 const beginWriting = (form: Form): Run => ({
   ...begin(),
   ...(form === "Marked" || form === "Precise") && { defaults: 0 },
-  isLenient: form === "Lenient" || form === "Precise" || form === "Audited"
+  isLenient: ["Lenient", "Precise", "Audited", "SortedLenient", "Unordered"].includes(form)
+})
+
+const beginReading = (lists: KeyLists, isPrecise: boolean): Run => ({
+  ...begin(lists),
+  ...isPrecise && { preciseValues: 0 }
 })
 
 const jsonSorter: Compiler = { ...ExactState.sorter }
@@ -130,12 +148,17 @@ function* finding(
 }
 
 const inexact = "a snapshot keeps only the encoded form of a value, so a restarted server may have another state: "
-  + "give the value a schema of its own, or store plain data"
+  + "store the parts that you need as plain data, such as an error's message, or declare the value's type in the schema"
 
-const warnIfInexact = (run: Run): Effect.Effect<void> =>
-  run.inexact === undefined
-    ? Effect.void
-    : Effect.annotateLogs(Effect.logWarning(inexact), { problem: inOneLine(run.inexact) })
+const warningOnce = (): (run: Run) => Effect.Effect<void> => {
+  let hasWarned = false
+  return (run) =>
+    Effect.suspend(() => {
+      if (hasWarned || run.inexact === undefined) return Effect.void
+      hasWarned = true
+      return Effect.annotateLogs(Effect.logWarning(inexact), { problem: inOneLine(run.inexact) })
+    })
+}
 
 const writeTree = (
   schema: Schema.Constraint,
@@ -150,7 +173,7 @@ const writeTree = (
     Stream.tap(() => Effect.yieldNow),
     Stream.filter(Predicate.isUint8Array),
     Stream.tapCause((cause) => Cause.hasDies(cause) ? report(Reply.describe(Cause.squash(cause))) : Effect.void),
-    Stream.onEnd(Effect.suspend(() => Effect.andThen(warnIfInexact(run), report())))
+    Stream.onEnd(Effect.suspend(() => report()))
   )
 }
 
@@ -202,10 +225,12 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
     Marked: exact,
     Lenient: exact,
     Precise: ExactState.preciseWriter(schema.ast),
-    Audited: PreciseValues.writer("Ordered", schema.ast),
+    Audited: PreciseValues.writer("Ordered"),
     Sorted: ExactState.sorter,
+    SortedLenient: ExactState.sorter,
     Unordered: jsonSorter
   }
+  const warnIfInexact = warningOnce()
   const reader = ExactState.reader(schema.ast)
   return {
     encode: (state, form = "Whole") =>
@@ -215,14 +240,14 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
     decode: (bytes) => {
       if (!hasMark(bytes)) return whole.decode(bytes)
       const { lists, tree } = decodeTree(bytes)
-      return SlicedWork.finish(stateOf(schema, tree, reader, begin(lists)))
+      return SlicedWork.finish(stateOf(schema, tree, reader, beginReading(lists, hasPreciseValues(bytes))))
     },
     write: (state, form = "Whole", observe = undefined) =>
-      Stream.suspend(() =>
-        form === "Whole"
-          ? Stream.fromArray(inPieces(whole.encode(state)))
-          : writeTree(schema, state, writers[form], beginWriting(form), observe)
-      ),
+      Stream.suspend(() => {
+        if (form === "Whole") return Stream.fromArray(inPieces(whole.encode(state)))
+        const run = beginWriting(form)
+        return Stream.onEnd(writeTree(schema, state, writers[form], run, observe), warnIfInexact(run))
+      }),
     read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) =>
       Effect.scoped(Effect.gen(function*() {
         const lost = yield* LostPart
@@ -233,8 +258,9 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
           if (lost !== undefined && whole.encode(state).length < bytes.length) throw readInPart(lost)
           return state
         }
+        const isPrecise = hasPreciseValues(yield* incoming.peek(mark.length))
         const { lists, tree } = yield* readTree(incoming)
-        const run = begin(lists)
+        const run = beginReading(lists, isPrecise)
         const state = yield* explained(SlicedWork.run(stateOf(schema, tree, reader, run)))
         if (lost !== undefined && run.lost > 0) throw readInPart(lost)
         if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)))

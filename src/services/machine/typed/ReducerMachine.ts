@@ -13,6 +13,7 @@ import { initialBytesMax } from "../Limits.ts"
 import {
   type Form,
   hasIrregularTimes,
+  hasPreciseValues,
   isJsonText,
   make as makeContent,
   type StateContent,
@@ -47,6 +48,9 @@ const initialOf = <S, C, R>(
 ): NonNullable<Format["initial"]> => ({
   encoded: () => {
     try {
+      const precise = held.form === "Lenient" ? content.encode(held.state, "Audited") : undefined
+      // If it is too large for the log, each server begins with the state of its program.
+      if (precise && hasPreciseValues(precise)) return precise.length <= initialBytesMax ? precise : undefined
       const ordered = held.hasLevel ? content.encode(held.state, "Ordered") : undefined
       // Servers before 0.5.0 could not read that in the log.
       if (ordered !== undefined && hasIrregularTimes(ordered)) return undefined

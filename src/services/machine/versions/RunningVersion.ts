@@ -39,7 +39,12 @@ export class RunningVersion {
   hasLevel = false
   isSwitching = false
   hasCommands = false
-  #tried: { readonly from: Version; readonly before: unknown; readonly after: unknown } | undefined
+  #tried: {
+    readonly from: Version
+    readonly before: unknown
+    readonly after: unknown
+    readonly forms: VersionConversion.Forms
+  } | undefined
 
   constructor(chain: Chain) {
     const history = new EventHistory(chain[0].schemas.event)
@@ -50,6 +55,10 @@ export class RunningVersion {
 
   get #isMissing(): boolean {
     return this.number !== this.current.definition.version
+  }
+
+  get #forms(): VersionConversion.Forms {
+    return VersionConversion.formsFor(this.current.held.form)
   }
 
   find(version: number): Version | undefined {
@@ -91,6 +100,7 @@ export class RunningVersion {
   readonly tryNext: Effect.Effect<Trial> = Effect.gen({ self: this }, function*() {
     const from = this.current
     const before = from.held.state
+    const forms = this.#forms
     const next = this.find(this.number + 1)?.definition
     if (next === undefined || this.#isMissing) {
       return yield* Effect.fail(`this program has no upgrade from version ${this.number}`)
@@ -98,9 +108,9 @@ export class RunningVersion {
     this.discard()
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
     yield* VersionConversion.tryEvents(next, this.history)
-    const after = yield* VersionConversion.state(from.definition, next, before)
-    const hash = yield* VersionConversion.hashOf(from.definition, next, after, timers)
-    this.#tried = { from, before, after }
+    const after = yield* VersionConversion.state(from.definition, next, before, forms)
+    const hash = yield* VersionConversion.hashOf(from.definition, next, after, timers, forms)
+    this.#tried = { from, before, after, forms }
     return hash
   }).pipe(Effect.match({
     onFailure: (problem): Trial => ({ _tag: "Failed", problem }),
@@ -108,6 +118,7 @@ export class RunningVersion {
   }))
 
   #discardOutdated(): void {
+    if (this.#tried?.forms !== this.#forms) this.discard()
     if (this.#tried?.from !== this.current || !Object.is(this.#tried.before, this.current.held.state)) this.discard()
   }
 
@@ -118,7 +129,7 @@ export class RunningVersion {
     }
     this.#discardOutdated()
     return this.#tried === undefined
-      ? VersionConversion.state(this.current.definition, definition, this.current.held.state)
+      ? VersionConversion.state(this.current.definition, definition, this.current.held.state, this.#forms)
       : Effect.succeed(this.#tried.after)
   }
 

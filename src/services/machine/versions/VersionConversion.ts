@@ -32,9 +32,18 @@ export function* calling<A>(convert: (old: A) => unknown, old: A): Generator<voi
   }
 }
 
-const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown) =>
+export type Forms = Readonly<Record<"old" | "next" | "hash", StateContent.Form>>
+
+const encodedForms: Forms = { old: "Exact", next: "Ordered", hash: "Sorted" }
+
+export const preciseForms: Forms = { old: "Precise", next: "Audited", hash: "SortedLenient" }
+
+/** A machine's form follows the feature level in the log, so all servers choose the same. */
+export const formsFor = (form: StateContent.Form): Forms => form === "Lenient" ? preciseForms : encodedForms
+
+const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown, forms: Forms) =>
   Effect.flatMap(
-    explained("the old state cannot be copied", content.read(content.write(old, "Exact"))),
+    explained("the old state cannot be copied", content.read(content.write(old, forms.old))),
     (copy) => explained("the function state failed", SlicedWork.run(calling(convert, copy)))
   )
 
@@ -47,7 +56,12 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
 export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 4
 
 /** Returns the new state as a snapshot restores it, without any field of the old schema. */
-export const state = (previous: Definition, next: Definition, old: unknown): Effect.Effect<unknown, string> => {
+export const state = (
+  previous: Definition,
+  next: Definition,
+  old: unknown,
+  forms: Forms
+): Effect.Effect<unknown, string> => {
   if (keepsState(previous, next)) return Effect.succeed(old)
   const { content, conversions, version } = next
   const convert = conversions?.state
@@ -55,8 +69,8 @@ export const state = (previous: Definition, next: Definition, old: unknown): Eff
     ? `the upgrade has no function state, and the state does not fit version ${version}`
     : `the result of the function state does not fit version ${version}`
   return Effect.flatMap(
-    convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old),
-    (value) => explained(unfit, content.read(content.write(value, "Ordered")))
+    convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old, forms),
+    (value) => explained(unfit, content.read(content.write(value, forms.next)))
   )
 }
 
@@ -92,13 +106,14 @@ export const hashOf = (
   previous: Definition,
   next: Definition,
   converted: unknown,
-  all: ReadonlyArray<Timer>
+  all: ReadonlyArray<Timer>,
+  forms: Forms
 ): Effect.Effect<string, string> =>
   explained(
     "the results cannot be compared",
     Effect.gen(function*() {
       const hash = process.getBuiltinModule("node:crypto").createHash("sha256")
-      const content = keepsState(previous, next) ? Stream.empty : next.content.write(converted, "Sorted")
+      const content = keepsState(previous, next) ? Stream.empty : next.content.write(converted, forms.hash)
       yield* Stream.runForEach(content, (bytes) => Effect.sync(() => hash.update(bytes)))
       const { encode } = StateContent.make(next.schemas.command)
       const pace = new SlicedWork.Pace()

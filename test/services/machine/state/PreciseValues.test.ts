@@ -7,7 +7,10 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as Path from "node:path"
+import type { LogIndex, Term } from "../../../../src/domain/Entry.ts"
+import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { Times, withTimes } from "../../../fixtures/precise.ts"
 import { clientOf, start } from "../../../layers/soleServer.ts"
 import { imageOf, quietly, restore, temporaryDirectory } from "../../../layers/storageDirectory.ts"
@@ -26,6 +29,85 @@ const places: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["a default", Schema.Struct({ at: Seconds.pipe(Schema.withDecodingDefaultKey(Effect.succeed(""))) }), { at }],
   ["Unknown", Schema.Unknown, Option.some(1n)]
 ]
+
+const { Unknown } = Schema
+const map = new Map([[1, 2]])
+
+const reread = (from: AnySchema, to: AnySchema, value: unknown): unknown =>
+  StateContent.make(to).decode(StateContent.make(from).encode(value, "Precise"))
+
+const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
+  ["a declared class", Schema.Struct({ v: Schema.optionalKey(Visit), u: Unknown }), { u: new Visit({ at }) }],
+  ["OptionFromNullOr", Schema.OptionFromNullOr(Unknown), Option.some(map)],
+  ["fromJsonString", Schema.fromJsonString(Unknown), { map }],
+  ["encodeKeys", Schema.Struct({ at: Seconds }).pipe(Schema.encodeKeys({ at: "x" })), { at }],
+  ["Defect", Schema.Defect(), new Error("a")]
+]
+
+const holding = (initial: unknown) =>
+  StateMachine.make({
+    command: Schema.Void,
+    result: Schema.Void,
+    query: Schema.Void,
+    answer: Schema.Void,
+    state: Unknown,
+    initial,
+    apply: (state) => ({ state, result: undefined }),
+    respond: () => undefined
+  })
+
+describe("untyped instances", () => {
+  it("leave no box in the state of a wider schema", () => {
+    const record = Schema.Record(Schema.String, Unknown)
+    assert.deepStrictEqual(reread(record, Unknown, { a: [map] }), { a: [map] })
+    assert.deepStrictEqual(reread(record, Schema.Json, { a: [map] }), { a: [{}] })
+  })
+
+  it("are kept one by one", () => {
+    assert.deepStrictEqual(reread(Unknown, Unknown, [map, /a/]), [map, {}])
+    assert.isBelow(StateContent.make(Unknown).encode([map, "a".repeat(1000)], "Precise").length, 1500)
+  })
+
+  it.effect.each(losses)("cause one warning with %s", ([, schema, value]) =>
+    Effect.gen(function*() {
+      let count = 0
+      const snapshot = Stream.runDrain(StateContent.make(schema).write(value, "Precise"))
+      yield* Effect.provide(Effect.andThen(snapshot, snapshot), Logger.layer([Logger.make(() => count++)]))
+      assert.strictEqual(count, 1)
+    }))
+
+  it.effect.each([[6, {}], [7, map]] as const)(
+    "follow level %s in the initial state",
+    ([level, expected]) =>
+      Effect.gen(function*() {
+        const { format, nodeHooks } = yield* StateMachine.StateMachine
+        nodeHooks?.onTitanLevel?.(level, 1 as LogIndex)
+        assert.deepStrictEqual(
+          StateContent.make(Unknown).decode(format?.initial?.encoded() ?? new Uint8Array()),
+          expected
+        )
+      }).pipe(Effect.provide(holding(map).layer))
+  )
+
+  it.effect("follow the level of a switch, not that of its trial", () => {
+    const seen: Array<unknown> = []
+    const state = (old: unknown): unknown => {
+      seen.push(old)
+      return old instanceof Map ? Option.some(1n) : old
+    }
+    const second = StateMachine.upgrade(holding(map), holding(0), { state })
+    return Effect.gen(function*() {
+      const { apply, nodeHooks } = yield* StateMachine.StateMachine
+      const trial = nodeHooks?.versions?.tryNext ?? Effect.die("no versions")
+      nodeHooks?.onTitanLevel?.(6, 1 as LogIndex)
+      yield* trial
+      nodeHooks?.onTitanLevel?.(7, 2 as LogIndex)
+      yield* apply([{ index: 3 as LogIndex, term: 1 as Term, command: VersionEntries.encode(2) }])
+      assert.strictEqual((yield* trial)._tag, "Converted")
+      assert.deepStrictEqual(seen, [{}, map, Option.some(1n)])
+    }).pipe(Effect.provide(StateMachine.upgrade(second, holding(0), { state }).layer))
+  })
+})
 
 describe("precise values", () => {
   it.effect.each(places)("survive and fit within %s", ([, schema, value]) =>
