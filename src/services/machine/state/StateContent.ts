@@ -150,6 +150,17 @@ function* finding(
 const inexact = "a snapshot keeps only the encoded form of a value, so a restarted server may have another state: "
   + "store the parts that you need as plain data, such as an error's message, or declare the value's type in the schema"
 
+const inexactInitial = "the initial state has a value that its schema rounds or turns into JSON, "
+  + "and a new cluster may begin with that form: declare the value's type in the schema, or set it by a command"
+
+/** A new cluster takes its first snapshot before it has a feature level. */
+export const warnOfInitial = <S>({ encode }: StateContent<S>, initial: S): Effect.Effect<void> =>
+  Effect.try(() => encode(initial, "Audited")).pipe(
+    Effect.flatMap((bytes) => hasPreciseValues(bytes) ? Effect.logWarning(inexactInitial) : Effect.void),
+    // Snapshots report a state that its schema refuses.
+    Effect.ignore
+  )
+
 const warningOnce = (): (run: Run) => Effect.Effect<void> => {
   let hasWarned = false
   return (run) =>

@@ -2,6 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -156,3 +157,15 @@ describe("precise values", () => {
       assert.deepStrictEqual(yield* Times.on(yield* clientOf(() => server), "times").read(), [1234])
     }).pipe(Effect.scoped, quietly))
 })
+
+it.effect.each([[map, 1], [{ a: 1 }, 0]] as const)(
+  "an initial %o causes %i warnings",
+  ([initial, count]) =>
+    Effect.gen(function*() {
+      const lines: Array<unknown> = []
+      const { layer } = StateMachine.reducer({ command: Schema.Int, state: Unknown, initial, apply: (state) => state })
+      const logger = Logger.layer([Logger.make(({ message }) => lines.push(message))])
+      yield* Effect.provide(Layer.build(layer), logger)
+      assert.lengthOf(lines.filter((line) => String(line).includes("the initial state has")), count)
+    })
+)

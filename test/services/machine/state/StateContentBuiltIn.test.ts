@@ -6,6 +6,7 @@ import * as Graph from "effect/Graph"
 import * as Headers from "effect/http/Headers"
 import * as Schema from "effect/Schema"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { type AnySchema, observed } from "../generatedStates.ts"
 import { constructed, exact, keys, lossy, refused, schemaOf, special, tools } from "./builtInSchemas.ts"
 import { valuesOf } from "./builtInValues.ts"
@@ -78,6 +79,25 @@ describe("Effect's built-in schemas", () => {
         () => StateContent.make(Schema.MacKey(Mac.hmacSha256)).encode(key, "Marked"),
         "no snapshot can hold"
       )
+    }))
+
+  it.effect("refuse a command with a file or a key, so that no state gets it", () =>
+    Effect.gen(function*() {
+      const file = new File(["a"], "a")
+      const form = new FormData()
+      form.append("a", file)
+      const key = yield* Mac.key(Mac.hmacSha256, new Uint8Array(32))
+      const values: ReadonlyArray<readonly [AnySchema, unknown]> = [
+        [Schema.File, file],
+        [Schema.FormData, form],
+        [Schema.MacKey(Mac.hmacSha256), key]
+      ]
+      const unreachable = () => Effect.die("the command was sent")
+      for (const [command, value] of values) {
+        const machine = StateMachine.reducer({ command, state: Schema.Int, initial: 0, apply: (count) => count + 1 })
+        const error = yield* Effect.flip(machine.on({ propose: unreachable, read: unreachable }).propose(value))
+        assert.strictEqual(error._tag, "Malformed")
+      }
     }))
 
   it("name a file as the reason for a failed snapshot", () => {
