@@ -52,7 +52,7 @@ const raft: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_peer_info",
-    "1, with the version of another server that this one is connected to; unknown stands for one before 0.2.0",
+    "1, with the version of another server that this one is connected to; unknown if it sends none",
     ({ status }) =>
       status.peers.flatMap(({ id, problem, version = "unknown" }) =>
         problem === undefined ? [{ labels: { peer: id, version }, value: 1 }] : []

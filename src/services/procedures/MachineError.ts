@@ -1,4 +1,5 @@
 /** The one error that the client of a `Machine` adds to those of its procedures. */
+import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../errors/ErrorIdentity.ts"
 import { rows } from "../errors/ErrorTable.ts"
@@ -35,7 +36,8 @@ export class MachineError extends Schema.TaggedError<MachineError>()("MachineErr
   outcome: Schema.Literals(["not-applied", "unknown"])
 }, { httpApiStatus: rows.MachineError.status }) {
   override get message(): string {
-    if (this.cause instanceof Error) return this.cause.message
+    // Vitest replaces the cause with a plain copy before it prints the message.
+    if (Predicate.hasProperty(this.cause, "message")) return String(this.cause.message)
     const advice = this.outcome === "unknown"
       ? "read before you send it again"
       : needsChange.has(this.reason)
