@@ -234,23 +234,23 @@ describe("installed in an empty project", () => {
       assert.match(yield* run(folder, "node", ["libraries.ts"], yield* servedUrl), /^tea jam, 2 jobs$/m)
     })), { tags: "long/package", timeout: 300_000 })
 
-  it.live(
-    `with effect ${oldest}, plain schemas have Effect's bytes and values, and need no generated code`,
-    () =>
-      Effect.scoped(Effect.gen(function*() {
-        const folder = yield* project
-        const program = "test/services/machine/encoding/plain/differences.ts"
-        for (const path of [program, "src/support", "src/services/machine/encoding"]) {
-          cpSync(join(root, path), join(folder, path), { recursive: true })
-        }
-        yield* run(folder, "npm", [...npmInstall, `effect@${oldest}`])
-        const output = yield* run(folder, "node", ["--disallow-code-generation-from-strings", program, "500"])
-        assert.match(output, /"agrees":true,"encoded":\d{4},"decoded":\d{4}/)
-      })),
-    { timeout: 300_000 }
-  )
-
   for (const effect of [newest, oldest]) {
+    it.live(
+      `with effect ${effect}, plain schemas have Effect's bytes and values, and need no generated code`,
+      () =>
+        Effect.scoped(Effect.gen(function*() {
+          const folder = yield* project
+          const program = "test/services/machine/encoding/plain/differences.ts"
+          for (const path of [program, "src/support", "src/services/machine/encoding"]) {
+            cpSync(join(root, path), join(folder, path), { recursive: true })
+          }
+          yield* run(folder, "npm", [...npmInstall, `effect@${effect}`])
+          const output = yield* run(folder, "node", ["--disallow-code-generation-from-strings", program, "500"])
+          assert.match(output, /"agrees":true,"encoded":\d{4},"decoded":\d{4}/)
+        })),
+      { timeout: 300_000 }
+    )
+
     it.live(
       `with effect ${effect}, every module loads, and the examples and a server run`,
       () =>

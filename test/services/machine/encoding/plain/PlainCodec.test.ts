@@ -11,6 +11,12 @@ describe("the codec of plain schemas", () => {
     for (let i = 0; i < 100; i++) codec(Schema.Int).encode(i)
   })
 
+  // A program would only become slower, so nothing else shows this.
+  it("passes its check against the installed Effect, and is then in use", () => {
+    assert.isTrue(agreesWith(effectCodec), "SchemaBinary has changed, so adapt the plain codec")
+    assert.isDefined(replyCodec(Schema.Struct({ add: Schema.Int })).encodeReply?.({ add: 1 }))
+  })
+
   it("has Effect's bytes, values and order of keys, also for damaged bytes", () => {
     for (const count of Object.values(compare(500))) assert.isAbove(count, 2500)
   })
