@@ -6,15 +6,15 @@
  * 2. **Translate**: check the envelope, and convert the command of an older client.
  * 3. **Admit** or refuse each command.
  * 4. **Register** it as waiting, or give it to a machine that runs it before the log.
- * 5. **Propose** the admitted commands as one event, at the pace of their origin.
+ * 5. **Propose** the admitted commands at their origin's pace. Callers in a row share an event.
  *
  * Reads are held alike. `ReadRequests.ts` admits them, and they are translated when they are due.
  */
 import type { Proposal } from "../../domain/Event.ts"
+import * as ByteArena from "../../support/ByteArena.ts"
 import * as Envelope from "../machine/encoding/Envelope.ts"
 import { currentOrigin } from "./Fairness.ts"
 import type { NodeParts } from "./NodeParts.ts"
-import * as ByteArena from "./requests/ByteArena.ts"
 import * as ChangeRequests from "./requests/ChangeRequests.ts"
 import * as CommandAdmission from "./requests/CommandAdmission.ts"
 import * as CommandRegistration from "./requests/CommandRegistration.ts"
@@ -47,7 +47,7 @@ const fillTheirMemory = (proposals: ReadonlyArray<Proposal>): boolean => {
 
 /** Runs the stages from 2 on, in the fiber of the caller. */
 const entering = (parts: NodeParts): CommandRequests.Enter => {
-  const { earlyCommands, machine, now, offer, pacedWrites } = parts
+  const { earlyCommands, machine, now, pacedWrites, turns } = parts
   const register = CommandRegistration.make(parts, earlyCommands, CommandAdmission.make(parts))
   const copy = ByteArena.make()
   return (commands, resume, sharesMemory, head) => {
@@ -69,7 +69,7 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
       // The log may send a command again long after the caller has reused its buffer.
       for (const proposal of proposals) proposal.bytes = copy(proposal.bytes)
     }
-    if (origin === undefined) offer({ _tag: "Propose", proposals })
+    if (origin === undefined) turns.propose(proposals)
     else {
       pacedWrites.pacing ??= origin.fairness.writes(parts)
       pacedWrites.pacing.add(origin.name, proposals)

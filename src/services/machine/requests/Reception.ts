@@ -1,5 +1,7 @@
 /** Takes the envelopes off all requests that reach a node, and finds the translator of each. */
 import * as Effect from "effect/Effect"
+import * as ByteArena from "../../../support/ByteArena.ts"
+import * as ShortBytes from "../../../support/ShortBytes.ts"
 import * as Envelope from "../encoding/Envelope.ts"
 import * as NamedRequests from "../encoding/NamedRequests.ts"
 import { voided } from "../encoding/TimeEntries.ts"
@@ -24,10 +26,23 @@ export interface Reception {
   readonly ask: PromptQueries.ReceivedQuery
 }
 
-interface Route {
+/** Puts the name of a machine before its requests. */
+interface Address {
+  readonly addressed: (request: Uint8Array) => Uint8Array
+  /** Uses shared memory, because the admission takes views on a command (see `ShortBytes.ts`). */
+  readonly addressedCommand: (command: Uint8Array) => Uint8Array
+}
+
+const unnamed: Address = { addressed: (request) => request, addressedCommand: (command) => command }
+
+const addressOf = (name: string): Address => ({
+  addressed: (request) => NamedRequests.encode(name, request),
+  addressedCommand: ByteArena.make(NamedRequests.encode(name, new Uint8Array(0)))
+})
+
+interface Route extends Address {
   readonly translator: Pick<Translator, "command" | "laterRoles" | "query" | "subscribe">
   readonly request: Uint8Array
-  readonly addressed: (request: Uint8Array) => Uint8Array
   /** Asks this machine a query that has no name. */
   readonly ask: PromptQueries.PromptQuery
 }
@@ -42,28 +57,24 @@ const withoutSchemas: Route["translator"] = {
 
 type Router = (bytes: Uint8Array, head?: Uint8Array) => Route | undefined
 
-const routerTo = (machine: Addressee, askAny: Route["ask"], addressed: Route["addressed"]): Router => {
+const routerTo = (machine: Addressee, askAny: Route["ask"], { addressed, addressedCommand }: Address): Router => {
   const versionSchemas = machine.nodeHooks?.versionSchemas
   const translator = versionSchemas === undefined ? withoutSchemas : new Translator(versionSchemas, machine)
   const hasVersions = versionSchemas !== undefined && versionSchemas.all.length > 1
   const ask: Route["ask"] = (query, read) => askAny(addressed(query), read)
   return (request, head = request) =>
-    hasVersions || Envelope.versionOf(head) !== undefined ? { translator, request, addressed, ask } : undefined
+    hasVersions || Envelope.versionOf(head) !== undefined
+      ? { translator, request, addressed, addressedCommand, ask }
+      : undefined
 }
 
 const routerOf = (machine: Service, ask: Route["ask"]): Router => {
-  if (machine.nodeHooks?.beside === undefined) return routerTo(machine, ask, (request) => request)
+  if (machine.nodeHooks?.beside === undefined) return routerTo(machine, ask, unnamed)
   const routers = new Map<string, Router>()
-  for (const [name, one] of machine.nodeHooks.beside) {
-    routers.set(
-      name,
-      routerTo(one, ask, (bytes) => NamedRequests.encode(name, bytes))
-    )
-  }
+  for (const [name, one] of machine.nodeHooks.beside) routers.set(name, routerTo(one, ask, addressOf(name)))
   return (bytes) => {
     if (!NamedRequests.isNamed(bytes) || NamedRequests.isOpening(bytes)) return undefined
-    const { name, request } = NamedRequests.decode(bytes)
-    return routers.get(name)?.(request)
+    return routers.get(NamedRequests.nameIn(bytes))?.(ShortBytes.from(bytes, NamedRequests.nameEnd(bytes)))
   }
 }
 
@@ -89,10 +100,10 @@ export const make = (machine: Service): Reception & Partial<Service> => {
   const receive: Reception["receive"] = (bytes, head) => {
     const route = routeOf(bytes, head)
     if (route === undefined) return undefined
-    const { addressed, request, translator } = route
+    const { addressed, addressedCommand, request, translator } = route
     const result = translator.command(request, head)
     const { finish, refusal } = result
-    const command = addressed(result.command)
+    const command = addressedCommand(result.command)
     if (refusal !== undefined) return { command, finish, refusal, voided: addressed(voided) }
     return command === result.command ? result : { command, finish }
   }

@@ -141,7 +141,10 @@ export class Translator {
     const running = this.#running
     const query = Envelope.strip(bytes)
     const begun = ask(query, read)
-    if (isComplete(begun) && begun._tag === "Success") return Effect.succeed(this.#checked(head, query, begun.value))
+    if (isComplete(begun) && begun._tag === "Success") {
+      const reply = this.#checked(head, query, begun.value)
+      return reply === begun.value ? begun : Effect.succeed(reply)
+    }
     return Effect.flatMapEager(begun, (reply) =>
       // A decorated query can take so long that either version may have answered.
       running === this.#running

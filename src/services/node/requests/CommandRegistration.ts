@@ -4,6 +4,7 @@ import type { Sequenced } from "../../../domain/Entry.ts"
 import type { Proposal } from "../../../domain/Event.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
 import { sequenceMax } from "../../../domain/Session.ts"
+import * as ByteArena from "../../../support/ByteArena.ts"
 import { NotLeader, Overloaded, type ProposeError, SessionExpired } from "../../errors/RaftErrors.ts"
 import { isUnreadable, refusedBySchema } from "../../machine/encoding/Reply.ts"
 import type { EarlyWork, Ending } from "../../machine/interface/EarlyWork.ts"
@@ -12,7 +13,6 @@ import { isSettled } from "../cluster/Leadership.ts"
 import type { Origin } from "../Fairness.ts"
 import * as BatchTimes from "../own-entries/BatchTimes.ts"
 import type { Finish, Resume } from "../waiting/Waiting.ts"
-import * as ByteArena from "./ByteArena.ts"
 import type { Admission, Admit } from "./CommandAdmission.ts"
 import type { EarlyCommands } from "./EarlyCommands.ts"
 import type { Asked, Parts } from "./NodeRequests.ts"
@@ -27,10 +27,10 @@ export interface Batch {
   readonly nowMs: number
 }
 
-const hasValidNumbers = (sequenced: Sequenced): boolean =>
-  [sequenced.session, sequenced.sequence, sequenced.firstUnanswered].every((number) =>
-    Number.isSafeInteger(number) && number >= 1 && number <= sequenceMax
-  )
+const isValidNumber = (number: number): boolean => Number.isSafeInteger(number) && number >= 1 && number <= sequenceMax
+
+const hasValidNumbers = ({ firstUnanswered, sequence, session }: Sequenced): boolean =>
+  isValidNumber(session) && isValidNumber(sequence) && isValidNumber(firstUnanswered)
 
 /** Gives the caller `reply` if the state machine can't read the command. */
 const replacing = (reply: Uint8Array, finish: Finish | undefined): Finish => (answer) => {

@@ -29,7 +29,7 @@ export const contactAgeMs = (state: NodeState.NodeState, nowMs: number): number 
  * Returns a function that takes a batch of queries, and returns those that wait. The core confirms
  * them in the way that `by` names. With an index, they only wait until that entry is applied.
  */
-const entering = ({ applier, isStopped, now, offer, requests }: Parts) =>
+const entering = ({ applier, isStopped, now, requests, turns }: Parts) =>
 (
   queries: ReadonlyArray<Uint8Array>,
   resume: ResumeRead,
@@ -50,7 +50,7 @@ const entering = ({ applier, isStopped, now, offer, requests }: Parts) =>
   if (admitted < requestIds.length) requestIds.length = admitted
   if (admitted === 0) return requestIds
   if (typeof by === "number") applier.serve(requestIds, by, false)
-  else offer({ _tag: "Read", requestIds, by })
+  else turns.read(requestIds, by)
   return requestIds
 }
 

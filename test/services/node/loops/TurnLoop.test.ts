@@ -69,6 +69,25 @@ const settle = Effect.forEach(Array.from({ length: 10 }), () => Effect.yieldNow,
 
 const announce: Command = { _tag: "AnnounceRole", role: "Follower", term: 1, leaderId: undefined }
 
+describe("the reads of several callers", () => {
+  it.effect("share an event only with reads of the same kind and turn", () =>
+    Effect.gen(function*() {
+      const { loop, seen } = yield* looping([])
+      yield* Effect.forkChild(loop.run(() => Effect.void), { startImmediately: true })
+      loop.read([1], "Lease")
+      loop.read([2], "Round")
+      loop.read([3, 4], "Round")
+      yield* settle
+      loop.read([5], "Round")
+      yield* settle
+      assert.deepStrictEqual(seen.filter(({ _tag }) => _tag === "Read"), [
+        { _tag: "Read", requestIds: [1], by: "Lease" },
+        { _tag: "Read", requestIds: [2, 3, 4], by: "Round" },
+        { _tag: "Read", requestIds: [5], by: "Round" }
+      ])
+    }))
+})
+
 describe("proposals", () => {
   /** A leader whose log has one committed entry. */
   const asLeader = Effect.gen(function*() {
@@ -90,6 +109,22 @@ describe("proposals", () => {
         loop.offer(propose(requests.proposal(0, 1, resume)))
       }))
       assert.deepStrictEqual([error._tag, seen, loop.hasProposals()], ["Overloaded", [], false])
+    }))
+
+  it.effect("keep their order when callers share an event", () =>
+    Effect.gen(function*() {
+      const { loop, proposed } = yield* asLeader
+      const call = (requestId: number): void =>
+        loop.propose(Object.freeze([{ requestId, bytes: new Uint8Array(1), sequenced: undefined }]))
+      call(1)
+      call(2)
+      loop.offer(propose(3))
+      call(4)
+      yield* settle
+      call(5)
+      assert.isTrue(loop.hasProposals())
+      yield* settle
+      assert.deepStrictEqual([proposed(), loop.hasProposals()], [[[1, 2, 3, 4], [5]], false])
     }))
 
   it.effect("wait while the disk is busy, and then become one batch", () =>

@@ -2,7 +2,7 @@
  * Tests copies that share memory but no content.
  */
 import { assert, describe, it } from "@effect/vitest"
-import * as ByteArena from "../../../../src/services/node/requests/ByteArena.ts"
+import * as ByteArena from "../../src/support/ByteArena.ts"
 
 const filled = (length: number, with_: number): Uint8Array => new Uint8Array(length).fill(with_)
 
@@ -29,5 +29,14 @@ describe("a slab", () => {
   it("never stores a long array together with others", () => {
     const copy = ByteArena.make()
     assert.notStrictEqual(copy(filled(5000, 1)).buffer, copy(filled(10, 1)).buffer)
+  })
+})
+
+describe("an arena with a prefix", () => {
+  it("puts it before short and long copies, across slabs", () => {
+    const copy = ByteArena.make(Uint8Array.of(255, 254))
+    const lengths = [0, 1, 4095, ...Array<number>(20).fill(4094), 3]
+    const originals = lengths.map((length, i) => new Uint8Array(length).fill(i))
+    assert.deepStrictEqual(originals.map(copy), originals.map((bytes) => Uint8Array.of(255, 254, ...bytes)))
   })
 })
