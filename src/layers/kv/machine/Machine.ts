@@ -139,17 +139,16 @@ const kindOf = (command: Uint8Array): Kind => isPut(command) ? "put" : isNew(com
 
 interface Run {
   readonly kind: Kind
-  readonly commands: Array<Committed>
+  readonly commands: ReadonlyArray<Committed>
 }
 
 /** Splits a batch where the kind of its commands changes. */
 const splitRuns = (commands: ReadonlyArray<Committed>): ReadonlyArray<Run> => {
   const runs: Array<Run> = []
-  let last: Run | undefined
-  for (const committed of commands) {
-    const kind = kindOf(committed.command)
-    if (kind !== last?.kind) runs.push(last = { kind, commands: [] })
-    last.commands.push(committed)
+  for (let from = 0, to = 1; from < commands.length; from = to++) {
+    const kind = kindOf((commands[from] as Committed).command)
+    while (to < commands.length && kindOf((commands[to] as Committed).command) === kind) to++
+    runs.push({ kind, commands: commands.slice(from, to) })
   }
   return runs
 }
