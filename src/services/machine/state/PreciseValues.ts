@@ -124,6 +124,10 @@ export const doubtfulPart = (tree: unknown): unknown => {
   return content?.[0] === "BigDecimalFromString" ? content[1] : tree
 }
 
+/** The text of a decimal drops the zeros after its point, and has an exponent for 16 before it. */
+const keepsDigits = ({ scale, value }: BigDecimal.BigDecimal): boolean =>
+  scale === 0 ? value === 0n || value % 10n ** 16n !== 0n : scale > 0 && value % 10n !== 0n
+
 /** Recognizes common values that their encoding keeps, which saves reading them back. */
 const isKept = (name: string, value: unknown): boolean => {
   switch (name) {
@@ -135,7 +139,7 @@ const isKept = (name: string, value: unknown): boolean => {
     case "DurationFromNanos":
       return Duration.isDuration(value) && value.value._tag === "Nanos"
     case "BigDecimalFromString":
-      return BigDecimal.isBigDecimal(value) && value.scale >= 0 && value.value % 10n !== 0n
+      return BigDecimal.isBigDecimal(value) && keepsDigits(value)
     default:
       return name === "Unknown" && typeof value !== "object" && typeof value !== "function" && typeof value !== "symbol"
   }

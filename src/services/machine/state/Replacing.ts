@@ -27,7 +27,11 @@ export const replacing = (replace: Convert): Convert => {
   })
   const convert: Convert = (value, run) => {
     if (typeof value === "function" || typeof value === "symbol") return replace(value, run)
-    if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value
+    if (typeof value !== "object" || value === null) return value
+    if (value instanceof Uint8Array) {
+      if (value.constructor !== Uint8Array) run.inexact ??= `a ${value.constructor.name} becomes a Uint8Array`
+      return value
+    }
     const isData = isPlain(value) && typeof (value as Properties)["toJSON"] !== "function"
     return isData ? parts(value, run) : replace(value, run)
   }

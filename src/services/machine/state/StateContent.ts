@@ -36,9 +36,11 @@ import * as TreeWriter from "./TreeWriter.ts"
  * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
  * - `Exact` is `Ordered`, but also takes a state that its schema refuses (`ExactState.ts`).
  * - `Marked` is `Exact` for snapshots: it marks fields that have their defaults (`Defaults.ts`).
- * - `Lenient` is `Exact`, but also takes a bigint in an untyped instance. Hashes use it, because
- *   a server may have values that an earlier snapshot has rounded.
+ * - `Lenient` is `Exact`, but also takes a bigint in an untyped instance. Checks that raise an alarm
+ *   use it, because a server may have values that an earlier snapshot has rounded.
  * - `Precise` is `Lenient` for snapshots: it marks defaults, and has `PreciseValues.ts`.
+ * - `Compared` is `Precise` without the marks. A follower with rounded values thus differs from its
+ *   leader as if in order, and takes the leader's snapshot.
  * - `Audited` is `Ordered` with precise values, for initial and converted states, and tests.
  * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`. An
  *   optional field that is `undefined` counts as absent.
@@ -52,6 +54,7 @@ export type Form =
   | "Marked"
   | "Lenient"
   | "Precise"
+  | "Compared"
   | "Audited"
   | "Sorted"
   | "SortedLenient"
@@ -85,6 +88,8 @@ const preciseMark = new TextEncoder().encode("\0tree 5")
 
 export const snapshotForm = (form: Form): Form => form === "Lenient" ? "Precise" : form === "Exact" ? "Marked" : form
 
+export const comparedForm = (form: Form): Form => form === "Lenient" ? "Compared" : form
+
 export const hasIrregularTimes = (bytes: Uint8Array): boolean => timesMark.every((byte, i) => bytes[i] === byte)
 
 export const hasPreciseValues = (bytes: Uint8Array): boolean => preciseMark.every((byte, i) => bytes[i] === byte)
@@ -105,7 +110,7 @@ const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), l
 const beginWriting = (form: Form): Run => ({
   ...begin(),
   ...(form === "Marked" || form === "Precise") && { defaults: 0 },
-  isLenient: ["Lenient", "Precise", "Audited", "SortedLenient", "Unordered"].includes(form)
+  isLenient: ["Lenient", "Precise", "Compared", "Audited", "SortedLenient", "Unordered"].includes(form)
 })
 
 const beginReading = (lists: KeyLists, isPrecise: boolean): Run => ({
@@ -154,12 +159,17 @@ const inexactInitial = "the initial state has a value that its schema rounds or 
   + "and a new cluster may begin with that form: declare the value's type in the schema, or set it by a command"
 
 /** A new cluster takes its first snapshot before it has a feature level. */
-export const warnOfInitial = <S>({ encode }: StateContent<S>, initial: S): Effect.Effect<void> =>
-  Effect.try(() => encode(initial, "Audited")).pipe(
-    Effect.flatMap((bytes) => hasPreciseValues(bytes) ? Effect.logWarning(inexactInitial) : Effect.void),
-    // Snapshots report a state that its schema refuses.
-    Effect.ignore
-  )
+export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    if (isJsonText(schema)) return Effect.void
+    const run = begin()
+    try {
+      SlicedWork.finish(attempt(PreciseValues.writer("Ordered").of(schema.ast), initial, run))
+    } catch {
+      // The first snapshot reports a state that it can't write.
+    }
+    return (run.preciseValues ?? run.inexact) === undefined ? Effect.void : Effect.logWarning(inexactInitial)
+  })
 
 const warningOnce = (): (run: Run) => Effect.Effect<void> => {
   let hasWarned = false
@@ -230,12 +240,14 @@ const readInPart = (lost: string): Error => new Error(`it would be read only in 
 export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
   const whole = WholeState.make(schema)
   const exact = ExactState.writer(schema.ast)
+  const precise = ExactState.preciseWriter(schema.ast)
   const writers = {
     Ordered: SchemaCompiler.strict.Ordered,
     Exact: exact,
     Marked: exact,
     Lenient: exact,
-    Precise: ExactState.preciseWriter(schema.ast),
+    Precise: precise,
+    Compared: precise,
     Audited: PreciseValues.writer("Ordered"),
     Sorted: ExactState.sorter,
     SortedLenient: ExactState.sorter,

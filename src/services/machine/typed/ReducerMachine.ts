@@ -11,6 +11,7 @@ import type { Service } from "../interface/Machine.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
 import {
+  comparedForm,
   type Form,
   hasIrregularTimes,
   hasPreciseValues,
@@ -49,8 +50,7 @@ const initialOf = <S, C, R>(
   encoded: () => {
     try {
       const precise = held.form === "Lenient" ? content.encode(held.state, "Audited") : undefined
-      // If it is too large for the log, each server begins with the state of its program.
-      if (precise && hasPreciseValues(precise)) return precise.length <= initialBytesMax ? precise : undefined
+      if (precise && hasPreciseValues(precise) && precise.length <= initialBytesMax) return precise
       const ordered = held.hasLevel ? content.encode(held.state, "Ordered") : undefined
       // Servers before 0.5.0 could not read that in the log.
       if (ordered !== undefined && hasIrregularTimes(ordered)) return undefined
@@ -106,7 +106,9 @@ const hashingOf = <S, C, R, Q, A>(
         ...isJsonText(schemas.state) ? ["unordered"] : []
       ])
     },
-  capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, held.form, held.unfit.observe))),
+  capture: Effect.sync(() =>
+    ReducerContent.write([timers], content.write(held.state, comparedForm(held.form), held.unfit.observe))
+  ),
   captureSorted: Effect.sync(() =>
     ReducerContent.write(
       [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],

@@ -1,4 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
+import * as BigDecimal from "effect/BigDecimal"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -42,6 +43,7 @@ const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["OptionFromNullOr", Schema.OptionFromNullOr(Unknown), Option.some(map)],
   ["fromJsonString", Schema.fromJsonString(Unknown), { map }],
   ["encodeKeys", Schema.Struct({ at: Seconds }).pipe(Schema.encodeKeys({ at: "x" })), { at }],
+  ["a Buffer", Unknown, [Buffer.from("a")]],
   ["Defect", Schema.Defect(), new Error("a")]
 ]
 
@@ -128,6 +130,34 @@ describe("precise values", () => {
     assert.deepStrictEqual(encode(rounded, "Precise"), encode(rounded, "Marked"))
   })
 
+  it.effect("differ from rounded ones like another order, so that a follower takes the leader's", () =>
+    Effect.gen(function*() {
+      const hashed = Effect.gen(function*() {
+        const { nodeHooks, stateHashing } = yield* StateMachine.StateMachine
+        nodeHooks?.onTitanLevel?.(7, 1 as LogIndex)
+        const captures = [stateHashing?.capture, stateHashing?.captureSorted]
+        return yield* Effect.forEach(captures, (one) => Stream.mkUint8Array(Stream.unwrap(one ?? assert.fail())))
+      })
+      const [exact, sorted] = yield* Effect.provide(hashed, holding(map).layer)
+      const [roundedExact, roundedSorted] = yield* Effect.provide(hashed, holding({}).layer)
+      assert.notDeepEqual(exact, roundedExact)
+      assert.deepStrictEqual(sorted, roundedSorted)
+    }))
+
+  it.effect("give way to their encoded form if the initial state would not fit into the log", () =>
+    Effect.gen(function*() {
+      const { format, nodeHooks } = yield* StateMachine.StateMachine
+      nodeHooks?.onTitanLevel?.(7, 1 as LogIndex)
+      assert.deepStrictEqual(format?.initial?.encoded(), StateContent.make(Unknown).encode({}, "Ordered"))
+    }).pipe(Effect.provide(holding(new Set(["a".repeat(2 << 20)])).layer)))
+
+  it.each([0n, 100n, -100n, 10n ** 15n])("are not needed for the whole decimal %s", (value) => {
+    const content = StateContent.make(Schema.BigDecimalFromString)
+    const bytes = content.encode(BigDecimal.fromBigInt(value), "Precise")
+    assert.isFalse(StateContent.hasPreciseValues(bytes))
+    assert.include(content.decode(bytes), { value, scale: 0 })
+  })
+
   it("leave the JSON of a subclass as it is", () => {
     class Tags extends Set<string> {
       readonly owner = "a"
@@ -158,7 +188,7 @@ describe("precise values", () => {
     }).pipe(Effect.scoped, quietly))
 })
 
-it.effect.each([[map, 1], [{ a: 1 }, 0]] as const)(
+it.effect.each([[map, 1], [/a/, 1], [{ a: 1 }, 0]] as const)(
   "an initial %o causes %i warnings",
   ([initial, count]) =>
     Effect.gen(function*() {
