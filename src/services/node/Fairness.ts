@@ -1,6 +1,6 @@
 /**
  * The driver has only overall limits, and serves requests in their order. A request may bring rules
- * that divide the node between callers. So whoever authenticates it needs no option of the node.
+ * that divide the node between callers. So a port with limited tokens needs no node option.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

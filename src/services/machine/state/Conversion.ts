@@ -48,7 +48,7 @@ export interface Run {
   hasIrregularTimes?: boolean
   /** Counts the boxes that `PreciseValues.ts` writes. It is absent unless the format is 5. */
   preciseValues?: number
-  /** Describes the first value of which only the encoded form is stored. */
+  /** Describes the first value that keeps only its encoded form. */
   inexact?: string
   /** True if the JSON of an instance has a bigint as text. Otherwise a bigint fails the run. */
   readonly isLenient?: boolean

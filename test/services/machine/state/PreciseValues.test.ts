@@ -92,7 +92,7 @@ describe("untyped instances", () => {
       }).pipe(Effect.provide(holding(map).layer))
   )
 
-  it.effect("follow the level of a switch, not that of its trial", () => {
+  it.effect("follow the switch's level, even if the trial had an earlier one", () => {
     const seen: Array<unknown> = []
     const state = (old: unknown): unknown => {
       seen.push(old)
