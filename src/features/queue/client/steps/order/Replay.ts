@@ -98,6 +98,14 @@ export class Replay {
     return this.next()._tag === "Live" && this.missing === undefined
   }
 
+  /** Returns true if code without this patch has certainly gone on from here. */
+  predates(patch: string): boolean {
+    const { entries, patches, unseen } = this.timeline
+    if (patches.has(patch)) return patches.get(patch) === false
+    const next = entries[this.#nextLeft(this.#cursor)]
+    return next !== undefined && !unseen.has(next.call)
+  }
+
   isGone(call: string): boolean {
     return this.#calls.in("Gone").has(call)
   }

@@ -168,3 +168,23 @@ it.effect("a replay shows the time at which a late run has got its outcome", () 
     yield* Effect.all([TestClock.adjust(3000), cluster.crash("n1"), TestClock.adjust(15_000), cluster.restart("n1")])
     assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", ["refund"]])
   })))
+
+it.effect("a new patch keeps the order of the timers in parallel branches", () =>
+  simulated(Effect.gen(function*() {
+    let isDeployed = false
+    const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      const order = Effect.gen(function*() {
+        if (isDeployed && (yield* job.patched("check"))) return yield* step("check")
+        yield* Effect.sleep(20)
+        return yield* Effect.raceFirst(Effect.delay(step("pay"), 20), job.waitFor("cancel"))
+      })
+      yield* Effect.raceFirst(
+        order,
+        Effect.all([job.waitFor("stop"), Effect.delay(step("mail"), 20)], { concurrency: 2 })
+      )
+      for (const name of ["pack", "send"]) yield* job.sleep(name, 60_000)
+    }))
+    yield* stateAfter(10_000)
+    isDeployed = true
+    assert.deepStrictEqual([yield* stateAfter(150_000), done], ["completed", ["mail", "pay"]])
+  })))
