@@ -61,7 +61,7 @@ const intended: ReadonlyArray<RegExp> = [
   // Programs write these sizes, and may now add a unit.
   /^\w+\.\w*(?:Options|Overrides|Limits|WithUnits)\.\w*[bB]ytes\w* can now be string$/,
   // Programs write these times, and may now give a `Duration` or add a unit.
-  /^\w+\.\w*(?:Options|Overrides|WithUnits|Service)\.[\w.]+ can now be (?:Duration\w*|"-?Infinity"|`\$\{number\} ?\w+`)$/,
+  /^\w+\.\w*(?:Options|Overrides|WithUnits|Service|NodeChanges)\.[\w.]+ can now be (?:Duration\w*|"-?Infinity"|`\$\{number\} ?\w+`)$/,
   // The function needs less of a client.
   /^index\.RaftClient\.subscribe\(client\)\.\w+ is gone$/,
   // Iterators are iterables too, which the compiler can't confirm for generic items.
