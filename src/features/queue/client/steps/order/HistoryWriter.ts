@@ -1,7 +1,7 @@
 /** Appends outcomes to one timeline, with the notes that a replay needs to repeat their order. */
 import * as Effect from "effect/Effect"
 import { noteCallsMax } from "../../../model/Limits.ts"
-import { callOf, type Note, type TimerFact } from "../records/History.ts"
+import { callOf, type Note, type PatchAnswer, type TimerFact } from "../records/History.ts"
 import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.ts"
 import type { Replay } from "./Replay.ts"
 import type { Timers } from "./Timers.ts"
@@ -23,7 +23,7 @@ export class HistoryWriter {
   #unseen: string | undefined
   /** The answers of `job.patched` in this run, and those that no note has yet. */
   readonly #patches = new Map<string, boolean>()
-  readonly #newPatches: Array<readonly [string, boolean]> = []
+  readonly #newPatches: Array<PatchAnswer> = []
   /** True once this run has got a new outcome. */
   hasAppended = false
   hasSlowCalls = false
@@ -64,6 +64,19 @@ export class HistoryWriter {
     this.#patches.set(name, isPatched)
     this.#newPatches.push([name, isPatched])
     return isPatched
+  }
+
+  /**
+   * Returns true if a workflow passes a patch without a pause, as its earlier code did. A pause
+   * changes the order of timers in parallel branches, so the history keeps this choice too.
+   */
+  passAtOnce({ hasOutcomesLeft, timeline }: Replay, name: string): boolean {
+    if (this.#isWorkflow && hasOutcomesLeft && !timeline.patches.has(name) && !this.#patches.has(name)) {
+      this.#patches.set(name, false)
+      this.#newPatches.push([name, false, true])
+      timeline.patchesAtOnce.add(name)
+    }
+    return timeline.patchesAtOnce.has(name)
   }
 
   #newCalls({ timeline }: Replay): ReadonlyArray<string> {

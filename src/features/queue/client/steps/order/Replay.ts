@@ -98,10 +98,9 @@ export class Replay {
     return this.next()._tag === "Live" && this.missing === undefined
   }
 
-  /** Returns true if code without this patch has certainly gone on from here. */
-  predates(patch: string): boolean {
-    const { entries, patches, unseen } = this.timeline
-    if (patches.has(patch)) return patches.get(patch) === false
+  /** True if an earlier run has got further, whatever other branches of this one still call. */
+  get hasOutcomesLeft(): boolean {
+    const { entries, unseen } = this.timeline
     const next = entries[this.#nextLeft(this.#cursor)]
     return next !== undefined && !unseen.has(next.call)
   }

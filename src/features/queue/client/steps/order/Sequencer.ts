@@ -119,10 +119,7 @@ export class Sequencer {
   /** Answers `job.patched` before the next outcome, so that the question decides no race. */
   patched(name: string): Effect.Effect<boolean, StepError> {
     if (this.#isClosed) return Effect.interrupt
-    // The earlier code didn't pause here, and a pause would reorder the timers of other branches.
-    if (this.#course.recordsAll && this.#replay?.predates(name)) {
-      return Effect.succeed(this.writer.patched(this.#replay, name))
-    }
+    if (this.#replay !== undefined && this.writer.passAtOnce(this.#replay, name)) return Effect.succeed(false)
     const call: Call = { id: `patch/${++this.#probeCount}`, isWait: true }
     const answer = Effect.suspend(() => {
       this.#needsSettling = true

@@ -16,6 +16,9 @@ export type Records = ReadonlyMap<string, StoredRecord>
 /** A replay has left the stored order: the outcome of `to` has followed the outcome of `from`. */
 export type Jump = readonly [from: string, to: string]
 
+/** Workers of 0.4.0 ignore `isAtOnce`, and pause at every patch. */
+export type PatchAnswer = readonly [name: string, isPatched: boolean, isAtOnce?: true]
+
 /** A fact about the timers of a handler with Effect. `Timers.ts` names them. */
 export type TimerFact =
   | readonly [kind: "begun", timer: string, ms: number, place: string]
@@ -48,7 +51,7 @@ export interface Note {
   readonly slowMs?: number | undefined
   readonly jumps?: ReadonlyArray<Jump> | undefined
   /** The answers that `job.patched` has given since the last note. */
-  readonly patches?: ReadonlyArray<readonly [name: string, isPatched: boolean]> | undefined
+  readonly patches?: ReadonlyArray<PatchAnswer> | undefined
   /** True if each run must ask for the patches that are taken. 0.4.0 lets programs remove them. */
   readonly requiresPatches?: true | undefined
   readonly timers?: ReadonlyArray<TimerFact> | undefined
@@ -122,6 +125,8 @@ export class Timeline {
   readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
   readonly patches = new Map<string, boolean>()
+  /** The patches that the job passes without a pause. */
+  readonly patchesAtOnce = new Set<string>()
   /** The timers that notes list, by their names and by their places. */
   readonly timers = new Map<string, StoredTimer>()
   /** The times at which a handler with timers has got its outcomes, by their calls. */
@@ -186,7 +191,8 @@ export class Timeline {
     gate.slowMs = Math.max(gate.slowMs, slowMs)
     this.hasSlowCalls ||= slowMs > 0
     if (jumps.length > 0) this.required.clear()
-    for (const [name, isPatched] of patches) {
+    for (const [name, isPatched, isAtOnce] of patches) {
+      if (isAtOnce) this.patchesAtOnce.add(name)
       this.patches.set(name, isPatched)
       if (isPatched && requiresPatches) this.requiredPatches.add(name)
     }

@@ -188,3 +188,23 @@ it.effect("a new patch keeps the order of the timers in parallel branches", () =
     isDeployed = true
     assert.deepStrictEqual([yield* stateAfter(150_000), done], ["completed", ["mail", "pay"]])
   })))
+
+it.effect.each([0, 1])(
+  "a passed patch decides no race between timers, behind %i stored steps",
+  (steps) =>
+    simulated(Effect.gen(function*() {
+      let isDeployed = false
+      const winners = new Set<string>()
+      const { stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+        if (isDeployed) yield* job.patched("check")
+        if (steps > 0) yield* step("pay")
+        yield* job.sleep("old", 60_000)
+        const rival = (name: string) => Effect.delay(Effect.succeed(name), 20)
+        winners.add(yield* Effect.raceFirst(Effect.andThen(job.patched("check"), rival("a")), rival("b")))
+        yield* job.sleep("later", 60_000)
+      }))
+      yield* stateAfter(10_000)
+      isDeployed = true
+      assert.deepStrictEqual([yield* stateAfter(150_000), winners.size], ["completed", 1])
+    }))
+)
