@@ -235,4 +235,4 @@ export class Comparisons implements NodePart {
   }
 }
 
-const takesOrder = Effect.logInfo("takes the leader's snapshot, which has the same state in another order")
+const takesOrder = Effect.logInfo("takes the leader's snapshot, which has the same state in another order or precision")
