@@ -36,8 +36,8 @@ import * as TreeWriter from "./TreeWriter.ts"
  * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
  * - `Exact` is `Ordered`, but also takes a state that its schema refuses (`ExactState.ts`).
  * - `Marked` is `Exact` for snapshots: it marks fields that have their defaults (`Defaults.ts`).
- * - `Lenient` is `Exact`, but also takes a bigint in an untyped instance. Checks that raise an alarm
- *   use it, because a server may have values that an earlier snapshot has rounded.
+ * - `Lenient` is `Exact`, but also takes a bigint in an untyped instance. Checks that raise an
+ *   alarm use it, because a server may have values that an earlier snapshot has rounded.
  * - `Precise` is `Lenient` for snapshots: it marks defaults, and has `PreciseValues.ts`.
  * - `Compared` is `Precise` without the marks. A follower with rounded values thus differs from its
  *   leader as if in order, and takes the leader's snapshot.
