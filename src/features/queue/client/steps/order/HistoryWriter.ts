@@ -70,8 +70,10 @@ export class HistoryWriter {
    * Returns true if a workflow passes a patch without a pause, as its earlier code did. A pause
    * changes the order of timers in parallel branches, so the history keeps this choice too.
    */
-  passAtOnce({ hasOutcomesLeft, timeline }: Replay, name: string): boolean {
-    if (this.#isWorkflow && hasOutcomesLeft && !timeline.patches.has(name) && !this.#patches.has(name)) {
+  passAtOnce(replay: Replay, name: string): boolean {
+    const { timeline } = replay
+    const isNew = !timeline.patches.has(name) && !this.#patches.has(name)
+    if (this.#isWorkflow && isNew && replay.isBehind(this.#timers)) {
       this.#patches.set(name, false)
       this.#newPatches.push([name, false, true])
       timeline.patchesAtOnce.add(name)

@@ -5,6 +5,7 @@
 import type { Entry, Gate, Jump, Timeline } from "../records/History.ts"
 import type { Call, CallStates } from "./CallStates.ts"
 import { Pacing } from "./Pacing.ts"
+import type { Timers } from "./Timers.ts"
 
 export interface Blocked {
   readonly _tag: "Blocked"
@@ -98,11 +99,11 @@ export class Replay {
     return this.next()._tag === "Live" && this.missing === undefined
   }
 
-  /** True if an earlier run has got further, whatever other branches of this one still call. */
-  get hasOutcomesLeft(): boolean {
-    const { entries, unseen } = this.timeline
-    const next = entries[this.#nextLeft(this.#cursor)]
-    return next !== undefined && !unseen.has(next.call)
+  /** Returns true if this run has yet to repeat an outcome or a timer of an earlier run. */
+  isBehind(timers: Timers): boolean {
+    const { entries, tail, unseen } = this.timeline
+    const left = entries.slice(this.#cursor).filter((entry) => this.#isLeft(entry))
+    return left.some(({ call, gate }) => !unseen.has(call) || timers.areBehind(gate)) || timers.areBehind(tail)
   }
 
   isGone(call: string): boolean {

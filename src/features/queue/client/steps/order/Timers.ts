@@ -174,6 +174,12 @@ export class Timers {
     return this.#pending.get(fired.find((name) => this.#pending.has(name)) ?? "")
   }
 
+  /** Returns true if the replay has yet to begin or fire a timer before this point. */
+  areBehind(gate: Gate): boolean {
+    if (this.#isLive) return false
+    return this.firedBefore(gate) !== undefined || gate.timers.some((name) => !this.#resumed.has(name))
+  }
+
   fire(timer: Timer, isNew: boolean): void {
     if (isNew && this.#anchor.timers - this.size < notedFiringsMax) this.#note(timer)
     if (isNew && !this.#unnoted.has(timer)) this.#facts.push(["fired", timer.name, this.#nowMs])

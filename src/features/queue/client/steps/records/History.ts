@@ -84,6 +84,8 @@ export interface Failure {
 /** The calls that must begin before a replay passes a point, and the last record up to there. */
 export interface Gate {
   readonly begun: Array<string>
+  /** The timers that have begun since the entry before this point. */
+  readonly timers: Array<string>
   /** The timers that have fired before this point, in their order. */
   readonly fired: Array<string>
   /** The calls that these timers have ended. */
@@ -107,7 +109,7 @@ export interface Entry {
   readonly failure: Failure | undefined
 }
 
-const newGate = (): Gate => ({ begun: [], fired: [], dropped: [], slowMs: 0, atMs: 0, revision: 0 })
+const newGate = (): Gate => ({ begun: [], timers: [], fired: [], dropped: [], slowMs: 0, atMs: 0, revision: 0 })
 
 /** Returns the prefix of the failed attempts of a call. */
 export const attemptsPath = (call: string): string => `attempt/${escape(call)}/`
@@ -211,6 +213,7 @@ export class Timeline {
       else if (kind === "time") this.times.set(name, ms)
       else if (kind === "begun") this.timers.set(name, { name, ms }).set(place, { name, ms })
       else if (timer !== undefined) timer[kind] = ms
+      if (kind === "begun") this.tail.timers.push(name)
       if (kind === "fired" || kind === "dropped") this.tail[kind].push(name)
     }
     const due = timers.flatMap(([kind, name]) => kind === "due" ? name : [])

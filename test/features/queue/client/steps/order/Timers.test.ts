@@ -208,3 +208,32 @@ it.effect.each([0, 1])(
       assert.deepStrictEqual([yield* stateAfter(150_000), winners.size], ["completed", 1])
     }))
 )
+
+it.effect("a new patch keeps the winner of timers that no stored outcome follows", () =>
+  simulated(Effect.gen(function*() {
+    let isDeployed = false
+    const winners: Array<string> = []
+    const { stateAfter } = yield* start(Effect.fnUntraced(function*(job) {
+      const rival = (name: string) => Effect.delay(Effect.succeed(name), 20)
+      const patch = isDeployed ? job.patched("check") : Effect.void
+      winners.push(yield* Effect.raceFirst(Effect.andThen(patch, rival("a")), rival("b")))
+      yield* job.sleep("later", 60_000)
+    }))
+    yield* stateAfter(10_000)
+    isDeployed = true
+    assert.deepStrictEqual([yield* stateAfter(150_000), winners], ["completed", ["a", "a"]])
+  })))
+
+it.effect("a new patch does not restart a pending timer, and is taken behind it", () =>
+  simulated(Effect.gen(function*() {
+    let isDeployed = false
+    const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      const patch = (name: string) => isDeployed ? Effect.when(step(name), job.patched(name)) : Effect.void
+      const ship = Effect.andThen(patch("before"), Effect.delay(Effect.succeed("ship"), 600_000))
+      const winner = yield* Effect.raceFirst(ship, Effect.as(job.sleep("deadline", 900_000), "refund"))
+      yield* Effect.andThen(patch("behind"), step(winner))
+    }))
+    yield* stateAfter(100_000)
+    isDeployed = true
+    assert.deepStrictEqual([yield* stateAfter(1_000_000), done], ["completed", ["behind", "ship"]])
+  })))
