@@ -181,7 +181,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JS19",
     bug: "a job that has passed a patch takes its new steps",
     file: "src/features/queue/client/steps/order/HistoryWriter.ts",
-    find: "= replay.isAtEnd",
+    find: "= this.#isWorkflow ? !replay.isBehind(this.#timers) : replay.isAtEnd",
     replace: "= true",
     ...inChanges,
     property: /keeps one answer for each job/

@@ -60,25 +60,12 @@ export class HistoryWriter {
     replay.unaskedPatches.delete(name)
     const known = replay.timeline.patches.get(name) ?? this.#patches.get(name)
     if (known !== undefined) return known
-    const isPatched = replay.isAtEnd
+    const isPatched = this.#isWorkflow ? !replay.isBehind(this.#timers) : replay.isAtEnd
+    const isAtOnce = this.#isWorkflow && !isPatched
     this.#patches.set(name, isPatched)
-    this.#newPatches.push([name, isPatched])
+    this.#newPatches.push(isAtOnce ? [name, false, true] : [name, isPatched])
+    if (isAtOnce) replay.timeline.patchesAtOnce.add(name)
     return isPatched
-  }
-
-  /**
-   * Returns true if a workflow passes a patch without a pause, as its earlier code did. A pause
-   * changes the order of timers in parallel branches, so the history keeps this choice too.
-   */
-  passAtOnce(replay: Replay, name: string): boolean {
-    const { timeline } = replay
-    const isNew = !timeline.patches.has(name) && !this.#patches.has(name)
-    if (this.#isWorkflow && isNew && replay.isBehind(this.#timers)) {
-      this.#patches.set(name, false)
-      this.#newPatches.push([name, false, true])
-      timeline.patchesAtOnce.add(name)
-    }
-    return timeline.patchesAtOnce.has(name)
   }
 
   #newCalls({ timeline }: Replay): ReadonlyArray<string> {

@@ -99,8 +99,9 @@ export class Replay {
     return this.next()._tag === "Live" && this.missing === undefined
   }
 
-  /** Returns true if this run has yet to repeat an outcome or a timer of an earlier run. */
+  /** Returns true if this run has yet to repeat a call, outcome or timer of an earlier run. */
   isBehind(timers: Timers): boolean {
+    if (this.missing !== undefined) return true
     const { entries, tail, unseen } = this.timeline
     const left = entries.slice(this.#cursor).filter((entry) => this.#isLeft(entry))
     return left.some(({ call, gate }) => !unseen.has(call) || timers.areBehind(gate)) || timers.areBehind(tail)

@@ -119,7 +119,9 @@ export class Sequencer {
   /** Answers `job.patched` before the next outcome, so that the question decides no race. */
   patched(name: string): Effect.Effect<boolean, StepError> {
     if (this.#isClosed) return Effect.interrupt
-    if (this.#replay !== undefined && this.writer.passAtOnce(this.#replay, name)) return Effect.succeed(false)
+    // A workflow decides now, because the pause may be interrupted.
+    if (this.#replay !== undefined && this.#course.recordsAll) this.writer.patched(this.#replay, name)
+    if (this.timeline?.patchesAtOnce.has(name)) return Effect.succeed(false)
     const call: Call = { id: `patch/${++this.#probeCount}`, isWait: true }
     const answer = Effect.suspend(() => {
       this.#needsSettling = true

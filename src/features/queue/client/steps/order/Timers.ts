@@ -48,6 +48,8 @@ export class Timers {
   readonly #resumed = new Set<string>()
   #offsetMs = 0
   #hasNewFiring = false
+  /** True once a new outcome or firing has followed the replay. */
+  #hasGoneOn = false
   #isLive = false
   #isClosed = false
   /** True if a timer has fired since the latest outcome. */
@@ -92,6 +94,7 @@ export class Timers {
   #noteOutcome(call: string): void {
     // The failure of a call may have been reopened since.
     const timeMs = call === "" || this.#timeline.entryOf.has(call) ? this.#timeline.times.get(call) : undefined
+    this.#hasGoneOn ||= this.#isLive
     this.#showTime(timeMs)
     if (timeMs === undefined) this.#times.push(["time", call, this.#nowMs])
   }
@@ -176,8 +179,10 @@ export class Timers {
 
   /** Returns true if the replay has yet to begin or fire a timer before this point. */
   areBehind(gate: Gate): boolean {
-    if (this.#isLive) return false
-    return this.firedBefore(gate) !== undefined || gate.timers.some((name) => !this.#resumed.has(name))
+    const missing = gate.timers.filter((name) => !this.#resumed.has(name))
+    if (!this.#isLive) return missing.length > 0 || this.firedBefore(gate) !== undefined
+    // Another branch can end the replay while a request delays the timer for which the job left.
+    return !this.#hasGoneOn && missing.some((name) => this.#timeline.timers.get(name)?.due !== undefined)
   }
 
   fire(timer: Timer, isNew: boolean): void {
@@ -188,6 +193,7 @@ export class Timers {
     this.#remove(timer)
     this.hasFired = true
     this.#hasNewFiring ||= isNew
+    this.#hasGoneOn ||= isNew
     timer.resume(Effect.succeed(0))
   }
 

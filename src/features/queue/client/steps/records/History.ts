@@ -127,7 +127,7 @@ export class Timeline {
   readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
   readonly patches = new Map<string, boolean>()
-  /** The patches that the job passes without a pause. */
+  /** The patches that the job passes as its earlier code did. A pause would reorder its timers. */
   readonly patchesAtOnce = new Set<string>()
   /** The timers that notes list, by their names and by their places. */
   readonly timers = new Map<string, StoredTimer>()

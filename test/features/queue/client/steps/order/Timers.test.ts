@@ -1,6 +1,7 @@
 /** Effect's own timers in the handler of a workflow. */
 import { assert, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
@@ -224,16 +225,49 @@ it.effect("a new patch keeps the winner of timers that no stored outcome follows
     assert.deepStrictEqual([yield* stateAfter(150_000), winners], ["completed", ["a", "a"]])
   })))
 
-it.effect("a new patch does not restart a pending timer, and is taken behind it", () =>
+it.effect.each([0, 30])(
+  "a new patch restarts no pending timer, behind a request of %i ms",
+  (ms) =>
+    simulated(Effect.gen(function*() {
+      const request = ms === 0 ? Effect.void : Effect.timeout((yield* Clock.Clock).sleep(Duration.millis(ms)), 5000)
+      let isDeployed = false
+      const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+        const patch = (name: string) => isDeployed ? Effect.when(step(name), job.patched(name)) : Effect.void
+        const ship = Effect.andThen(
+          Effect.all([request, patch("before")]),
+          Effect.delay(Effect.succeed("ship"), 600_000)
+        )
+        const winner = yield* Effect.raceFirst(ship, Effect.as(job.sleep("deadline", 900_000), "refund"))
+        yield* Effect.andThen(patch("behind"), step(winner))
+      }))
+      yield* stateAfter(100_000)
+      isDeployed = true
+      assert.deepStrictEqual([yield* stateAfter(1_000_000), done], ["completed", ["behind", "ship"]])
+    }))
+)
+
+it.effect("a new job takes a patch whose first question was interrupted", () =>
+  simulated(Effect.gen(function*() {
+    const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      yield* Effect.ignore(Effect.all([job.patched("check"), Effect.fail("invalid")], { concurrency: 2 }))
+      yield* Effect.andThen(Effect.sleep(20), job.sleep("later", 60_000))
+      yield* Effect.when(step("check"), job.patched("check"))
+    }))
+    assert.deepStrictEqual([yield* stateAfter(100_000), done], ["completed", ["check"]])
+  })))
+
+it.effect("the rollback of a passed patch restarts no timer", () =>
   simulated(Effect.gen(function*() {
     let isDeployed = false
     const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
-      const patch = (name: string) => isDeployed ? Effect.when(step(name), job.patched(name)) : Effect.void
-      const ship = Effect.andThen(patch("before"), Effect.delay(Effect.succeed("ship"), 600_000))
-      const winner = yield* Effect.raceFirst(ship, Effect.as(job.sleep("deadline", 900_000), "refund"))
-      yield* Effect.andThen(patch("behind"), step(winner))
+      const patch = isDeployed ? job.patched("check") : Effect.void
+      yield* Effect.andThen(patch, job.sleep("old", 60_000))
+      const ship = Effect.andThen(patch, Effect.delay(Effect.succeed("ship"), 600_000))
+      yield* step(yield* Effect.raceFirst(ship, Effect.as(job.sleep("deadline", 900_000), "refund")))
     }))
-    yield* stateAfter(100_000)
+    yield* stateAfter(10_000)
     isDeployed = true
-    assert.deepStrictEqual([yield* stateAfter(1_000_000), done], ["completed", ["behind", "ship"]])
+    yield* stateAfter(100_000)
+    isDeployed = false
+    assert.deepStrictEqual([yield* stateAfter(1_000_000), done], ["completed", ["ship"]])
   })))
