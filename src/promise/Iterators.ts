@@ -2,6 +2,7 @@
  * Async iterators that end at once, like those of Node's `events.on`. An async generator can't do
  * that, because its `return` waits for a pending `next`.
  */
+import { constVoid } from "effect/Function"
 import { type CallSite, forCaller } from "./Errors.ts"
 
 /** The values of one iteration. */
@@ -15,8 +16,6 @@ export interface Source<A> {
 }
 
 const done: IteratorReturnResult<undefined> = { done: true, value: undefined }
-
-const ignore = (): void => {}
 
 class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
   readonly #open: () => Source<A>
@@ -89,7 +88,7 @@ class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
     if (this.#ended !== undefined) return
     this.#failure = failure
     this.#source?.signal.removeEventListener("abort", this.#onAbort)
-    this.#ended = this.#source?.iterator.then((iterator) => iterator.return?.(), ignore) ?? Promise.resolve()
+    this.#ended = this.#source?.iterator.then((iterator) => iterator.return?.(), constVoid) ?? Promise.resolve()
   }
 }
 

@@ -1,5 +1,6 @@
 /** Turns values of users into JSON of limited size. */
 import * as Formatter from "effect/Formatter"
+import * as Predicate from "effect/Predicate"
 import type { Json } from "effect/Schema"
 import { Buffer } from "node:buffer"
 
@@ -39,12 +40,9 @@ export const lineOf = (value: unknown): string => {
   return cut(Formatter.format(value))
 }
 
-const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === "object" && value !== null && !Array.isArray(value)
-
 /** Returns the fields of an object, or the entries of a map whose keys are texts or numbers. */
 const fieldsOf = (value: unknown): ReadonlyArray<readonly [name: string, value: unknown]> => {
-  if (!(value instanceof Map)) return isRecord(value) ? Object.entries(value) : []
+  if (!(value instanceof Map)) return Predicate.isObject(value) ? Object.entries(value) : []
   const entries = [...value]
   return entries.every(([key]) => typeof key === "string" || typeof key === "number")
     ? entries.map(([key, part]) => [String(key), part])

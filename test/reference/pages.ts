@@ -16,6 +16,7 @@ import { titan } from "../../src/cli/Titan.ts"
 import * as Options from "../../src/layers/kv/model/OperationOptions.ts"
 import * as HttpOptions from "../../src/server/api/store/HttpOptions.ts"
 import { counterparts } from "../../src/server/etcd/Errors.ts"
+import * as ValidValues from "../../src/server/settings/ValidValues.ts"
 import * as ErrorTable from "../../src/services/errors/ErrorTable.ts"
 import { version } from "../../src/services/status/ServerStatus.ts"
 
@@ -58,13 +59,17 @@ const defaultOf = (setting: Setting.Setting): string => {
   return setting.otherwise === undefined ? code(String(setting.default ?? "")) : cell(setting.otherwise)
 }
 
+/** Returns the unit of a number or of a range of times, and an empty text for other settings. */
+const findUnit = ({ name, type }: Setting.Setting): string =>
+  type.kind === "number" || type.kind === "size" || name.endsWith("-ms") ? ValidValues.unitOf(name) : ""
+
 const rowOf = (setting: Setting.Setting): ReadonlyArray<string> => [
   setting.hasFlag ? code(`--${setting.name}`) : "",
   code(setting.variable),
   code(setting.key ?? ""),
   typeOf(setting),
   defaultOf(setting),
-  Setting.findUnit(setting),
+  findUnit(setting),
   cell(setting.meaning)
 ]
 

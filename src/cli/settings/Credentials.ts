@@ -13,8 +13,6 @@ export interface Given {
   readonly tokenFile: Option.Option<string>
 }
 
-export const none: Given = { ca: Option.none(), tokenFile: Option.none() }
-
 export const tokenFile = Sources.file("token-file", {
   meaning:
     "File with a token from titan token new, mode 0600; or put the token itself into TITAN_TOKEN. No flag takes a token, because every user of a machine can read command lines"

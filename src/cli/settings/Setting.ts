@@ -128,10 +128,6 @@ export const named = (name: string): Setting | undefined => declared.get(name)
 
 export const inFiles = (key: string): Setting | undefined => all().find((setting) => setting.key === key)
 
-/** Returns the unit of a number or of a range of times, and an empty text for other settings. */
-export const findUnit = ({ name, type }: Setting): string =>
-  type.kind === "number" || type.kind === "size" || name.endsWith("-ms") ? ValidValues.unitOf(name) : ""
-
 /** Describes valid values for error messages, such as "a whole number of entries". */
 export const expected = ({ name, type }: Setting): string =>
   type.kind === "number" ? ValidValues.wholeNumberOf(name) : type.words

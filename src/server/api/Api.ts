@@ -32,7 +32,7 @@ import {
 } from "./Errors.ts"
 import { text } from "./Parameters.ts"
 import { sql } from "./sql/SqlApi.ts"
-import { keys } from "./store/KeysApi.ts"
+import { bytes, described, keys } from "./store/KeysApi.ts"
 import { store } from "./store/StoreApi.ts"
 
 export * from "./Errors.ts"
@@ -113,8 +113,6 @@ const changing = {
   ]
 } as const
 
-const described = (text: string) => OpenApi.annotations({ description: text })
-
 const cluster = HttpApiGroup.make("cluster").add(
   HttpApiEndpoint.get("members", "/v1/members", { success: Members }).annotateMerge(
     described("The members according to this server. A later change has a higher index.")
@@ -162,8 +160,6 @@ export const snapshotPath = "/v1/snapshot"
 export const uploadPath = "/v1/archive/snapshot"
 
 export const UploadedSnapshot = Schema.Struct({ location: Schema.String, index: Schema.Int, sizeBytes: Schema.Int })
-
-const bytes = Schema.Uint8Array.pipe(HttpApiSchema.asUint8Array())
 
 const node = HttpApiGroup.make("node").add(
   HttpApiEndpoint.get("status", "/v1/status", { success: ServerStatus }),

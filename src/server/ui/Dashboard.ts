@@ -17,7 +17,6 @@ import type { RaftClient } from "../../services/RaftClient.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as AccessControl from "../api/AccessControl.ts"
-import { tokenOf } from "../api/AccessControl.ts"
 import * as Errors from "../api/Errors.ts"
 import * as Gateway from "../api/Gateway.ts"
 import { completeHeaders } from "../api/ResponseHeaders.ts"
@@ -123,7 +122,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   }
 
   const cluster = (request: Request) => {
-    const token = tokens === undefined ? "" : tokenOf(request)
+    const token = tokens === undefined ? "" : AccessControl.tokenOf(request)
     const grant = tokens?.grantOf(request.headers["authorization"])
     const holder = grant && { name: grant.name, role: grant.role, ...(grant.rights && { rights: grant.rights }) }
     const access = holder === undefined

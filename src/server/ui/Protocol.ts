@@ -86,5 +86,3 @@ export interface ClusterView {
  * example when a candidate becomes the leader.
  */
 export type ClusterEvent = ServerEvent
-
-export type ClusterEventKind = ServerEvent["kind"]

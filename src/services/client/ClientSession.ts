@@ -12,7 +12,7 @@ import { parentsOf } from "../observation/Spans.ts"
 import type { ServerStatus } from "../status/ServerStatus.ts"
 import type { ProposeError } from "./ClientErrors.ts"
 import { type Connection, type ProposeFailure, questionsMax } from "./Connection.ts"
-import type { Item, Traffic, Verdict } from "./RequestBatcher.ts"
+import type { Item, Traffic, Verdict } from "./RequestKinds.ts"
 
 /** Numbers the commands of one session. */
 class Numbers {

@@ -14,7 +14,6 @@ import { restoring } from "../machine/compatibility/StateRestoring.ts"
 import { owning } from "../machine/decorators/OwnedResults.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
-import type { Opening } from "../machine/encoding/NamedRequests.ts"
 import * as Reply from "../machine/encoding/Reply.ts"
 import type { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../machine/encoding/SchemaNotes.ts"
@@ -36,7 +35,7 @@ export interface Opened {
 /** Returns the state of a machine after an entry has opened it or changed its level or schema. */
 export const openedBy = (
   before: Opened | undefined,
-  { command, level, version }: Opening,
+  { command, level, version }: NamedRequests.Opening,
   index: LogIndex
 ): Opened => ({
   ...(before === undefined || level > before.level ? { level, index } : before),
@@ -152,7 +151,7 @@ export class NamedMachine {
   }
 
   /** Applies the command that opens the machine, or changes its level or schema. */
-  open(opening: Opening, index: LogIndex): void {
+  open(opening: NamedRequests.Opening, index: LogIndex): void {
     const before = this.#opened
     if (before === undefined && opening.initial !== undefined) this.#running?.initial?.replace(opening.initial)
     const opened = openedBy(before, opening, index)
@@ -161,7 +160,7 @@ export class NamedMachine {
   }
 
   /** Returns the opening that is due, given the members' levels and the one that commands need. */
-  due(levels: () => ReadonlyArray<number | undefined>, demanded = 0): Opening | undefined {
+  due(levels: () => ReadonlyArray<number | undefined>, demanded = 0): NamedRequests.Opening | undefined {
     const opened = this.#opened
     const wanted = opened !== undefined && this.machine.levels?.risesOnDemand === true ? demanded : this.supported
     if (opened !== undefined && this.#isCurrent && opened.level >= wanted) return undefined

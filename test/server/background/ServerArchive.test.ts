@@ -58,7 +58,10 @@ describe("the settings of the archive", () => {
     Effect.gen(function*() {
       assert.isUndefined(yield* parse({ archiveKeep: "30d" }))
       assert.strictEqual((yield* parse({ archive: "a" }))?.keepMs, 30 * 86_400_000)
-      assert.strictEqual((yield* parse({ archive: ArchiveMemory.layer, archiveKeep: 3_600_000 }))?.keepMs, 3_600_000)
+      assert.strictEqual(
+        (yield* parse({ archive: Layer.sync(Archive, ArchiveMemory.make), archiveKeep: 3_600_000 }))?.keepMs,
+        3_600_000
+      )
       const error = yield* Effect.flip(parse({ archive: true as never }))
       assert.include(error.message, "archive: expected text, such as \"s3://bucket/prefix\"")
     }))

@@ -201,7 +201,7 @@ describe("the TLS and token files", () => {
     Effect.gen(function*() {
       const path = join(yield* Titan.directory, "token")
       writeFileSync(path, "secret\n", { mode: 0o600 })
-      const flags = { ...Credentials.none, tokenFile: Option.some(path) }
+      const flags = { ca: Option.none(), tokenFile: Option.some(path) }
       const first = yield* Credentials.read(flags)
       writeFileSync(path, "")
       assert.deepStrictEqual(yield* Credentials.read({ ...flags }), first)

@@ -1,12 +1,18 @@
 import { assert, describe, it } from "@effect/vitest"
-import type { ClusterEvent, ClusterEventKind } from "../../../src/server/ui/Protocol.ts"
+import type { ClusterEvent } from "../../../src/server/ui/Protocol.ts"
 import { tell } from "../../../src/ui/dashboard/overview/ElectionStory.ts"
 import { findGaps, findOutages, findReigns } from "../../../src/ui/dashboard/overview/History.ts"
 import { down, timeMs, up, view } from "./views.ts"
 
 let last = 0
 
-const event = (agoMs: number, kind: ClusterEventKind, server: string, term: number, about?: string): ClusterEvent => ({
+const event = (
+  agoMs: number,
+  kind: ClusterEvent["kind"],
+  server: string,
+  term: number,
+  about?: string
+): ClusterEvent => ({
   id: String(++last),
   server,
   timeMs: timeMs - agoMs,

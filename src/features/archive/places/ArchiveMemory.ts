@@ -1,9 +1,8 @@
 /** An archive in memory, for tests and the simulation. */
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { Archive } from "../Archive.ts"
+import type { Archive } from "../Archive.ts"
 import * as Objects from "../Objects.ts"
 
 const location = "memory"
@@ -41,5 +40,3 @@ export const make = (): Archive["Service"] & { readonly objects: Map<string, Uin
     remove: (name) => Effect.sync(() => void objects.delete(name))
   }
 }
-
-export const layer: Layer.Layer<Archive> = Layer.sync(Archive, make)

@@ -6,7 +6,6 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Archive, ArchiveError } from "../Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
-import type { Base } from "../formats/ObjectNames.ts"
 import { latestBases, samplesPerKeep } from "../Limits.ts"
 
 interface Folder {
@@ -16,7 +15,7 @@ interface Folder {
 }
 
 /** A sample is the first base of its slot of time, so it stays one when later bases arrive. */
-const thin = (bases: ReadonlyArray<Base>, keepMs: number): ReadonlyArray<Base> => {
+const thin = (bases: ReadonlyArray<ObjectNames.Base>, keepMs: number): ReadonlyArray<ObjectNames.Base> => {
   const slots = bases.map(({ timeMs }) => Math.floor(timeMs * samplesPerKeep / keepMs))
   const [first, ...samples] = bases.slice(0, -latestBases).filter((_, i) => slots[i] !== slots[i - 1])
   if (first === undefined) return bases
@@ -27,12 +26,12 @@ const thin = (bases: ReadonlyArray<Base>, keepMs: number): ReadonlyArray<Base> =
 /** Brings `known` up to date. It passes over a long history only if it knows none of its end. */
 export const list = Effect.fnUntraced(function*(
   { archive, history, keepMs }: Folder,
-  known: ReadonlyArray<Base>
-): Effect.fn.Return<ReadonlyArray<Base>, ArchiveError> {
-  const listFrom = (from: number): Effect.Effect<ReadonlyArray<Base>, ArchiveError> =>
+  known: ReadonlyArray<ObjectNames.Base>
+): Effect.fn.Return<ReadonlyArray<ObjectNames.Base>, ArchiveError> {
+  const listFrom = (from: number): Effect.Effect<ReadonlyArray<ObjectNames.Base>, ArchiveError> =>
     Stream.runFold(
       Stream.grouped(ObjectNames.bases(archive, history, from), 10 * latestBases),
-      (): ReadonlyArray<Base> => [],
+      (): ReadonlyArray<ObjectNames.Base> => [],
       (kept, page) => thin([...kept, ...page], keepMs)
     )
   const from = known.at(-latestBases)?.index

@@ -43,9 +43,9 @@ export const pastReads = [Errors.Compacted, Errors.FutureRevision, Errors.Malfor
 
 const changes = [...writes, Errors.RevisionMismatch, Errors.PreconditionFailed] as const
 
-const bytes = Schema.Uint8Array.pipe(HttpApiSchema.asUint8Array())
+export const bytes = Schema.Uint8Array.pipe(HttpApiSchema.asUint8Array())
 
-const described = (text: string) => OpenApi.annotations({ description: text })
+export const described = (text: string) => OpenApi.annotations({ description: text })
 
 const rangeParameters = HttpOptions.parameters(HttpOptions.range)
 

@@ -2,18 +2,15 @@
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
 import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
-import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
 import { Revision } from "../../../layers/kv/model/Limits.ts"
 import * as Errors from "../Errors.ts"
 import { Digits, flag, session } from "../Parameters.ts"
 import { leaseFrom, Positive } from "./Items.ts"
 import * as KeyRanges from "./KeyRanges.ts"
-import { reads, writes } from "./KeysApi.ts"
+import { described, reads, writes } from "./KeysApi.ts"
 import { Outcome, TxnJson } from "./TxnJson.ts"
 import { Changes, lastEventId } from "./WatchEvents.ts"
-
-const described = (text: string) => OpenApi.annotations({ description: text })
 
 const storeReads = [...reads, Errors.Malformed] as const
 const storeWrites = [...writes, Errors.Malformed] as const

@@ -11,7 +11,6 @@ import type { RaftNode, Status } from "../../../services/RaftNode.ts"
 import { hasLasted } from "../../../services/status/LeaderlessClock.ts"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 import * as Errors from "../Errors.ts"
-import type { EtcdError } from "../Errors.ts"
 import { leaderlessElectionsMax } from "../Limits.ts"
 import type { Admit } from "./GrpcServer.ts"
 
@@ -54,7 +53,7 @@ export const make = Effect.fnUntraced(function*(
   })
   yield* Effect.forkScoped(Effect.forever(observed))
   const later = Effect.delay(shared(status, yield* Clock.Clock), lookMs)
-  const untilLed = (now: Status): Effect.Effect<void, EtcdError> => {
+  const untilLed = (now: Status): Effect.Effect<void, Errors.EtcdError> => {
     if (now.leaderId === undefined) {
       return isOutage(now) ? Effect.fail(Errors.noLeader()) : Effect.flatMap(later, untilLed)
     }

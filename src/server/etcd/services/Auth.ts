@@ -11,7 +11,6 @@ import type { ByteKey } from "../../../layers/kv/store/ChangeLog.ts"
 import { roles } from "../../../services/RaftNode.ts"
 import type { Call } from "../Call.ts"
 import * as Errors from "../Errors.ts"
-import { codes, EtcdError } from "../Errors.ts"
 import * as LocalState from "../LocalState.ts"
 import * as Messages from "../Messages.ts"
 import { type Method, somewhere, type Unary, unary } from "../Method.ts"
@@ -43,8 +42,8 @@ const status = unary({
     authRevision: call.tokens === undefined ? 0n : 1n
   })))
 
-const managed = new EtcdError({
-  code: codes.unimplemented,
+const managed = new Errors.EtcdError({
+  code: Errors.codes.unimplemented,
   message:
     "etcdserver: the tokens file of the servers defines users and permissions: run titan token new --name NAME --role ROLE, and add its line to the file of titan serve --tokens"
 })
@@ -140,7 +139,7 @@ const getRole = unary({
   return Effect.map(LocalState.header(call), (header) => ({ header, perm: permissionsOf(rights) }))
 })
 
-const refusalOfChange = (call: Call): EtcdError => isLimited(call) ? Errors.permissionDenied() : managed
+const refusalOfChange = (call: Call): Errors.EtcdError => isLimited(call) ? Errors.permissionDenied() : managed
 
 const disable = unary(
   {
@@ -159,7 +158,7 @@ const disable = unary(
 /**
  * A method that would change users or roles. `withoutUsers` is the error of an etcd that has none.
  */
-const managedByTokens = (method: string, route: string, withoutUsers = (): EtcdError => managed): Unary => ({
+const managedByTokens = (method: string, route: string, withoutUsers = (): Errors.EtcdError => managed): Unary => ({
   kind: "unary",
   path: `/etcdserverpb.Auth/${method}`,
   routes: [`/v3/auth/${route}`],

@@ -6,7 +6,6 @@ import type { ChangeError } from "../../../services/RaftClient.ts"
 import type { Status } from "../../../services/RaftNode.ts"
 import { type Call, memberId } from "../Call.ts"
 import * as Errors from "../Errors.ts"
-import { codes, EtcdError } from "../Errors.ts"
 import * as LocalState from "../LocalState.ts"
 import * as Messages from "../Messages.ts"
 import { type Method, unary } from "../Method.ts"
@@ -47,8 +46,8 @@ const memberList = unary({
   }))
 
 /** An error for a request that Titan answers with a command of its own. */
-const unsupported = (message: string): EtcdError =>
-  new EtcdError({ code: codes.unimplemented, message: `etcdserver: ${message}` })
+const unsupported = (message: string): Errors.EtcdError =>
+  new Errors.EtcdError({ code: Errors.codes.unimplemented, message: `etcdserver: ${message}` })
 
 const toOrigin = (url: string): string | undefined => {
   const parsed = URL.parse(url)
@@ -56,7 +55,7 @@ const toOrigin = (url: string): string | undefined => {
 }
 
 /** Returns the normalized URLs. Fails if the list is empty, or has an invalid URL. */
-const checkUrls = (urls: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<string>, EtcdError> => {
+const checkUrls = (urls: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<string>, Errors.EtcdError> => {
   const origins = urls.flatMap((url) => toOrigin(url) ?? [])
   return origins.length === 0 || origins.length < urls.length
     ? Effect.fail(Errors.memberBadUrls())
@@ -89,7 +88,7 @@ const memberAdd = unary({
     )
   }))
 
-const toError = (error: ChangeError): EtcdError => {
+const toError = (error: ChangeError): Errors.EtcdError => {
   if (error._tag !== "ChangeRefused") return Errors.from(error)
   switch (error.reason) {
     case "NotCaughtUp":
@@ -98,7 +97,7 @@ const toError = (error: ChangeError): EtcdError => {
       return Errors.notEnoughStarted()
     case "NotReady":
     case "Pending":
-      return new EtcdError({ code: codes.unavailable, message: `etcdserver: ${error.message}` })
+      return new Errors.EtcdError({ code: Errors.codes.unavailable, message: `etcdserver: ${error.message}` })
     case "Invalid":
       return Errors.from(error)
   }

@@ -7,25 +7,22 @@ import * as Watch from "../../../layers/kv/client/Watch.ts"
 import type { KeyValue } from "../../../layers/kv/v2/Operations.ts"
 import type { Call } from "../Call.ts"
 import * as Errors from "../Errors.ts"
-import { codes, EtcdError } from "../Errors.ts"
 import * as Messages from "../Messages.ts"
 import { type Method, somewhere, streaming, unary } from "../Method.ts"
 import { run } from "./Kv.ts"
 import * as LockQueue from "./LockQueue.ts"
 import * as Operations from "./Operations.ts"
 
-const failure = (message: string) => (): EtcdError => new EtcdError({ code: codes.unknown, message })
-
-const noLeader = failure("election: no leader")
-const notLeader = failure("election: not leader")
-const missingLeader = failure("\"leader\" field must be provided")
+const noLeader = LockQueue.unknown("election: no leader")
+const notLeader = LockQueue.unknown("election: not leader")
+const missingLeader = LockQueue.unknown("\"leader\" field must be provided")
 
 /** Changes the value of a leader, or of a candidate. Returns the revision. */
 const proclaimAs = (
   call: Call,
   place: LockQueue.Place,
   value: Uint8Array
-): Effect.Effect<number, EtcdError> => {
+): Effect.Effect<number, Errors.EtcdError> => {
   const { key, lease } = place
   const put = { _tag: "Put", key, value, lease } as const
   return Effect.flatMap(
@@ -50,7 +47,7 @@ const campaign = unary({
   ))
 
 /** Returns the key that a request names. */
-const keyOf = (leader: Messages.LeaderKey | undefined): Effect.Effect<Messages.LeaderKey, EtcdError> => {
+const keyOf = (leader: Messages.LeaderKey | undefined): Effect.Effect<Messages.LeaderKey, Errors.EtcdError> => {
   if (leader === undefined) return Effect.fail(missingLeader())
   return leader.key.length === 0 ? Effect.fail(Errors.emptyKey()) : Effect.succeed(leader)
 }
@@ -106,7 +103,7 @@ interface Leading {
 }
 
 /** Returns the values of the present leader, from the first one until it no longer leads. */
-const valuesOf = (call: Call, first: Leading): Stream.Stream<Leading, EtcdError> =>
+const valuesOf = (call: Call, first: Leading): Stream.Stream<Leading, Errors.EtcdError> =>
   Stream.succeed(first).pipe(
     Stream.concat(
       Watch.changes(call.client, { key: first.item.key }, { from: first.revision + 1 }).pipe(

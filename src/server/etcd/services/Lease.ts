@@ -7,7 +7,6 @@ import { retriesMax, retryMs } from "../../../layers/kv/client/LeaseRenewals.ts"
 import { ReadUnconfirmed } from "../../../services/errors/RaftErrors.ts"
 import type { Call } from "../Call.ts"
 import * as Errors from "../Errors.ts"
-import { codes, EtcdError } from "../Errors.ts"
 import { ttlMax, ttlMin } from "../Limits.ts"
 import * as Messages from "../Messages.ts"
 import { type Method, somewhere, streaming, unary } from "../Method.ts"
@@ -20,9 +19,9 @@ const renewalsMax = 4096
 
 const isId = (id: bigint): boolean => id > 0n && id <= idMax
 
-const invalidId = (): EtcdError =>
-  new EtcdError({
-    code: codes.invalidArgument,
+const invalidId = (): Errors.EtcdError =>
+  new Errors.EtcdError({
+    code: Errors.codes.invalidArgument,
     message: `etcdserver: the lease ID must be from 1 to ${idMax}, or 0 to let the server choose it`
   })
 

@@ -31,7 +31,7 @@ export const toError = ({ code, message }: EtcdError): EtcdError =>
 
 export const denied = (): EtcdError => toError(Errors.permissionDenied())
 
-const unknown = (message: string) => (): EtcdError => new EtcdError({ code: codes.unknown, message })
+export const unknown = (message: string) => (): EtcdError => new EtcdError({ code: codes.unknown, message })
 
 const sessionExpired = unknown("mutex: session is expired")
 

@@ -8,9 +8,9 @@ import type {
   Keys,
   KeyValue as StoreKeyValue,
   Operation,
+  OperationResult,
   Txn
 } from "../../../layers/kv/v2/Operations.ts"
-import type { OperationResult } from "../../../layers/kv/v2/Operations.ts"
 import type { Header } from "../Call.ts"
 import * as Errors from "../Errors.ts"
 import { operationsMax } from "../Limits.ts"

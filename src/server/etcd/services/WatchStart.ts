@@ -8,7 +8,6 @@ import * as StoreAccess from "../../../layers/kv/client/StoreAccess.ts"
 import type { WatchRequest } from "../../../layers/kv/v2/Messages.ts"
 import type { Call } from "../Call.ts"
 import * as Errors from "../Errors.ts"
-import type { EtcdError } from "../Errors.ts"
 import { type EtcdEvent, toEvent } from "./WatchUpdates.ts"
 
 /**
@@ -18,7 +17,7 @@ import { type EtcdEvent, toEvent } from "./WatchUpdates.ts"
 export const keptEvents = (
   node: Call["node"],
   { from: revision, keys, only }: WatchRequest
-): Effect.Effect<ReadonlyArray<EtcdEvent> | undefined, EtcdError> =>
+): Effect.Effect<ReadonlyArray<EtcdEvent> | undefined, Errors.EtcdError> =>
   Effect.gen(function*() {
     if (revision === undefined) return undefined
     const store = StoreAccess.direct(node)

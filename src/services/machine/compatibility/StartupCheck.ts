@@ -21,7 +21,6 @@ import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/Machine.ts"
 import * as CommandGuard from "./CommandGuard.ts"
 import * as CommandLevels from "./CommandLevels.ts"
-import { isTooNew } from "./CommandLevels.ts"
 import * as NeededVersions from "./NeededVersions.ts"
 import * as Rehearsal from "./Rehearsal.ts"
 import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
@@ -141,7 +140,7 @@ const openNamed = Effect.fnUntraced(function*<A>(
   const unapplied = entries.flatMap((entry) => {
     const { index, term } = entry
     const command = index > last.index ? SchemaNotes.commandIn(entry) : undefined
-    return command === undefined || isTooNew(machine, Levels.at(levels, index))(command)
+    return command === undefined || CommandLevels.isTooNew(machine, Levels.at(levels, index))(command)
       ? []
       : [{ index, term, command }]
   })

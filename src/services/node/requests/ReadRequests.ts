@@ -8,7 +8,6 @@ import * as Replication from "../../../domain/Replication.ts"
 import { Behind, Cut, Overloaded, type ReadError, Stopped } from "../../errors/RaftErrors.ts"
 import * as KnownOptions from "../../options/KnownOptions.ts"
 import * as Reads from "../../options/Reads.ts"
-import type { Answered } from "../../options/Reads.ts"
 import { currentOrigin } from "../Fairness.ts"
 import { gathered } from "../waiting/BatchAnswers.ts"
 import type { ResumeRead } from "../waiting/Waiting.ts"
@@ -59,7 +58,7 @@ export const make = (parts: Parts): Pick<InnerRequests, "read" | "readAll" | "re
   const enter = entering(parts)
   const cancelling = (id: RequestId | undefined): Effect.Effect<void> | undefined =>
     id === undefined ? undefined : Effect.sync(() => requests.cancel(id))
-  const readAt = (query: Uint8Array, index: LogIndex): Effect.Effect<Answered, ReadError> =>
+  const readAt = (query: Uint8Array, index: LogIndex): Effect.Effect<Reads.Answered, ReadError> =>
     Effect.callback((resume) => {
       const withIndex: ResumeRead = (exit, _, appliedIndex = 0) =>
         resume(Exit.map(exit, (answer) => ({ answer, appliedIndex })))

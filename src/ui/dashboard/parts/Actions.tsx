@@ -3,8 +3,7 @@ import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { useChanges, whyDisabled } from "../state/AllowChanges.ts"
-import { toFailure } from "../state/Requests.ts"
-import type { RequestFailed } from "../state/Requests.ts"
+import { type RequestFailed, toFailure } from "../state/Requests.ts"
 
 export interface Result {
   readonly text: string

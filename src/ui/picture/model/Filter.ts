@@ -17,15 +17,6 @@ export interface Filter {
   readonly always: ReadonlySet<number>
 }
 
-export const everything: Filter = {
-  hiddenNodes: new Set(),
-  hiddenKinds: new Set(),
-  key: "",
-  hasHeartbeats: false,
-  only: undefined,
-  always: new Set()
-}
-
 const hasKey = (keys: ReadonlyArray<string> | undefined, key: string): boolean =>
   key === "" || (keys?.some((one) => one.includes(key)) ?? false)
 

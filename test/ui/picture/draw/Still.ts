@@ -1,9 +1,9 @@
 /** Draws a few events of a run as an SVG file for a document. */
 import { drawDiagram, drawNames } from "../../../../src/ui/picture/draw/Diagram.ts"
 import { makeGeometry } from "../../../../src/ui/picture/draw/Geometry.ts"
-import { everything } from "../../../../src/ui/picture/model/Filter.ts"
 import { eventAt, type Run } from "../../../../src/ui/picture/model/Run.ts"
 import { makeScene } from "../../../../src/ui/picture/model/Scene.ts"
+import { everything } from "../model/everything.ts"
 import { SvgPen } from "./SvgPen.ts"
 
 interface Options {

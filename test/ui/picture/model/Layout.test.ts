@@ -1,9 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
-import { everything } from "../../../../src/ui/picture/model/Filter.ts"
 import { layOut, listStretches, Spans } from "../../../../src/ui/picture/model/Layout.ts"
 import { makeRun } from "../../../../src/ui/picture/model/Run.ts"
 import { makeScene } from "../../../../src/ui/picture/model/Scene.ts"
 import { applied, event, recording } from "../recorded.ts"
+import { everything } from "./everything.ts"
 
 const run = makeRun(applied)
 

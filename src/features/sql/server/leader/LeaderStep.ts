@@ -8,13 +8,12 @@ import { phaseOf } from "./LeaderPhase.ts"
 import type { Action, Event, FileFacts, Reply, State, Step, Upkeep } from "./LeaderState.ts"
 import { continues, deadlineOf, free, type Held, isOwner } from "./WriteLock.ts"
 import * as WriteQueue from "./WriteQueue.ts"
-import type { Request } from "./WriteQueue.ts"
 
 const wake: Action = { _tag: "Wake" }
 
 const to = (state: State, ...actions: ReadonlyArray<Action>): Step => ({ state, actions })
 
-const putBack = (state: State, requests: ReadonlyArray<Request>): State =>
+const putBack = (state: State, requests: ReadonlyArray<WriteQueue.Request>): State =>
   requests.length === 0 ? state : { ...state, waiting: WriteQueue.putBack(state.waiting, requests) }
 
 /** Forgets the open transaction. */
@@ -39,14 +38,14 @@ const wakeTimeOf = ({ admission, idleMs, lock, waiting }: State): number => {
 }
 
 /** The owner may name an earlier turn, because it can have missed a reply. */
-const rollBack = (state: State, request: Request): State => {
+const rollBack = (state: State, request: WriteQueue.Request): State => {
   const { lock } = state
   if (!continues(lock, request) && !isOwner(lock, request.run.turn)) return state
   const isRunning = lock._tag === "Held" && lock.turn === undefined
   return isRunning ? { ...state, lock: { ...lock, isReleased: true } } : unlock(state)
 }
 
-const onArrived = (state: State, request: Request): Step => {
+const onArrived = (state: State, request: WriteQueue.Request): Step => {
   const { lock } = state
   const { holdMs, staysOpen, turn, work } = request.run
   if (state.isRefusing) return to(state, { _tag: "Refuse", requests: [request], error: "Overloaded" })
@@ -83,7 +82,7 @@ const serve = (state: State, { hasChain, writer }: FileFacts): Step => {
     return to({ ...state, writer: "Ready" }, { _tag: "Wait", untilMs: wakeTimeOf(state) })
   }
   const all = WriteQueue.toArray(unlock(state).waiting)
-  const first = all[0] as Request
+  const first = all[0] as WriteQueue.Request
   const isContinued = continues(lock, first)
   if (!hasChain || writer === "Closed" || (writer === "Worn" && !isContinued)) return begin(state, "Opening")
   const requests = WriteQueue.firstBatch(all)
