@@ -80,6 +80,7 @@ export class Comparisons implements NodePart {
   #hadNews: boolean
   #hashing = 0
   #replacements = 0
+  #hasGivenUp = false
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -207,6 +208,13 @@ export class Comparisons implements NodePart {
     this.#send(leaderId, { _tag: "Hashed", round, report })
   }
 
+  /** True if this server would take the leader's snapshot, but its last attempt has ended. */
+  #staysReordered(leaderId: NodeId, reports: ReadonlyArray<Report>): boolean {
+    const state = this.#parts.state()
+    if (this.#replacements < replacementsMs.length || isReplacing(state, this.#parts.now())) return false
+    return findReordered(leaderId, reports.map((report) => ({ ...report, mayReplace: true }))).includes(state.id)
+  }
+
   #onEnded(leaderId: NodeId, round: Round, reports: ReadonlyArray<Report>): void {
     const state = this.#parts.state()
     const nowMs = this.#parts.now()
@@ -219,7 +227,12 @@ export class Comparisons implements NodePart {
     const { index, term } = round
     const results = judge(state.configuration.latest, index, reports)
     const own = results.get(state.id)
-    if (own !== undefined) this.#running?.fork(this.#parts.verdict.accept(own))
+    if (own !== undefined) {
+      const accept = this.#parts.verdict.accept(own)
+      const givesUp = !this.#hasGivenUp && this.#staysReordered(leaderId, reports)
+      this.#hasGivenUp ||= givesUp
+      this.#running?.fork(givesUp ? Effect.andThen(accept, Effect.annotateLogs(keepsOrder, { index })) : accept)
+    }
     const diverged = [...results].filter(([, result]) => result.diverged.length > 0).map(([id]) => id)
     for (const id of diverged) this.#suspects.add(id)
     const differences = [...results.values()].flatMap((result) => result.diverged.concat(result.disputed))
@@ -235,4 +248,12 @@ export class Comparisons implements NodePart {
   }
 }
 
-const takesOrder = Effect.logInfo("takes the leader's snapshot, which has the same state in another order or precision")
+const takesOrder = Effect.logWarning(
+  "takes the leader's snapshot, which has this server's state in another order or precision, so values may change: "
+    + "after an upgrade, check the values that your schema rounds or turns into JSON, and set them again by a command"
+)
+
+const keepsOrder = Effect.logWarning(
+  `still has another order or precision than the leader after ${replacementsMs.length} attempts to take its snapshot, `
+    + "so reads may differ: check that `apply` is deterministic, then restart this server to try again"
+)

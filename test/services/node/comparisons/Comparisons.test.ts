@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
@@ -86,6 +87,24 @@ describe.each([
       })
     )
   }
+})
+
+it.effect("a follower warns each time that it takes the leader's order, and once when it gives up", () => {
+  const warnings: Array<string> = []
+  const logger = Logger.make(({ logLevel, message }) => logLevel === "Warn" && warnings.push(String(message)))
+  return Effect.gen(function*() {
+    const cluster = yield* TestCluster.TestCluster
+    const leader = yield* cluster.awaitLeader
+    const odd = cluster.ids.find((id) => id !== leader) ?? assert.fail()
+    for (const [a, b] of ["ab", "cd", "ef", "gh", "ij"]) {
+      yield* Letters.on(cluster.client).propose(
+        Object.fromEntries(cluster.ids.map((id) => [id, id === odd ? `${b}${a}` : `${a}${b}`]))
+      )
+      yield* compared
+    }
+    assert.lengthOf(warnings.filter((line) => line.includes("values may change")), 3)
+    assert.lengthOf(warnings.filter((line) => line.includes("after 3 attempts")), 1)
+  }).pipe(Effect.provide(Layer.provide(TestCluster.layer({ stateMachine: layer, settings }), Logger.layer([logger]))))
 })
 
 describe("a diverged server", () => {
