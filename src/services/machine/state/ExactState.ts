@@ -26,13 +26,12 @@ import {
   Task,
   type Work
 } from "./Conversion.ts"
+import { copyOf } from "./Copies.ts"
 import { isCollection, isContainer, typeOf } from "./Declarations.ts"
 import * as PreciseValues from "./PreciseValues.ts"
 import * as RawValues from "./RawValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import { Box, KeyLists } from "./Tree.ts"
-import { TreeReader } from "./TreeReader.ts"
-import * as TreeWriter from "./TreeWriter.ts"
 
 const unfitType = "Unfit"
 
@@ -59,16 +58,6 @@ const takesUnfitParts = (ast: SchemaAST.AST): boolean =>
 const refusalFor = (cause: unknown): Refusal => {
   if (Reply.isLocal(cause)) throw cause
   return new Refusal(() => Reply.describe(cause))
-}
-
-function* copyOf(tree: unknown): Work {
-  if (typeof tree !== "object") return tree
-  const reader = new TreeReader()
-  for (const piece of TreeWriter.pieces(tree, new KeyLists(), false)) {
-    if (piece instanceof Uint8Array) reader.readPiece(piece, 0)
-    if (!reader.isDone) yield
-  }
-  return reader.tree
 }
 
 /**
@@ -142,22 +131,24 @@ export const sorter: Compiler = SchemaCompiler.make("Sorted", (ast, convert) =>
     (value) => new Box(unfitType, typeof value === "object" ? null : value)
   ))
 
-export const writer = (root: SchemaAST.AST, checked: SchemaCompiler.Around = checking(strict.Exact)): Compiler =>
+export const writer = (
+  root: SchemaAST.AST,
+  checked: SchemaCompiler.Around = checking(strict.Exact),
+  isPrecise = false
+): Compiler =>
   SchemaCompiler.make("Exact", (ast, convert) => {
     let raw: Convert | undefined
     let fingerprint: number | undefined
     const unfit = inSlices(function*(value, run) {
-      raw ??= RawValues.writer(ast, root, (declared) => whole(strict.Ordered, declared))
+      raw ??= RawValues.writer(ast, root, (declared) => whole(strict.Ordered, declared), isPrecise)
       fingerprint ??= fingerprintOf(ast)
       return new Box(unfitType, [fingerprint, yield* attempt(raw, value, run)])
     })
     return orElse(checked(ast, convert), unfit)
   })
 
-export const preciseWriter = (root: SchemaAST.AST): Compiler => {
-  const reading = SchemaCompiler.make("Reading", PreciseValues.reading)
-  return writer(root, checking(PreciseValues.writer("Exact"), reading))
-}
+export const preciseWriter = (root: SchemaAST.AST): Compiler =>
+  writer(root, checking(PreciseValues.writer("Exact"), PreciseValues.reader), true)
 
 const schemaChanged = "This part was stored although its schema refused it, and that schema has changed. "
   + "With the earlier schema, correct the value by a command, and take snapshots on all servers"

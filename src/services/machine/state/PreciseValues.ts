@@ -10,11 +10,12 @@
 import * as BigDecimal from "effect/BigDecimal"
 import * as DateTime from "effect/DateTime"
 import * as Duration from "effect/Duration"
+import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
 import * as Reply from "../encoding/Reply.ts"
-import { allParts } from "../encoding/SchemaLayout.ts"
+import { allParts, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import {
   absent,
@@ -27,10 +28,12 @@ import {
   Task,
   type Work
 } from "./Conversion.ts"
+import { copyOf, isExact } from "./Copies.ts"
 import { typeOf } from "./Declarations.ts"
 import * as RawValues from "./RawValues.ts"
 import { replacing } from "./Replacing.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
+import * as Times from "./Times.ts"
 import { Box, KeyLists } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 import { isJson } from "./Unions.ts"
@@ -66,17 +69,33 @@ const isUntyped = ({ _tag }: SchemaAST.AST): boolean => _tag === "Unknown" || _t
 const writesUnchanged = ({ transformation }: SchemaAST.Link): boolean =>
   transformation._tag !== "Middleware" && transformation.encode === SchemaGetter.passthrough()
 
-const lossyOf = ({ transformation }: SchemaAST.Link): readonly [string, Schema.Constraint] | undefined =>
-  Object.entries(lossy()).find(([, one]) => one.ast.encoding?.[0].transformation === transformation)
+let lossyNames: ReadonlyMap<unknown, string> | undefined
+
+const lossyOf = ({ transformation }: SchemaAST.Link): string | undefined => {
+  lossyNames ??= new Map(Object.entries(lossy()).map(([name, { ast }]) => [ast.encoding?.[0].transformation, name]))
+  return lossyNames.get(transformation)
+}
+
+const lossyTypes: ReadonlySet<string> = new Set([
+  "TimeZone",
+  "Error",
+  "DateTimeUtc",
+  "DateTimeZoned",
+  "RegExp",
+  "Redacted"
+])
 
 const leafOf = (ast: SchemaAST.AST): string | undefined => {
   const [first, ...others] = ast.encoding ?? []
   if (first === undefined) {
     if (isUntyped(ast)) return "Unknown"
-    return ast._tag === "Void" ? "Void" : ["TimeZone", "Error"].find((type) => type === typeOf(ast))
+    if (ast._tag === "Void") return "Void"
+    const type = typeOf(ast)
+    return lossyTypes.has(type) && !hasTransformation(ast) ? type : undefined
   }
   if (!others.every(writesUnchanged) || ast.encoding?.some(({ to }) => to.encoding !== undefined)) return undefined
-  return lossyOf(first)?.[0]
+  const isJsonString = isUntyped(ast) && first.to === Schema.fromJsonString(Schema.Unknown).ast.encoding?.[0].to
+  return isJsonString ? "UnknownFromJsonString" : lossyOf(first)
 }
 
 const hasLeaf = (ast: SchemaAST.AST, name: string): boolean => {
@@ -104,7 +123,7 @@ function* orThrow(convert: Convert, value: unknown, run: Run): Work {
 }
 
 /** A program's classes are left out, because a later program may rename or change them. */
-const rawWriter = (): Convert => RawValues.writer(Schema.TimeZoneNamed.ast, SchemaAST.unknown, strict.Ordered.of)
+const rawWriter = (): Convert => RawValues.writer(Schema.TimeZoneNamed.ast, SchemaAST.unknown, strict.Ordered.of, true)
 
 const rawReader = (): Convert => RawValues.reader(Schema.TimeZoneNamed.ast, SchemaAST.unknown)
 
@@ -133,7 +152,14 @@ const isKept = (name: string, value: unknown): boolean => {
   switch (name) {
     case "DateTimeUtcFromDate":
     case "DateTimeUtcFromString":
-      return DateTime.isDateTime(value) && Number.isInteger(value.epochMilliseconds)
+      return DateTime.isDateTime(value) && Number.isInteger(value.epochMilliseconds) && !Times.isRounded(value)
+    case "DateTimeUtc":
+    case "DateTimeZoned":
+      return !Times.isRounded(value)
+    case "RegExp":
+      return value instanceof RegExp && Object.is(value.lastIndex, 0)
+    case "Redacted":
+      return Redacted.isRedacted(value) && value.label === undefined
     case "DurationFromMillis":
       return Duration.isDuration(value) && value.value._tag === "Millis" && Number.isInteger(value.value.millis)
     case "DurationFromNanos":
@@ -149,11 +175,11 @@ const isKept = (name: string, value: unknown): boolean => {
 function* lostValue(ast: SchemaAST.AST, raw: Convert, value: unknown, tree: unknown, run: Run): Work {
   const precise = yield* orThrow(raw, value, run)
   if (isUntyped(ast) && ast.encoding === undefined) return Object.is(precise, value) ? absent : precise
-  const copy = yield* attempt(strict.Reading.of(ast), tree, run)
+  const copy = yield* attempt(strict.Reading.of(ast), yield* copyOf(tree, true), run)
   // `ExactState.ts` keeps a value whose tree is unreadable.
   if (copy instanceof Refusal || Object.is(copy, value)) return absent
   if (copy instanceof Error) return precise
-  return areSame(bytesOf(precise), bytesOf(yield* attempt(raw, copy, run))) ? absent : precise
+  return (yield* isExact(value, copy, run)) ? absent : precise
 }
 
 const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
@@ -171,9 +197,10 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
       const precise = yield* lostValue(ast, raw ??= rawWriter(), value, tree, aside(run))
       if (precise === absent) return tree
       // Servers compare the encoded form, which may have more than a kind keeps of a subclass.
-      const copy = yield* orThrow(read ??= rawReader(), precise, aside(run))
+      const copy = yield* orThrow(read ??= rawReader(), yield* copyOf(precise), aside(run))
       const again = yield* orThrow(encode, copy, aside(run))
       if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
+      if (!(yield* isExact(value, copy, run))) run.inexact ??= `${name}: an instance loses its class or a field`
       return boxed([name, tree, precise], run)
     } catch (cause) {
       if (Reply.isLocal(cause)) throw cause
@@ -194,41 +221,40 @@ const untypedLeaf = (encode: Convert): Convert => {
   })
 }
 
-/** Notes a loss if the input of a transformation has more precise values than its tree. */
-const watched = (compiler: Compiler, ast: SchemaAST.AST, convert: Convert): Convert => {
-  if (ast.encoding === undefined || RawValues.isClass(ast)) return convert
-  const input = lossyOf(ast.encoding[0])?.[1].ast ?? SchemaCompiler.changed(ast, { encoding: undefined })
-  if (!allParts(input).some((part) => leafOf(part) !== undefined)) return convert
+/**
+ * Notes a loss if a transformation reads back another value. The raw value is not stored, because
+ * a program's transformation may encrypt or omit a part on purpose.
+ */
+const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
+  const isLinked = ast._tag === "Declaration" && ["", "Redacted"].includes(typeOf(ast))
+  if ((ast.encoding === undefined && !isLinked) || RawValues.isClass(ast)) return convert
   return inSlices(function*(value, run) {
-    const before = run.preciseValues ?? 0
     const tree = yield* attempt(convert, value, run)
-    if (tree instanceof Refusal || run.inexact !== undefined) return tree
-    const trial = aside(run)
+    if (tree instanceof Refusal || value === absent || run.inexact !== undefined) return tree
     try {
-      yield* attempt(compiler.of(input), value, trial)
+      const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, true), { ...run, ...aside(run) })
+      // `ExactState.ts` keeps a value whose tree is unreadable.
+      if (copy instanceof Refusal || (yield* isExact(value, copy, run))) return tree
+      run.inexact = "a transformation reads back another value, or its fields in another order"
     } catch (cause) {
       if (Reply.isLocal(cause)) throw cause
-      trial.inexact = Reply.describe(cause)
-    }
-    if (trial.inexact !== undefined) run.inexact = trial.inexact
-    else if ((trial.preciseValues ?? 0) > (run.preciseValues ?? 0) - before) {
-      run.inexact = "a transformation wraps a value that its schema rounds or turns into JSON"
+      run.inexact = Reply.describe(cause)
     }
     return tree
   })
 }
 
 /** Refuses the same values as the strict compiler of that purpose. */
-export const writer = (purpose: "Ordered" | "Exact"): Compiler => {
-  const compiler: Compiler = SchemaCompiler.make(purpose, (ast, convert) => {
+export const writer = (purpose: "Ordered" | "Exact"): Compiler =>
+  SchemaCompiler.make(purpose, (ast, convert) => {
     const name = leafOf(ast)
     const encode = strict[purpose].of(ast)
-    if (name === undefined) return watched(compiler, ast, mayExpectJson(ast) ? encode : convert)
+    if (name === undefined) return watched(ast, mayExpectJson(ast) ? encode : convert)
     const precisely = name === "Unknown" ? untypedLeaf(encode) : leaf(name, ast, encode)
-    return (value, run) => isKept(name, value) ? encode(value, run) : precisely(value, run)
+    // The content of a `Redacted` may have leaves of its own.
+    const plainly = name === "Redacted" ? watched(ast, convert) : encode
+    return (value, run) => isKept(name, value) ? plainly(value, run) : precisely(value, run)
   })
-  return compiler
-}
 
 /** Removes all precise boxes. Those of the leaf `kept` give their values, others their trees. */
 const unboxing = (kept?: string): Convert => {
@@ -246,14 +272,17 @@ const unboxing = (kept?: string): Convert => {
 
 /** Returns the precise value while the schema has its leaf, and otherwise decodes the tree. */
 export const reading: SchemaCompiler.Around = (ast, convert) => {
-  const passesOn = ast.encoding !== undefined || ast._tag === "Union" || ast._tag === "Suspend"
+  const passesOn = ast.encoding !== undefined || ast._tag === "Union" || ast._tag === "Suspend" ||
+    typeOf(ast) === "Redacted"
   // These schemas don't visit the parts of a tree, where another schema may have left boxes.
   const isOpaque = leafOf(ast) === "Unknown" || mayExpectJson(ast) || (ast._tag === "Declaration" && isJson(ast))
   const encoded = unboxing()
   const precise: Record<string, Convert> = {}
+  const leaves: Record<string, boolean> = {}
   const open = inSlices(function*(tree, run) {
     const [name, inner]: Content = contentOf(tree) ?? ["Unknown", tree]
-    if (hasLeaf(ast, name)) {
+    leaves[name] ??= hasLeaf(ast, name)
+    if (leaves[name]) {
       const value = yield* attempt(precise[name] ??= unboxing(name), tree, run)
       if (value instanceof Refusal) return value
       const check = strict.Ordered.inner().of(SchemaAST.toType(ast))
@@ -267,3 +296,5 @@ export const reading: SchemaCompiler.Around = (ast, convert) => {
     return mayHaveBoxes && (isOpaque || contentOf(tree) !== undefined) ? open(tree, run) : convert(tree, run)
   }
 }
+
+export const reader: Compiler = SchemaCompiler.make("Reading", reading)

@@ -2,6 +2,7 @@
  * Converts a value by what it is, instead of what its schema demands. An object with a class gets a
  * box that names its *kind*: a standard type, or one that the schema declares.
  */
+import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { allParts } from "../encoding/SchemaLayout.ts"
@@ -67,18 +68,50 @@ const instance = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
 const date = ({ isWriting }: Compiler): Convert =>
   isWriting ? (value) => value instanceof Date ? value.getTime() : expected("Date") : (ms) => new Date(Number(ms))
 
+interface PreciseKind {
+  /** Returns the parts of a value, or false for a value of another kind. */
+  open(value: unknown): ReadonlyArray<unknown> | false
+  close(parts: unknown): unknown
+}
+
+/** These kinds keep details that Effect doesn't encode. Format 5 stores their names. */
+const preciseKinds: Readonly<Record<string, PreciseKind>> = {
+  Time: { open: (value) => Times.isRounded(value) && Times.toIrregular(value), close: Times.fromIrregular },
+  RegExp: {
+    open: (value) => value instanceof RegExp && [value.source, value.flags, value.lastIndex],
+    close: ([source, flags, lastIndex]: readonly [string, string, number]) =>
+      Object.assign(new RegExp(source, flags), { lastIndex })
+  },
+  LabelledRedacted: {
+    open: (value) => Redacted.isRedacted(value) && value.label !== undefined && [value.label, Redacted.value(value)],
+    close: ([label, value]: readonly [string, unknown]) => Redacted.make(value, { label })
+  }
+}
+
+const precise = (compiler: Compiler, kind: PreciseKind): Convert => {
+  if (!compiler.isWriting) return chain(compiler, [(parts) => kind.close(parts), compiler.of(items)])
+  return (value, run) => {
+    const parts = kind.open(value)
+    if (parts === false) return expected("another kind")
+    run.preciseValues = (run.preciseValues ?? 0) + 1
+    return compiler.of(items)(parts, run)
+  }
+}
+
 /** Returns the conversions by name, in the order in which a writer tries them. */
 const kindsOf = (
   compiler: Compiler,
   part: SchemaAST.AST,
   root: SchemaAST.AST,
-  declared: Compiler["of"]
+  declared: Compiler["of"],
+  isPrecise: boolean
 ): ReadonlyMap<string, Convert> => {
   const kinds = new Map([["Date", date(compiler)]])
   const add = (name: string, convert: Convert): void => {
     if (kinds.has(name)) add(`${name}'`, convert)
     else kinds.set(name, convert)
   }
+  for (const [name, kind] of isPrecise ? Object.entries(preciseKinds) : []) add(name, precise(compiler, kind))
   for (const [name, { ast }] of Object.entries(standardKinds())) add(name, compiler.of(ast))
   // An instance also belongs to the classes that its own extends, which have fewer fields.
   const classes = allParts(root).filter(isClass).toSorted((a, b) => namesOf(b).length - namesOf(a).length)
@@ -116,9 +149,14 @@ const make = (
  * The result converts any value in the place of `part`. It throws if no kind has the value.
  * `declared` converts the types that only the schema knows, and must refuse what it can't restore.
  */
-export const writer = (part: SchemaAST.AST, root: SchemaAST.AST, declared: Compiler["of"]): Convert =>
+export const writer = (
+  part: SchemaAST.AST,
+  root: SchemaAST.AST,
+  declared: Compiler["of"],
+  isPrecise: boolean
+): Convert =>
   make("Ordered", (compiler) => {
-    const kinds = kindsOf(compiler, part, root, declared)
+    const kinds = kindsOf(compiler, part, root, declared, isPrecise)
     return inSlices(function*(value, run) {
       for (const [name, convert] of kinds) {
         let result = convert(value, run)
@@ -131,7 +169,7 @@ export const writer = (part: SchemaAST.AST, root: SchemaAST.AST, declared: Compi
 
 export const reader = (part: SchemaAST.AST, root: SchemaAST.AST): Convert =>
   make("Reading", (compiler) => {
-    const kinds = kindsOf(compiler, part, root, SchemaCompiler.strict.Reading.of)
+    const kinds = kindsOf(compiler, part, root, SchemaCompiler.strict.Reading.of, true)
     return (box, run) => {
       const { type, value } = box as Box
       return kinds.get(type)?.(value, run) ?? expected(`a schema with the stored type "${type}"`)

@@ -15,7 +15,7 @@ import type * as Schema from "effect/Schema"
 import { codec } from "../encoding/ValueCodec.ts"
 import { type Compiler, type Convert, expected, type Run, type Scalar } from "./Conversion.ts"
 
-type Irregular = readonly [ms: number, zone?: number | string]
+export type Irregular = readonly [ms: number, zone?: number | string]
 
 const dateMsMax = 8.64e15
 
@@ -25,16 +25,23 @@ const hourMs = 3_600_000
 const isInRange = ({ _tag, epochMilliseconds: ms }: DateTime.DateTime): boolean =>
   _tag === "Utc" ? Math.abs(ms) <= dateMsMax : ms >= 12 * hourMs - dateMsMax && ms <= dateMsMax - 14 * hourMs
 
-const toIrregular = (time: DateTime.DateTime): Irregular => {
+export const toIrregular = (time: DateTime.DateTime): Irregular => {
   if (time._tag === "Utc") return [time.epochMilliseconds]
   return [time.epochMilliseconds, time.zone._tag === "Named" ? time.zone.id : time.zone.offset]
 }
 
-const fromIrregular = ([ms, zone]: Irregular): DateTime.DateTime => {
+export const fromIrregular = ([ms, zone]: Irregular): DateTime.DateTime => {
   // Effect's constructors would round or refuse the number.
   const utc = DateTime.mapEpochMillis(DateTime.makeUnsafe(0), () => ms)
   if (zone === undefined) return utc
   return typeof zone === "string" ? DateTime.setZoneNamedUnsafe(utc, zone) : DateTime.setZoneOffset(utc, zone)
+}
+
+/** True for a time that `dateTime` may change: `-0`, or an offset that is no 32-bit integer. */
+export const isRounded = (value: unknown): value is DateTime.DateTime => {
+  if (!DateTime.isDateTime(value)) return false
+  const [ms, zone] = toIrregular(value)
+  return Object.is(ms, -0) || (typeof zone === "number" && !Object.is(zone, zone | 0))
 }
 
 export const dateTime = (schema: Schema.Codec<DateTime.DateTime, unknown>, isSorted: boolean): Scalar => {

@@ -6,6 +6,7 @@ import * as Equal from "effect/Equal"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as Path from "node:path"
@@ -41,7 +42,10 @@ const reread = (from: AnySchema, to: AnySchema, value: unknown): unknown =>
 const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["a declared class", Schema.Struct({ v: Schema.optionalKey(Visit), u: Unknown }), { u: new Visit({ at }) }],
   ["OptionFromNullOr", Schema.OptionFromNullOr(Unknown), Option.some(map)],
-  ["fromJsonString", Schema.fromJsonString(Unknown), { map }],
+  ["fromJsonString", Schema.fromJsonString(Schema.Struct({ a: Unknown })), { a: NaN }],
+  ["-0 in JSON", Schema.fromJsonString(Schema.Finite), -0],
+  ["RedactedFromValue", Schema.RedactedFromValue(Schema.Int), Redacted.make(1, { label: "a" })],
+  ["a Buffer in a map", Unknown, new Map([[1, Buffer.from("a")]])],
   ["encodeKeys", Schema.Struct({ at: Seconds }).pipe(Schema.encodeKeys({ at: "x" })), { at }],
   ["a Buffer", Unknown, [Buffer.from("a")]],
   ["Defect", Schema.Defect(), new Error("a")]
@@ -67,7 +71,7 @@ describe("untyped instances", () => {
   })
 
   it("are kept one by one", () => {
-    assert.deepStrictEqual(reread(Unknown, Unknown, [map, /a/]), [map, {}])
+    assert.deepStrictEqual(reread(Unknown, Unknown, [map, new WeakSet()]), [map, {}])
     assert.isBelow(StateContent.make(Unknown).encode([map, "a".repeat(1000)], "Precise").length, 1500)
   })
 
@@ -112,7 +116,32 @@ describe("untyped instances", () => {
   })
 })
 
+const minusZero = DateTime.mapEpochMillis(at, () => -0)
+const json = { a: NaN, b: undefined, c: -0, map }
+
+const details: ReadonlyArray<readonly [string, AnySchema, unknown, (copy: never) => unknown, unknown]> = [
+  ["JSON text", Schema.fromJsonString(Unknown), json, (copy) => copy, json],
+  ["a time of -0", Schema.DateTimeUtc, minusZero, DateTime.toEpochMillis, -0],
+  ["a time of -0 as text", Schema.DateTimeUtcFromString, minusZero, DateTime.toEpochMillis, -0],
+  [
+    "an offset",
+    Schema.DateTimeZoned,
+    DateTime.setZoneOffset(at, 0.5),
+    ({ zone: { offset } }: { zone: DateTime.TimeZone.Offset }) => offset,
+    0.5
+  ],
+  ["lastIndex", Schema.RegExp, Object.assign(/a/g, { lastIndex: 2 }), (copy: RegExp) => copy.lastIndex, 2],
+  ["a label", Schema.Redacted(Schema.Int), Redacted.make(1, { label: "a" }), String, "<redacted:a>"],
+  ["a redacted map", Schema.Redacted(Unknown), Redacted.make(map), Redacted.value, map]
+]
+
 describe("precise values", () => {
+  it.each(details)("include %s, also in an untyped or unfit part", (_, schema, value, detailOf, expected) => {
+    for (const place of [schema, Schema.NullOr(schema), Unknown, Schema.Int]) {
+      assert.deepStrictEqual(detailOf(reread(place, place, value) as never), expected)
+    }
+  })
+
   it.effect.each(places)("survive and fit within %s", ([, schema, value]) =>
     Effect.gen(function*() {
       const { read, write } = StateContent.make(schema)

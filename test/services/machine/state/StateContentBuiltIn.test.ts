@@ -56,13 +56,13 @@ describe("Effect's built-in schemas", () => {
     for (const [, copy] of restored(schemaOf(name))) assert.isTrue(Schema.is(schemaOf(name))(copy))
   })
 
-  const inexact = new Set(["ErrorInstance", "JsonFromUrlParamsField", "UnknownFromJsonString"])
+  const inexact = new Set(["ErrorInstance", "JsonFromUrlParamsField"])
 
   it.each([...exact, ...lossy, ...Object.keys(constructed)].filter((name) => !inexact.has(name)))(
     "keep %s precisely",
     (name) => {
       for (const [value, copy] of restored(schemaOf(name), "Precise")) {
-        if (value instanceof Error || value instanceof RegExp) continue
+        if (value instanceof Error) continue
         expect(contentOf(copy)).toStrictEqual(contentOf(value))
       }
     }

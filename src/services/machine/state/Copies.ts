@@ -1,0 +1,62 @@
+/** Finds out what a restarted server would have in place of a value. */
+import * as BigDecimal from "effect/BigDecimal"
+import * as DateTime from "effect/DateTime"
+import * as Predicate from "effect/Predicate"
+import * as Redacted from "effect/Redacted"
+import { areSame } from "../encoding/SchemaNotes.ts"
+import { isPlain } from "../json/JsonDraft.ts"
+import type { Run, Work } from "./Conversion.ts"
+import { isCollection } from "./Declarations.ts"
+import { KeyLists } from "./Tree.ts"
+import { TreeReader } from "./TreeReader.ts"
+import * as TreeWriter from "./TreeWriter.ts"
+
+/** Returns a tree as it is read from its bytes. */
+export function* copyOf(tree: unknown, isLenient = false): Work {
+  if (typeof tree !== "object") return tree
+  const reader = new TreeReader()
+  for (const piece of TreeWriter.pieces(tree, new KeyLists(), false, isLenient)) {
+    if (piece instanceof Uint8Array) reader.readPiece(piece, 0)
+    if (!reader.isDone) yield
+  }
+  return reader.tree
+}
+
+/** Lists the contents of an object. Some types hide theirs, or have caches among their fields. */
+function* partsOf(value: object): Generator<unknown, void> {
+  if (Array.isArray(value) || isCollection(value)) yield* value as Iterable<unknown>
+  else if (DateTime.isDateTime(value)) yield* [value.epochMilliseconds, DateTime.isZoned(value) && value.zone]
+  else if (DateTime.isTimeZone(value)) yield value._tag === "Named" ? value.id : value.offset
+  else if (BigDecimal.isBigDecimal(value)) yield* [value.value, value.scale]
+  else if (Redacted.isRedacted(value)) yield* [value.label, Redacted.value(value)]
+  else if (value instanceof RegExp) yield* [String(value), value.lastIndex]
+  else if (value instanceof Date) yield value.getTime()
+  else if (value instanceof URL || value instanceof URLSearchParams) yield String(value)
+  else {
+    if (value instanceof Error) yield* [value.message, value.cause]
+    const keys = Object.keys(value)
+    for (const key of isPlain(value) ? keys : keys.toSorted()) yield* [key, Reflect.get(value, key)]
+  }
+}
+
+/** Unlike `Equal.equals`, this runs in slices, and tells apart orders, classes, `-0` and scales. */
+export function* isExact(value: unknown, copy: unknown, { pace }: Run): Work<boolean> {
+  const open: Array<readonly [Iterator<unknown>, Iterator<unknown>]> = [[[value].values(), [copy].values()]]
+  // A transformation may restore a cycle.
+  const seen = new WeakMap<object, object>()
+  for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
+    if (pace.isDue(0.25)) yield
+    const { done: hasEnded, value: a } = top[0].next()
+    const { done: hasCopyEnded, value: b } = top[1].next()
+    if (hasEnded !== hasCopyEnded) return false
+    if (hasEnded === true) open.pop()
+    if (Object.is(a, b)) continue
+    if (!Predicate.isObjectKeyword(a) || !Predicate.isObjectKeyword(b)) return false
+    if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false
+    if (a instanceof Uint8Array) {
+      if (!areSame(a, b as Uint8Array)) return false
+    } else if (seen.get(a) !== b) open.push([partsOf(a), partsOf(b)])
+    seen.set(a, b)
+  }
+  return true
+}
