@@ -40,6 +40,8 @@ export interface Ended {
   readonly takesNext: boolean
   /** True if the servers have refused a command with this end. */
   readonly isAlone?: boolean
+  /** True if the end has had to wait for room. */
+  readonly wasParked?: boolean
 }
 
 /** The end of an attempt that does not count. */

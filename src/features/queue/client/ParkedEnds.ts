@@ -53,6 +53,10 @@ export class ParkedEnds {
     return this.#ends.length
   }
 
+  get hasFlows(): boolean {
+    return this.#ends.some(({ job }) => job.header.options?.children !== undefined)
+  }
+
   park(ended: Ended): void {
     this.#ends.push(ended)
     this.#hasEnds.openUnsafe()

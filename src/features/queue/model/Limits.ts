@@ -35,6 +35,11 @@ export const quickMs = 20
 export const unstartedMs = 50
 /** A worker goes on with other jobs while up to so many results wait for room in the store. */
 export const parkedMax = 64
+/**
+ * A worker with more results stalls if none finds room for `afterMs`. It then delays children of
+ * younger flows, and holds more results of other jobs.
+ */
+export const stall = { afterMs: 10_000, delayMsMax: 600_000, parkedMax: 256 } as const
 /** A worker repeats a failed report after this time. */
 export const reportRetryMs = 500
 /** The first pause of a result that waits for room. It doubles up to `reportRetryMs`. */

@@ -170,6 +170,29 @@ describe("the results of children", () => {
       assert.deepStrictEqual(waiting.map(({ attempts }) => attempts), children.map(() => 0))
     }))
 
+  it.effect.each([
+    { delay: 2000 },
+    { priority: -1 },
+    { priority: -1, queue: "parts" }
+  ])("make way in a full worker for a child of the oldest flow with %j", (late) =>
+    Effect.gen(function*() {
+      const { jobs, parts, work } = yield* start("a full quota")
+      const child = { payload: "child", attempts: 1, queue: late.queue ?? "jobs" }
+      yield* run(jobs.add("root", { children: [{ ...child, ...late }] }))
+      for (let i = 0; i < 9; i++) yield* run(jobs.add("root", { children: Array.from({ length: 8 }, () => child) }))
+      // Jobs for a later day fill the rest of the quota.
+      yield* run(Effect.flip(Effect.forever(jobs.add("x".repeat(2000), { delay: "1 day" }))))
+      const runs: Array<string> = []
+      const perform = (payload: string) =>
+        Effect.as(Effect.sync(() => runs.push(payload)), payload === "root" ? "" : "r".repeat(3500))
+      yield* Effect.all([work(jobs, perform), work(parts, perform)])
+      yield* TestClock.adjust("8 seconds")
+      assert.notInclude(runs, "root")
+      yield* TestClock.adjust("40 seconds")
+      assert.deepInclude(yield* run(jobs.counts), { waiting: 0, running: 0, failed: 0 })
+      assert.lengthOf(runs, 2 + 9 * 9, "each job runs once")
+    }))
+
   it.effect("that can never fit let their job fail", () =>
     Effect.gen(function*() {
       const { jobs, parts, work } = yield* start("a full quota")

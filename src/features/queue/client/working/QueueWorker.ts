@@ -8,15 +8,17 @@ import type * as Scope from "effect/Scope"
 import { briefly } from "../../../../layers/kv/client/ShutdownDeadline.ts"
 import { detached } from "../../../../services/observation/Spans.ts"
 import type { WorkOptions } from "../../model/JobOptions.ts"
-import { closingMs, concurrencyDefault } from "../../model/Limits.ts"
-import { HeldJobs } from "../HeldJobs.ts"
+import { closingMs, concurrencyDefault, stall } from "../../model/Limits.ts"
+import { type Ending, type HeldJob, HeldJobs } from "../HeldJobs.ts"
 import { roomWarnings, type WarnOfRoom } from "../ParkedEnds.ts"
 import type { QueueClient } from "../QueueClient.ts"
+import { delayed } from "../RetryBackoff.ts"
 import { WorkerSteps } from "../steps/records/WorkerSteps.ts"
 import { type RunRules, strictRules } from "../steps/RunRules.ts"
 import { StepSlots } from "../steps/StepSlots.ts"
 import { type Holder, WorkerLease } from "../WorkerLease.ts"
 import { WorkReporter } from "./WorkReporter.ts"
+import { isOfYoungerFlow } from "./YoungerFlows.ts"
 
 /** A `Stopping` worker begins no more jobs. A `Closing` one also stops waiting for room. */
 type Phase = "Running" | "Stopping" | "Closing"
@@ -83,6 +85,20 @@ export class QueueWorker {
 
   get isClosing(): boolean {
     return this.#phase === "Closing"
+  }
+
+  /**
+   * Runs an attempt, unless a stalled worker passes over its job to reach those of the oldest flow.
+   * The delay grows with the stall, so that jobs of a low priority get their turn too.
+   */
+  unlessPassedOver<E, R>(job: HeldJob, attempt: () => Effect.Effect<Ending, E, R>): Effect.Effect<Ending, E, R> {
+    const { stalledMs } = this.#reporter
+    if (stalledMs === undefined) return attempt()
+    const passOver = delayed(this.queue, Math.min(Math.ceil(stalledMs), stall.delayMsMax), undefined, false)
+    return Effect.flatMap(
+      Effect.interruptible(isOfYoungerFlow(this.queue, job.id)),
+      (isYounger): Effect.Effect<Ending, E, R> => isYounger ? passOver : attempt()
+    )
   }
 
   /** Lets no more jobs begin, and interrupts the fibers that wait for one. */

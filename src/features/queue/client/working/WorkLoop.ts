@@ -275,9 +275,11 @@ export const work = <A, B, E, R>(
       const next = (onLost: () => void) =>
         Effect.uninterruptibleMask((restore) =>
           Effect.flatMap(worker.jobs.take(attempts, restore, onLost), (job) => {
-            const traced = Spans.processing(queue.keys.name, job, attempt(worker, job, performer, ofWorker, restore))
+            const traced = () =>
+              Spans.processing(queue.keys.name, job, attempt(worker, job, performer, ofWorker, restore))
+            const ending = worker.unlessPassedOver(job, () => announced(job, traced()))
             // The wait for the leader's time can be interrupted, too.
-            return Effect.map(Effect.exit(announced(job, traced)), (exit) => {
+            return Effect.map(Effect.exit(ending), (exit) => {
               worker.jobs.end(job, exit._tag === "Success" ? exit.value : released)
             })
           })

@@ -7,7 +7,7 @@ import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import { keepMsOf } from "../../model/Job.ts"
 import { type AttemptEnd, textSize, toCommands, weightOf } from "../../model/JobCommands.ts"
-import { jobsMax, parkedMax, reportRetryMs } from "../../model/Limits.ts"
+import { jobsMax, parkedMax, reportRetryMs, stall } from "../../model/Limits.ts"
 import type { Ended, Ending, HeldJob, HeldJobs } from "../HeldJobs.ts"
 import { ParkedEnds, shrink, type WarnOfRoom } from "../ParkedEnds.ts"
 import { isRefused, type QueueClient, type RequestError } from "../QueueClient.ts"
@@ -36,10 +36,18 @@ export class WorkReporter {
   /** The capacity that the servers know. `MustAsk` forces a command, whatever they know. */
   #reported: number | "MustAsk" = 0
   #attempts = 1
+  /** Since when the worker has had too many parked ends, of which none has found room. */
+  #fullSinceMs: number | undefined
 
   constructor(owner: Owner, lease: WorkerLease) {
     this.#owner = owner
     this.#lease = lease
+  }
+
+  /** The time for which the worker has been full, if that is long enough for a stall. */
+  get stalledMs(): number | undefined {
+    const ms = this.#fullSinceMs === undefined ? 0 : this.#owner.queue.clock.elapsedMs - this.#fullSinceMs
+    return ms < stall.afterMs ? undefined : ms
   }
 
   /** Keeps an end for the next command. */
@@ -84,6 +92,7 @@ export class WorkReporter {
     if (Result.isFailure(sent)) return yield* this.#tryAgain(batch, sent.failure)
 
     for (const ended of batch) jobs.confirm(ended)
+    if (batch[0]?.wasParked === true) this.#fullSinceMs = undefined
     if (wasRefused) this.parked.retryOldest()
     if (!jobs.hasPrefetched) this.wake()
     if (capacity > 0) yield* this.#lease.answered(sent.success.isRegistered)
@@ -101,7 +110,8 @@ export class WorkReporter {
   #capacityAfter(batch: ReadonlyArray<Ended>): number {
     if (this.#owner.isStopping) return 0
     const refused = this.#unsent.filter(({ isAlone }) => isAlone).length
-    const unsent = this.#unsent.length - refused + Math.min(refused + this.parked.size, parkedMax)
+    const limit = this.stalledMs === undefined ? parkedMax : stall.parkedMax
+    const unsent = this.#unsent.length - refused + Math.min(refused + this.parked.size, limit)
     return this.#owner.jobs.fibers + unsent + batch.filter(({ takesNext }) => takesNext).length
   }
 
@@ -123,7 +133,8 @@ export class WorkReporter {
     if (one.isAlone !== true) return again(batch.map((each) => ({ ...each, isAlone: true })))
     const outcome = shrink(one.outcome, error, this.#owner.isClosing)
     if (outcome !== undefined) return again([{ ...one, outcome }])
-    this.parked.park(one)
+    this.parked.park({ ...one, wasParked: true })
+    if (this.parked.size > parkedMax && this.parked.hasFlows) this.#fullSinceMs ??= this.#owner.queue.clock.elapsedMs
     return Effect.andThen(again([]), this.#owner.warnOfRoom("results of finished jobs wait in this worker", error))
   }
 }
