@@ -4,8 +4,10 @@
  * has flows.
  */
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
+import { parkedMax } from "../../../../src/features/queue/model/Limits.ts"
 import { connection } from "../../../../src/layers/kv/client/StoreAccess.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import { has, type Plan, type Scale } from "../../../../src/testing/programs/plan.ts"
@@ -108,18 +110,40 @@ class BacklogRun implements Session {
       const work = Effect.forEach(queues, (queue) => Effect.forkScoped(member.work(queue)))
       this.#filling.add(program)
       this.#producing.add(program)
-      if (!isAddedFirst) yield* work
+      const early = isAddedFirst ? [] : yield* work
       yield* Operator.until(() => this.#phase !== "preparing", 50)
       if (this.#phase === "filling") yield* member.fill(jobsMax)
       this.#filling.delete(program)
       yield* Operator.until(() => this.#phase !== "filling", 50)
-      if (isAddedFirst) yield* work
+      const workers = isAddedFirst ? yield* work : early
       if (isKeptFull) yield* Effect.repeat(Effect.delay(member.fill(2 * jobsMax), 100), { times: 10 })
       this.#producing.delete(program)
+      if (version !== current && version.level <= 6) yield* this.#upgradeIfFull(program, member, workers)
       yield* Operator.until(() => this.#phase === "drained")
     },
     Effect.scoped,
     (work, program) => Effect.ensuring(work, Effect.sync(() => program.exit()))
+  )
+
+  /** Replaces workers up to 0.4.0 that stand still because too many results wait in one. */
+  readonly #upgradeIfFull = Effect.fnUntraced(
+    { self: this },
+    function*(this: BacklogRun, program: Program, member: Member, workers: ReadonlyArray<Fiber.Fiber<void, unknown>>) {
+      while (true) {
+        yield* Operator.until(() => this.#phase === "drained" || this.#backlog.standsStill)
+        if (this.#phase === "drained") return
+        const queues = yield* Effect.forEach(this.#queues, opener(current, program))
+        const parked = yield* Effect.forEach(queues, member.parkedIn)
+        if (parked.some(({ length }) => length > parkedMax)) {
+          this.#stage.note(`${program.name} is full of results, and restarts its workers with this version`)
+          // A worker that stops loses its results.
+          for (const job of parked.flat()) job.mayRepeat = true
+          yield* Fiber.interruptAll(workers)
+          return yield* Effect.forEach(queues, (queue) => Effect.forkScoped(member.work(queue)), { discard: true })
+        }
+        yield* Effect.sleep(1000)
+      }
+    }
   )
 
   /** Retries or removes the failed jobs of a queue. Returns the number of jobs that it had. */

@@ -27,6 +27,10 @@ export interface Job {
   readonly fails: boolean
   attempts: number
   doneMs: number
+  /** The program of its latest attempt. */
+  program?: Program
+  /** True if the worker of a release was stopped while it held the result. */
+  mayRepeat?: boolean
   /** True once the operator has begun to remove the job. */
   isRemoved: boolean
 }
@@ -44,6 +48,9 @@ const promptMs = 500
 
 /** A job begins at most so long after the queue has given it out. */
 const deliveryMs = 120
+
+/** The queues stand still after so long without an attempt. */
+const stillMs = 10_000
 
 export const nameIn = (text: string): string => text.split(" ", 1)[0] ?? ""
 
@@ -83,15 +90,26 @@ export class Backlog {
     this.#activeMs.set(queue, this.#stage.nowMs)
   }
 
+  /** Returns true if room is limited, and no job has run for a while without a fault. */
+  get standsStill(): boolean {
+    const sinceMs = this.#stage.nowMs - stillMs
+    return this.shape.room !== undefined && this.#stage.isCalm(sinceMs)
+      && [...this.#activeMs.values()].every((activeMs) => activeMs < sinceMs)
+  }
+
   begin(program: Program, job: Job, results: ReadonlyArray<unknown>): void {
     const stage = this.#stage
     stage.note(`${program.name} runs ${job.name}`)
     if (job.flow.isRefused) stage.fail("a refused job does not run", job.name)
-    if (job.doneMs < Infinity && this.#isCalm) stage.fail("a job is completed once", `${job.name} runs again`)
+    if (job.doneMs < Infinity && this.#isCalm && job.mayRepeat !== true) {
+      stage.fail("a job is completed once", `${job.name} runs again`)
+    }
+    job.mayRepeat = false
     this.#checkChildren(job, results)
     this.#parents.delete(job)
     this.#checkOrder(job)
     this.noteActivity(job.queue)
+    job.program = program
     job.attempts++
   }
 
