@@ -157,3 +157,43 @@ describe("a job of work", () => {
     assert.lengthOf(lines.filter((line) => line.includes("with queue.workflow")), 1)
   })
 })
+
+describe("job.patched after a retry by an operator", () => {
+  /** The step "a" fails once. All others end after that. */
+  const retried = async (handler: Handler) => {
+    const cluster = await startJob()
+    const hasFailed = Promise.withResolvers<void>()
+    let attempts = 0
+    const work = async (name: string) => {
+      if (name === "a" && attempts++ === 0) throw new Error("declined")
+      await hasFailed.promise
+      cluster.seen.push(name)
+    }
+    await cluster.deploy((job) => handler(job, (name) => job.step(name, () => work(name), { attempts: 1 })))
+    hasFailed.resolve()
+    await cluster.advance("5 seconds")
+    await cluster.jobs.retry("a")
+    await cluster.advance("10 seconds")
+    return cluster
+  }
+
+  it("is true behind steps that have ended after the handler", async () => {
+    const { seen } = await retried((job, step) =>
+      Promise.all(["a", "b", "c"].map(async (name) => {
+        await step(name)
+        if (await job.patched("check")) await step(`check ${name}`)
+      }))
+    )
+    assert.sameMembers(seen, ["a", "b", "c", "check a", "check b", "check c"])
+  })
+
+  it("is required again only once the new path has asked", async () => {
+    const { deploy, seen, stuck } = await retried(async (job, step) => {
+      await Promise.all([step("a"), step("b")]).finally(() => job.patched("check"))
+      await job.waitFor("go")
+    })
+    assert.deepStrictEqual([await stuck(), seen], [undefined, ["b", "a"]])
+    await deploy((job, step) => Promise.all([step("a"), step("b")]).then(() => job.waitFor("go")))
+    assert.strictEqual((await stuck())?.expected, `patched "check"`)
+  })
+})

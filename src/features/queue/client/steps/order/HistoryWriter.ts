@@ -24,6 +24,7 @@ export class HistoryWriter {
   /** The answers of `job.patched` in this run, and those that no note has yet. */
   readonly #patches = new Map<string, boolean>()
   readonly #newPatches: Array<PatchAnswer> = []
+  #hasFailed: true | undefined
   /** True once this run has got a new outcome. */
   hasAppended = false
   hasSlowCalls = false
@@ -41,8 +42,9 @@ export class HistoryWriter {
     this.#unlisted.set(call, slowMs)
   }
 
-  /** Keeps the calls that have not started out of the history. */
+  /** Keeps the calls of a failed handler that have not started out of the history. */
   withdraw(): void {
+    this.#hasFailed = true
     this.#unlisted.clear()
   }
 
@@ -58,6 +60,7 @@ export class HistoryWriter {
    */
   patched(replay: Replay, name: string): boolean {
     replay.unaskedPatches.delete(name)
+    if (replay.timeline.liftedPatches.delete(name)) this.#newPatches.push([name, true])
     const known = replay.timeline.patches.get(name) ?? this.#patches.get(name)
     if (known !== undefined) return known
     const isPatched = this.#isWorkflow ? !replay.isBehind(this.#timers) : replay.isAtEnd
@@ -146,8 +149,8 @@ export class HistoryWriter {
     const calls = this.#newCalls(replay)
     this.#facts.push(...this.#timers.takeFacts())
     const hasNews = calls.length + this.#facts.length + replay.jumps.length + this.#newPatches.length > 0
-    if (namesCall && !hasNews) yield* this.#journal.write(outcome)
-    else yield* this.#write(replay, calls, { call }, outcome)
+    if (namesCall && !hasNews && !this.#hasFailed) yield* this.#journal.write(outcome)
+    else yield* this.#write(replay, calls, { call, isLate: this.#hasFailed }, outcome)
     // A rival can win a race while this outcome is being stored.
     for (let round = 0; round < amendmentsMax && this.#newCalls(replay).length > 0; round++) {
       yield* this.#write(replay, this.#newCalls(replay), { before: call })

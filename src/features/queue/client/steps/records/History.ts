@@ -44,6 +44,8 @@ export interface Note {
   readonly scope?: string | undefined
   /** The call whose outcome has the same revision. */
   readonly call?: string | undefined
+  /** True if that outcome has come after the handler had failed. */
+  readonly isLate?: true | undefined
   readonly begun?: ReadonlyArray<string> | undefined
   /** The calls have begun after the outcome of this call was stored, but before the work got it. */
   readonly before?: string | undefined
@@ -135,6 +137,10 @@ export class Timeline {
   readonly times = new Map<string, number>()
   /** The patches for which each run must ask. */
   readonly requiredPatches = new Set<string>()
+  /** The required patches that no call has followed. */
+  readonly #latestPatches = new Set<string>()
+  /** The patches for which only a reopened failure may have asked. */
+  readonly liftedPatches = new Set<string>()
   /** The timers for which the job has left since its last outcome, one list for each time. */
   wakes: Array<ReadonlyArray<string>> = []
   /** The calls that the work may have interrupted, although they have an entry. */
@@ -163,6 +169,7 @@ export class Timeline {
     const position = before?.position ?? this.entries.length
     const gate = before?.gate ?? this.tail
     gate.begun.push(call)
+    this.#latestPatches.clear()
     this.required.add(call)
     this.begunAt.set(call, position)
     this.begunAtMs.set(call, this.tail.atMs)
@@ -182,7 +189,7 @@ export class Timeline {
   }
 
   addNote(
-    { before = "", begun = [], jumps = [], patches = [], requiresPatches, slowMs = 0 }: Note,
+    { before = "", begun = [], call: own = "", isLate, jumps = [], patches = [], requiresPatches, slowMs = 0 }: Note,
     isLifted: boolean
   ): void {
     const entry = this.entryOf.get(before)
@@ -190,13 +197,17 @@ export class Timeline {
     if (slowMs > 0) gate.isLifted = isLifted
     if (slowMs > 0) gate.slowAtMs = this.tail.atMs
     if (entry !== undefined) this.unseen.add(before)
+    if (isLate) this.unseen.add(own)
     gate.slowMs = Math.max(gate.slowMs, slowMs)
     this.hasSlowCalls ||= slowMs > 0
     if (jumps.length > 0) this.required.clear()
     for (const [name, isPatched, isAtOnce] of patches) {
       if (isAtOnce) this.patchesAtOnce.add(name)
       this.patches.set(name, isPatched)
-      if (isPatched && requiresPatches) this.requiredPatches.add(name)
+      if (!isPatched || !requiresPatches) continue
+      this.requiredPatches.add(name)
+      this.#latestPatches.add(name)
+      this.liftedPatches.delete(name)
     }
     for (const call of begun) {
       this.begin(call, entry)
@@ -221,6 +232,10 @@ export class Timeline {
   }
 
   addReopened(call: string): void {
+    for (const name of this.#latestPatches) {
+      this.requiredPatches.delete(name)
+      this.liftedPatches.add(name)
+    }
     this.reopenedAt.set(call, this.entries.length)
     if (!this.begunAt.has(call)) this.lastBegunAt = this.entries.length
   }
