@@ -50,7 +50,7 @@ export type { JobWorker } from "./model/WorkerName.ts"
  * delay. Up to 64 simultaneous jobs share a command.
  *
  * If the store or a quota is full, `add` fails with `DiskFull`. Workers and operators can still
- * empty the queue, because their writes may exceed the limit:
+ * finish and remove jobs, because their writes may exceed the limit:
  *
  * | write | reserve | when it is used up |
  * | --- | --- | --- |
@@ -68,7 +68,8 @@ export type { JobWorker } from "./model/WorkerName.ts"
  *
  * If more results of flows wait and none finds room for 10 seconds, the worker seeks the jobs of
  * the oldest flow, and holds up to 256 results. It delays the children of other flows before they
- * begin, without using an attempt, for as long as it has been full and at most 10 minutes.
+ * begin, without using an attempt, for as long as it has been full and at most 10 minutes. They
+ * lose their place in the queue, so it delays no job of a group.
  *
  * **Example** (Sending emails in the background)
  *

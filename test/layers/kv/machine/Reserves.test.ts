@@ -193,6 +193,27 @@ describe("the results of children", () => {
       assert.lengthOf(runs, 2 + 9 * 9, "each job runs once")
     }))
 
+  it.effect("keep the order of their group in a full worker", () =>
+    Effect.gen(function*() {
+      const { jobs, work } = yield* start("a full quota")
+      const child = { payload: "large" }
+      yield* run(jobs.add("root", { children: [{ ...child, priority: -1 }] }))
+      for (let i = 0; i < 9; i++) yield* run(jobs.add("root", { children: Array.from({ length: 8 }, () => child) }))
+      yield* run(jobs.add("root", { children: ["1", "2"].map((payload) => ({ payload, group: "g" })) }))
+      yield* run(jobs.add("3", { group: "g" }))
+      yield* run(Effect.flip(Effect.forever(jobs.add("x".repeat(2000), { delay: "1 day" }))))
+      const runs: Array<string> = []
+      yield* work(jobs, (payload) =>
+        Effect.as(Effect.sync(() => runs.push(payload)), payload === "large" ? "r".repeat(3500) : ""))
+      yield* TestClock.adjust("48 seconds")
+      assert.deepStrictEqual(
+        runs.filter(({ length }) =>
+          length === 1
+        ),
+        ["1", "2", "3"]
+      )
+    }))
+
   it.effect("that can never fit let their job fail", () =>
     Effect.gen(function*() {
       const { jobs, parts, work } = yield* start("a full quota")

@@ -93,7 +93,8 @@ export class QueueWorker {
    */
   unlessPassedOver<E, R>(job: HeldJob, attempt: () => Effect.Effect<Ending, E, R>): Effect.Effect<Ending, E, R> {
     const { stalledMs } = this.#reporter
-    if (stalledMs === undefined) return attempt()
+    // A delayed job would lose its place in its group.
+    if (stalledMs === undefined || job.header.options?.group !== undefined) return attempt()
     const passOver = delayed(this.queue, Math.min(Math.ceil(stalledMs), stall.delayMsMax), undefined, false)
     return Effect.flatMap(
       Effect.interruptible(isOfYoungerFlow(this.queue, job.id)),

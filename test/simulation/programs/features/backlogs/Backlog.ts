@@ -49,8 +49,8 @@ const promptMs = 500
 /** A job begins at most so long after the queue has given it out. */
 const deliveryMs = 120
 
-/** The queues stand still after so long without an attempt. */
-const stillMs = 10_000
+/** The queues stand still after so long without an attempt. Current workers react sooner. */
+const stillMs = 15_000
 
 export const nameIn = (text: string): string => text.split(" ", 1)[0] ?? ""
 
