@@ -48,10 +48,30 @@ export interface Run {
   hasIrregularTimes?: boolean
   /** Counts the boxes that `PreciseValues.ts` writes. It is absent unless the format is 5. */
   preciseValues?: number
-  /** Describes the first value that keeps only its encoded form. */
-  inexact?: string
+  /** Describes the losses so far. It is absent if no warning can follow. */
+  inexact?: ReadonlyArray<string> | undefined
+  /** The innermost declared field around the current value. */
+  field?: string | undefined
+  /** The latest output of a transformation. It need not be read back as it is. */
+  encoded?: unknown
+  /** The schema whose latest tree has proved readable. */
+  readBack?: SchemaAST.AST | undefined
   /** True if the JSON of an instance has a bigint as text. Otherwise a bigint fails the run. */
   readonly isLenient?: boolean
+}
+
+export const lossesMax = 32
+
+/** Replaces the list, so that a caller can return to the earlier one after a failed attempt. */
+export const noteLoss = (run: Run, problem: string): void => {
+  if (run.inexact === undefined || run.inexact.length >= lossesMax) return
+  const loss = run.field === undefined ? problem : `in the field "${run.field}", ${problem}`
+  if (!run.inexact.includes(loss)) run.inexact = [...run.inexact, loss]
+}
+
+export const watchedBytes = (bytes: Uint8Array, run: Run): Uint8Array => {
+  if (bytes.constructor !== Uint8Array) noteLoss(run, `a ${bytes.constructor.name} becomes a Uint8Array`)
+  return bytes
 }
 
 /** Converts a declared type that has no parts. */

@@ -1,6 +1,7 @@
 /** Finds out what a restarted server would have in place of a value. */
 import * as BigDecimal from "effect/BigDecimal"
 import * as DateTime from "effect/DateTime"
+import * as Equal from "effect/Equal"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import { areSame } from "../encoding/SchemaNotes.ts"
@@ -22,6 +23,9 @@ export function* copyOf(tree: unknown, isLenient = false): Work {
   return reader.tree
 }
 
+/** Effect's data types, which have `pipe`, show their contents. Their `Equal` takes one turn. */
+const mayHideFields = (value: object): boolean => !isPlain(value) && !("pipe" in value)
+
 /** Lists the contents of an object. Some types hide theirs, or have caches among their fields. */
 function* partsOf(value: object): Generator<unknown, void> {
   if (Array.isArray(value) || isCollection(value)) yield* value as Iterable<unknown>
@@ -34,13 +38,14 @@ function* partsOf(value: object): Generator<unknown, void> {
   else if (value instanceof URL || value instanceof URLSearchParams) yield String(value)
   else {
     if (value instanceof Error) yield* [value.message, value.cause]
+    if (mayHideFields(value) && "toJSON" in value && typeof value.toJSON === "function") yield value.toJSON()
     const keys = Object.keys(value)
     for (const key of isPlain(value) ? keys : keys.toSorted()) yield* [key, Reflect.get(value, key)]
   }
 }
 
 /** Unlike `Equal.equals`, this runs in slices, and tells apart orders, classes, `-0` and scales. */
-export function* isExact(value: unknown, copy: unknown, { pace }: Run): Work<boolean> {
+export function* isExact(value: unknown, copy: unknown, { pace }: Run): Generator<undefined, boolean> {
   const open: Array<readonly [Iterator<unknown>, Iterator<unknown>]> = [[[value].values(), [copy].values()]]
   // A transformation may restore a cycle.
   const seen = new WeakMap<object, object>()
@@ -53,6 +58,7 @@ export function* isExact(value: unknown, copy: unknown, { pace }: Run): Work<boo
     if (Object.is(a, b)) continue
     if (!Predicate.isObjectKeyword(a) || !Predicate.isObjectKeyword(b)) return false
     if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false
+    if (Equal.isEqual(a) && mayHideFields(a) && !a[Equal.symbol](b as Equal.Equal)) return false
     if (a instanceof Uint8Array) {
       if (!areSame(a, b as Uint8Array)) return false
     } else if (seen.get(a) !== b) open.push([partsOf(a), partsOf(b)])

@@ -26,6 +26,7 @@ import {
   type Run,
   type Scalar,
   Task,
+  watchedBytes,
   type Work
 } from "./Conversion.ts"
 import * as Times from "./Times.ts"
@@ -219,7 +220,9 @@ export const isContainer = (ast: SchemaAST.AST): boolean =>
 export const builtIn = (compiler: Compiler, ast: SchemaAST.Declaration, type: string): Convert | undefined => {
   if (collections[type] !== undefined) return collection(compiler, ast, type, collections[type])
   if (choices[type] !== undefined) return choice(compiler, ast, type, choices[type])
-  if (type === "Uint8Array") return (value) => value instanceof Uint8Array ? value : expected(type)
+  if (type === "Uint8Array") {
+    return (value, run) => value instanceof Uint8Array ? watchedBytes(value, run) : expected(type)
+  }
   const scalar = compiler.isStored ? scalars[type]?.(compiler.isSorted) : undefined
   if (scalar === undefined) return undefined
   const convert: Convert = (value, run) => compiler.isWriting ? scalar.encode(value, run) : scalar.decode(value)

@@ -73,8 +73,9 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
   const readsBack = !writing.isSorted && allParts(ast).some(mayBeUnreadable)
   const slowly = inSlices(function*(value, run) {
     try {
+      run.readBack = undefined
       const tree = yield* attempt(write, value, run)
-      if (!readsBack || tree instanceof Refusal) return tree
+      if (!readsBack || run.readBack === ast || tree instanceof Refusal) return tree
       // The tree shares parts with the state, and a transformation may change its input.
       const copy = yield* attempt(reading.of(ast), yield* copyOf(PreciseValues.doubtfulPart(tree)), { ...run })
       return copy instanceof Refusal ? copy : tree
@@ -95,9 +96,12 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
 /** Passes the values that `convert` refuses to `otherwise`. A missing field concerns its struct. */
 const orElse = (convert: Convert, otherwise: Convert): Convert => {
   const slowly = inSlices(function*(value, run) {
+    const { field, inexact } = run
     let result = convert(value, run)
     if (result instanceof Task) result = yield result
     if (!(result instanceof Refusal) || value === absent) return result
+    run.field = field
+    run.inexact = inexact
     run.unfit++
     result = otherwise(value, run)
     return result instanceof Task ? yield result : result

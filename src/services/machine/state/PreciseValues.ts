@@ -14,6 +14,7 @@ import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { allParts, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
@@ -23,6 +24,7 @@ import {
   type Compiler,
   type Convert,
   inSlices,
+  noteLoss,
   Refusal,
   type Run,
   Task,
@@ -34,7 +36,7 @@ import * as RawValues from "./RawValues.ts"
 import { replacing } from "./Replacing.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import * as Times from "./Times.ts"
-import { Box, KeyLists } from "./Tree.ts"
+import { Box, KeyLists, type Properties } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 import { isJson } from "./Unions.ts"
 
@@ -94,8 +96,7 @@ const leafOf = (ast: SchemaAST.AST): string | undefined => {
     return lossyTypes.has(type) && !hasTransformation(ast) ? type : undefined
   }
   if (!others.every(writesUnchanged) || ast.encoding?.some(({ to }) => to.encoding !== undefined)) return undefined
-  const isJsonString = isUntyped(ast) && first.to === Schema.fromJsonString(Schema.Unknown).ast.encoding?.[0].to
-  return isJsonString ? "UnknownFromJsonString" : lossyOf(first)
+  return lossyOf(first)
 }
 
 const hasLeaf = (ast: SchemaAST.AST, name: string): boolean => {
@@ -200,11 +201,11 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
       const copy = yield* orThrow(read ??= rawReader(), yield* copyOf(precise), aside(run))
       const again = yield* orThrow(encode, copy, aside(run))
       if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
-      if (!(yield* isExact(value, copy, run))) run.inexact ??= `${name}: an instance loses its class or a field`
+      if (!(yield* isExact(value, copy, run))) noteLoss(run, `${name}: an instance loses its class or a field`)
       return boxed([name, tree, precise], run)
     } catch (cause) {
       if (Reply.isLocal(cause)) throw cause
-      run.inexact ??= `${name}: ${Reply.describe(cause)}`
+      noteLoss(run, `${name}: ${Reply.describe(cause)}`)
       return tree
     }
   })
@@ -221,27 +222,72 @@ const untypedLeaf = (encode: Convert): Convert => {
   })
 }
 
+const nameOf = (ast: SchemaAST.AST): string => String(ast.annotations?.["identifier"] ?? (typeOf(ast) || ast._tag))
+
+/** Notes a subclass, or an undeclared field that the constructor does not restore. */
+const watchedClass = (ast: SchemaAST.AST, convert: Convert): Convert => {
+  const names = RawValues.namesOf(ast)
+  const construct = RawValues.constructing(ast)
+  let prototype: unknown
+  const isRestored = (object: Properties, run: Run): boolean => {
+    const others = Object.keys(object).filter((key) => !names.includes(key))
+    if (others.length === 0 && Object.getPrototypeOf(object) === prototype) return true
+    const copy = construct(
+      Object.fromEntries(names.filter((key) => key in object).map((key) => [key, object[key]])),
+      run
+    )
+    if (copy instanceof Refusal) return true
+    prototype = Object.getPrototypeOf(copy)
+    const [before, after] = [object, copy as Properties].map((one) => others.map((key) => one[key]))
+    // The slices of a snapshot must not depend on the remembered prototype.
+    const isSame = SlicedWork.finish(isExact(before, after, { ...run, pace: new SlicedWork.Pace() }))
+    return isSame && Object.getPrototypeOf(object) === prototype
+  }
+  // Continuing the task of `convert` adds no step to a slice.
+  return inSlices(function*(value, run) {
+    const task = convert(value, run)
+    const tree = task instanceof Task ? yield* task.work : task
+    if (tree instanceof Refusal || value === absent || run.inexact === undefined) return tree
+    try {
+      if (!isRestored(value as Properties, run)) noteLoss(run, `${nameOf(ast)} drops a subclass or an undeclared field`)
+    } catch (cause) {
+      if (Reply.isLocal(cause)) throw cause
+      noteLoss(run, `${nameOf(ast)}: ${Reply.describe(cause)}`)
+    }
+    return tree
+  })
+}
+
 /**
  * Notes a loss if a transformation reads back another value. The raw value is not stored, because
  * a program's transformation may encrypt or omit a part on purpose.
  */
 const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
   const isLinked = ast._tag === "Declaration" && ["", "Redacted"].includes(typeOf(ast))
-  if ((ast.encoding === undefined && !isLinked) || RawValues.isClass(ast)) return convert
-  return inSlices(function*(value, run) {
+  if (ast.encoding === undefined && !isLinked) return convert
+  if (RawValues.isClass(ast)) return watchedClass(ast, convert)
+  const isLenient = ast.encoding === undefined || allParts(ast).some(isUntyped)
+  const problem = `the transformation of ${nameOf(ast)} reads back another value, or its fields in another order`
+  const readingBack = inSlices(function*(value, run) {
+    const { inexact } = run
     const tree = yield* attempt(convert, value, run)
-    if (tree instanceof Refusal || value === absent || run.inexact !== undefined) return tree
+    run.readBack = undefined
+    if (tree instanceof Refusal) return tree
     try {
-      const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, true), { ...run, ...aside(run) })
-      // `ExactState.ts` keeps a value whose tree is unreadable.
-      if (copy instanceof Refusal || (yield* isExact(value, copy, run))) return tree
-      run.inexact = "a transformation reads back another value, or its fields in another order"
+      const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, isLenient), { ...run, ...aside(run) })
+      // `ExactState.ts` keeps a value whose tree is unreadable. Its own check is never lenient.
+      if (copy instanceof Refusal) return tree
+      if (!isLenient) run.readBack = ast
+      // Losses on the encoded side don't matter if the value comes back.
+      if (yield* isExact(value, copy, run)) run.inexact = inexact
+      else noteLoss(run, problem)
     } catch (cause) {
       if (Reply.isLocal(cause)) throw cause
-      run.inexact = Reply.describe(cause)
+      noteLoss(run, `${nameOf(ast)}: ${Reply.describe(cause)}`)
     }
     return tree
   })
+  return (value, run) => run.inexact === undefined ? convert(value, run) : readingBack(value, run)
 }
 
 /** Refuses the same values as the strict compiler of that purpose. */
@@ -253,7 +299,12 @@ export const writer = (purpose: "Ordered" | "Exact"): Compiler =>
     const precisely = name === "Unknown" ? untypedLeaf(encode) : leaf(name, ast, encode)
     // The content of a `Redacted` may have leaves of its own.
     const plainly = name === "Redacted" ? watched(ast, convert) : encode
-    return (value, run) => isKept(name, value) ? plainly(value, run) : precisely(value, run)
+    const missing = watched(ast, encode)
+    return (value, run) => {
+      // A default may fill an absent field.
+      if (value === absent && ast.encoding !== undefined) return missing(value, run)
+      return isKept(name, value) ? plainly(value, run) : precisely(value, run)
+    }
   })
 
 /** Removes all precise boxes. Those of the leaf `kept` give their values, others their trees. */

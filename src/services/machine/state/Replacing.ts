@@ -1,6 +1,6 @@
 /** Replaces the parts of a value that are not plain data, in slices. The rest stays shared. */
 import { isPlain } from "../json/JsonDraft.ts"
-import { type Convert, inSlices, Refusal, Task } from "./Conversion.ts"
+import { type Convert, inSlices, Refusal, Task, watchedBytes } from "./Conversion.ts"
 import { type Properties, put } from "./Tree.ts"
 
 export const replacing = (replace: Convert): Convert => {
@@ -28,10 +28,7 @@ export const replacing = (replace: Convert): Convert => {
   const convert: Convert = (value, run) => {
     if (typeof value === "function" || typeof value === "symbol") return replace(value, run)
     if (typeof value !== "object" || value === null) return value
-    if (value instanceof Uint8Array) {
-      if (value.constructor !== Uint8Array) run.inexact ??= `a ${value.constructor.name} becomes a Uint8Array`
-      return value
-    }
+    if (value instanceof Uint8Array) return watchedBytes(value, run)
     const isData = isPlain(value) && typeof (value as Properties)["toJSON"] !== "function"
     return isData ? parts(value, run) : replace(value, run)
   }

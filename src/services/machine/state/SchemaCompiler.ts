@@ -57,7 +57,9 @@ const asField = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   const convert = atOnce(compiler, new SchemaAST.Objects([new SchemaAST.PropertySignature("value", ast)], []))
   return (value, run) => {
     const result = convert(value === absent ? {} : { value }, run) as Refusal | { readonly value?: unknown }
-    return result instanceof Refusal ? result : "value" in result ? result.value : absent
+    if (result instanceof Refusal) return result
+    run.encoded = result.value
+    return "value" in result ? result.value : absent
   }
 }
 

@@ -22,7 +22,7 @@ import { LostPart } from "../compatibility/StateRestoring.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as DeepJson from "../json/DeepJson.ts"
 import * as WholeState from "../legacy/WholeState.ts"
-import { attempt, type Compiler, complete, Refusal, type Run } from "./Conversion.ts"
+import { attempt, type Compiler, complete, lossesMax, Refusal, type Run } from "./Conversion.ts"
 import * as ExactState from "./ExactState.ts"
 import * as PreciseValues from "./PreciseValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
@@ -152,32 +152,33 @@ function* finding(
   return { problem: problems.map(inOneLine).join("; "), isStorable: failure === undefined }
 }
 
-const inexact = "a snapshot keeps only the encoded form of a value, so a restarted server may have another state: "
-  + "store the parts that you need as plain data, such as an error's message, or declare the value's type in the schema"
+const inexact = "a snapshot does not restore a value exactly, so a restarted server may have another state: "
+  + "store the value in the form that its schema reads back, or choose a schema that keeps all of it"
 
-const inexactInitial = "the initial state has a value that its schema rounds or turns into JSON, "
-  + "and a new cluster may begin with that form: declare the value's type in the schema, or set it by a command"
+const inexactInitial = "the initial state has a value that its schema does not restore exactly, "
+  + "and a new cluster may begin with that form: choose a schema that keeps all of it, or set it by a command"
 
 /** A new cluster takes its first snapshot before it has a feature level. */
 export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effect.Effect<void> =>
   Effect.suspend(() => {
     if (isJsonText(schema)) return Effect.void
-    const run = begin()
+    const run: Run = { ...begin(), inexact: [] }
     try {
       SlicedWork.finish(attempt(PreciseValues.writer("Ordered").of(schema.ast), initial, run))
     } catch {
       // The first snapshot reports a state that it can't write.
     }
-    return (run.preciseValues ?? run.inexact) === undefined ? Effect.void : Effect.logWarning(inexactInitial)
+    return (run.preciseValues ?? run.inexact?.[0]) === undefined ? Effect.void : Effect.logWarning(inexactInitial)
   })
 
 const warningOnce = (): (run: Run) => Effect.Effect<void> => {
-  let hasWarned = false
+  const known = new Set<string>()
   return (run) =>
     Effect.suspend(() => {
-      if (hasWarned || run.inexact === undefined) return Effect.void
-      hasWarned = true
-      return Effect.annotateLogs(Effect.logWarning(inexact), { problem: inOneLine(run.inexact) })
+      const problems = (run.inexact ?? []).filter((one) => !known.has(one)).slice(0, lossesMax - known.size)
+      if (problems.length === 0) return Effect.void
+      for (const problem of problems) known.add(problem)
+      return Effect.annotateLogs(Effect.logWarning(inexact), { problem: problems.map(inOneLine).join("; ") })
     })
 }
 
@@ -269,6 +270,8 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
       Stream.suspend(() => {
         if (form === "Whole") return Stream.fromArray(inPieces(whole.encode(state)))
         const run = beginWriting(form)
+        // A comparison restores nothing, so it need not look for losses.
+        if (form === "Precise" || form === "Audited") run.inexact = []
         return Stream.onEnd(writeTree(schema, state, writers[form], run, observe), warnIfInexact(run))
       }),
     read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) =>

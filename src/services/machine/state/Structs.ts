@@ -13,6 +13,7 @@ import {
   type Convert,
   expected,
   inSlices,
+  noteLoss,
   Refusal,
   type Run,
   Task,
@@ -160,6 +161,7 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
   // A transformation may turn the order of fields into something that can't be sorted later.
   const reorders = isSorted && !isStored
   const keepsPlaces = isWriting && isStored && !isSorted
+  const name = `the struct {${shape.fields.slice(0, 5).map(({ from }) => from).join(", ")}}`
   const convert = inSlices(function*(given, run) {
     const object = given as Properties
     const prototype: unknown = Object.getPrototypeOf(object)
@@ -168,6 +170,9 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
     const keys: Array<string> = []
     const values: Array<unknown> = []
     let isSame = !reorders && (prototype === Object.prototype || prototype === null)
+    const outer = run.field
+    const isWatched = keepsPlaces && object !== run.encoded
+    if (isWatched && !isSame) noteLoss(run, `${name} turns an instance into a plain object`)
     // The fields that the object lacks come last. They may have defaults.
     for (let i = 0; i < own.length || seen.length < shape.fields.length; i++) {
       const field = i < own.length ? shape.field(own[i] as string) : shape.fields[i - own.length] as Field
@@ -179,13 +184,16 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
       if (property instanceof Refusal) return property.at(key)
       if (property === undefined) {
         isSame = false
+        if (isWatched) noteLoss(run, `${name} drops an undeclared property`)
         if (isWriting) run.dropped++
         else if (isStored) dropStored(object[key], run)
         continue
       }
       const part = i < own.length && !reorders ? object[key] : valueOfField(object, key)
+      if (field !== undefined) run.field = key
       let result = property.convert(isOmitted(part) ? absent : Defaults.unmarked(part), run)
       if (result instanceof Task) result = yield result
+      run.field = outer
       if (result === absent && !property.isOptional) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(isWriting ? key : property.to)
       if (run.defaults !== undefined && result !== absent && field?.isDefault?.(part, result, run) === true) {

@@ -85,9 +85,10 @@ export const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
   const members = ast.types.flatMap(membersOf).map((one) => memberOf(compiler, one))
   members.sort((a, b) => a.width - b.width)
   return inSlices(function*(value, run) {
-    const { dropped, lost } = run
+    const { dropped, inexact, lost } = run
     let partial: unknown = absent
     let isPartialLossy = false
+    let partialInexact = inexact
     let deepest: Refusal | undefined
     for (const { convert, excludes, strictly } of members) {
       if (run.pace.isDue(0.1)) yield
@@ -99,13 +100,16 @@ export const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
       } else if (run.dropped === dropped) return result
       else if (partial === absent || (isPartialLossy && run.lost === lost)) {
         partial = result
+        partialInexact = run.inexact
         isPartialLossy = run.lost > lost
       }
       run.lost = lost
+      run.inexact = inexact
       run.dropped = dropped
     }
     if (partial === absent) return deepest ?? expected("a member of the union")
     run.dropped++
+    run.inexact = partialInexact
     if (isPartialLossy) run.lost++
     return partial
   })

@@ -3,14 +3,17 @@ import * as BigDecimal from "effect/BigDecimal"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
+import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
+import * as SchemaGetter from "effect/SchemaGetter"
 import * as Stream from "effect/Stream"
 import * as Path from "node:path"
 import type { LogIndex, Term } from "../../../../src/domain/Entry.ts"
+import { codec } from "../../../../src/services/machine/encoding/ValueCodec.ts"
 import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
@@ -39,7 +42,102 @@ const map = new Map([[1, 2]])
 const reread = (from: AnySchema, to: AnySchema, value: unknown): unknown =>
   StateContent.make(to).decode(StateContent.make(from).encode(value, "Precise"))
 
+const point = Schema.Struct({ x: Schema.Int })
+
+class Point extends Schema.Class<Point>("Point")(point) {}
+
+class Failed extends Schema.TaggedError<Failed>()("Failed", {}) {}
+
+class Hidden {
+  readonly #x: number
+  constructor(x: number) {
+    this.#x = x
+  }
+  toJSON(): number {
+    return this.#x
+  }
+}
+
+class Comparable {
+  readonly #x: number
+  constructor(x: number) {
+    this.#x = x
+  }
+  [Equal.symbol](other: Comparable): boolean {
+    return this.#x === other.#x
+  }
+}
+
+const storedAsZero = (type: new(x: number) => object, onDecode?: () => void): AnySchema =>
+  Schema.Int.pipe(Schema.decodeTo(Schema.instanceOf(type), {
+    decode: SchemaGetter.transform((x) => {
+      onDecode?.()
+      return new type(x)
+    }),
+    encode: SchemaGetter.transform(() => 0)
+  }))
+
+const warningsOf = Effect.fnUntraced(function*(schema: AnySchema, states: ReadonlyArray<unknown>) {
+  const lines: Array<string> = []
+  const logger = Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])
+  const { write } = StateContent.make(schema)
+  for (const state of states) yield* Effect.provide(Stream.runDrain(write(state, "Precise")), logger)
+  return lines
+})
+
+describe("a snapshot", () => {
+  const bytes = codec(Schema.Uint8Array)
+  const kept: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
+    ...places,
+    ["a command's bytes", Schema.Uint8Array, bytes.decode(Buffer.from(bytes.encode(Buffer.from("a"))))],
+    ["a later member", Schema.Union([point, Unknown]), { x: 1, y: 1 }],
+    ["a failure", Schema.Exit(Schema.Int, Failed, Schema.Defect()), Exit.fail(new Failed())],
+    ["private fields", storedAsZero(Comparable), new Comparable(0)]
+  ]
+
+  it.effect.each(kept)(
+    "keeps %s without a warning",
+    ([, schema, value]) => Effect.map(warningsOf(schema, [value]), (lines) => assert.deepStrictEqual(lines, []))
+  )
+
+  it("lacks a secret that a replacer omits", () => {
+    const schema = Schema.fromJsonString(Unknown, { replacer: (key, value) => key === "pw" ? undefined : value })
+    assert.notInclude(Buffer.from(StateContent.make(schema).encode({ pw: "SECRET" }, "Precise")).toString(), "SECRET")
+  })
+
+  it.effect("names each problem once, up to a limit", () =>
+    Effect.gen(function*() {
+      const keys = Array.from({ length: 40 }, (_, i) => `key${i}`)
+      const schema = Schema.Struct(Object.fromEntries(keys.map((key) => [key, Schema.optionalKey(Unknown)])))
+      const lines = yield* warningsOf(schema, keys.map((key) => ({ key0: Buffer.of(1), [key]: Buffer.of(1) })))
+      assert.deepStrictEqual(lines.map((line) => line.match(/key\d+/g)?.join()), keys.slice(0, 32))
+    }))
+
+  it.effect.each(["Precise", "Compared"] as const)(
+    "decodes a value once in the form %s",
+    (form) =>
+      Effect.gen(function*() {
+        let count = 0
+        yield* Stream.runDrain(StateContent.make(storedAsZero(Hidden, () => count++)).write(new Hidden(0), form))
+        assert.strictEqual(count, 1)
+      })
+  )
+})
+
 const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
+  ["a Buffer as bytes", Schema.Uint8Array, Buffer.from("a")],
+  ["a subclass", Schema.Array(Point), [new (class extends Point {})({ x: 1 })]],
+  ["an extra field", Point, Object.assign(new Point({ x: 1 }), { y: 1 })],
+  ["an instance as a struct", point, new Point({ x: 1 })],
+  ["an undeclared property", Schema.NullOr(point), { x: 1, y: 1 }],
+  [
+    "a filled key",
+    Schema.Struct({ x: Schema.optionalKey(Schema.Int).pipe(Schema.withDecodingDefaultKey(Effect.succeed(5))) }),
+    {}
+  ],
+  ["toJSON", storedAsZero(Hidden), new Hidden(1)],
+  ["Equal", storedAsZero(Comparable), new Comparable(1)],
+  ["JSON text", Schema.fromJsonString(Unknown), map],
   ["a declared class", Schema.Struct({ v: Schema.optionalKey(Visit), u: Unknown }), { u: new Visit({ at }) }],
   ["OptionFromNullOr", Schema.OptionFromNullOr(Unknown), Option.some(map)],
   ["fromJsonString", Schema.fromJsonString(Schema.Struct({ a: Unknown })), { a: NaN }],
@@ -117,10 +215,8 @@ describe("untyped instances", () => {
 })
 
 const minusZero = DateTime.mapEpochMillis(at, () => -0)
-const json = { a: NaN, b: undefined, c: -0, map }
 
 const details: ReadonlyArray<readonly [string, AnySchema, unknown, (copy: never) => unknown, unknown]> = [
-  ["JSON text", Schema.fromJsonString(Unknown), json, (copy) => copy, json],
   ["a time of -0", Schema.DateTimeUtc, minusZero, DateTime.toEpochMillis, -0],
   ["a time of -0 as text", Schema.DateTimeUtcFromString, minusZero, DateTime.toEpochMillis, -0],
   [

@@ -56,7 +56,7 @@ describe("Effect's built-in schemas", () => {
     for (const [, copy] of restored(schemaOf(name))) assert.isTrue(Schema.is(schemaOf(name))(copy))
   })
 
-  const inexact = new Set(["ErrorInstance", "JsonFromUrlParamsField"])
+  const inexact = new Set(["ErrorInstance", "JsonFromUrlParamsField", "UnknownFromJsonString"])
 
   it.each([...exact, ...lossy, ...Object.keys(constructed)].filter((name) => !inexact.has(name)))(
     "keep %s precisely",
