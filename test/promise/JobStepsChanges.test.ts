@@ -162,15 +162,16 @@ describe("job.patched after a retry by an operator", () => {
   /** The step "a" fails once. All others end after that. */
   const retried = async (handler: Handler) => {
     const cluster = await startJob()
-    const hasFailed = Promise.withResolvers<void>()
+    let release: (() => void) | undefined
+    const released = new Promise<void>((resolve) => release = resolve)
     let attempts = 0
     const work = async (name: string) => {
       if (name === "a" && attempts++ === 0) throw new Error("declined")
-      await hasFailed.promise
+      await released
       cluster.seen.push(name)
     }
     await cluster.deploy((job) => handler(job, (name) => job.step(name, () => work(name), { attempts: 1 })))
-    hasFailed.resolve()
+    release?.()
     await cluster.advance("5 seconds")
     await cluster.jobs.retry("a")
     await cluster.advance("10 seconds")

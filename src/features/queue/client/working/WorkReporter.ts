@@ -36,7 +36,7 @@ export class WorkReporter {
   /** The capacity that the servers know. `MustAsk` forces a command, whatever they know. */
   #reported: number | "MustAsk" = 0
   #attempts = 1
-  /** Since when the worker has had too many parked ends, of which none has found room. */
+  /** The time at which the worker became full. A parked end that finds room resets it. */
   #fullSinceMs: number | undefined
 
   constructor(owner: Owner, lease: WorkerLease) {
