@@ -14,7 +14,6 @@ import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
-import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { allParts, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
@@ -36,7 +35,7 @@ import * as RawValues from "./RawValues.ts"
 import { replacing } from "./Replacing.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import * as Times from "./Times.ts"
-import { Box, KeyLists, type Properties } from "./Tree.ts"
+import { Box, KeyLists } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 import { isJson } from "./Unions.ts"
 
@@ -224,48 +223,13 @@ const untypedLeaf = (encode: Convert): Convert => {
 
 const nameOf = (ast: SchemaAST.AST): string => String(ast.annotations?.["identifier"] ?? (typeOf(ast) || ast._tag))
 
-/** Notes a subclass, or an undeclared field that the constructor does not restore. */
-const watchedClass = (ast: SchemaAST.AST, convert: Convert): Convert => {
-  const names = RawValues.namesOf(ast)
-  const construct = RawValues.constructing(ast)
-  let prototype: unknown
-  const isRestored = (object: Properties, run: Run): boolean => {
-    const others = Object.keys(object).filter((key) => !names.includes(key))
-    if (others.length === 0 && Object.getPrototypeOf(object) === prototype) return true
-    const copy = construct(
-      Object.fromEntries(names.filter((key) => key in object).map((key) => [key, object[key]])),
-      run
-    )
-    if (copy instanceof Refusal) return true
-    prototype = Object.getPrototypeOf(copy)
-    const [before, after] = [object, copy as Properties].map((one) => others.map((key) => one[key]))
-    // The slices of a snapshot must not depend on the remembered prototype.
-    const isSame = SlicedWork.finish(isExact(before, after, { ...run, pace: new SlicedWork.Pace() }))
-    return isSame && Object.getPrototypeOf(object) === prototype
-  }
-  // Continuing the task of `convert` adds no step to a slice.
-  return inSlices(function*(value, run) {
-    const task = convert(value, run)
-    const tree = task instanceof Task ? yield* task.work : task
-    if (tree instanceof Refusal || value === absent || run.inexact === undefined) return tree
-    try {
-      if (!isRestored(value as Properties, run)) noteLoss(run, `${nameOf(ast)} drops a subclass or an undeclared field`)
-    } catch (cause) {
-      if (Reply.isLocal(cause)) throw cause
-      noteLoss(run, `${nameOf(ast)}: ${Reply.describe(cause)}`)
-    }
-    return tree
-  })
-}
-
 /**
  * Notes a loss if a transformation reads back another value. The raw value is not stored, because
  * a program's transformation may encrypt or omit a part on purpose.
  */
 const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
   const isLinked = ast._tag === "Declaration" && ["", "Redacted"].includes(typeOf(ast))
-  if (ast.encoding === undefined && !isLinked) return convert
-  if (RawValues.isClass(ast)) return watchedClass(ast, convert)
+  if ((ast.encoding === undefined && !isLinked) || RawValues.isClass(ast)) return convert
   const isLenient = ast.encoding === undefined || allParts(ast).some(isUntyped)
   const problem = `the transformation of ${nameOf(ast)} reads back another value, or its fields in another order`
   const readingBack = inSlices(function*(value, run) {

@@ -40,21 +40,16 @@ export const isClass = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Declaration" && ast.encoding?.length === 1 && ast.encoding[0].to._tag === "Objects" &&
   ast.typeParameters[0]?._tag === "Objects" && ast.annotations?.["~sentinels"] !== undefined
 
-export const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
+const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
   const fields = ast.encoding?.[0].to
   return fields?._tag === "Objects" ? fields.propertySignatures.map(({ name }) => String(name)) : []
-}
-
-/** Makes an instance of a class from its decoded fields. */
-export const constructing = (ast: SchemaAST.AST): Convert => {
-  const encoding = ast.encoding?.map(({ transformation }) => new SchemaAST.Link(SchemaAST.unknown, transformation))
-  return atOnce(SchemaCompiler.strict.Reading, SchemaCompiler.changed(SchemaAST.unknown, { encoding }))
 }
 
 /** Keeps the fields of a class, as a snapshot of a valid instance does. */
 const instance = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   const { changed, strict } = SchemaCompiler
-  const construct = constructing(ast)
+  const encoding = ast.encoding?.map(({ transformation }) => new SchemaAST.Link(SchemaAST.unknown, transformation))
+  const construct = atOnce(strict.Reading, changed(SchemaAST.unknown, { encoding }))
   const recognize = atOnce(strict.Reading, changed(ast, { encoding: undefined, checks: undefined }))
   const names = namesOf(ast)
   const open: Convert = (value, run) => {

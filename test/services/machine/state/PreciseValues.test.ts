@@ -126,8 +126,6 @@ describe("a snapshot", () => {
 
 const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["a Buffer as bytes", Schema.Uint8Array, Buffer.from("a")],
-  ["a subclass", Schema.Array(Point), [new (class extends Point {})({ x: 1 })]],
-  ["an extra field", Point, Object.assign(new Point({ x: 1 }), { y: 1 })],
   ["an instance as a struct", point, new Point({ x: 1 })],
   ["an undeclared property", Schema.NullOr(point), { x: 1, y: 1 }],
   [
