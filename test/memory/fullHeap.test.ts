@@ -42,6 +42,8 @@ let names = 0
 const grow = (data: Data): Effect.Effect<number> =>
   Effect.promise(() =>
     data.grow(String(names++)).catch((error: unknown) => {
+      // A full leader hands over, and the next one may refuse the retry of an unanswered command.
+      if (Predicate.isTagged(error, "OutcomeUnknown")) return 0
       if (!Predicate.isTagged(error, "DiskFull")) throw error
       assert.propertyVal(error, "outcome", "not-applied")
       return 0
