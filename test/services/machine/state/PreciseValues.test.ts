@@ -46,6 +46,12 @@ const point = Schema.Struct({ x: Schema.Int })
 
 class Point extends Schema.Class<Point>("Point")(point) {}
 
+class Shape extends Schema.Class<Shape>("Shape")(point) {}
+
+class Square extends Shape {
+  readonly area = () => this.x ** 2
+}
+
 class Failed extends Schema.TaggedError<Failed>()("Failed", {}) {}
 
 class Hidden {
@@ -90,6 +96,7 @@ describe("a snapshot", () => {
   const kept: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
     ...places,
     ["a command's bytes", Schema.Uint8Array, bytes.decode(Buffer.from(bytes.encode(Buffer.from("a"))))],
+    ["a subclass that is the schema", Square, new Square({ x: 1 })],
     ["a later member", Schema.Union([point, Unknown]), { x: 1, y: 1 }],
     ["a failure", Schema.Exit(Schema.Int, Failed, Schema.Defect()), Exit.fail(new Failed())],
     ["private fields", storedAsZero(Comparable), new Comparable(0)]
@@ -126,6 +133,8 @@ describe("a snapshot", () => {
 
 const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["a Buffer as bytes", Schema.Uint8Array, Buffer.from("a")],
+  ["a subclass", Schema.Array(Point), [new Point({ x: 1 }), new (class extends Point {})({ x: 1 })]],
+  ["an undeclared field", Point, Object.assign(new Point({ x: 1 }), { y: 1 })],
   ["an instance as a struct", point, new Point({ x: 1 })],
   ["an undeclared property", Schema.NullOr(point), { x: 1, y: 1 }],
   [
