@@ -113,6 +113,15 @@ describe("job.patched", () => {
     assert.deepStrictEqual(seen, ["old", "new"])
   })
 
+  it("warns when it reads false from the history, but not of a stored answer", async () => {
+    const lines: Array<string> = []
+    const { deploy, finish } = await startJob({ log: (line) => lines.push(JSON.stringify(line)) })
+    const changed: Handler = (job) => job.patched("first").then(() => job.waitFor("go"))
+    for (const handler of [inTurn("go"), changed, changed]) await deploy(handler)
+    await finish()
+    assert.lengthOf(lines.filter((line) => line.includes("false from job.patched")), 1)
+  })
+
   it("stores its answer in the form that later versions must read", async () => {
     const { deploy, titan } = await startJob()
     await deploy((job) => job.patched("first").then(() => job.waitFor("go")))

@@ -228,7 +228,7 @@ const nameOf = (ast: SchemaAST.AST): string => String(ast.annotations?.["identif
 const watchedClass = (ast: SchemaAST.AST, convert: Convert): Convert => {
   const names = new Set(RawValues.namesOf(ast))
   const isInstance = Schema.is(Schema.make(SchemaCompiler.changed(ast, { encoding: undefined, checks: undefined })))
-  // Effect also accepts a marker that base classes have. The proxy hides it, and leaves `instanceof`.
+  // Effect also accepts a marker that base classes have. The proxy leaves only `instanceof`.
   const isSubclass = memoize((prototype: object): boolean => isInstance(new Proxy(prototype, { has: () => false })))
   return (value, run) => {
     if (run.inexact === undefined || !isInstance(value)) return convert(value, run)

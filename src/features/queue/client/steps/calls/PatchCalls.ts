@@ -5,10 +5,21 @@ import type { StepError } from "../records/StepJournal.ts"
 import { Within } from "./CallScope.ts"
 import type { JobSteps } from "./JobSteps.ts"
 
+const passed = "gets false from job.patched, as jobs of earlier code should; "
+  + "if it began with this code, call patched at the start of the handler too"
+
+/** A job that left during a request before its patch has the same history as an older job. */
+const warnIfInferred = (run: JobSteps, name: string): Effect.Effect<void> =>
+  run.root.sequencer.timeline?.patches.has(name)
+    ? Effect.void
+    : Effect.annotateLogs(run.worker.steps.warnOnce(passed), { job: run.job.id, patch: name })
+
 export const patched = (run: JobSteps, name: string): Effect.Effect<boolean, StepError> =>
   Effect.withFiber((fiber) => {
     const problem = fiber.getRef(Within)?.run === run
       ? "a step or clean-up can't call job.patched; call it before, in the handler"
       : nameProblem("a patch", name)
-    return problem === undefined ? run.root.sequencer.patched(name) : run.refuse(problem)
+    if (problem !== undefined) return run.refuse(problem)
+    return Effect.tap(run.root.sequencer.patched(name), (isPatched) =>
+      isPatched ? Effect.void : warnIfInferred(run, name))
   })

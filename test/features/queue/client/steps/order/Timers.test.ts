@@ -3,6 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
 import * as Schedule from "effect/Schedule"
@@ -255,6 +256,25 @@ it.effect("a new job takes a patch whose first question was interrupted", () =>
     }))
     assert.deepStrictEqual([yield* stateAfter(100_000), done], ["completed", ["check"]])
   })))
+
+it.effect.each([[true, ["check"], 0], [false, [], 1]] as const)(
+  "a patch that only a replay reaches is taken, or reported; asked at the start: %s",
+  ([asksFirst, steps, warnings]) =>
+    simulated(Effect.gen(function*() {
+      const requests = [Effect.never]
+      const lines: Array<string> = []
+      const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+        if (asksFirst) yield* job.patched("check")
+        const check = Effect.andThen(requests.pop() ?? Effect.void, Effect.when(step("check"), job.patched("check")))
+        yield* Effect.all([check, job.sleep("later", 60_000)], { concurrency: 2 })
+      })).pipe(
+        Effect.provide(Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])),
+        Effect.provideService(References.MinimumLogLevel, "Warn")
+      )
+      assert.deepStrictEqual([yield* stateAfter(100_000), done], ["completed", [...steps]])
+      assert.lengthOf(lines.filter((line) => line.includes(`"patch":"check"`)), warnings)
+    }))
+)
 
 it.effect("the rollback of a passed patch restarts no timer", () =>
   simulated(Effect.gen(function*() {
