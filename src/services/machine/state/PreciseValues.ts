@@ -10,7 +10,6 @@
 import * as BigDecimal from "effect/BigDecimal"
 import * as DateTime from "effect/DateTime"
 import * as Duration from "effect/Duration"
-import { memoize } from "effect/Function"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -18,6 +17,7 @@ import * as SchemaGetter from "effect/SchemaGetter"
 import * as Reply from "../encoding/Reply.ts"
 import { allParts, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
+import { watchedClass } from "./ClassLosses.ts"
 import {
   absent,
   attempt,
@@ -36,7 +36,7 @@ import * as RawValues from "./RawValues.ts"
 import { replacing } from "./Replacing.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import * as Times from "./Times.ts"
-import { Box, KeyLists, type Properties } from "./Tree.ts"
+import { Box, KeyLists } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 import { isJson } from "./Unions.ts"
 
@@ -224,25 +224,6 @@ const untypedLeaf = (encode: Convert): Convert => {
 
 const nameOf = (ast: SchemaAST.AST): string => String(ast.annotations?.["identifier"] ?? (typeOf(ast) || ast._tag))
 
-/** Notes a subclass and undeclared fields. Runs no constructor, which could change the state. */
-const watchedClass = (ast: SchemaAST.AST, convert: Convert): Convert => {
-  const names = new Set(RawValues.namesOf(ast))
-  const isInstance = Schema.is(Schema.make(SchemaCompiler.changed(ast, { encoding: undefined, checks: undefined })))
-  // Effect also accepts a marker that base classes have. The proxy leaves only `instanceof`.
-  const isSubclass = memoize((prototype: object): boolean => isInstance(new Proxy(prototype, { has: () => false })))
-  return (value, run) => {
-    if (run.inexact === undefined || !isInstance(value)) return convert(value, run)
-    const object = value as Properties
-    if (isSubclass(Object.getPrototypeOf(object) ?? Object.prototype)) {
-      noteLoss(run, `an instance of a subclass becomes a ${nameOf(ast)}`)
-    }
-    if (Object.keys(object).some((key) => !names.has(key) && typeof object[key] !== "function")) {
-      noteLoss(run, `${nameOf(ast)} drops its undeclared fields, unless its constructor restores them`)
-    }
-    return convert(value, run)
-  }
-}
-
 /**
  * Notes a loss if a transformation reads back another value. The raw value is not stored, because
  * a program's transformation may encrypt or omit a part on purpose.
@@ -250,7 +231,7 @@ const watchedClass = (ast: SchemaAST.AST, convert: Convert): Convert => {
 const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
   const isLinked = ast._tag === "Declaration" && ["", "Redacted"].includes(typeOf(ast))
   if (ast.encoding === undefined && !isLinked) return convert
-  if (RawValues.isClass(ast)) return watchedClass(ast, convert)
+  if (RawValues.isClass(ast)) return watchedClass(nameOf(ast), ast, convert)
   const isLenient = ast.encoding === undefined || allParts(ast).some(isUntyped)
   const problem = `the transformation of ${nameOf(ast)} reads back another value, or its fields in another order`
   const readingBack = inSlices(function*(value, run) {

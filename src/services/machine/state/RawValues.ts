@@ -40,7 +40,7 @@ export const isClass = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Declaration" && ast.encoding?.length === 1 && ast.encoding[0].to._tag === "Objects" &&
   ast.typeParameters[0]?._tag === "Objects" && ast.annotations?.["~sentinels"] !== undefined
 
-export const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
+const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
   const fields = ast.encoding?.[0].to
   return fields?._tag === "Objects" ? fields.propertySignatures.map(({ name }) => String(name)) : []
 }

@@ -168,7 +168,9 @@ export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effe
     } catch {
       // The first snapshot reports a state that it can't write.
     }
-    return (run.preciseValues ?? run.inexact?.[0]) === undefined ? Effect.void : Effect.logWarning(inexactInitial)
+    const problem = run.inexact?.map(inOneLine).join("; ")
+    if (problem) return Effect.annotateLogs(Effect.logWarning(inexactInitial), { problem })
+    return run.preciseValues === undefined ? Effect.void : Effect.logWarning(inexactInitial)
   })
 
 const warningOnce = (): (run: Run) => Effect.Effect<void> => {

@@ -52,6 +52,13 @@ class Square extends Shape {
   readonly area = () => this.x ** 2
 }
 
+class Tally extends Schema.Class<Tally>("Tally")(point) {
+  #count = 0
+  add(): number {
+    return ++this.#count
+  }
+}
+
 class Failed extends Schema.TaggedError<Failed>()("Failed", {}) {}
 
 class Hidden {
@@ -97,6 +104,7 @@ describe("a snapshot", () => {
     ...places,
     ["a command's bytes", Schema.Uint8Array, bytes.decode(Buffer.from(bytes.encode(Buffer.from("a"))))],
     ["a subclass that is the schema", Square, new Square({ x: 1 })],
+    ["an unset field", Point, Object.assign(new Point({ x: 1 }), { cache: undefined })],
     ["a later member", Schema.Union([point, Unknown]), { x: 1, y: 1 }],
     ["a failure", Schema.Exit(Schema.Int, Failed, Schema.Defect()), Exit.fail(new Failed())],
     ["private fields", storedAsZero(Comparable), new Comparable(0)]
@@ -135,6 +143,8 @@ const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["a Buffer as bytes", Schema.Uint8Array, Buffer.from("a")],
   ["a subclass", Schema.Array(Point), [new Point({ x: 1 }), new (class extends Point {})({ x: 1 })]],
   ["an undeclared field", Point, Object.assign(new Point({ x: 1 }), { y: 1 })],
+  ["a symbol's field", Point, Object.assign(new Point({ x: 1 }), { [Symbol("y")]: 1 })],
+  ["a private field", Tally, new Tally({ x: 1 })],
   ["an instance as a struct", point, new Point({ x: 1 })],
   ["an undeclared property", Schema.NullOr(point), { x: 1, y: 1 }],
   [

@@ -1,0 +1,47 @@
+/**
+ * Notes the parts of an instance that its `Schema.Class` doesn't declare. Runs no constructor or
+ * getter, because these could change the state.
+ */
+import { memoize } from "effect/Function"
+import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
+import { type Convert, noteLoss } from "./Conversion.ts"
+import { changed } from "./SchemaCompiler.ts"
+
+/** Only the source of a class shows its private fields. */
+const privateFieldsOf = (prototype: object | null): ReadonlyArray<string> =>
+  prototype === null ? [] : [
+    ...new Set(Function.prototype.toString.call(prototype.constructor).match(/(?<=this\.)#[\w$]+(?![\w$(])/g)),
+    ...privateFieldsOf(Object.getPrototypeOf(prototype))
+  ]
+
+const holdsData = (object: object, key: PropertyKey): boolean => {
+  const value: unknown = Object.getOwnPropertyDescriptor(object, key)?.value
+  return value !== undefined && typeof value !== "function"
+}
+
+export const watchedClass = (name: string, ast: SchemaAST.AST, convert: Convert): Convert => {
+  const { indexSignatures, propertySignatures } = ast.encoding?.[0].to as SchemaAST.Objects
+  const declared = new Set(propertySignatures.map((field) => field.name))
+  const isInstance = Schema.is(Schema.make(changed(ast, { encoding: undefined, checks: undefined })))
+  const dropped = (key: PropertyKey): string =>
+    `${name} drops its field ${String(key)}, unless its constructor restores it: declare it, or use a getter`
+  const lossesOfClass = memoize((prototype: object): ReadonlyArray<string> => {
+    // Effect also accepts a marker that base classes have. The proxy leaves only `instanceof`.
+    const ofParent: unknown = new Proxy(Object.create(Object.getPrototypeOf(prototype)), { has: () => false })
+    return isInstance(ofParent)
+      ? [`an instance of a subclass becomes a ${name}`]
+      : privateFieldsOf(prototype).map(dropped)
+  })
+  return (value, run) => {
+    if (run.inexact === undefined || !isInstance(value)) return convert(value, run)
+    const object = value as object
+    for (const loss of lossesOfClass(Object.getPrototypeOf(object) ?? Object.prototype)) noteLoss(run, loss)
+    if (indexSignatures.length > 0) return convert(value, run)
+    // Every error has hidden fields, such as its stack.
+    for (const key of object instanceof Error ? Object.keys(object) : Reflect.ownKeys(object)) {
+      if (!declared.has(key) && holdsData(object, key)) noteLoss(run, dropped(key))
+    }
+    return convert(value, run)
+  }
+}
