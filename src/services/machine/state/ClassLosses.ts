@@ -21,7 +21,9 @@ const holdsData = (object: object, key: PropertyKey): boolean => {
 }
 
 export const watchedClass = (name: string, ast: SchemaAST.AST, convert: Convert): Convert => {
-  const { indexSignatures, propertySignatures } = ast.encoding?.[0].to as SchemaAST.Objects
+  const fields = ast.encoding?.[0].to
+  if (fields?._tag !== "Objects") return convert
+  const { indexSignatures, propertySignatures } = fields
   const declared = new Set(propertySignatures.map((field) => field.name))
   const isInstance = Schema.is(Schema.make(changed(ast, { encoding: undefined, checks: undefined })))
   const dropped = (key: PropertyKey): string =>

@@ -152,10 +152,10 @@ function* finding(
   return { problem: problems.map(inOneLine).join("; "), isStorable: failure === undefined }
 }
 
-const inexact = "a snapshot does not restore a value exactly, so a restarted server may have another state: "
+const inexact = "a snapshot may not restore a value exactly, so a restarted server may have another state: "
   + "store the value in the form that its schema reads back, or choose a schema that keeps all of it"
 
-const inexactInitial = "the initial state has a value that its schema does not restore exactly, "
+const inexactInitial = "the initial state has a value that its schema may not restore exactly, "
   + "and a new cluster may begin with that form: choose a schema that keeps all of it, or set it by a command"
 
 /** A new cluster takes its first snapshot before it has a feature level. */
