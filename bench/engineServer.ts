@@ -122,12 +122,19 @@ const answerRounds = Effect.gen(function*() {
   const operations: Operations = kind === "named"
     ? yield* operationsThrough(Option.getOrThrow(client))
     : operationsOn(node)
+  const leads = Effect.map(node.status, ({ role }) => role === "Leader")
+  const nullIfReplaced = Effect.fnUntraced(function*(error: unknown) {
+    // The status can lag behind the refusal.
+    if (yield* Effect.delay(leads, "50 millis")) return yield* Effect.fail(error)
+    yield* Console.error("Titan's leader has changed, so this round is repeated")
+    return null
+  })
   const answer = Effect.fnUntraced(function*(line: string) {
     const round: Round = JSON.parse(line)
     const call = operations[round.operation]
     if (call === undefined) return yield* Console.log(String(Allocations.take()))
-    const isLeader = (yield* node.status).role === "Leader"
-    yield* Console.log(JSON.stringify(isLeader ? yield* measure(round, call) : null))
+    if (!(yield* leads)) return yield* Console.log("null")
+    yield* Console.log(JSON.stringify(yield* Effect.catch(measure(round, call), nullIfReplaced)))
   })
   yield* Stream.runForEach(Stream.fromAsyncIterable(createInterface({ input: process.stdin }), String), answer)
 })
