@@ -44,8 +44,8 @@ const preciseType = "Precise"
 
 const { strict } = SchemaCompiler
 
-/** The names are stored. */
-const lossy = (): Readonly<Record<string, Schema.Constraint>> => ({
+/** The names are stored. Effect 4.1 lacks some of these schemas. */
+const lossy = (): Readonly<Record<string, Schema.Constraint | undefined>> => ({
   BigDecimalFromString: Schema.BigDecimalFromString,
   DateTimeUtcFromDate: Schema.DateTimeUtcFromDate,
   DateTimeUtcFromHttpDate: Schema.DateTimeUtcFromHttpDate,
@@ -74,7 +74,9 @@ const writesUnchanged = ({ transformation }: SchemaAST.Link): boolean =>
 let lossyNames: ReadonlyMap<unknown, string> | undefined
 
 const lossyOf = ({ transformation }: SchemaAST.Link): string | undefined => {
-  lossyNames ??= new Map(Object.entries(lossy()).map(([name, { ast }]) => [ast.encoding?.[0].transformation, name]))
+  lossyNames ??= new Map(
+    Object.entries(lossy()).map(([name, schema]) => [schema?.ast.encoding?.[0].transformation, name])
+  )
   return lossyNames.get(transformation)
 }
 
