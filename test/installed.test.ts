@@ -234,6 +234,23 @@ describe("installed in an empty project", () => {
       assert.match(yield* run(folder, "node", ["libraries.ts"], yield* servedUrl), /^tea jam, 2 jobs$/m)
     })), { tags: "long/package", timeout: 300_000 })
 
+  it.live(
+    `with effect ${oldest}, a snapshot keeps a value that its schema rounds`,
+    () =>
+      Effect.scoped(Effect.gen(function*() {
+        const folder = yield* project
+        cpSync(join(root, "src"), join(folder, "src"), { recursive: true })
+        yield* run(folder, "npm", [...npmInstall, `effect@${oldest}`])
+        const program = `
+        import { DateTime, Schema } from "effect"
+        import { make } from "./src/services/machine/state/StateContent.ts"
+        const { decode, encode } = make(Schema.DateTimeUtcFromHttpDate)
+        console.log(String(decode(encode(DateTime.makeUnsafe(1234), "Precise")).epochMilliseconds))`
+        assert.match(yield* run(folder, "node", ["--input-type=module", "--eval", program]), /^1234$/m)
+      })),
+    { timeout: 300_000 }
+  )
+
   for (const effect of [newest, oldest]) {
     it.live(
       `with effect ${effect}, plain schemas have Effect's bytes and values, and need no generated code`,
