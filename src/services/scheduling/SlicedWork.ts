@@ -38,6 +38,11 @@ const sliceUnits = 2000
 export class Pace {
   #left = sliceUnits
 
+  /** Counts work that can't end a slice itself. */
+  spend(units: number): void {
+    this.#left -= units
+  }
+
   /** Returns true if the slice ends after this work. */
   isDue(units = 1): boolean {
     this.#left -= units

@@ -139,6 +139,27 @@ export const atOnce = ({ isWriting }: Compiler, ast: SchemaAST.AST): Convert => 
   }
 }
 
+const parseOptions: SchemaAST.ParseOptions = {}
+
+/** Returns false if a check refuses the value, or throws. Effect's parser then says why. */
+export const passes = (
+  checks: ReadonlyArray<SchemaAST.Check<unknown>>,
+  value: unknown,
+  ast: SchemaAST.AST
+): boolean => {
+  try {
+    for (const check of checks) {
+      const isPassed = check._tag === "FilterGroup"
+        ? passes(check.checks, value, ast)
+        : check.run(value, ast, parseOptions) === undefined
+      if (!isPassed) return false
+    }
+    return true
+  } catch {
+    return false
+  }
+}
+
 /** Returns the converted value, or a `Refusal`. */
 export function* attempt(convert: Convert, value: unknown, run: Run): Generator<undefined, unknown, unknown> {
   let result = convert(value, run)

@@ -11,11 +11,13 @@ import {
   type Convert,
   expected,
   inSlices,
+  passes,
   Refusal,
   type Run,
   Task
 } from "./Conversion.ts"
 import { boxing, builtIn, typeOf } from "./Declarations.ts"
+import * as OwnTrees from "./OwnTrees.ts"
 import { struct } from "./Structs.ts"
 import { Box, jsonType } from "./Tree.ts"
 import { isJson, union } from "./Unions.ts"
@@ -162,23 +164,6 @@ const unchecked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   }
 }
 
-const parseOptions: SchemaAST.ParseOptions = {}
-
-/** Returns false if a check refuses the value, or throws. Effect's parser then says why. */
-const passes = (checks: ReadonlyArray<SchemaAST.Check<unknown>>, value: unknown, ast: SchemaAST.AST): boolean => {
-  try {
-    for (const check of checks) {
-      const isPassed = check._tag === "FilterGroup"
-        ? passes(check.checks, value, ast)
-        : check.run(value, ast, parseOptions) === undefined
-      if (!isPassed) return false
-    }
-    return true
-  } catch {
-    return false
-  }
-}
-
 const checked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   const { checks } = ast
   if (checks === undefined) return unchecked(compiler, ast)
@@ -216,6 +201,7 @@ type Purpose = "Ordered" | "Exact" | "Sorted" | "Reading"
 export const make = (purpose: Purpose, around = unchanged, isStored = true): Compiler => {
   const made = new WeakMap<SchemaAST.AST, Convert>()
   const inner = isStored ? make(purpose, unchanged, false) : undefined
+  const skipping = isStored ? OwnTrees.skipping : unchanged
   const compiler: Compiler = {
     isWriting: purpose !== "Reading",
     isSorted: purpose === "Sorted",
@@ -223,7 +209,7 @@ export const make = (purpose: Purpose, around = unchanged, isStored = true): Com
     isStored,
     inner: () => inner ?? compiler,
     of: (ast) => {
-      const convert = made.get(ast) ?? around(ast, lazily(compiler, ast))
+      const convert = made.get(ast) ?? skipping(ast, around(ast, lazily(compiler, ast)))
       made.set(ast, convert)
       return convert
     }

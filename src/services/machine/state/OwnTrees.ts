@@ -1,0 +1,78 @@
+/**
+ * Recognizes the values that are their own tree: primitives, and structs of them, that fit their
+ * schema exactly. Most of a large state is such values, and a task for each costs more than its
+ * bytes do. The conversions handle all other values, and word the refusals.
+ */
+import * as SchemaAST from "effect/SchemaAST"
+import { findFieldId } from "../encoding/SchemaLayout.ts"
+import { type Convert, passes, type Run } from "./Conversion.ts"
+import type { Properties } from "./Tree.ts"
+
+type Test = (value: unknown, run: Run) => boolean
+
+/** See the keys in `Structs.ts`. */
+const isOwnKey = ({ name, type }: SchemaAST.PropertySignature): boolean =>
+  typeof name === "string" && !name.startsWith("\0") && findFieldId(name, type) === findFieldId(name, SchemaAST.unknown)
+
+const struct = ({ indexSignatures, propertySignatures: fields }: SchemaAST.Objects): Test | undefined => {
+  const tests = new Map(fields.map(({ name, type }) => [name, testOf(type)]))
+  if (indexSignatures.length > 0 || [...tests.values()].includes(undefined) || !fields.every(isOwnKey)) return undefined
+  const countExpected = (value: object): number =>
+    fields.reduce((count, { name, type }) => count + Number(name in value || !SchemaAST.isOptional(type)), 0)
+  return (value, run) => {
+    if (typeof value !== "object" || value === null || Object.getPrototypeOf(value) !== Object.prototype) return false
+    let count = 0
+    for (const key in value) {
+      if (tests.get(key)?.((value as Properties)[key], run) !== true) return false
+      count++
+    }
+    run.pace.spend(count / 4)
+    return count === fields.length || count === countExpected(value)
+  }
+}
+
+const union = ({ types }: SchemaAST.Union): Test | undefined => {
+  const tests = types.map(testOf)
+  return tests.every((test) => test !== undefined) ? (value, run) => tests.some((test) => test(value, run)) : undefined
+}
+
+const unchecked = (ast: SchemaAST.AST): Test | undefined => {
+  switch (ast._tag) {
+    case "String":
+      return (value) => typeof value === "string"
+    case "Number":
+      return (value) => typeof value === "number"
+    case "Boolean":
+      return (value) => typeof value === "boolean"
+    case "Literal":
+      return (value) => value === ast.literal
+    case "Null":
+      return (value) => value === null
+    case "Undefined":
+      // Some forms omit such a field.
+      return () => false
+    case "Objects":
+      return struct(ast)
+    case "Union":
+      return union(ast)
+    default:
+      return undefined
+  }
+}
+
+const known = new WeakMap<SchemaAST.AST, Test | undefined>()
+
+const testOf = (ast: SchemaAST.AST): Test | undefined => {
+  if (!known.has(ast)) {
+    const { checks, encoding } = ast
+    const test = encoding === undefined ? unchecked(ast) : undefined
+    known.set(ast, test && checks ? (value, run) => test(value, run) && passes(checks, value, ast) : test)
+  }
+  return known.get(ast)
+}
+
+/** Calls `convert` only for values that it might change or refuse. */
+export const skipping = (ast: SchemaAST.AST, convert: Convert): Convert => {
+  const isOwnTree = testOf(ast)
+  return isOwnTree === undefined ? convert : (value, run) => isOwnTree(value, run) ? value : convert(value, run)
+}
