@@ -160,7 +160,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "DB8",
     bug: "a command of the store overtakes the store's part of an earlier command",
     file: "src/services/named-machines/Combined.ts",
-    find: "if (joined !== undefined) yield* applyShares()",
+    find: "if (shares.joined !== undefined) yield* shares.apply(store, parts)",
     replace: "",
     property: /reaches the store in the order of the log/
   }

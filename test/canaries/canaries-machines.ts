@@ -40,7 +40,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "machines",
     bug: "an opening overtakes the commands before it in its batch",
     file: "src/services/named-machines/Combined.ts",
-    find: "      yield* applyShares()\n      const opening",
+    find: "      yield* shares.apply(store, parts)\n      const opening",
     replace: "      const opening",
     caughtBy: "tests",
     tests: ["test/services/named-machines/NamedMachine.test.ts"],

@@ -75,53 +75,65 @@ interface Share {
   readonly positions: Array<number>
 }
 
-const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, commands: ReadonlyArray<Committed>) {
-  const results = commands.map(() => Reply.unreadable)
-  const shares = new Map<string | undefined, Share>()
-  const add = (name: string | undefined, committed: Committed, position: number): void => {
-    const share = shares.get(name) ?? { commands: [], positions: [] }
-    shares.set(name, share)
+/** Sorts the commands of a batch by their machines, and collects the results in order. */
+class Shares {
+  readonly results: Array<Uint8Array>
+  /** The machine whose share contains commands for the store. They follow the store's own share. */
+  joined: string | undefined
+  readonly #all = new Map<string | undefined, Share>()
+
+  constructor(count: number) {
+    this.results = Array<Uint8Array>(count).fill(Reply.unreadable)
+  }
+
+  add(name: string | undefined, committed: Committed, position: number): void {
+    const share = this.#all.get(name)
+    if (share === undefined) return void this.#all.set(name, { commands: [committed], positions: [position] })
     share.commands.push(committed)
     share.positions.push(position)
   }
-  const toStore: ApplyToStore = (command) => Effect.map(store.apply([command]), ([reply = Reply.unreadable]) => reply)
-  /** The machine whose share contains commands for the store. They follow the store's own share. */
-  let joined: string | undefined
-  /** The machines are otherwise independent, so each applies its share at once. */
-  const applyShares = Effect.fnUntraced(function*() {
-    const ordered = [...shares].toSorted(([a], [b]) => Number(a === joined) - Number(b === joined))
-    for (const [name, { commands, positions }] of ordered) {
-      const replies = yield* name === undefined
-        ? store.apply(commands)
-        : parts.get(name)?.apply(commands, toStore) ?? Effect.succeed([])
-      for (let i = 0; i < replies.length; i++) results[positions[i] ?? 0] = replies[i] as Uint8Array
-    }
-    shares.clear()
-    joined = undefined
-  })
+
+  /** The machines are otherwise independent, so each applies its share at once. Eager. */
+  apply(store: Machine, parts: Parts): Effect.Effect<void> {
+    const { joined, results } = this
+    const ordered = [...this.#all].toSorted(([a], [b]) => Number(a === joined) - Number(b === joined))
+    const toStore: ApplyToStore = (one) => Effect.map(store.apply([one]), ([reply = Reply.unreadable]) => reply)
+    this.#all.clear()
+    this.joined = undefined
+    return Eager.forEach(ordered.values(), ([name, { commands, positions }]) => {
+      const applied = name === undefined ? store.apply(commands) : parts.get(name)?.apply(commands, toStore)
+      return applied === undefined ? Effect.void : Effect.map(applied, (replies) => {
+        for (let i = 0; i < replies.length; i++) results[positions[i] ?? 0] = replies[i] as Uint8Array
+      })
+    })
+  }
+}
+
+const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, commands: ReadonlyArray<Committed>) {
+  const shares = new Shares(commands.length)
   for (let position = 0; position < commands.length; position++) {
     const committed = commands[position] as Committed
-    const { command } = committed
+    const { command, index, term } = committed
     if (!NamedRequests.isNamed(command)) {
-      if (joined !== undefined) yield* applyShares()
-      add(undefined, committed, position)
+      if (shares.joined !== undefined) yield* shares.apply(store, parts)
+      shares.add(undefined, committed, position)
     } else if (NamedRequests.isOpening(command)) {
-      yield* applyShares()
+      yield* shares.apply(store, parts)
       const opening = NamedRequests.decodeOpening(command)
-      requireOpening(parts, opening, committed.index)
-      parts.get(opening.name)?.open(opening, committed.index)
-      results[position] = done
+      requireOpening(parts, opening, index)
+      parts.get(opening.name)?.open(opening, index)
+      shares.results[position] = done
     } else {
       const { name, request } = NamedRequests.decode(command)
       if (parts.get(name)?.machine.storeCommandOf?.(request) !== undefined) {
-        if (joined !== undefined && joined !== name) yield* applyShares()
-        joined = name
+        if (shares.joined !== undefined && shares.joined !== name) yield* shares.apply(store, parts)
+        shares.joined = name
       }
-      add(name, { ...committed, command: request }, position)
+      shares.add(name, { index, term, command: request }, position)
     }
   }
-  yield* applyShares()
-  return results
+  yield* shares.apply(store, parts)
+  return shares.results
 })
 
 const snapshotOf = Effect.fnUntraced(function*(store: Machine, parts: Parts) {
