@@ -37,7 +37,7 @@ const membersOf = (ast: AST): ReadonlyArray<AST> =>
 
 const tagsOf = (ast: AST): ReadonlyArray<Parts.Tag> =>
   (ast._tag === "Objects" ? ast.propertySignatures : []).flatMap(({ name, type }) =>
-    type._tag === "Literal" && typeof type.literal !== "bigint" && !SchemaAST.isOptional(type)
+    type._tag === "Literal" && typeof type.literal !== "bigint" && isPlain(type) && !SchemaAST.isOptional(type)
       ? [{ name: String(name), literal: type.literal }]
       : []
   )
@@ -56,15 +56,17 @@ const isPlainUnion = (ast: SchemaAST.Union): boolean => {
   const members = membersOf(ast)
   // `Void` accepts the values of the other members too.
   if ((ast.options?.mode ?? "anyOf") !== "anyOf" || members.some(({ _tag }) => _tag === "Void")) return false
+  if (!ast.types.every(isPlain)) return false
   const structs = members.filter(({ _tag }) => _tag === "Objects").map(tagsOf)
   const [first = []] = structs
-  return first.length === 0
-    ? structs.length <= 1
-    : structs.every((tags) => tags.length === 1 && tags[0]?.name === first[0]?.name)
+  if (first.length === 0) return structs.length <= 1
+  return structs.every((tags) => tags.length === 1 && tags[0]?.name === first[0]?.name)
+    && new Set(structs.map(([tag]) => tag?.literal)).size === structs.length
 }
 
+/** The fields of a plain struct may have any schema. */
 const isPlain = (ast: AST): boolean => {
-  if (ast.encoding !== undefined || Reflect.get(ast, "encodingChecks") !== undefined || hasOptions(ast)) return false
+  if (ast.encoding !== undefined || Reflect.get(ast, "encodingChecks") !== undefined) return false
   if (ast._tag === "Number" || ast._tag === "String" || ast._tag === "Boolean" || ast._tag === "Arrays") return true
   if (ast.checks !== undefined) return false
   if (ast._tag === "Union") return isPlainUnion(ast)
@@ -95,6 +97,8 @@ interface Compiler {
 }
 
 const structOf = ({ propertySignatures }: SchemaAST.Objects, compiler: Compiler, tag?: Parts.Tag): Parts.Part => {
+  // Only this struct goes to Effect, and not the other members of its union.
+  if (!propertySignatures.every(({ type }) => isPlain(type))) return Parts.declining
   const fields = propertySignatures
     .filter(({ name }) => name !== tag?.name)
     .map(({ name, type }) => ({ name: String(name), type, id: hashOf([...encoder.encode(String(name))]) }))
@@ -148,11 +152,11 @@ const partOf = (ast: AST, compiler: Compiler): Parts.Part => {
 /** Returns `undefined` if the schema is not plain. SchemaBinary must have accepted it. */
 export const compile = (root: AST): Parts.Part | undefined => {
   const all = new Set([root])
-  for (const ast of all) {
-    if (!isPlain(ast)) return undefined
-    for (const child of childrenOf(ast)) all.add(child)
-  }
-  // With any check, Effect's parser builds all objects again.
-  const order = [...all].some(({ checks }) => checks !== undefined) ? "Schema" : "Bytes"
-  return partOf(root, { order, known: new Map() })
+  for (const ast of all) for (const child of childrenOf(ast)) all.add(child)
+  if (!isPlain(root) || [...all].some(hasOptions)) return undefined
+  // With any check or transformation, Effect's parser builds all objects again.
+  const isRebuilt = [...all].some(({ checks, encoding }) => (checks ?? encoding) !== undefined)
+  // Otherwise that depends on the parts that only Effect knows.
+  if (!isRebuilt && ![...all].every(isPlain)) return undefined
+  return partOf(root, { order: isRebuilt ? "Schema" : "Bytes", known: new Map() })
 }

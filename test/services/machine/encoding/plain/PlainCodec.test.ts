@@ -42,6 +42,12 @@ describe("the codec of plain schemas", () => {
     assert.throws(() => Reply.of(replies, 0.5), /Expected an integer/)
   })
 
+  it("keeps the plain members of a union whose other member has a transformation", () => {
+    const { encodeReply } = replyCodec(Schema.TaggedUnion({ A: { n: Schema.Int }, B: { n: Schema.FiniteFromString } }))
+    assert.isDefined(encodeReply?.({ _tag: "A", n: 1 }))
+    assert.isUndefined(encodeReply?.({ _tag: "B", n: 1 }))
+  })
+
   it("lets a check use another codec", () => {
     const inner = codec(Schema.String)
     const text = Schema.String.check(Schema.makeFilter((value) => inner.decode(inner.encode(value)) === value))

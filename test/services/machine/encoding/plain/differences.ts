@@ -59,7 +59,15 @@ const leaves: ReadonlyArray<Case> = [
   literals("a", 3, false)
 ]
 
+class Point extends Schema.Class<Point>("Point")({ x: Schema.Finite }) {}
+
 const rareLeaves: ReadonlyArray<Case> = [
+  { schema: Point, value: () => new Point({ x: 1 }) },
+  { schema: Schema.BigInt, value: () => 1n },
+  { schema: Schema.Unknown, value: text },
+  { schema: Schema.suspend(() => Schema.Int), value: integer },
+  { schema: Schema.tagDefaultOmit("A"), value: () => "A" },
+  { schema: Schema.Literal("B").transform("A"), value: () => "A" },
   { schema: Schema.FiniteFromString, value: number },
   { schema: Schema.Number.pipe(SchemaBinary.fieldId(3)), value: number },
   { schema: Schema.Int.pipe(SchemaBinary.fieldId(4)), value: integer },
