@@ -37,6 +37,10 @@ export class Writer {
     this.varint(number < 0 ? 1 - 2 * number : 2 * number)
   }
 
+  int32(number: number): void {
+    for (let shift = 0; shift < 32; shift += 8) this.byte(number >> shift)
+  }
+
   float(number: number): void {
     float.setFloat64(0, number, true)
     for (let i = 0; i < 8; i++) this.byte(float.getUint8(i))

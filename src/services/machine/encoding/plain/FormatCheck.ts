@@ -1,4 +1,6 @@
 /** Compares `PlainCodec.ts` with the installed Effect, whose format may change in any version. */
+import * as DateTime from "effect/DateTime"
+import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as PlainCodec from "./PlainCodec.ts"
 
@@ -12,6 +14,12 @@ const schemaWith = (count: Schema.Codec<number>): Schema.Codec<unknown, unknown>
     Schema.Struct({ tag: Schema.Literal("a"), count, price: Schema.Number, isOpen: Schema.Boolean }),
     Schema.Struct({ tag: Schema.Literal(1), inner: Schema.optional(Schema.Struct({ text: Schema.String, count })) }),
     Schema.Struct({ tag: Schema.Literal(true), side: Schema.Literals(["left", "right"]) }),
+    Schema.Struct({
+      tag: Schema.Literal("b"),
+      at: Schema.NullOr(Schema.DateTimeUtc),
+      due: Schema.NullOr(Schema.Option(Schema.Date))
+    }),
+    Schema.Array(Schema.String),
     Schema.Number,
     Schema.String,
     Schema.Boolean,
@@ -26,6 +34,9 @@ const samples: ReadonlyArray<unknown> = [
   { tag: 1, inner: undefined },
   { tag: 1 },
   { tag: true, side: "left", unknown: 1 },
+  { tag: "b", at: DateTime.makeUnsafe(2 ** 41 - 1), due: Option.some(new Date(-1)) },
+  { tag: "b", at: null, due: Option.none() },
+  ["a", "a", ""],
   7,
   (2 ** 41 - 1) / 10,
   2 ** 41 / 10,

@@ -6,8 +6,13 @@
  * field  = varint(8 × hash of the name + form) · (number | nothing | length · value)
  * union  = kind · value | 10 · hash of the tag u32 · struct without the tag
  * number = signed varint | signed varint · decimal places | f64
+ * time   = milliseconds i64
+ * option = 0 | 1 · value
+ * texts  = count · (length · text) …
  * ```
  */
+import * as DateTime from "effect/DateTime"
+import * as Option from "effect/Option"
 import type { Reader, Writer } from "./Cursor.ts"
 
 /** The result for a value, or for bytes, that only Effect's codec can judge. */
@@ -16,7 +21,19 @@ export const declined: unique symbol = Symbol("declined")
 const forms = { sized: 0, integer: 1, float: 2, false: 3, true: 4, decimal: 5 } as const
 
 /** A `kind` tells the members of a union apart. */
-export const kinds = { none: -1, boolean: 1, null: 2, undefined: 3, number: 4, string: 5, struct: 9, tagged: 10 }
+export const kinds = {
+  none: -1,
+  boolean: 1,
+  null: 2,
+  undefined: 3,
+  number: 4,
+  string: 5,
+  time: 8,
+  struct: 9,
+  tagged: 10,
+  array: 11,
+  option: 12
+}
 
 export interface Part {
   readonly kind: number
@@ -124,6 +141,57 @@ export const number = (passes: Check): Part => {
   }
 }
 
+/** The range of `Date`. */
+const isTime = (ms: number): boolean => Number.isInteger(ms) && Math.abs(ms) <= 8.64e15
+
+const time = (msOf: (value: unknown) => number, make: (ms: number) => unknown): Part =>
+  sized(kinds.time, (writer, value) => {
+    const ms = msOf(value)
+    writer.int32(ms)
+    writer.int32(Math.floor(ms / 2 ** 32))
+    return isTime(ms)
+  }, (reader) => {
+    const ms = (reader.int32() >>> 0) + reader.int32() * 2 ** 32
+    return isTime(ms) ? make(ms) : declined
+  })
+
+export const date: Part = time((value) => value instanceof Date ? value.getTime() : NaN, (ms) => new Date(ms))
+
+export const dateTimeUtc: Part = time(
+  (value) => DateTime.isDateTime(value) && DateTime.isUtc(value) ? value.epochMilliseconds : NaN,
+  (ms) => DateTime.makeUnsafe(ms)
+)
+
+export const option = (part: Part): Part =>
+  sized(kinds.option, (writer, value) => {
+    if (!Option.isOption(value)) return false
+    writer.byte(Number(Option.isSome(value)))
+    return Option.isNone(value) || part.write(writer, value.value)
+  }, (reader, end) => {
+    const side = reader.byte()
+    if (side === 0) return Option.none()
+    const value = side === 1 && reader.at <= end ? part.read(reader, end) : declined
+    return value === declined ? declined : Option.some(value)
+  })
+
+/** Arrays of other types have more compact forms. */
+export const texts = (text: Part, passes: Check): Part =>
+  sized(kinds.array, (writer, value) => {
+    if (!Array.isArray(value)) return false
+    writer.varint(value.length)
+    for (const item of value) if (text.writeField(writer, item) === declined) return false
+    return passes(value)
+  }, (reader, end) => {
+    const count = reader.varint()
+    const items: Array<unknown> = []
+    while (items.length < count) {
+      const item = text.readField(reader, forms.sized, end)
+      if (item === declined) return declined
+      items.push(item)
+    }
+    return items.length === count && passes(items) ? items : declined
+  })
+
 export interface Field {
   readonly name: string
   /** The first bytes of the field, with the form 0. */
@@ -204,7 +272,7 @@ export const union = (variants: ReadonlyArray<Variant>, others: ReadonlyArray<Pa
     const variant = key !== undefined && isPlainObject(value) ? byLiteral.get(value[key]) : undefined
     if (variant !== undefined) {
       writer.byte(kinds.tagged)
-      for (let shift = 0; shift < 32; shift += 8) writer.byte(variant.hash >> shift)
+      writer.int32(variant.hash)
       return variant.part.write(writer, value)
     }
     const { at } = writer

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes numbers, text, booleans, literals, structs and their unions with the bytes of
- * SchemaBinary, but without Effect's parser and without generated code.
+ * Encodes and decodes numbers, text, booleans, literals, times, options, arrays of text, structs
+ * and their unions with the bytes of SchemaBinary, but without Effect's parser or generated code.
  *
  * It refuses nothing. It declines all other schemas, values and bytes, so Effect alone words the
  * errors and skips unknown fields.

@@ -1,5 +1,6 @@
 /** Decides which schemas are plain, and composes their parts. */
 import * as SchemaAST from "effect/SchemaAST"
+import { findRepresentation } from "../SchemaLayout.ts"
 import * as Parts from "./Parts.ts"
 
 type AST = SchemaAST.AST
@@ -26,7 +27,14 @@ const hashOfTag = ({ literal, name }: Parts.Tag): number => {
   return hashOf([1, ...withLength(name), type, ...withLength(String(literal))])
 }
 
+const declarations = new Map<string | undefined, (...parameters: ReadonlyArray<Parts.Part>) => Parts.Part>([
+  ["effect/schema/Date", () => Parts.date],
+  ["effect/schema/DateTimeUtc", () => Parts.dateTimeUtc],
+  ["effect/schema/Option", Parts.option]
+])
+
 const childrenOf = (ast: AST): ReadonlyArray<AST> => {
+  if (ast._tag === "Declaration") return ast.typeParameters
   if (ast._tag === "Objects") return ast.propertySignatures.map(({ type }) => type)
   if (ast._tag === "Arrays") return [...ast.elements, ...ast.rest]
   return ast._tag === "Union" ? ast.types : []
@@ -58,6 +66,8 @@ const isPlainUnion = (ast: SchemaAST.Union): boolean => {
   if ((ast.options?.mode ?? "anyOf") !== "anyOf" || members.some(({ _tag }) => _tag === "Void")) return false
   if (!ast.types.every(isPlain)) return false
   const structs = members.filter(({ _tag }) => _tag === "Objects").map(tagsOf)
+  // A struct may accept an instance.
+  if (structs.length > 0 && members.some(({ _tag }) => _tag === "Declaration")) return false
   const [first = []] = structs
   if (first.length === 0) return structs.length <= 1
   return structs.every((tags) => tags.length === 1 && tags[0]?.name === first[0]?.name)
@@ -70,6 +80,9 @@ const isPlain = (ast: AST): boolean => {
   if (ast._tag === "Number" || ast._tag === "String" || ast._tag === "Boolean" || ast._tag === "Arrays") return true
   if (ast.checks !== undefined) return false
   if (ast._tag === "Union") return isPlainUnion(ast)
+  if (ast._tag === "Declaration") {
+    return declarations.has(findRepresentation(ast)?.id) && ast.typeParameters.every(isPlain)
+  }
   // The literal 0 also accepts -0.
   if (ast._tag === "Literal") return typeof ast.literal !== "bigint" && ast.literal !== 0
   if (ast._tag !== "Objects") return ast._tag === "Null" || ast._tag === "Undefined" || ast._tag === "Void"
@@ -131,6 +144,13 @@ const unionOf = (members: ReadonlyArray<AST>, compiler: Compiler): Parts.Part =>
   return variants.length === 0 && others.length <= 1 ? others[0] ?? Parts.declining : Parts.union(variants, others)
 }
 
+/** Another array sends only the values that contain it to Effect, not all members of its union. */
+const arrayOf = (ast: SchemaAST.Arrays, compiler: Compiler): Parts.Part => {
+  const [item] = ast.rest
+  const isTexts = childrenOf(ast).length === 1 && item?._tag === "String" && isPlain(item)
+  return isTexts ? Parts.texts(partOf(item, compiler), checkOf(ast)) : Parts.declining
+}
+
 const newPart = (ast: AST, compiler: Compiler): Parts.Part => {
   if (ast._tag === "Number") return Parts.number(checkOf(ast))
   if (ast._tag === "String") return Parts.string(checkOf(ast))
@@ -139,8 +159,9 @@ const newPart = (ast: AST, compiler: Compiler): Parts.Part => {
   if (ast._tag === "Undefined" || ast._tag === "Void") return Parts.constant(Parts.kinds.undefined, undefined)
   if (ast._tag === "Objects") return structOf(ast, compiler)
   if (ast._tag === "Literal" || ast._tag === "Union") return unionOf(membersOf(ast), compiler)
-  // An array sends only the values that contain it to Effect, not all members of its union.
-  return Parts.declining
+  if (ast._tag === "Arrays") return arrayOf(ast, compiler)
+  const parameters = childrenOf(ast).map((child) => partOf(child, compiler))
+  return declarations.get(findRepresentation(ast)?.id)?.(...parameters) ?? Parts.declining
 }
 
 const partOf = (ast: AST, compiler: Compiler): Parts.Part => {

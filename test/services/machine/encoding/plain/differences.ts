@@ -2,7 +2,9 @@
  * Compares the plain codec with Effect's over seeded schemas, values and damaged bytes. It needs no
  * test runner, because `installed.test.ts` also runs it with other versions of Effect.
  */
+import * as DateTime from "effect/DateTime"
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
+import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as assert from "node:assert/strict"
 import { inspect } from "node:util"
@@ -53,6 +55,13 @@ const leaves: ReadonlyArray<Case> = [
   { schema: Schema.Undefined, value: () => undefined },
   { schema: Schema.Void, value: () => undefined },
   { schema: Schema.Literal("only"), value: () => "only" },
+  { schema: Schema.Date, value: () => new Date(integer()) },
+  { schema: Schema.DateTimeUtc, value: () => DateTime.makeUnsafe(integer() % 8e15) },
+  { schema: Schema.Array(Schema.String), value: () => Array.from({ length: below(3) }, text) },
+  {
+    schema: Schema.Array(Schema.NonEmptyString).check(Schema.isMaxLength(1)),
+    value: () => ["a", text()].slice(below(3))
+  },
   literals("one"),
   literals("a", "é"),
   literals(1, 2.5),
@@ -72,7 +81,7 @@ const rareLeaves: ReadonlyArray<Case> = [
   { schema: Schema.Number.pipe(SchemaBinary.fieldId(3)), value: number },
   { schema: Schema.Int.pipe(SchemaBinary.fieldId(4)), value: integer },
   { schema: Schema.Array(Schema.Int), value: () => [1] },
-  { schema: Schema.Array(Schema.String), value: () => [] },
+  { schema: Schema.NonEmptyArray(Schema.String), value: () => ["a"] },
   { schema: Schema.Struct({}), value: () => ({}) },
   { schema: Schema.Struct({ n: Schema.Int }).check(Schema.makeFilter(() => false)), value: () => ({ n: 1 }) },
   { schema: Schema.Record(Schema.String, Schema.Int), value: () => ({ n: 1 }) },
@@ -99,7 +108,13 @@ const struct = (depth: number, tag?: string | number | boolean): Case => {
   }
 }
 
+const option = (inner: Case): Case => ({
+  schema: Schema.Option(inner.schema),
+  value: () => below(3) === 0 ? Option.none() : Option.some(valueOf(inner))
+})
+
 const generate = (depth: number): Case => {
+  if (below(15) === 0) return option(generate(depth))
   const kind = depth === 0 ? 0 : below(4)
   if (kind === 0) return pick(below(15) === 0 ? rareLeaves : leaves)
   if (kind === 1) return struct(depth)
