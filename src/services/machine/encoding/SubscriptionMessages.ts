@@ -12,7 +12,13 @@ const lazy = <T>(schema: Schema.Codec<T, unknown>): Codec<T> => {
   }
 }
 
-const Emitted = Schema.Struct({ index: Schema.Int, events: Schema.Array(Schema.Uint8Array) })
+/**
+ * Has the bytes of `Schema.Int` for every index. With any check in a message, Effect's parser would
+ * visit and copy all of its events.
+ */
+const Index = Schema.Number
+
+const Emitted = Schema.Struct({ index: Index, events: Schema.Array(Schema.Uint8Array) })
 
 /** The encoded events of one entry. */
 export type Emitted = typeof Emitted.Type
@@ -47,8 +53,8 @@ export const requestIn = (bytes: Uint8Array): Request | undefined => {
 const Message = Schema.Union([
   Schema.TaggedStruct("Opened", {}),
   Schema.TaggedStruct("Events", { all: Schema.Array(Emitted) }),
-  Schema.TaggedStruct("Compacted", { index: Schema.Int }),
-  Schema.TaggedStruct("Answer", { reply: Schema.Uint8Array, index: Schema.Int })
+  Schema.TaggedStruct("Compacted", { index: Index }),
+  Schema.TaggedStruct("Answer", { reply: Schema.Uint8Array, index: Index })
 ])
 export type Message = typeof Message.Type
 

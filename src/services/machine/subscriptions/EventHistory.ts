@@ -89,7 +89,7 @@ export class EventHistory implements Part {
     const event = this.#event
     if (event === undefined) return []
     if (!Array.isArray(given)) throw new Error("events must be an array")
-    const events = Array.from(given, (one) => {
+    const events = [...given].map((one) => {
       const bytes = event.codec.encode(one)
       const problem = textProblem(one, bytes)
       if (problem !== undefined) throw new Error(`an event is invalid: ${problem}`)

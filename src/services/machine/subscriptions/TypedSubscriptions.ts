@@ -173,6 +173,20 @@ const answers = <Q, A, E, X>(
   })
 }
 
+/** Emits the events of a message as one chunk, up to the first entry that is unreadable. */
+const decodedEvents = <E>(
+  all: ReadonlyArray<Emitted<Uint8Array>>,
+  decode: Codec<E>["decode"]
+): Stream.Stream<Emitted<E>, Reply.Malformed> => {
+  const read: Array<Emitted<E>> = []
+  try {
+    for (const { events, index } of all) read.push({ index, events: events.map((one) => decode(new Uint8Array(one))) })
+    return Stream.fromArray(read)
+  } catch (cause) {
+    return Stream.concat(Stream.fromArray(read), Stream.fail(unreadable(cause)))
+  }
+}
+
 const eventsOf = <Q, A, E, X>(
   parts: Parts<Q, A, E, X>,
   options: EventOptions
@@ -185,8 +199,6 @@ const eventsOf = <Q, A, E, X>(
     return unsupported("this state machine has no events; give it the schema event, or usesEvents")
   }
   const { decode } = parts.event
-  const decoded = ({ events, index }: Emitted<Uint8Array>): Effect.Effect<Emitted<E>, Reply.Malformed> =>
-    Effect.try({ try: () => ({ index, events: events.map((one) => decode(new Uint8Array(one))) }), catch: unreadable })
   let { after } = options
   const request = (present: LogIndex): Effect.Effect<Request, Compacted> => {
     after ??= present
@@ -200,7 +212,7 @@ const eventsOf = <Q, A, E, X>(
       if (message._tag === "Compacted") return Stream.fail(new Compacted({ revision: message.index }))
       if (message._tag !== "Events") return Stream.empty
       after = message.all.at(-1)?.index ?? after
-      return Stream.mapEffect(Stream.fromArray(message.all), decoded)
+      return decodedEvents(message.all, decode)
     }
   )
 }

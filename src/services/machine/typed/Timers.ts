@@ -10,7 +10,8 @@ import type { Applied, TimerChanges } from "../encoding/TypedForms.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import { firedTimersMax, timerBytesMax, timersMax } from "../Limits.ts"
 
-const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Finite, command: Schema.Uint8Array })
+/** Has no check, because Effect's parser would then copy every timer of a snapshot. */
+const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Number, command: Schema.Uint8Array })
 export type Timer = typeof Timer.Type
 
 interface Waiting extends Timer {
@@ -121,9 +122,13 @@ export class Timers<C> implements Part {
   change(changes: Changes<C>): void {
     // The command is older than `usesTime`, so servers with a later snapshot lack its timers.
     if (this.timeMs === undefined) return
-    const given = entriesOf(changes)
-    const added = given.flatMap(([name, timer]) => timer ? this.#checked(name, timer) : [])
-    const removed = given.flatMap(([name]) => this.#byName.get(name) ?? [])
+    const added: Array<Timer> = []
+    const removed: Array<Timer> = []
+    for (const [name, timer] of entriesOf(changes)) {
+      const old = this.#byName.get(name)
+      if (old !== undefined) removed.push(old)
+      if (timer) added.push(this.#checked(name, timer))
+    }
     const growthBytes = bytesOf(added) - bytesOf(removed)
     if (
       this.size + added.length - removed.length > timersMax ||
