@@ -56,10 +56,7 @@ export const askAgain = (state: NodeState, leaderId: NodeId, turn: Turn.Turn): N
   return isOverdue ? ask(state, leaderId, turn) : state
 }
 
-/**
- * Handles another server's request on the leader. It waits for a round of heartbeats, like the
- * leader's own reads.
- */
+/** Handles another server's request. Only a leader can give it a read index. */
 export const onRequestReadIndex = (
   state: NodeState,
   from: NodeId,

@@ -16,6 +16,7 @@ import type { RequestId } from "./Event.ts"
 import * as ForgottenEntries from "./ForgottenEntries.ts"
 import type { NodeId } from "./NodeId.ts"
 import { isLeader, isRecovering, knownLeader, type LeaderState, type NodeState } from "./NodeState.ts"
+import * as Pipeline from "./Pipeline.ts"
 import * as Quorum from "./Quorum.ts"
 import * as ReadTargets from "./ReadTargets.ts"
 import type { Ask, PendingRead } from "./Role.ts"
@@ -38,8 +39,22 @@ export const onLeaseRead = (state: NodeState, requestIds: ReadonlyArray<RequestI
   return state
 }
 
+/**
+ * Returns true if the leader and the server that asks are a majority. That server sent its request
+ * in this term after its reads had begun, so the request proves as much as its answer to a round.
+ */
+const isConfirmedBy = ({ configuration, id: own, role }: LeaderState, asker: NodeId): boolean =>
+  role.progress.get(asker)?.doubt === undefined
+  && Quorum.reachedByQuorum(configuration.latest, (id) => Number(id === own || id === asker)) === 1
+
 /** Handles a request from another server, which needs a read index for its own readers. */
 export const onAsk = (state: LeaderState, ask: Ask, turn: Turn.Turn): LeaderState => {
+  if (isConfirmedBy(state, ask.from)) {
+    // The reads wait for the commit index.
+    const announced = state.role.announceMs === Infinity ? state : Pipeline.sendHeartbeats(state, turn)
+    serve(state, { asks: [ask], requestIds: [], readIndex: chooseReadIndex(state) }, turn)
+    return announced
+  }
   const waitingAsks = [...state.role.waitingAsks, ask]
   return startRoundIfIdle({ ...state, role: { ...state.role, waitingAsks } }, turn)
 }
@@ -121,7 +136,11 @@ export const confirmReads = (state: LeaderState, turn: Turn.Turn): LeaderState =
   return left.length === 0 ? startRound(next, turn) : next
 }
 
-const serve = (state: LeaderState, { asks, readIndex, requestIds }: PendingRead, turn: Turn.Turn): void => {
+const serve = (
+  state: LeaderState,
+  { asks, readIndex, requestIds }: Omit<PendingRead, "round">,
+  turn: Turn.Turn
+): void => {
   if (requestIds.length > 0) turn.commands.push({ _tag: "ServeRead", requestIds, index: readIndex })
   for (const { ask, from } of asks) {
     Turn.send(turn, from, { _tag: "RequestReadIndexResponse", term: state.term, ask, readIndex })

@@ -53,6 +53,17 @@ export const canaries: ReadonlyArray<Canary> = [
     property: byRound
   },
   {
+    id: "F1q",
+    rule: "R2",
+    bug: "a learner's read request counts as the confirmation of a voter",
+    file: "src/domain/ReadIndex.ts",
+    find: "Quorum.reachedByQuorum(configuration.latest, (id) => Number(id === own || id === asker)) === 1",
+    replace: "configuration.latest.voters.length <= 3",
+    caughtBy: "tests",
+    tests: ["test/domain/FollowerReads.test.ts"],
+    property: /a learner's is answered by a round/
+  },
+  {
     id: "F1d",
     rule: "R2",
     bug: "a follower's read request joins a round that has already begun",

@@ -284,8 +284,19 @@ describe("rule R2: an answer to a question", () => {
 describe("the leader's side of a question", () => {
   const question = (ask: number, term = 1): RequestReadIndex => ({ _tag: "RequestReadIndex", term, ask })
 
-  it("rule R2: it is answered by a round that was sent after the question came, not by an earlier one", () => {
+  it("needs no round if the leader and the asker are a majority, and tells the commit index first", () => {
     const cluster = leading()
+    cluster.step("n1", received("n3", question(7)))
+    assert.deepEqual(cluster.drop().map(isAnswer), [true])
+    cluster.propose("n1", "a")
+    cluster.settle()
+    const read = cluster.read("n3", "Leader")
+    cluster.settle(({ message }) => message._tag !== "AppendEntriesResponse")
+    assert.deepEqual([cluster.replies.get(read), cluster.state("n3").commitIndex], [served(2), 2])
+  })
+
+  it("rule R2: a learner's is answered by a round that was sent after it came, not by an earlier one", () => {
+    const cluster = leading(["n1", "n2"], ["n3"])
     cluster.timeout("n1")
     cluster.settle(({ message }) => message._tag === "AppendEntries")
     const late = cluster.drop()
@@ -301,7 +312,7 @@ describe("the leader's side of a question", () => {
   })
 
   it("rule R2: one that came while a round was under way waits for the next", () => {
-    const cluster = leading()
+    const cluster = leading(["n1", "n2"], ["n3"])
     cluster.read("n1")
     cluster.step("n1", received("n3", question(7)))
     cluster.settle(({ message }) => message._tag === "AppendEntries")

@@ -16,6 +16,7 @@ const entries: ReadonlyArray<Entry> = [
   inSession(5, 9, 4),
   command(memory.subarray(9)),
   noop,
+  inSession(2 ** 31 - 1, 2 ** 32, 2 ** 31),
   inSession(2 ** 46, 2 ** 40 + 1, 2 ** 40)
 ].map((payload, i) => ({ term: 7 + i, index: 2 ** 47 + i, payload }))
 

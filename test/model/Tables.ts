@@ -268,6 +268,7 @@ export class Tables {
     const { message } = this.packetOf(packet).packet
     if (state === undefined || message._tag !== "RequestReadIndexResponse") return false
     const { ask, asked } = state.askedReads
-    return lifeOf(ask) === lifeOf(message.ask) && asked.every((question) => question.ask > message.ask)
+    const isOfThisLife = lifeOf(ask) === lifeOf(message.ask) && message.ask <= ask
+    return isOfThisLife && asked.every((question) => question.ask > message.ask)
   }
 }

@@ -117,10 +117,10 @@ const caught: ReadonlyArray<readonly [PlantedBug, string, Options["invariants"],
   ["a server goes on as if its state were not lost", "lost-snapshots", true, "State Machine Safety", 5_000],
   [
     "a question does not wait for an entry of the own term",
-    "questions",
+    "questions-learner",
     true,
     "reads see the own term's no-op (R1)",
-    150
+    200
   ],
   ["a question does not wait for an entry of the own term", "questions", false, seesEverything, 50_000],
   [

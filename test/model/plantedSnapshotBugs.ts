@@ -81,7 +81,13 @@ const questionWithoutOwnEntry = after((_, event, { commands, state }) => {
   }
   const pendingReads = state.role.pendingReads.map((read) => ({ ...read, readIndex: state.commitIndex }))
   const lax: NodeState = { ...state, role: { ...state.role, pendingReads } }
-  return { state: lax, commands }
+  const answers = commands.map((command) =>
+    command._tag === "Send" && command.message._tag === "RequestReadIndexResponse"
+      && command.message.readIndex !== undefined
+      ? { ...command, message: { ...command.message, readIndex: state.commitIndex } }
+      : command
+  )
+  return { state: lax, commands: answers }
 })
 
 const answerToAnEarlierLifeCounts = changingMessages((before, message) =>

@@ -77,11 +77,19 @@ export const snapshotBounds: ReadonlyArray<Bounds> = [
     heartbeats: 1,
     timeouts: 2,
     disks: "waited for",
-    sometimes: [
-      "two leaders of different terms at once",
-      "a read of a follower is served",
-      "a leader that steps down answers pending questions"
-    ],
+    sometimes: ["two leaders of different terms at once", "a read of a follower is served"],
+    inTests: true
+  }),
+  custom({
+    name: "questions-learner",
+    about: "a read at a learner, whose question needs a round",
+    learners: 1,
+    messages: 4,
+    asks: 1,
+    heartbeats: 1,
+    timeouts: 2,
+    disks: "waited for",
+    sometimes: ["a read of a follower is served", "a leader that steps down answers pending questions"],
     inTests: true
   }),
   custom({
@@ -218,6 +226,6 @@ export const snapshotBounds: ReadonlyArray<Bounds> = [
     timeouts: 2,
     elections: "pre-vote",
     disks: "waited for",
-    sometimes: ["a read of a follower is served", "a leader that steps down answers pending questions"]
+    sometimes: ["a read of a follower is served"]
   })
 ]

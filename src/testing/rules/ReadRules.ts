@@ -47,7 +47,7 @@ export class ReadRules {
    * and number.
    */
   readonly #questions = new WeakMap<RequestReadIndex, number>()
-  readonly #pending = new Map<string, { readonly came: number; readonly sent: number }>()
+  readonly #pending = new Map<string, { readonly came: number; readonly sent: number; readonly term: number }>()
   /** The step that sent the question, by the answer to it. */
   readonly #replies = new WeakMap<RequestReadIndexResponse, number>()
 
@@ -86,7 +86,7 @@ export class ReadRules {
       const sent = this.#questions.get(message) ?? Infinity
       const key = `${observed.before.id} ${from} ${message.ask}`
       // The question may arrive twice. The answer belongs to the first arrival.
-      if (!this.#pending.has(key)) this.#pending.set(key, { came: at.step, sent })
+      if (!this.#pending.has(key)) this.#pending.set(key, { came: at.step, sent, term: message.term })
     }
   }
 
@@ -133,7 +133,9 @@ export class ReadRules {
       case "RequestReadIndexResponse": {
         if (message.readIndex === undefined) return
         const pending = this.#pending.get(`${by.id} ${to} ${message.ask}`)
-        this.#confirmed(before, pending?.came ?? Infinity, `question ${message.ask} of ${to}`)
+        // The question shows its sender's term after the reads came.
+        const asker = pending?.term === before.term ? to : undefined
+        this.#confirmed(before, pending?.came ?? Infinity, `question ${message.ask} of ${to}`, asker)
         if (pending !== undefined) this.#replies.set(message, pending.sent)
         return
       }
@@ -182,9 +184,9 @@ export class ReadRules {
   }
 
   /** Uses the configuration before the step, because anything that the step appends comes later. */
-  #confirmed({ configuration: { latest }, id, term }: NodeState, came: number, what: string): void {
+  #confirmed({ configuration: { latest }, id, term }: NodeState, came: number, what: string, asker?: NodeId): void {
     const hasConfirmed = (voter: NodeId): boolean =>
-      voter === id || (this.#latest.get(`${id} ${term} ${voter}`)?.step ?? 0) >= came
+      voter === id || voter === asker || (this.#latest.get(`${id} ${term} ${voter}`)?.step ?? 0) >= came
     demand(
       decide(latest, hasConfirmed),
       "a read is confirmed by a majority that was asked after it came (R2)",
