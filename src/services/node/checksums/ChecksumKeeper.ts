@@ -54,7 +54,7 @@ export class ChecksumKeeper implements NodePart {
 
   constructor(parts: Parts, { base, states }: Beginning) {
     this.#parts = parts
-    this.#hashes = new StateHashes(parts.now)
+    this.#hashes = new StateHashes(parts.now, () => parts.state().lastApplied)
     this.#bases = [base]
     this.#states = states
   }

@@ -85,7 +85,7 @@ export class Comparisons implements NodePart {
   constructor(parts: Parts) {
     this.#parts = parts
     this.#rounds = new ComparisonRounds({ ...parts, send: (to, note) => this.#send(to, note) })
-    this.#hashes = new StateHashes(parts.now)
+    this.#hashes = new StateHashes(parts.now, () => parts.state().lastApplied)
     this.#schedule = new ComparisonSchedule({
       ...parts,
       need: () => this.#need(),

@@ -1,8 +1,8 @@
 /** Hashes copies of the machines' states in slices, and accounts for the time that this takes. */
 import * as Effect from "effect/Effect"
-import * as Scheduler from "effect/Scheduler"
 import * as Stream from "effect/Stream"
 import { comparable, type StateHashing } from "../../machine/interface/StateHashing.ts"
+import * as Background from "../../scheduling/Background.ts"
 import type { MachineHash } from "./ComparisonVerdict.ts"
 
 export interface Hashed {
@@ -34,32 +34,17 @@ const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256
 
 export const digestOf = (text: string): string => newHash().update(text).digest("base64url")
 
-/** Returns a scheduler that reports the time of each task. Other work runs between the tasks. */
-const timed = (inner: Scheduler.Scheduler, now: () => number, onTask: (ms: number) => void): Scheduler.Scheduler => ({
-  executionMode: inner.executionMode,
-  shouldYield: (fiber) => inner.shouldYield(fiber),
-  makeDispatcher: () => {
-    const dispatcher = inner.makeDispatcher()
-    return {
-      flush: () => dispatcher.flush(),
-      scheduleTask: (task, priority) =>
-        dispatcher.scheduleTask(() => {
-          const beganMs = now()
-          task()
-          onTask(now() - beganMs)
-        }, priority)
-    }
-  }
-})
-
 export class StateHashes {
   readonly #now: () => number
+  readonly #lastApplied: () => number
   readonly #failing = new Set<string>()
   #bytes = 0
   /** The measured time of all hashing. */
   spentMs = 0
 
-  constructor(now: () => number) {
+  /** Hashing gives way to commands while `lastApplied` rises. */
+  constructor(now: () => number, lastApplied: () => number = () => 0) {
+    this.#lastApplied = lastApplied
     this.#now = now
   }
 
@@ -83,13 +68,11 @@ export class StateHashes {
     return Effect.gen({ self: this }, function*() {
       const bytesBefore = this.#bytes
       const msBefore = this.spentMs
-      const scheduler = timed(yield* Scheduler.Scheduler, this.#now, (ms) => this.spentMs += ms)
-      const hashes = yield* Effect.yieldNow.pipe(
-        Effect.andThen(Effect.forEach(copies, (copy) => this.#hashCopy(copy))),
-        // A slice is counted when its task ends.
-        Effect.tap(Effect.yieldNow),
-        Effect.provideService(Scheduler.Scheduler, scheduler)
-      )
+      const hashes = yield* Background.run(Effect.forEach(copies, (copy) => this.#hashCopy(copy)), {
+        now: this.#now,
+        progress: this.#lastApplied,
+        onSlice: (ms) => this.spentMs += ms
+      })
       const countedMs = (this.#bytes - bytesBefore) / bytesPerMs
       const costMs = Math.max(countedMs, Math.min(this.spentMs - msBefore, slownessMax * countedMs))
       return { hashes: hashes.flat(), costMs }
