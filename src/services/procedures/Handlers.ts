@@ -6,6 +6,7 @@ import type { Role } from "../errors/RaftErrors.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
 import type { Applied, NeededRoles, Reducer } from "../StateMachine.ts"
 import { type AnyReply, type AnyRequest, failedTag, type Procedure, type Request } from "./Procedures.ts"
+import { withFrames } from "./ShortTraces.ts"
 
 /**
  * The success of a command's handler. A procedure without `success` needs no `result`.
@@ -78,9 +79,11 @@ const callOf = (procedure: Procedure, handler: Handler | undefined): Call => {
   if (typeof handler !== "function") throw new TypeError(`implement needs the function ${procedure._tag}`)
   const encode = Schema.encodeSync(procedure.errorSchema)
   const failed = (error: unknown): AnyReply => ({ _tag: failedTag(procedure), error: encode(error) })
+  // The log names only the first frame of an exception.
+  const handle = procedure.errorSchema.ast._tag === "Never" ? handler : withFrames(1, handler)
   // A handler may keep its payload in the state, whose schema has no such tag.
   return (state, { _tag, ...payload }, at) => {
-    const outcome = handler(state, payload, at)
+    const outcome = handle(state, payload, at)
     if (Result.isResult(outcome)) return Result.mapError(outcome, failed)
     throw new TypeError(`the handler ${_tag} must return Result.succeed or Result.fail`)
   }

@@ -1,0 +1,24 @@
+/**
+ * Shortens the stack traces of declared errors. They travel as their fields, so no caller sees
+ * where a handler made one, and a full trace costs more than all the rest of a command.
+ */
+const errors: { readonly name: string; stackTraceLimit?: number } = Error
+
+/** False with `--frozen-intrinsics`, and in engines without this limit. */
+const hasLimit = Object.getOwnPropertyDescriptor(Error, "stackTraceLimit")?.writable === true
+
+/** Returns a function whose errors have at most so many frames, whether it returns or throws them. */
+export const withFrames = <P extends ReadonlyArray<unknown>, A>(
+  framesMax: number,
+  work: (...given: P) => A
+): (...given: P) => A =>
+  !hasLimit ? work : (...given) => {
+    const usual = errors.stackTraceLimit ?? 0
+    if (usual <= framesMax) return work(...given)
+    errors.stackTraceLimit = framesMax
+    try {
+      return work(...given)
+    } finally {
+      errors.stackTraceLimit = usual
+    }
+  }
