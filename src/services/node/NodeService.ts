@@ -56,6 +56,12 @@ export interface Service extends NodeRequests {
    */
   readonly watching?: Watching
   /**
+   * Returns true if this server leads, or has applied every entry that its leader has mentioned.
+   *
+   * @internal
+   */
+  readonly isCurrent?: () => boolean
+  /**
    * Runs `work` while this node leads: once in each term, starting when the node has applied
    * everything that earlier leaders committed. `work` is interrupted when the node stops leading.
    * The effect never succeeds, so fork it; it fails if `work` fails.

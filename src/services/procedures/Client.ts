@@ -3,9 +3,11 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
+import { anywhere } from "../client/NearbyReads.ts"
 import type { Access, Emitted, EventOptions, Positioned, ReadOptions, Subscriptions } from "../StateMachine.ts"
 import { type MachineError, type Original, wrap } from "./MachineError.ts"
 import type { AnyReply, AnyRequest, Procedure } from "./Procedures.ts"
+import { withFrames } from "./ShortTraces.ts"
 
 /**
  * The methods of a machine. Commands apply at most once, and queries are linearizable.
@@ -54,7 +56,7 @@ interface Outcomes {
 }
 
 const outcomesOf = ({ errorSchema }: Procedure): Outcomes => {
-  const decode = Schema.decodeSync(errorSchema)
+  const decode = withFrames(0, Schema.decodeSync(errorSchema))
   return {
     onSuccess: (reply) => "error" in reply ? Effect.fail(decode(reply.error)) : Effect.succeed(reply.value),
     onFailure: (error) => Effect.fail(wrap(error))
@@ -79,7 +81,7 @@ export const make = <C extends Procedure, Q extends Procedure, E>(
 ): Client<C, Q, E> =>
   ({
     ...methods(commands, (command, outcomes) => Effect.matchEffect(propose(command), outcomes)),
-    ...methods(queries, (query, outcomes, options) => Effect.matchEffect(read(query, options), outcomes)),
+    ...methods(queries, (query, outcomes, options = anywhere) => Effect.matchEffect(read(query, options), outcomes)),
     watch: methods(queries, (query, { onSuccess }) => Stream.mapEffect(Stream.mapError(watch(query), wrap), onSuccess)),
     withPosition: methods(queries, (query, { onFailure, onSuccess }) =>
       Effect.matchEffect(readWithPosition(query), {

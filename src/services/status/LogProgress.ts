@@ -122,6 +122,13 @@ export class LogProgress {
     if (this.#isCatchingUp && (isLeader(state) || state.term === this.#leaderTerm)) this.#catchUp(state, commit, nowMs)
   }
 
+  /** See `RaftNode.isCurrent`. */
+  isCurrent(state: NodeState): boolean {
+    if (isLeader(state)) return true
+    return knownLeader(state) !== undefined && state.term === this.#leaderTerm
+      && state.lastApplied >= Math.max(this.#leaderLast, this.#leaderCommit)
+  }
+
   isStalled(state: NodeState): boolean {
     return this.#committing.ms >= patienceMs(state)
   }

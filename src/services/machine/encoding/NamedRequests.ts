@@ -10,6 +10,7 @@
  * earlier versions refuse them.
  */
 import * as Schema from "effect/Schema"
+import * as ShortBytes from "../../../support/ShortBytes.ts"
 import { SchemaLayout } from "./SchemaLayout.ts"
 import { jsonBytes, Version } from "./SchemaNotes.ts"
 
@@ -75,8 +76,8 @@ export const nameIn = (bytes: Uint8Array): string => {
 /** Returns the place at which the machine's own request begins. */
 export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
 
-/** Returns a view, which costs more memory than a short command, so call it only when needed. */
-export const requestIn = (bytes: Uint8Array): Uint8Array => bytes.subarray(nameEnd(bytes))
+/** Allocates more memory than a short command has, so call it only when needed. */
+export const requestIn = (bytes: Uint8Array): Uint8Array => ShortBytes.from(bytes, nameEnd(bytes))
 
 /** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
 export const decode = (bytes: Uint8Array): Request => ({ name: nameIn(bytes), request: requestIn(bytes) })
