@@ -15,6 +15,8 @@ export interface Cluster {
   readonly run: (round: Round) => Effect.Effect<number, InvalidRound>
   /** Returns the answer of each server. */
   readonly askAll: (round: Round) => Effect.Effect<ReadonlyArray<number | null>, InvalidRound>
+  /** Sends each server its own request, for programs with other rounds. */
+  readonly askEach: <A>(requestOf: (index: number) => object) => Effect.Effect<ReadonlyArray<A>, InvalidRound>
   readonly signal: (signal: "SIGSTOP" | "SIGCONT") => Effect.Effect<void>
 }
 
@@ -26,14 +28,24 @@ const startServer = Effect.fnUntraced(function*([program = "", ...args]: Readonl
   // Ignores EPIPE, because the end of the output reports that the server has ended.
   child.stdin.on("error", () => {})
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  const ask = Effect.fnUntraced(function*(round: Round): Effect.fn.Return<number | null, InvalidRound> {
-    child.stdin.write(`${JSON.stringify(round)}\n`)
+  const ask = Effect.fnUntraced(function*<A>(request: object): Effect.fn.Return<A, InvalidRound> {
+    child.stdin.write(`${JSON.stringify(request)}\n`)
     const { done, value } = yield* Effect.promise(() => lines.next())
     if (done !== true) return JSON.parse(value)
     return yield* new InvalidRound({ message: `a server of ${program} has ended; see its error above, and run again` })
   })
   return { ask, child }
 })
+
+/** Repeats a request that only a leader answers, until one does. */
+export const fromLeader = <A>(
+  ask: Effect.Effect<ReadonlyArray<A | null>, InvalidRound>
+): Effect.Effect<A, InvalidRound> =>
+  ask.pipe(
+    Effect.map((answers) => answers.find((answer) => answer !== null)),
+    Effect.repeat({ until: (answer) => answer !== undefined, schedule: Schedule.spaced(100), times: 300 }),
+    Effect.filterOrFail((answer) => answer !== undefined, () => new InvalidRound({ message: "no server leads" }))
+  )
 
 export const startCluster = Effect.fnUntraced(function*(
   commandOf: (directory: string, own: string, all: ReadonlyArray<string>) => ReadonlyArray<string>
@@ -45,16 +57,13 @@ export const startCluster = Effect.fnUntraced(function*(
     addresses,
     (own, i) => startServer(commandOf(join(root, `${i}`), own, addresses))
   )
-  const askAll: Cluster["askAll"] = (round) => Effect.forEach(servers, ({ ask }) => ask(round), { concurrency: 3 })
+  const askEach = <A>(requestOf: (index: number) => object): Effect.Effect<ReadonlyArray<A>, InvalidRound> =>
+    Effect.forEach(servers, ({ ask }, i) => ask<A>(requestOf(i)), { concurrency: 3 })
+  const askAll: Cluster["askAll"] = (round) => askEach(() => round)
   const signal: Cluster["signal"] = (name) => Effect.sync(() => servers.forEach(({ child }) => child.kill(name)))
-  const run: Cluster["run"] = (round) =>
-    askAll(round).pipe(
-      Effect.map((answers) => answers.find((answer) => answer !== null)),
-      Effect.repeat({ until: (answer) => answer !== undefined, schedule: Schedule.spaced(100), times: 300 }),
-      Effect.filterOrFail((answer) => answer !== undefined, () => new InvalidRound({ message: "no server leads" }))
-    )
+  const run: Cluster["run"] = (round) => fromLeader(askAll(round))
   const pids = servers.flatMap(({ child }) => child.pid ?? [])
-  return { askAll, pids, run, signal } satisfies Cluster
+  return { askAll, askEach, pids, run, signal } satisfies Cluster
 })
 
 /** Wakes a stopped cluster for one round. It may need an election first. */

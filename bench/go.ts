@@ -2,7 +2,7 @@
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { spawnSync } from "node:child_process"
-import { join, resolve } from "node:path"
+import { resolve } from "node:path"
 
 export class BuildFailed extends Data.TaggedError("BuildFailed")<{ readonly message: string }> {}
 
@@ -13,12 +13,13 @@ interface Options {
   readonly env?: Readonly<Record<string, string>>
 }
 
-/** Builds `bench/NAME/main.go` in `directory`, and returns the path of the program. */
+/** Builds `bench/NAME` in `directory`, and returns the path of the program. */
 export const build = (name: string, directory: string, options: Options): Effect.Effect<string, BuildFailed> =>
   Effect.suspend(() => {
     const { env, flags = [], needed } = options
-    const program = join(directory, name)
-    const built = spawnSync("go", ["build", ...flags, "-o", program, resolve("bench", name, "main.go")], {
+    const program = resolve(directory, name)
+    const built = spawnSync("go", ["build", ...flags, "-o", program], {
+      cwd: resolve("bench", name),
       env: { ...process.env, GO111MODULE: "off", GOPATH: "/usr/share/gocode", GOCACHE: resolve(".titan/go"), ...env },
       encoding: "utf8"
     })

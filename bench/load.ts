@@ -132,7 +132,7 @@ export const openLoop = <E>(options: {
     while (offered.length < total) {
       const due = Math.min(total, Math.floor((nowMs() - startMs) * rate / 1000) + 1)
       while (offered.length < due) offered.push(yield* Effect.forkChild(offer(offered.length)))
-      yield* Effect.sleep(1)
+      yield* Effect.sleep(Math.max(1, Math.ceil(startMs + 1000 * offered.length / rate - nowMs())))
     }
     yield* Fiber.joinAll(offered)
     return summary(0, total, (nowMs() - startMs) / 1000, latencies)

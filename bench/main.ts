@@ -57,8 +57,10 @@
  * which begins with the ratios. With `--svg FILE` it also draws the results. `--row put-64`
  * measures only that row, and may be repeated.
  *
- * `--vs hashicorp` measures a counter and a machine with 100,000 accounts on Titan and on
- * hashicorp/raft. `--row counter-write-64` selects a row.
+ * `--vs hashicorp` measures 100,000 accounts through `Machine.serve` and its client, beside
+ * hashicorp/raft with two kinds of log. `--titan DIRECTORY` adds another built checkout to these
+ * `machine` rows. `--row` selects rows, including those with callers in the leader, such as
+ * `counter-write-64`.
  *
  * `--vs release --titan DIRECTORY` measures commands, puts and jobs here and in another checkout.
  *
@@ -74,11 +76,12 @@
  *
  * These options apply to several benchmarks:
  *
- * - `--seconds`: the length of each measurement (default 4)
+ * - `--seconds`: the length of each measurement (default 4, and 10 for `--vs hashicorp`)
  * - `--rounds`: the number of repetitions (default 3)
  * - `--single-postgres`: leaves out the two standbys of `--vs dbos` and `--vs postgres-sql`
  * - `--peer-protocol`: the protocol between servers, `frames` (default) or `rpc`
- * - `--semi-space`: Node's `--max-semi-space-size` in MiB (default 16); 0 keeps Node's default
+ * - `--semi-space`: Node's `--max-semi-space-size` in MiB (default 16); 0 keeps Node's default,
+ *   and is the default of a run with `machine` rows
  *
  * Each benchmark writes its results to `.titan/bench-NAME.json`; with `--json` it also prints that
  * document last.
@@ -92,6 +95,7 @@ import { mkdirSync, writeFileSync } from "node:fs"
 import { cpus } from "node:os"
 import { parseArgs } from "node:util"
 import * as Archive from "./archive.ts"
+import * as Bank from "./bank.ts"
 import * as Busy from "./busy.ts"
 import * as Bytes from "./bytes.ts"
 import * as Calls from "./calls.ts"
@@ -144,7 +148,7 @@ const parse = () =>
     options: {
       json: { type: "boolean", default: false },
       "single-postgres": { type: "boolean", default: false },
-      seconds: { type: "string", default: "4" },
+      seconds: { type: "string" },
       rounds: { type: "string", default: "3" },
       nodes: { type: "string", default: "3" },
       megabytes: { type: "string", default: "1000" },
@@ -158,7 +162,7 @@ const parse = () =>
       titan: { type: "string", default: "." },
       svg: { type: "string" },
       "peer-protocol": { type: "string", default: "frames" },
-      "semi-space": { type: "string", default: "16" }
+      "semi-space": { type: "string" }
     }
   })
 
@@ -179,11 +183,13 @@ for (const name of ["seconds", "nodes", "megabytes", "keys", "value-bytes", "rat
 
 if (!/^[1-9]\d*$/.test(flags.rounds)) refuse(`--rounds ${flags.rounds}: expected a whole number of at least 1`)
 
-const semiSpace = flags["semi-space"] === "0" ? [] : [`--max-semi-space-size=${flags["semi-space"]}`]
+const runsAsApp = flags.vs === "hashicorp" && Bank.chosenRows(flags.row).length > 0
+const semiSpaceSize = flags["semi-space"] ?? (runsAsApp ? "0" : "16")
+const semiSpace = semiSpaceSize === "0" ? [] : [`--max-semi-space-size=${semiSpaceSize}`]
 const peerProtocol = flags["peer-protocol"]
 if (!["rpc", "frames"].includes(peerProtocol)) refuse(`--peer-protocol ${peerProtocol}: expected rpc or frames`)
 if (flags.vs === "hashicorp" && peerProtocol === "rpc") {
-  refuse("--vs hashicorp measures both protocols; omit --peer-protocol")
+  refuse("--vs hashicorp chooses the protocol of each column; omit --peer-protocol")
 }
 const ownRows = new Map([
   ["footprint", Footprint.rowNames],
@@ -197,7 +203,7 @@ if (unknownRow !== undefined) refuse(`unknown row ${unknownRow}; choose from ${r
 // The servers inherit this environment.
 process.env["TITAN_PEER_PROTOCOL"] = peerProtocol
 const options = {
-  seconds: Number(flags.seconds),
+  seconds: Number(flags.seconds ?? (flags.vs === "hashicorp" ? 10 : 4)),
   rounds: Number(flags.rounds),
   rows: flags.row,
   hasStandbys: !flags["single-postgres"],
@@ -258,7 +264,7 @@ const benches = {
   "--vs dbos": VersusDbos.bench(options),
   "--vs dqlite": Sql.bench("dqlite", options),
   "--vs etcd": Versus.bench(options),
-  "--vs hashicorp": VersusHashicorp.bench(options),
+  "--vs hashicorp": VersusHashicorp.bench({ ...options, titan: flags.titan }),
   "--vs release": VersusRelease.bench({ ...options, titan: flags.titan }),
   "--vs postgres": Entities.bench(options),
   "--vs postgres-sql": Sql.bench("postgres", options)

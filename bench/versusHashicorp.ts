@@ -1,10 +1,12 @@
 /**
- * Compares the engine with hashicorp/raft: three processes with synced logs, and callers in the
- * leader's process. Titan runs twice, as `Server.layer` and as the README's Layers. The rounds of
- * each row alternate between the three clusters. Only one cluster runs at a time.
+ * Compares the engine with hashicorp/raft, on three processes with synced logs. `bank.ts` has the
+ * default rows. Those of this file have their callers in the leader's process, and Titan runs
+ * twice, as `Server.layer` and as the README's Layers. The rounds of each row alternate between the
+ * three clusters. Only one cluster runs at a time.
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
+import * as Bank from "./bank.ts"
 import type { InvalidRound } from "./clients.ts"
 import * as Directory from "./directory.ts"
 import { alone, type Cluster, startCluster, startTitan } from "./engineCluster.ts"
@@ -23,17 +25,9 @@ const rows = machines.flatMap(({ machine }) =>
   loads.map(([operation, callers]) => ({ name: `${machine}-${operation}-${callers}`, machine, operation, callers }))
 )
 
-export const rowNames: ReadonlyArray<string> = rows.map(({ name }) => name)
+export const rowNames: ReadonlyArray<string> = [...Bank.rowNames, ...rows.map(({ name }) => name)]
 
 type Row = (typeof rows)[number]
-
-interface Options {
-  readonly seconds: number
-  readonly rounds: number
-  /** The names of the rows to measure, or none for all. */
-  readonly rows: ReadonlyArray<string>
-  readonly nodeOptions: ReadonlyArray<string>
-}
 
 /** Creates all accounts, and lets V8 compile the paths of single and of simultaneous calls. */
 const warmUp = (cluster: Cluster, accounts: number): Effect.Effect<unknown, InvalidRound> =>
@@ -43,27 +37,32 @@ const warmUp = (cluster: Cluster, accounts: number): Effect.Effect<unknown, Inva
     cluster.run({ operation: "read", callers: 4, seconds: 2, timesMin: 0 })
   ])
 
-const measure = Effect.fnUntraced(function*(clusters: ReadonlyArray<Cluster>, row: Row, { rounds, seconds }: Options) {
-  const round: Round = { operation: row.operation, callers: row.callers, seconds, timesMin: 0 }
-  yield* Table.progress(row.name)
-  const rates = yield* Effect.replicateEffect(
-    Effect.forEach(clusters, (cluster) => alone(cluster, round)),
-    rounds
-  )
-  const [hashicorp = 0, server = 0, layers = 0] = clusters.map((_, i) => Table.median(rates.map((all) => all[i] ?? 0)))
-  const ratios = { serverRatio: server / hashicorp, layersRatio: layers / hashicorp }
-  yield* Table.progress("")
-  yield* Console.log(
-    row.name.padEnd(20) + Table.cell(hashicorp, 12) + Table.cell(server, 16) + Table.cell(ratios.serverRatio, 7, 2)
-      + Table.cell(layers, 10) + Table.cell(ratios.layersRatio, 7, 2)
-  )
-  return { row: row.name, ...ratios, hashicorp, server, layers }
-})
+const measure = Effect.fnUntraced(
+  function*(clusters: ReadonlyArray<Cluster>, row: Row, { rounds, seconds }: Bank.Options) {
+    const round: Round = { operation: row.operation, callers: row.callers, seconds, timesMin: 0 }
+    yield* Table.progress(row.name)
+    const rates = yield* Effect.replicateEffect(
+      Effect.forEach(clusters, (cluster) => alone(cluster, round)),
+      rounds
+    )
+    const [hashicorp = 0, server = 0, layers = 0] = clusters.map((_, i) =>
+      Table.median(rates.map((all) => all[i] ?? 0))
+    )
+    const ratios = { serverRatio: server / hashicorp, layersRatio: layers / hashicorp }
+    yield* Table.progress("")
+    yield* Console.log(
+      row.name.padEnd(20) + Table.cell(hashicorp, 12) + Table.cell(server, 16) + Table.cell(ratios.serverRatio, 7, 2)
+        + Table.cell(layers, 10) + Table.cell(ratios.layersRatio, 7, 2)
+    )
+    return { row: row.name, ...ratios, hashicorp, server, layers }
+  }
+)
 
-export const bench = Effect.fnUntraced(function*(options: Options) {
+export const bench = Effect.fnUntraced(function*(options: Bank.Options) {
   const program = yield* Go.build("hashicorp", yield* Directory.make, { needed })
-  const chosen = rows.filter(({ name }) => options.rows.length === 0 || options.rows.includes(name))
-  yield* Console.log("row                  hashicorp/s  Server.layer/s  ratio  Layers/s  ratio")
+  const bankRows = yield* Bank.bench(program, options)
+  const chosen = rows.filter(({ name }) => options.rows.includes(name))
+  if (chosen.length > 0) yield* Console.log("row                  hashicorp/s  Server.layer/s  ratio  Layers/s  ratio")
   const measureMachine = Effect.fnUntraced(function*({ accounts, machine }: (typeof machines)[number]) {
     const own = chosen.filter((row) => row.machine === machine)
     if (own.length === 0) return []
@@ -77,5 +76,5 @@ export const bench = Effect.fnUntraced(function*(options: Options) {
     return yield* Effect.forEach(own, (row) => measure(clusters, row, options))
   }, Effect.scoped)
   const measured = yield* Effect.forEach(machines, measureMachine)
-  return { rows: measured.flat(), seconds: options.seconds, rounds: options.rounds }
+  return { rows: [...bankRows, ...measured.flat()], seconds: options.seconds, rounds: options.rounds }
 })

@@ -1,12 +1,13 @@
 // A server of `npm run bench -- --vs hashicorp`: hashicorp/raft with BoltDB and TCP. It answers
 // rounds as ../engineServer.ts does.
 //
-//	hashicorp DIRECTORY ACCOUNTS OWN_ADDRESS ADDRESS…
+//	hashicorp [-client] [-one-sync] DIRECTORY ACCOUNTS OWN_ADDRESS ADDRESS…
 package main
 
 import (
 	"encoding/json"
 	"errors"
+	"flag"
 	"io"
 	"log"
 	"os"
@@ -19,6 +20,9 @@ import (
 	"github.com/hashicorp/raft"
 	boltdb "github.com/hashicorp/raft-boltdb"
 )
+
+var hasClient = flag.Bool("client", false, "answer rounds as ../bankServer.ts does")
+var syncsOnce = flag.Bool("one-sync", false, "keep the entries in a plainLog instead of BoltDB")
 
 func must(err error) {
 	if err != nil {
@@ -33,6 +37,7 @@ type deposit struct {
 
 // A bank with one account is the counter.
 type bank struct {
+	noSnapshots
 	sync.RWMutex
 	balances map[int]int
 }
@@ -56,9 +61,11 @@ func (b *bank) balance(account int) int {
 // round of any cluster. So this server takes none.
 var errNoSnapshots = errors.New("this benchmark takes no snapshots")
 
-func (b *bank) Snapshot() (raft.FSMSnapshot, error) { return nil, errNoSnapshots }
+type noSnapshots struct{}
 
-func (b *bank) Restore(io.ReadCloser) error { return errNoSnapshots }
+func (noSnapshots) Snapshot() (raft.FSMSnapshot, error) { return nil, errNoSnapshots }
+
+func (noSnapshots) Restore(io.ReadCloser) error { return errNoSnapshots }
 
 func start(directory string, machine raft.FSM, own string, addresses []string) *raft.Raft {
 	config := raft.DefaultConfig()
@@ -70,8 +77,13 @@ func start(directory string, machine raft.FSM, own string, addresses []string) *
 	must(os.MkdirAll(directory, 0o700))
 	store, err := boltdb.NewBoltStore(filepath.Join(directory, "log"))
 	must(err)
-	cached, err := raft.NewLogCache(8192, store)
-	must(err)
+	var entries raft.LogStore
+	if *syncsOnce {
+		entries = openLog(filepath.Join(directory, "plain"))
+	} else {
+		entries, err = raft.NewLogCache(8192, store)
+		must(err)
+	}
 	snapshots := raft.NewDiscardSnapshotStore()
 	transport, err := raft.NewTCPTransport(own, nil, 3, 10*time.Second, io.Discard)
 	must(err)
@@ -79,8 +91,8 @@ func start(directory string, machine raft.FSM, own string, addresses []string) *
 	for _, address := range addresses {
 		servers = append(servers, raft.Server{ID: raft.ServerID(address), Address: raft.ServerAddress(address)})
 	}
-	must(raft.BootstrapCluster(config, cached, store, snapshots, transport, raft.Configuration{Servers: servers}))
-	node, err := raft.NewRaft(config, machine, cached, store, snapshots, transport)
+	must(raft.BootstrapCluster(config, entries, store, snapshots, transport, raft.Configuration{Servers: servers}))
+	node, err := raft.NewRaft(config, machine, entries, store, snapshots, transport)
 	must(err)
 	return node
 }
@@ -111,11 +123,16 @@ func measure(r round, call func(n int64) error) float64 {
 }
 
 func main() {
-	accounts, err := strconv.ParseInt(os.Args[2], 10, 64)
+	flag.Parse()
+	accounts, err := strconv.ParseInt(flag.Arg(1), 10, 64)
 	must(err)
+	if *hasClient {
+		serveLedger(flag.Arg(0), accounts, flag.Arg(2), flag.Args()[3:])
+		return
+	}
 	accountOf := func(n int64) int { return int(n * 7919 % accounts) }
 	machine := &bank{balances: map[int]int{}}
-	node := start(os.Args[1], machine, os.Args[3], os.Args[4:])
+	node := start(flag.Arg(0), machine, flag.Arg(2), flag.Args()[3:])
 	operations := map[string]func(n int64) error{
 		"write": func(n int64) error {
 			bytes, err := json.Marshal(deposit{accountOf(n), 1})
