@@ -9,6 +9,10 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 
 const float = new DataView(new ArrayBuffer(8))
 
+/** The lowest bit is the sign. */
+export const toSigned = (number: number): number => number < 0 ? 1 - 2 * number : 2 * number
+export const fromSigned = (code: number): number => (code & 1) === 0 ? code / 2 : -((code - 1) / 2)
+
 /** Writes past `bytesMax` are lost, so the caller must compare `at` with it in the end. */
 export class Writer {
   readonly #bytes = new Uint8Array(bytesMax)
@@ -34,7 +38,7 @@ export class Writer {
   }
 
   signed(number: number): void {
-    this.varint(number < 0 ? 1 - 2 * number : 2 * number)
+    this.varint(toSigned(number))
   }
 
   int32(number: number): void {
@@ -70,11 +74,11 @@ export class Writer {
     return this.at++
   }
 
-  endSized(place: number): void {
+  endSized(place: number, factor: 1 | 2 = 1): void {
     const size = this.at - place - 1
-    if (size >= 0x80) this.#bytes.copyWithin(place + 2, place + 1, this.at)
+    if (size * factor >= 0x80) this.#bytes.copyWithin(place + 2, place + 1, this.at)
     this.at = place
-    this.varint(size)
+    this.varint(size * factor)
     this.at += size
   }
 
@@ -90,6 +94,17 @@ const codesByLength: Array<Array<number>> = []
 export class Reader {
   bytes: Uint8Array = new Uint8Array()
   at = 0
+  /** True if the value still needs `Classes.construct`. */
+  hasInstances = false
+
+  /** Skips `head` if it comes next, whatever the `freeBits` of its first byte are. */
+  skip(head: Uint8Array, freeBits: number, end: number): boolean {
+    const { at, bytes } = this
+    if (at + head.length > end || ((bytes[at] as number) & ~freeBits) !== head[0]) return false
+    for (let i = 1; i < head.length; i++) if (bytes[at + i] !== head[i]) return false
+    this.at += head.length
+    return true
+  }
 
   byte(): number {
     return this.bytes[this.at++] ?? 0
@@ -107,8 +122,7 @@ export class Reader {
   }
 
   signed(): number {
-    const code = this.varint()
-    return (code & 1) === 0 ? code / 2 : -((code - 1) / 2)
+    return fromSigned(this.varint())
   }
 
   int32(): number {

@@ -19,6 +19,17 @@ const schemaWith = (count: Schema.Codec<number>): Schema.Codec<unknown, unknown>
       at: Schema.NullOr(Schema.DateTimeUtc),
       due: Schema.NullOr(Schema.Option(Schema.Date))
     }),
+    Schema.Struct({
+      tag: Schema.Literal("c"),
+      rows: Schema.Array(Schema.Struct({ text: Schema.String, texts: Schema.optionalKey(Schema.Array(Schema.String)) }))
+    }),
+    Schema.Struct({
+      tag: Schema.Literal("d"),
+      counts: Schema.NonEmptyArray(count),
+      prices: Schema.Array(Schema.Array(Schema.Number)),
+      flags: Schema.Array(Schema.Boolean),
+      dates: Schema.Array(Schema.Date)
+    }),
     Schema.Array(Schema.String),
     Schema.Number,
     Schema.String,
@@ -36,6 +47,12 @@ const samples: ReadonlyArray<unknown> = [
   { tag: true, side: "left", unknown: 1 },
   { tag: "b", at: DateTime.makeUnsafe(2 ** 41 - 1), due: Option.some(new Date(-1)) },
   { tag: "b", at: null, due: Option.none() },
+  { tag: "c", rows: [{ text: "a", texts: ["a", "b"] }, { text: "a" }, { text: "b", texts: ["b"] }] },
+  ...[64, 65].map((period) => ({
+    tag: "c",
+    rows: [{ text: "", texts: Array.from({ length: 66 }, (_, i) => String(i % period)) }]
+  })),
+  { tag: "d", counts: [1, -300], prices: [[], [-1], [2, -0.5], [2 ** 41, 0.5]], flags: [true], dates: [new Date(1)] },
   ["a", "a", ""],
   7,
   (2 ** 41 - 1) / 10,
@@ -45,20 +62,28 @@ const samples: ReadonlyArray<unknown> = [
   null
 ]
 
-/** Shows the order of keys, and tells `undefined` from an absent field. */
-const shown = (value: unknown): string => JSON.stringify(value, (_, one) => one === undefined ? "undefined" : one)
+/** Shows classes and the order of keys, and tells `undefined` from an absent field. */
+const shown = (value: unknown): string =>
+  JSON.stringify(value, (_, one) => {
+    if (one === undefined) return "undefined"
+    return one instanceof Object && !Array.isArray(one) ? { ...one, class: one.constructor.name } : one
+  })
 
 /** Returns true if both codecs give the same bytes and values, with and without checks. */
 export const agreesWith = (reference: Reference): boolean => {
-  try {
-    return [Schema.Number, Schema.Int].map(schemaWith).every((schema) => {
-      const { decode, encode } = reference(schema)
-      const plain = PlainCodec.make(schema.ast)
-      return plain !== undefined && samples.every((value) => {
-        const bytes = encode(value)
-        return plain.encode(value, 0)?.join() === bytes.join() && shown(plain.decode(bytes, 0)) === shown(decode(bytes))
-      })
+  const agrees = (schema: Schema.Codec<unknown, unknown>, values: ReadonlyArray<unknown>): boolean => {
+    const { decode, encode } = reference(schema)
+    const plain = PlainCodec.make(schema.ast)
+    return plain !== undefined && values.every((value) => {
+      const bytes = encode(value)
+      return plain.encode(value, 0)?.join() === bytes.join() && shown(plain.decode(bytes, 0)) === shown(decode(bytes))
     })
+  }
+  try {
+    class Item extends Schema.TaggedClass<Item>()("Item", { text: Schema.String, count: Schema.Number }) {}
+    const item = new Item({ text: "a", count: 1 })
+    return [Schema.Number, Schema.Int].every((count) => agrees(schemaWith(count), samples))
+      && agrees(Schema.Union([Item, Schema.NonEmptyArray(Item)]), [item, [item, item]])
   } catch {
     return false
   }

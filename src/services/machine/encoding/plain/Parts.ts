@@ -8,7 +8,6 @@
  * number = signed varint | signed varint · decimal places | f64
  * time   = milliseconds i64
  * option = 0 | 1 · value
- * texts  = count · (length · text) …
  * ```
  */
 import * as DateTime from "effect/DateTime"
@@ -18,7 +17,7 @@ import type { Reader, Writer } from "./Cursor.ts"
 /** The result for a value, or for bytes, that only Effect's codec can judge. */
 export const declined: unique symbol = Symbol("declined")
 
-const forms = { sized: 0, integer: 1, float: 2, false: 3, true: 4, decimal: 5 } as const
+export const forms = { sized: 0, integer: 1, float: 2, false: 3, true: 4, decimal: 5 } as const
 
 /** A `kind` tells the members of a union apart. */
 export const kinds = {
@@ -35,12 +34,15 @@ export const kinds = {
   option: 12
 }
 
-export interface Part {
-  readonly kind: number
+export interface Coder {
   /** Returns false to decline. */
   readonly write: (writer: Writer, value: unknown) => boolean
   /** The caller checks that it has read exactly up to `end`. */
   readonly read: (reader: Reader, end: number) => unknown
+}
+
+export interface Part extends Coder {
+  readonly kind: number
   /** Returns the form of the field. */
   readonly writeField: (writer: Writer, value: unknown) => number | typeof declined
   readonly readField: (reader: Reader, form: number, end: number) => unknown
@@ -49,7 +51,7 @@ export interface Part {
 export type Check = (value: unknown) => boolean
 
 /** Returns a part that has a length in front of it in a struct. */
-const sized = (kind: number, write: Part["write"], read: Part["read"]): Part => ({
+export const sized = (kind: number, write: Part["write"], read: Part["read"]): Part => ({
   kind,
   write,
   read,
@@ -99,24 +101,33 @@ const powersOfTen = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8]
 
 const isFraction = (value: number): boolean => Number.isFinite(value) && !Number.isInteger(value)
 
-const writeFraction = (writer: Writer, value: number): number => {
-  for (let places = 1; places < powersOfTen.length; places++) {
-    const power = powersOfTen[places] as number
-    const digits = Math.round(value * power)
-    if (Math.abs(digits) >= 2 ** 41 || digits / power !== value) continue
-    writer.signed(digits)
-    writer.byte(places)
-    return forms.decimal
+export const powerOfTen = (places: number): number => powersOfTen[places] ?? NaN
+
+/** Returns the decimal places of a number, or -1 if it has too many digits. */
+export const placesOf = (value: number): number => {
+  for (let places = 0; places < powersOfTen.length; places++) {
+    const digits = Math.round(value * powerOfTen(places))
+    if (Math.abs(digits) < 2 ** 41 && digits / powerOfTen(places) === value) return places
   }
-  writer.float(value)
-  return forms.float
+  return -1
+}
+
+const writeFraction = (writer: Writer, value: number): number => {
+  const places = placesOf(value)
+  if (places === -1) {
+    writer.float(value)
+    return forms.float
+  }
+  writer.signed(Math.round(value * powerOfTen(places)))
+  writer.byte(places)
+  return forms.decimal
 }
 
 /** Declines integers beyond 48 bits, whose bytes differ between `Int` and `Number`. */
 export const number = (passes: Check): Part => {
   const integer = (value: number): unknown => Number.isInteger(value) && passes(value) ? value : declined
   const fraction = (value: number): unknown => isFraction(value) && passes(value) ? value : declined
-  const decimal = (digits: number, places: number): unknown => fraction(digits / (powersOfTen[places] ?? NaN))
+  const decimal = (digits: number, places: number): unknown => fraction(digits / powerOfTen(places))
   const writeField: Part["writeField"] = (writer, value) => {
     if (typeof value !== "number" || !passes(value)) return declined
     if (isFraction(value)) return writeFraction(writer, value)
@@ -174,30 +185,12 @@ export const option = (part: Part): Part =>
     return value === declined ? declined : Option.some(value)
   })
 
-/** Arrays of other types have more compact forms. */
-export const texts = (text: Part, passes: Check): Part =>
-  sized(kinds.array, (writer, value) => {
-    if (!Array.isArray(value)) return false
-    writer.varint(value.length)
-    for (const item of value) if (text.writeField(writer, item) === declined) return false
-    return passes(value)
-  }, (reader, end) => {
-    const count = reader.varint()
-    const items: Array<unknown> = []
-    while (items.length < count) {
-      const item = text.readField(reader, forms.sized, end)
-      if (item === declined) return declined
-      items.push(item)
-    }
-    return items.length === count && passes(items) ? items : declined
-  })
-
-export interface Field {
+export interface Field<P = Part> {
   readonly name: string
   /** The first bytes of the field, with the form 0. */
   readonly head: Uint8Array
   readonly isOptional: boolean
-  readonly part: Part
+  readonly part: P
 }
 
 /** The field that selects a member of a union. It is not among the struct's bytes. */
@@ -206,15 +199,16 @@ export interface Tag {
   readonly literal: string | number | boolean
 }
 
-const isPlainObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype
+export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === "object" && value !== null && !Array.isArray(value)
 
 const writeFields = (writer: Writer, fields: ReadonlyArray<Field>, value: unknown): boolean => {
-  if (!isPlainObject(value)) return false
+  if (!isObject(value)) return false
   for (let i = 0; i < fields.length; i++) {
     const { head, isOptional, name, part } = fields[i] as Field
     if (!Object.hasOwn(value, name)) {
-      if (isOptional) continue
+      // Only Effect knows when an inherited field counts.
+      if (isOptional && !(name in value)) continue
       return false
     }
     const place = writer.at
@@ -226,15 +220,20 @@ const writeFields = (writer: Writer, fields: ReadonlyArray<Field>, value: unknow
   return true
 }
 
-const absent = Symbol("absent")
+export const absent: unique symbol = Symbol("absent")
 
 const readNext = (reader: Reader, { head, isOptional, part }: Field, end: number): unknown => {
   const { at, bytes } = reader
-  let isNext = at + head.length <= end && ((bytes[at] as number) & ~7) === head[0]
-  for (let i = 1; isNext && i < head.length; i++) isNext = bytes[at + i] === head[i]
-  if (!isNext) return isOptional ? absent : declined
-  reader.at += head.length
+  if (!reader.skip(head, 7, end)) return isOptional ? absent : declined
   return part.readField(reader, (bytes[at] as number) & 7, end)
+}
+
+export const objectOf = (keys: ReadonlyArray<string>, values: ReadonlyArray<unknown>): object => {
+  const object: Record<string, unknown> = {}
+  for (let i = 0; i < keys.length; i++) {
+    if (values[i] !== absent) object[keys[i] as string] = values[i]
+  }
+  return object
 }
 
 /** `fields` are in encoded order. `keys` are in the order of the decoded object. */
@@ -248,11 +247,7 @@ export const struct = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>
       if (value === declined) return declined
       values[places[i] as number] = value
     }
-    const object: Record<string, unknown> = {}
-    for (let i = 0; i < keys.length; i++) {
-      if (values[i] !== absent) object[keys[i] as string] = values[i]
-    }
-    return object
+    return objectOf(keys, values)
   })
 }
 
@@ -269,7 +264,9 @@ export const union = (variants: ReadonlyArray<Variant>, others: ReadonlyArray<Pa
   const byHash = new Map(variants.map(({ hash, part }) => [hash | 0, part]))
   const byKind = new Map(others.map((part) => [part.kind, part]))
   const write: Part["write"] = (writer, value) => {
-    const variant = key !== undefined && isPlainObject(value) ? byLiteral.get(value[key]) : undefined
+    const variant = key !== undefined && isObject(value) && Object.hasOwn(value, key)
+      ? byLiteral.get(value[key])
+      : undefined
     if (variant !== undefined) {
       writer.byte(kinds.tagged)
       writer.int32(variant.hash)

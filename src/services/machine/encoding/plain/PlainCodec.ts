@@ -1,11 +1,12 @@
 /**
- * Encodes and decodes numbers, text, booleans, literals, times, options, arrays of text, structs
+ * Encodes and decodes numbers, text, booleans, literals, times, options, arrays, structs, classes
  * and their unions with the bytes of SchemaBinary, but without Effect's parser or generated code.
  *
  * It refuses nothing. It declines all other schemas, values and bytes, so Effect alone words the
  * errors and skips unknown fields.
  */
 import type * as SchemaAST from "effect/SchemaAST"
+import { construct } from "./Classes.ts"
 import { bytesMax, Reader, Writer } from "./Cursor.ts"
 import { declined, type Part } from "./Parts.ts"
 import { compile } from "./PlainSchemas.ts"
@@ -13,7 +14,7 @@ import { compile } from "./PlainSchemas.ts"
 export interface PlainCodec {
   /** Returns a new array with `start` zeros in front, or `undefined` to decline. */
   readonly encode: (value: unknown, start: number) => Uint8Array | undefined
-  /** Returns the value that begins at `start`, or `declined`. */
+  /** Returns the value that begins at `start`, or `declined`. Throws if a constructor does. */
   readonly decode: (bytes: Uint8Array, start: number) => unknown
 }
 
@@ -51,6 +52,7 @@ const decode = (root: Part, bytes: Uint8Array, start: number): unknown => {
   try {
     reader.bytes = bytes
     reader.at = start
+    reader.hasInstances = false
     if (reader.varint() + reader.at !== bytes.length || reader.byte() !== formatByte) return declined
     const value = root.read(reader, bytes.length)
     return reader.at === bytes.length ? value : declined
@@ -67,6 +69,9 @@ export const make = (ast: SchemaAST.AST): PlainCodec | undefined => {
   const root = compile(ast)
   return root && {
     encode: (value, start) => encode(root, value, start),
-    decode: (bytes, start) => decode(root, bytes, start)
+    decode: (bytes, start) => {
+      const value = decode(root, bytes, start)
+      return value !== declined && reader.hasInstances ? construct(value as object) : value
+    }
   }
 }

@@ -1,6 +1,10 @@
 /** Decides which schemas are plain, and composes their parts. */
+import * as SchemaBinary from "effect/encoding/SchemaBinary"
+import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { findRepresentation } from "../SchemaLayout.ts"
+import * as Arrays from "./Arrays.ts"
+import { classOf, instance } from "./Classes.ts"
 import * as Parts from "./Parts.ts"
 
 type AST = SchemaAST.AST
@@ -35,16 +39,36 @@ const declarations = new Map<string | undefined, (...parameters: ReadonlyArray<P
 
 const childrenOf = (ast: AST): ReadonlyArray<AST> => {
   if (ast._tag === "Declaration") return ast.typeParameters
-  if (ast._tag === "Objects") return ast.propertySignatures.map(({ type }) => type)
+  if (ast._tag === "Objects") return [...ast.propertySignatures, ...ast.indexSignatures].map(({ type }) => type)
   if (ast._tag === "Arrays") return [...ast.elements, ...ast.rest]
   return ast._tag === "Union" ? ast.types : []
 }
 
+const allWithin = (root: AST): ReadonlyArray<AST> => {
+  const all = new Set([root])
+  for (const ast of all) {
+    for (const child of childrenOf(ast)) all.add(child)
+    for (const { to } of ast.encoding ?? []) all.add(to)
+  }
+  return [...all]
+}
+
+/** Returns the struct itself, or that of a class. */
+const findStruct = (ast: AST): SchemaAST.Objects | undefined => ast._tag === "Objects" ? ast : classOf(ast)?.struct
+
+const propertiesOf = (ast: AST): ReadonlyArray<SchemaAST.PropertySignature> => findStruct(ast)?.propertySignatures ?? []
+
 const membersOf = (ast: AST): ReadonlyArray<AST> =>
   ast._tag === "Union" ? [...new Set(ast.types.flatMap(membersOf))] : [ast]
 
+/** A union of one member without a tag has the bytes of that member. */
+const unwrapped = (ast: AST): AST => {
+  const [first, second] = membersOf(ast)
+  return first !== undefined && second === undefined && tagsOf(first).length === 0 ? first : ast
+}
+
 const tagsOf = (ast: AST): ReadonlyArray<Parts.Tag> =>
-  (ast._tag === "Objects" ? ast.propertySignatures : []).flatMap(({ name, type }) =>
+  propertiesOf(ast).flatMap(({ name, type }) =>
     type._tag === "Literal" && typeof type.literal !== "bigint" && isPlain(type) && !SchemaAST.isOptional(type)
       ? [{ name: String(name), literal: type.literal }]
       : []
@@ -65,9 +89,11 @@ const isPlainUnion = (ast: SchemaAST.Union): boolean => {
   // `Void` accepts the values of the other members too.
   if ((ast.options?.mode ?? "anyOf") !== "anyOf" || members.some(({ _tag }) => _tag === "Void")) return false
   if (!ast.types.every(isPlain)) return false
-  const structs = members.filter(({ _tag }) => _tag === "Objects").map(tagsOf)
+  // A tuple with a literal takes some values of an array.
+  if (members.filter(({ _tag }) => _tag === "Arrays").length > 1) return false
+  const structs = members.filter(findStruct).map(tagsOf)
   // A struct may accept an instance.
-  if (structs.length > 0 && members.some(({ _tag }) => _tag === "Declaration")) return false
+  if (structs.length > 0 && members.some((one) => one._tag === "Declaration" && !classOf(one))) return false
   const [first = []] = structs
   if (first.length === 0) return structs.length <= 1
   return structs.every((tags) => tags.length === 1 && tags[0]?.name === first[0]?.name)
@@ -76,7 +102,11 @@ const isPlainUnion = (ast: SchemaAST.Union): boolean => {
 
 /** The fields of a plain struct may have any schema. */
 const isPlain = (ast: AST): boolean => {
-  if (ast.encoding !== undefined || Reflect.get(ast, "encodingChecks") !== undefined) return false
+  if (Reflect.get(ast, "encodingChecks") !== undefined) return false
+  if (ast.encoding !== undefined) {
+    const struct = classOf(ast)?.struct
+    return struct !== undefined && ast.checks === undefined && isPlain(struct)
+  }
   if (ast._tag === "Number" || ast._tag === "String" || ast._tag === "Boolean" || ast._tag === "Arrays") return true
   if (ast.checks !== undefined) return false
   if (ast._tag === "Union") return isPlainUnion(ast)
@@ -109,21 +139,35 @@ interface Compiler {
   readonly known: Map<AST, Parts.Part>
 }
 
-const structOf = ({ propertySignatures }: SchemaAST.Objects, compiler: Compiler, tag?: Parts.Tag): Parts.Part => {
-  // Only this struct goes to Effect, and not the other members of its union.
-  if (!propertySignatures.every(({ type }) => isPlain(type))) return Parts.declining
-  const fields = propertySignatures
-    .filter(({ name }) => name !== tag?.name)
+/** Returns the fields in encoded order. Each begins with `factor` times the hash of its name. */
+const fieldsOf = <P>(ast: AST, factor: number, toPart: (type: AST) => P): ReadonlyArray<Parts.Field<P>> =>
+  propertiesOf(ast)
     .map(({ name, type }) => ({ name: String(name), type, id: hashOf([...encoder.encode(String(name))]) }))
     .toSorted((a, b) => a.id - b.id)
-    .map(({ id, name, type }): Parts.Field => ({
+    .map(({ id, name, type }) => ({
       name,
-      head: Uint8Array.from(varint(8 * id)),
+      head: Uint8Array.from(varint(factor * id)),
       isOptional: SchemaAST.isOptional(type),
-      part: partOf(type, compiler)
+      part: toPart(type)
     }))
-  const ordered = compiler.order === "Schema" ? propertySignatures : [...fields, ...tag === undefined ? [] : [tag]]
-  return Parts.struct(fields, ordered.map(({ name }) => String(name)), tag)
+
+const keysOf = (ast: AST, encoded: ReadonlyArray<{ name: string }>, { order }: Compiler): ReadonlyArray<string> =>
+  (order === "Schema" ? propertiesOf(ast) : encoded).map(({ name }) => String(name))
+
+const withClass = (ast: AST, struct: Parts.Coder): Parts.Coder => {
+  const found = classOf(ast)
+  return found === undefined ? struct : instance(found, struct)
+}
+
+const hasPlainFields = (ast: AST): boolean => propertiesOf(ast).every(({ type }) => isPlain(type))
+
+const structOf = (ast: AST, compiler: Compiler, tag?: Parts.Tag): Parts.Part => {
+  // Only this struct goes to Effect, and not the other members of its union.
+  if (!hasPlainFields(ast)) return Parts.declining
+  const fields = fieldsOf(ast, 8, (type) => partOf(type, compiler)).filter(({ name }) => name !== tag?.name)
+  const keys = keysOf(ast, tag === undefined ? fields : [...fields, tag], compiler)
+  const { read, write } = withClass(ast, Parts.struct(fields, keys, tag))
+  return Parts.sized(Parts.kinds.struct, write, read)
 }
 
 const leaves = { string: Parts.string, number: Parts.number, boolean: Parts.boolean }
@@ -135,7 +179,7 @@ const unionOf = (members: ReadonlyArray<AST>, compiler: Compiler): Parts.Part =>
   for (const member of members) {
     const [tag] = tagsOf(member)
     if (member._tag === "Literal") literals.add(member.literal)
-    else if (member._tag !== "Objects" || tag === undefined) others.push(partOf(member, compiler))
+    else if (tag === undefined) others.push(partOf(member, compiler))
     else variants.push({ tag, hash: hashOfTag(tag), part: structOf(member, compiler, tag) })
   }
   for (const type of literalTypes) {
@@ -144,11 +188,52 @@ const unionOf = (members: ReadonlyArray<AST>, compiler: Compiler): Parts.Part =>
   return variants.length === 0 && others.length <= 1 ? others[0] ?? Parts.declining : Parts.union(variants, others)
 }
 
+/** Returns the item of an `Array` or a `NonEmptyArray`, if it is plain. */
+const itemOf = ({ elements, rest: [item, ...tail] }: SchemaAST.Arrays): AST | undefined =>
+  item !== undefined && tail.length === 0 && elements.every((one) => one === item) && isPlain(item)
+    && !SchemaAST.isOptional(item)
+    ? unwrapped(item)
+    : undefined
+
+const cellOf = (ast: AST, compiler: Compiler): Arrays.RowCoder => {
+  if (ast._tag === "String") return Arrays.repeatedText(partOf(ast, compiler))
+  const item = ast._tag === "Arrays" && ast.elements.length === 0 ? itemOf(ast) : undefined
+  if (item?._tag !== "String") return { ...Arrays.withLength(partOf(ast, compiler), 2), reset: () => {} }
+  const text = cellOf(item, compiler)
+  return { ...Arrays.withLength(Arrays.array(text, checkOf(ast)), 2), reset: text.reset }
+}
+
+const rowsOf = (item: AST, passes: Parts.Check, compiler: Compiler): Parts.Part => {
+  if (!hasPlainFields(item) || propertiesOf(item).length > Arrays.fieldsMax) return Parts.declining
+  const fields = fieldsOf(item, 1, (type) => cellOf(unwrapped(type), compiler))
+  const row = Arrays.row(fields, keysOf(item, fields, compiler))
+  return Arrays.rows({ ...row, ...withClass(item, row) }, passes)
+}
+
+const checkIdsOf = (ast: AST): ReadonlyArray<string> =>
+  flattened(ast.checks).map((check) => findRepresentation(check)?.id ?? "")
+
+const lengthCheck = /^effect\/schema\/is(Min|Max|Between)Length$/
+
 /** Another array sends only the values that contain it to Effect, not all members of its union. */
 const arrayOf = (ast: SchemaAST.Arrays, compiler: Compiler): Parts.Part => {
-  const [item] = ast.rest
-  const isTexts = childrenOf(ast).length === 1 && item?._tag === "String" && isPlain(item)
-  return isTexts ? Parts.texts(partOf(item, compiler), checkOf(ast)) : Parts.declining
+  const item = itemOf(ast)
+  // A union treats a literal at a fixed index as a tag.
+  if (item === undefined || ast.elements[0]?._tag === "Literal") return Parts.declining
+  // Other checks would see unknown fields, and instances that are not yet constructed.
+  if (allWithin(item).some(findStruct) && !checkIdsOf(ast).every((id) => lengthCheck.test(id))) return Parts.declining
+  const check = checkOf(ast)
+  const lengthMin = ast.elements.length
+  const passes: Parts.Check = (items) => (items as ReadonlyArray<unknown>).length >= lengthMin && check(items)
+  if (findStruct(item) !== undefined) return rowsOf(item, passes, compiler)
+  const part = partOf(item, compiler)
+  if (item._tag === "Number") {
+    if (checkIdsOf(item).includes("effect/schema/isInt")) return Arrays.array(Arrays.integer(part), passes)
+    if (lengthMin === 0) return Arrays.numbers(checkOf(item), passes)
+  }
+  if (part.kind === Parts.kinds.null || part.kind === Parts.kinds.undefined) return Parts.declining
+  const hasFixedLength = part.kind === Parts.kinds.boolean || part.kind === Parts.kinds.time
+  return Arrays.array(hasFixedLength ? part : Arrays.withLength(part, 1), passes)
 }
 
 const newPart = (ast: AST, compiler: Compiler): Parts.Part => {
@@ -157,7 +242,7 @@ const newPart = (ast: AST, compiler: Compiler): Parts.Part => {
   if (ast._tag === "Boolean") return Parts.boolean(checkOf(ast))
   if (ast._tag === "Null") return Parts.constant(Parts.kinds.null, null)
   if (ast._tag === "Undefined" || ast._tag === "Void") return Parts.constant(Parts.kinds.undefined, undefined)
-  if (ast._tag === "Objects") return structOf(ast, compiler)
+  if (findStruct(ast) !== undefined) return structOf(ast, compiler)
   if (ast._tag === "Literal" || ast._tag === "Union") return unionOf(membersOf(ast), compiler)
   if (ast._tag === "Arrays") return arrayOf(ast, compiler)
   const parameters = childrenOf(ast).map((child) => partOf(child, compiler))
@@ -170,14 +255,17 @@ const partOf = (ast: AST, compiler: Compiler): Parts.Part => {
   return part
 }
 
+/** If any part is recursive, Effect refuses every value with a cycle, even in an unknown field. */
+const isRecursive = (root: AST): boolean =>
+  allWithin(SchemaBinary.toCodec(Schema.make<Schema.Top>(root)).ast).some(({ _tag }) => _tag === "Suspend")
+
 /** Returns `undefined` if the schema is not plain. SchemaBinary must have accepted it. */
 export const compile = (root: AST): Parts.Part | undefined => {
-  const all = new Set([root])
-  for (const ast of all) for (const child of childrenOf(ast)) all.add(child)
-  if (!isPlain(root) || [...all].some(hasOptions)) return undefined
+  const all = allWithin(root)
+  if (!isPlain(root) || all.some(hasOptions)) return undefined
   // With any check or transformation, Effect's parser builds all objects again.
-  const isRebuilt = [...all].some(({ checks, encoding }) => (checks ?? encoding) !== undefined)
+  const isRebuilt = all.some(({ checks, encoding }) => (checks ?? encoding) !== undefined)
   // Otherwise that depends on the parts that only Effect knows.
-  if (!isRebuilt && ![...all].every(isPlain)) return undefined
+  if (!all.every(isPlain) && (!isRebuilt || isRecursive(root))) return undefined
   return partOf(root, { order: isRebuilt ? "Schema" : "Bytes", known: new Map() })
 }

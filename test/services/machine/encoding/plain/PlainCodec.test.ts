@@ -48,6 +48,52 @@ describe("the codec of plain schemas", () => {
     assert.isUndefined(encodeReply?.({ _tag: "B", n: 1 }))
   })
 
+  it("leaves an array to Effect if a tuple of its union may take it", () => {
+    const schema = Schema.Union([Schema.Array(Schema.String), Schema.Tuple([Schema.Literal("a"), Schema.String])])
+    assert.deepStrictEqual(codec(schema).encode(["a", "b"]), effectCodec(schema).encode(["a", "b"]))
+  })
+
+  it("refuses a cycle in an unknown field if another member is recursive, as Effect does", () => {
+    const schema = Schema.TaggedUnion({ A: { n: Schema.Int }, B: { n: Schema.suspend(() => Schema.Int) } })
+    const value = { _tag: "A" as const, n: 1, self: {} }
+    value.self = value
+    for (const { encode } of [effectCodec(schema), codec(schema)]) assert.throws(() => encode(value), /acyclic/)
+  })
+
+  it("runs a throwing constructor once, and throws Effect's error", () => {
+    let calls = 0
+    class Broken extends Schema.Class<Broken>("Broken")({ n: Schema.Int }) {
+      constructor(fields: { readonly n: number }) {
+        super(fields)
+        calls++
+        throw new Error("broken")
+      }
+    }
+    const bytes = codec(Schema.Array(Schema.Struct(Broken.fields))).encode([{ n: 1 }, { n: 2 }])
+    const [actual, expected] = [codec, effectCodec].map((make) => {
+      try {
+        return make(Schema.Array(Broken)).decode(bytes)
+      } catch (error) {
+        return [String(error), String((error as Error).cause)]
+      }
+    })
+    assert.deepStrictEqual(actual, expected)
+    assert.strictEqual(calls, 2)
+  })
+
+  it("has Effect's bytes for long arrays of wide structs with repeated texts", () => {
+    for (const width of [1, 30, 31]) {
+      const rowOf = <A>(cell: A) => Object.fromEntries(Array.from({ length: width }, (_, i) => [`f${i}`, cell]))
+      const schema = Schema.Array(Schema.Struct(rowOf(Schema.String)))
+      for (const textAt of [() => 0, (i: number) => i % 64, (i: number) => i % 65, (i: number) => i >> 1]) {
+        const value = Array.from({ length: width === 1 ? 400 : 3 }, (_, i) => rowOf(String(textAt(i))))
+        const bytes = effectCodec(schema).encode(value)
+        assert.deepStrictEqual(replyCodec(schema).encodeReply?.(value), width > 30 ? undefined : Reply.success(bytes))
+        assert.deepStrictEqual(codec(schema).decode(bytes), value)
+      }
+    }
+  })
+
   it("lets a check use another codec", () => {
     const inner = codec(Schema.String)
     const text = Schema.String.check(Schema.makeFilter((value) => inner.decode(inner.encode(value)) === value))

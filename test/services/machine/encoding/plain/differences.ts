@@ -34,7 +34,24 @@ const number = (): number => pick([integer(), integer() / 10 ** below(11), below
 const text = (): string =>
   pick(["", "", "\uFEFF", "é", "😀", "\0", "\uFFFD"]) + "x".repeat(pick([0, 1, 3, 8, 60, 120, 2700, 8180]) + below(10))
 
-const strays = [undefined, null, true, 0, -0, 1.5, NaN, Infinity, 1n, "a", "\uD83D", {}, [], new Date(0)]
+const strays = [
+  undefined,
+  null,
+  true,
+  0,
+  -0,
+  1.5,
+  NaN,
+  Infinity,
+  1n,
+  "a",
+  "\uD83D",
+  {},
+  [],
+  new Date(0),
+  Option.none(),
+  new Uint8Array(1)
+]
 
 const valueOf = ({ value }: Case): unknown => below(25) === 0 ? pick(strays) : value()
 
@@ -62,6 +79,8 @@ const leaves: ReadonlyArray<Case> = [
     schema: Schema.Array(Schema.NonEmptyString).check(Schema.isMaxLength(1)),
     value: () => ["a", text()].slice(below(3))
   },
+  { schema: Schema.String, value: () => String(below(pick([3, 3000]))) },
+  literals(true),
   literals("one"),
   literals("a", "é"),
   literals(1, 2.5),
@@ -72,6 +91,9 @@ class Point extends Schema.Class<Point>("Point")({ x: Schema.Finite }) {}
 
 const rareLeaves: ReadonlyArray<Case> = [
   { schema: Point, value: () => new Point({ x: 1 }) },
+  { schema: Point.check(Schema.makeFilter(({ x }) => x > 0)), value: () => new Point({ x: below(2) }) },
+  { schema: Schema.toType(Point), value: () => new Point({ x: 1 }) },
+  { schema: Point.pipe(Schema.encodeKeys({ x: "y" })), value: () => new Point({ x: 1 }) },
   { schema: Schema.BigInt, value: () => 1n },
   { schema: Schema.Unknown, value: text },
   { schema: Schema.suspend(() => Schema.Int), value: integer },
@@ -88,6 +110,23 @@ const rareLeaves: ReadonlyArray<Case> = [
   literals(0, 1)
 ]
 
+/** The arguments of the constructors that have run. */
+const constructed: Array<string> = []
+
+const asClass = (fields: Schema.Struct<Record<string, Any>>, value: () => object): Case => {
+  const Base = Schema.Class<object>(`Class${below(1e6)}`)(fields) as unknown as new(...all: Array<unknown>) => object
+  class Counted extends Base {
+    constructor(...all: Array<unknown>) {
+      super(...all)
+      constructed.push(shown(all[0]))
+    }
+  }
+  return {
+    schema: Counted as unknown as Any,
+    value: () => below(20) === 0 ? value() : Object.setPrototypeOf(value(), Counted.prototype)
+  }
+}
+
 const struct = (depth: number, tag?: string | number | boolean): Case => {
   const fields = Array.from({ length: below(4) + (tag === undefined ? 1 : 0) }, () => {
     const one = generate(depth - 1)
@@ -98,12 +137,23 @@ const struct = (depth: number, tag?: string | number | boolean): Case => {
   if (tag !== undefined) {
     fields.splice(below(3), 0, { name: "_tag", schema: Schema.Literal(tag), value: () => tag, missingEvery: 40 })
   }
+  const whole = Schema.Struct(Object.fromEntries(fields.map(({ name, schema }) => [name, schema])))
+  const value = (): object => {
+    const present = fields.filter(({ missingEvery }) => below(missingEvery) > 0)
+    const own = Object.fromEntries(present.map((field) => [field.name, valueOf(field)]))
+    return below(10) > 0 ? own : pick([{ extra: 1, ...own }, Object.create(own), Object.assign(new Date(0), own)])
+  }
+  return below(5) === 0 ? asClass(whole, value) : { schema: whole, value }
+}
+
+const array = (item: Case): Case => {
+  const schema = Schema.Array(item.schema)
+  const checked = schema.check(pick([Schema.isMaxLength(2), Schema.isUnique()]))
   return {
-    schema: Schema.Struct(Object.fromEntries(fields.map(({ name, schema }) => [name, schema]))),
+    schema: pick<Any>([schema, schema, checked, Schema.NonEmptyArray(item.schema)]),
     value: () => {
-      const present = fields.filter(({ missingEvery }) => below(missingEvery) > 0)
-      const value = Object.fromEntries(present.map((field) => [field.name, valueOf(field)]))
-      return below(10) > 0 ? value : pick([{ extra: 1, ...value }, Object.create(value)])
+      const items = [valueOf(item), item.value()]
+      return Array.from({ length: below(5) }, () => pick(items))
     }
   }
 }
@@ -115,6 +165,9 @@ const option = (inner: Case): Case => ({
 
 const generate = (depth: number): Case => {
   if (below(15) === 0) return option(generate(depth))
+  if (below(6) === 0) {
+    return array(depth > 0 && below(2) === 0 ? struct(depth, pick([undefined, "A"])) : generate(depth))
+  }
   const kind = depth === 0 ? 0 : below(4)
   if (kind === 0) return pick(below(15) === 0 ? rareLeaves : leaves)
   if (kind === 1) return struct(depth)
@@ -142,7 +195,7 @@ const attempt = <A>(run: () => A): A | Error => {
 }
 
 /** Shows the order of keys too. */
-const shown = (value: unknown): string => inspect(value, { depth: null })
+const shown = (value: unknown): string => inspect(value, { depth: null, customInspect: false })
 
 /** Throws at the first difference. Returns the numbers of cases that the plain codec took. */
 export const compare = (seeds: number): Record<"encoded" | "decoded" | "damaged", number> => {
@@ -151,12 +204,19 @@ export const compare = (seeds: number): Record<"encoded" | "decoded" | "damaged"
     state = Math.imul(seed, 0x9e37_79b1)
     const one = generate(1 + seed % 3)
     const general = attempt(() => effectCodec(one.schema))
+    if (general instanceof Error) continue
     const plain = PlainCodec.make(one.schema.ast)
-    if (general instanceof Error || plain === undefined) continue
+    if (plain === undefined) continue
     const decodes = (bytes: Uint8Array): boolean => {
+      constructed.length = 0
       const value = plain.decode(bytes, 0)
-      if (value === declined) return false
-      assert.deepEqual([seed, shown(value)], [seed, shown(attempt(() => general.decode(bytes)))])
+      const calls = constructed.splice(0)
+      if (value === declined) {
+        assert.deepEqual([seed, calls], [seed, []])
+        return false
+      }
+      const expected = attempt(() => general.decode(bytes))
+      assert.deepEqual([seed, shown(value), value, calls], [seed, shown(expected), expected, constructed])
       return true
     }
     for (let i = 0; i < 12; i++) {

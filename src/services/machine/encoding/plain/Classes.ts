@@ -1,0 +1,81 @@
+/**
+ * Writes and reads instances of `Schema.Class` as their structs. Constructors run only after all
+ * bytes are accepted, because Effect would run them again for declined bytes.
+ */
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import * as SchemaTransformation from "effect/SchemaTransformation"
+import { type Check, type Coder, declined } from "./Parts.ts"
+
+export interface Class {
+  readonly struct: SchemaAST.Objects
+  readonly isInstance: Check
+  readonly make: (fields: unknown) => unknown
+}
+
+/** Returns `undefined` unless the only transformation of the schema is the constructor of a class. */
+export const classOf = (ast: SchemaAST.AST): Class | undefined => {
+  const describe = ast.annotations?.["~constructor"]
+  if (ast._tag !== "Declaration" || ast.encoding?.length !== 1 || typeof describe !== "function") return undefined
+  const { isConstructed, link }: { isConstructed?: Check; link?: SchemaAST.Link } = describe(ast.typeParameters)
+  const [{ to, transformation }] = ast.encoding
+  if (isConstructed === undefined || transformation !== link?.transformation) return undefined
+  if (transformation._tag !== "Transformation" || transformation.decode._tag !== "Transform") return undefined
+  if (to._tag !== "Objects" || SchemaAST.isOptional(to) !== SchemaAST.isOptional(ast)) return undefined
+  return { struct: to, isInstance: isConstructed, make: transformation.decode.transform }
+}
+
+/** Holds the place of an instance in a decoded value. */
+class Pending {
+  readonly of: Class
+  readonly fields: object
+
+  constructor(of: Class, fields: object) {
+    this.of = of
+    this.fields = fields
+  }
+}
+
+export const instance = (of: Class, { read, write }: Coder): Coder => ({
+  write: (writer, value) => of.isInstance(value) && write(writer, value),
+  read: (reader, end) => {
+    const fields = read(reader, end)
+    reader.hasInstances = true
+    return fields === declined ? declined : new Pending(of, fields as object)
+  }
+})
+
+/** The keys are in the order of the schema, so constructors run in Effect's order. */
+const built = (value: object): unknown => {
+  if (value instanceof Pending) {
+    if (built(value.fields) === declined) return declined
+    const made = value.of.make(value.fields)
+    return value.of.isInstance(made) ? made : declined
+  }
+  const outer = value as Record<string | number, unknown>
+  const keys = Array.isArray(value) ? undefined : Object.keys(value)
+  const { length } = keys ?? value as ReadonlyArray<unknown>
+  for (let i = 0; i < length; i++) {
+    const key = keys?.[i] ?? i
+    const inner = outer[key]
+    if (typeof inner !== "object" || inner === null) continue
+    const made = built(inner)
+    if (made === declined) return declined
+    if (made !== inner) outer[key] = made
+  }
+  return value
+}
+
+const rethrow = (thrown: unknown): never => {
+  throw thrown
+}
+
+/** Runs the constructors in a decoded value. If one throws, this throws Effect's error for that. */
+export const construct = (value: object): unknown => {
+  try {
+    return built(value)
+  } catch (thrown) {
+    const throwing = SchemaTransformation.transform<unknown, unknown>({ decode: rethrow, encode: rethrow })
+    return Schema.decodeSync(Schema.Unknown.pipe(Schema.decodeTo(Schema.Unknown, throwing)))(thrown)
+  }
+}
