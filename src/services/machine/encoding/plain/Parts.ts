@@ -231,7 +231,13 @@ const readNext = (reader: Reader, { head, isOptional, part }: Field, end: number
 export const objectOf = (keys: ReadonlyArray<string>, values: ReadonlyArray<unknown>): object => {
   const object: Record<string, unknown> = {}
   for (let i = 0; i < keys.length; i++) {
-    if (values[i] !== absent) object[keys[i] as string] = values[i]
+    const key = keys[i] as string
+    const value = values[i]
+    if (value === absent) continue
+    // V8 stores a fixed name faster, and the replies of procedures have these two.
+    if (key === "_tag") object["_tag"] = value
+    else if (key === "value") object["value"] = value
+    else object[key] = value
   }
   return object
 }

@@ -131,7 +131,7 @@ const struct = (depth: number, tag?: string | number | boolean): Case => {
   const fields = Array.from({ length: below(4) + (tag === undefined ? 1 : 0) }, () => {
     const one = generate(depth - 1)
     const schema = pick<Any>([one.schema, one.schema, Schema.optional(one.schema), Schema.optionalKey(one.schema)])
-    const name = below(50) === 0 ? pick(["__proto__", "toString"]) : pick(["a", "add", "id", "größe", "7", "", "z"])
+    const name = below(50) === 0 ? pick(["__proto__", "toString"]) : pick(["a", "value", "id", "größe", "7", "", "z"])
     return { name, schema, value: one.value, missingEvery: schema === one.schema ? 40 : 3 }
   })
   if (tag !== undefined) {
