@@ -99,7 +99,7 @@ export const numbers = (itemPasses: Check, passes: Check): Part => {
   })
 }
 
-/** A coder that refers to earlier rows. No plain schema is recursive, so it serves one array at a time. */
+/** Refers to earlier rows. No plain schema is recursive, so it serves one array at a time. */
 export interface RowCoder extends Coder {
   readonly reset: () => void
 }

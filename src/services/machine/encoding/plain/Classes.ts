@@ -13,7 +13,7 @@ export interface Class {
   readonly make: (fields: unknown) => unknown
 }
 
-/** Returns `undefined` unless the only transformation of the schema is the constructor of a class. */
+/** Returns `undefined` unless the schema's only transformation is the constructor of a class. */
 export const classOf = (ast: SchemaAST.AST): Class | undefined => {
   const describe = ast.annotations?.["~constructor"]
   if (ast._tag !== "Declaration" || ast.encoding?.length !== 1 || typeof describe !== "function") return undefined

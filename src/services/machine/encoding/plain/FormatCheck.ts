@@ -19,17 +19,6 @@ const schemaWith = (count: Schema.Codec<number>): Schema.Codec<unknown, unknown>
       at: Schema.NullOr(Schema.DateTimeUtc),
       due: Schema.NullOr(Schema.Option(Schema.Date))
     }),
-    Schema.Struct({
-      tag: Schema.Literal("c"),
-      rows: Schema.Array(Schema.Struct({ text: Schema.String, texts: Schema.optionalKey(Schema.Array(Schema.String)) }))
-    }),
-    Schema.Struct({
-      tag: Schema.Literal("d"),
-      counts: Schema.NonEmptyArray(count),
-      prices: Schema.Array(Schema.Array(Schema.Number)),
-      flags: Schema.Array(Schema.Boolean),
-      dates: Schema.Array(Schema.Date)
-    }),
     Schema.Array(Schema.String),
     Schema.Number,
     Schema.String,
@@ -47,12 +36,6 @@ const samples: ReadonlyArray<unknown> = [
   { tag: true, side: "left", unknown: 1 },
   { tag: "b", at: DateTime.makeUnsafe(2 ** 41 - 1), due: Option.some(new Date(-1)) },
   { tag: "b", at: null, due: Option.none() },
-  { tag: "c", rows: [{ text: "a", texts: ["a", "b"] }, { text: "a" }, { text: "b", texts: ["b"] }] },
-  ...[64, 65].map((period) => ({
-    tag: "c",
-    rows: [{ text: "", texts: Array.from({ length: 66 }, (_, i) => String(i % period)) }]
-  })),
-  { tag: "d", counts: [1, -300], prices: [[], [-1], [2, -0.5], [2 ** 41, 0.5]], flags: [true], dates: [new Date(1)] },
   ["a", "a", ""],
   7,
   (2 ** 41 - 1) / 10,
@@ -60,6 +43,12 @@ const samples: ReadonlyArray<unknown> = [
   "",
   true,
   null
+]
+
+/** The last two are on either side of the point where Effect stops looking for repeats. */
+const rowSamples = (): ReadonlyArray<unknown> => [
+  [{ text: "a", texts: ["a", "b"] }, { text: "a" }, { text: "b", texts: ["b"] }],
+  ...[64, 65].map((period) => [{ text: "", texts: Array.from({ length: 66 }, (_, i) => String(i % period)) }])
 ]
 
 /** Shows classes and the order of keys, and tells `undefined` from an absent field. */
@@ -80,9 +69,17 @@ export const agreesWith = (reference: Reference): boolean => {
     })
   }
   try {
-    class Item extends Schema.TaggedClass<Item>()("Item", { text: Schema.String, count: Schema.Number }) {}
-    const item = new Item({ text: "a", count: 1 })
+    const row = Schema.Struct({ text: Schema.String, texts: Schema.optionalKey(Schema.Array(Schema.String)) })
+    class Item extends Schema.TaggedClass<Item>()("Item", {
+      counts: Schema.Array(Schema.Int),
+      prices: Schema.Array(Schema.Array(Schema.Number)),
+      flags: Schema.Array(Schema.Boolean),
+      dates: Schema.Array(Schema.Date)
+    }) {}
+    const prices = [[], [-1], [2, -0.5], [2 ** 41, 0.5]]
+    const item = new Item({ counts: [1, -300], prices, flags: [true], dates: [new Date(1)] })
     return [Schema.Number, Schema.Int].every((count) => agrees(schemaWith(count), samples))
+      && agrees(Schema.Array(row), rowSamples())
       && agrees(Schema.Union([Item, Schema.NonEmptyArray(Item)]), [item, [item, item]])
   } catch {
     return false

@@ -62,12 +62,12 @@ describe("the codec of plain schemas", () => {
 
   it("runs a throwing constructor once, and throws Effect's error", () => {
     let calls = 0
+    const fail = (): number => {
+      calls++
+      throw new Error("broken")
+    }
     class Broken extends Schema.Class<Broken>("Broken")({ n: Schema.Int }) {
-      constructor(fields: { readonly n: number }) {
-        super(fields)
-        calls++
-        throw new Error("broken")
-      }
+      readonly derived = fail()
     }
     const bytes = codec(Schema.Array(Schema.Struct(Broken.fields))).encode([{ n: 1 }, { n: 2 }])
     const [actual, expected] = [codec, effectCodec].map((make) => {
