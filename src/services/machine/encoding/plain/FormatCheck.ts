@@ -45,20 +45,42 @@ const samples: ReadonlyArray<unknown> = [
   null
 ]
 
-/** Shows the order of keys, and tells `undefined` from an absent field. */
-const shown = (value: unknown): string => JSON.stringify(value, (_, one) => one === undefined ? "undefined" : one)
+/** The last two are on either side of the point where Effect stops looking for repeats. */
+const rowSamples = (): ReadonlyArray<unknown> => [
+  [{ text: "a", texts: ["a", "b"] }, { text: "a" }, { text: "b", texts: ["b"] }],
+  ...[64, 65].map((period) => [{ text: "", texts: Array.from({ length: 66 }, (_, i) => String(i % period)) }])
+]
+
+/** Shows classes and the order of keys, and tells `undefined` from an absent field. */
+const shown = (value: unknown): string =>
+  JSON.stringify(value, (_, one) => {
+    if (one === undefined) return "undefined"
+    return one instanceof Object && !Array.isArray(one) ? { ...one, class: one.constructor.name } : one
+  })
 
 /** Returns true if both codecs give the same bytes and values, with and without checks. */
 export const agreesWith = (reference: Reference): boolean => {
-  try {
-    return [Schema.Number, Schema.Int].map(schemaWith).every((schema) => {
-      const { decode, encode } = reference(schema)
-      const plain = PlainCodec.make(schema.ast)
-      return plain !== undefined && samples.every((value) => {
-        const bytes = encode(value)
-        return plain.encode(value, 0)?.join() === bytes.join() && shown(plain.decode(bytes, 0)) === shown(decode(bytes))
-      })
+  const agrees = (schema: Schema.Codec<unknown, unknown>, values: ReadonlyArray<unknown>): boolean => {
+    const { decode, encode } = reference(schema)
+    const plain = PlainCodec.make(schema.ast)
+    return plain !== undefined && values.every((value) => {
+      const bytes = encode(value)
+      return plain.encode(value, 0)?.join() === bytes.join() && shown(plain.decode(bytes, 0)) === shown(decode(bytes))
     })
+  }
+  try {
+    const row = Schema.Struct({ text: Schema.String, texts: Schema.optionalKey(Schema.Array(Schema.String)) })
+    class Item extends Schema.TaggedClass<Item>()("Item", {
+      counts: Schema.Array(Schema.Int),
+      prices: Schema.Array(Schema.Array(Schema.Number)),
+      flags: Schema.Array(Schema.Boolean),
+      dates: Schema.Array(Schema.Date)
+    }) {}
+    const prices = [[], [-1], [2, -0.5], [2 ** 41, 0.5]]
+    const item = new Item({ counts: [1, -300], prices, flags: [true], dates: [new Date(1)] })
+    return [Schema.Number, Schema.Int].every((count) => agrees(schemaWith(count), samples))
+      && agrees(Schema.Array(row), rowSamples())
+      && agrees(Schema.Union([Item, Schema.NonEmptyArray(Item)]), [item, [item, item]])
   } catch {
     return false
   }
