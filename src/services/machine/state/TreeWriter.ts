@@ -14,9 +14,9 @@ const fieldsMax = 64
 
 /** A value whose tokens have begun. */
 interface Open {
-  readonly value: object | string
-  readonly length: number
-  readonly isJson: boolean
+  value: object | string
+  length: number
+  isJson: boolean
   keys: ReadonlyArray<string> | undefined
   at: number
 }
@@ -34,13 +34,23 @@ const asJson = (given: unknown, isLenient: boolean): unknown => {
   return isData(value) ? value : JSON.parse(JSON.stringify(value, isLenient ? bigIntAsText : undefined) ?? "null")
 }
 
+const areSame = (a: ReadonlyArray<string>, b: ReadonlyArray<string>): boolean =>
+  a.length === b.length && a.every((key, i) => key === b[i])
+
 class Writer {
   readonly #lists: KeyLists
   readonly #isSorted: boolean
   readonly #isLenient: boolean
   readonly #open: Array<Open> = []
+  /** Has one record for each depth, which all values at that depth use in turn. */
+  readonly #records: Array<Open> = []
   readonly #names = new Map<string, number>()
-  #tokens: Array<Token> = []
+  readonly #orders = new Map<string | undefined, Record<"keys" | "sorted", ReadonlyArray<string>>>()
+  /** The keys of the record that has just begun. */
+  #unsorted: ReadonlyArray<string> | undefined
+  /** All pieces use this array, because growing a new one would allocate three times its size. */
+  readonly #tokens: Array<Token> = []
+  #count = 0
   #bytes: Array<Uint8Array> = []
   #size = 0
 
@@ -50,27 +60,37 @@ class Writer {
     this.#isLenient = isLenient
   }
 
+  #push(token: Token): void {
+    this.#tokens[this.#count++] = token
+  }
+
   #text(text: string): void {
-    this.#tokens.push(text)
+    this.#push(text)
     this.#size += text.length
   }
 
   #coded(code: number, text: string): void {
-    this.#tokens.push(code)
+    this.#push(code)
     this.#text(text)
   }
 
   #name(name: string): void {
     const code = this.#names.get(name)
-    if (code !== undefined) return void this.#tokens.push(code)
+    if (code !== undefined) return this.#push(code)
     this.#names.set(name, Code.FirstFree + this.#names.size)
     this.#coded(Code.Name, name)
   }
 
   #begin(code: number, value: Open["value"], length: number, isJson: boolean, keys?: Open["keys"]): void {
     if (landmark(this.#open)?.value === value) throw containsItself()
-    this.#tokens.push(code)
-    this.#open.push({ value, length, isJson, keys, at: 0 })
+    this.#push(code)
+    const open = this.#records[this.#open.length] ??= { value, length, isJson, keys, at: 0 }
+    open.value = value
+    open.length = length
+    open.isJson = isJson
+    open.keys = keys
+    open.at = 0
+    this.#open.push(open)
   }
 
   #object(value: object, isJson: boolean): void {
@@ -80,9 +100,11 @@ class Writer {
       this.#name(value.type)
     } else if (value instanceof Uint8Array) {
       this.#begin(Code.Bytes, value, value.length, false)
-      this.#tokens.push(value.length)
+      this.#push(value.length)
     } else if (isData(value)) {
-      const keys = this.#lists.take(value)
+      let keys = this.#lists.take(value)
+      if (this.#isSorted && keys.length > fieldsMax) this.#unsorted = keys
+      else if (this.#isSorted) keys = this.#sorted(keys)
       const isBare = !isJson && !this.#isSorted && Object.getPrototypeOf(value) === null
       this.#begin(isBare ? Code.ObjectWithoutPrototype : Code.Object, value, keys.length, isJson, keys)
     } else this.#value(asJson(value, this.#isLenient), true)
@@ -94,9 +116,10 @@ class Writer {
         return value.length > pieceSize ? this.#begin(Code.LongText, value, value.length, false) : this.#text(value)
       case "number":
         if (Object.is(value, -0) && !this.#isSorted) return this.#coded(Code.Number, "-0")
-        return void this.#tokens.push(Code.Number, Number.isFinite(value) ? value : String(value))
+        this.#push(Code.Number)
+        return this.#push(Number.isFinite(value) ? value : String(value))
       case "boolean":
-        return void this.#tokens.push(value)
+        return this.#push(value)
       case "bigint":
         return this.#coded(Code.BigInt, String(value))
       case "symbol": {
@@ -104,9 +127,9 @@ class Writer {
         return key === undefined ? this.#value(undefined, isJson) : this.#coded(Code.Symbol, key)
       }
       case "object":
-        return value === null ? void this.#tokens.push(null) : this.#object(value, isJson)
+        return value === null ? this.#push(null) : this.#object(value, isJson)
       default:
-        return void this.#tokens.push(isJson || this.#isSorted ? null : Code.Undefined)
+        return this.#push(isJson || this.#isSorted ? null : Code.Undefined)
     }
   }
 
@@ -125,43 +148,67 @@ class Writer {
     top.at++
     if (at >= top.length) {
       this.#open.pop()
-      if (!(value instanceof Uint8Array)) this.#tokens.push(Code.End)
+      if (!(value instanceof Uint8Array)) this.#push(Code.End)
     } else if (keys !== undefined) this.#property(top, keys[at] as string)
     else if (Array.isArray(value)) {
       if (isJson) this.#value(asJson(value[at], this.#isLenient), true)
       else if (at in value || this.#isSorted) this.#value(value[at], false)
-      else this.#tokens.push(Code.Hole)
+      else this.#push(Code.Hole)
     } else {
       top.at = at + pieceSize
       if (typeof value === "string") return this.#text(value.slice(at, top.at))
       const part = (value as Uint8Array).subarray(at, top.at)
-      this.#tokens.push(Code.Fill, part.length)
+      this.#push(Code.Fill)
+      this.#push(part.length)
       this.#bytes.push(part)
       this.#size += part.length
     }
   }
 
   #piece(): Uint8Array {
+    this.#tokens.length = this.#count
     const tokens = framed(new TextEncoder().encode(JSON.stringify(this.#tokens)))
     const piece = Bytes.concat([tokens, framed(Bytes.concat(this.#bytes))])
-    this.#tokens = []
+    this.#count = 0
     this.#bytes = []
     this.#size = 0
     this.#names.clear()
+    this.#orders.clear()
     return piece
+  }
+
+  /** Most objects have the keys of a recent one with the same first key. */
+  #sorted(keys: ReadonlyArray<string>): ReadonlyArray<string> {
+    const known = this.#orders.get(keys[0])
+    if (known !== undefined && areSame(known.keys, keys)) return known.sorted
+    const sorted = keys.toSorted()
+    this.#orders.set(keys[0], { keys, sorted })
+    return sorted
+  }
+
+  get #isFull(): boolean {
+    return this.#size + 8 * this.#count >= pieceSize
+  }
+
+  /** Writes until the piece is full, the tree ends, or a record must be sorted in slices. */
+  #fill(): void {
+    const open = this.#open
+    do this.#advance(open[open.length - 1] as Open)
+    while (open.length > 0 && !this.#isFull && this.#unsorted === undefined)
   }
 
   *pieces(tree: unknown): Generator<Uint8Array | SlicedWork.Copying | void, void> {
     const pace = new SlicedWork.Pace()
     this.#value(tree, false)
     for (let top = this.#open.at(-1); top !== undefined; top = this.#open.at(-1)) {
-      if (this.#isSorted && top.at === 0 && top.keys !== undefined) {
-        top.keys = yield* SlicedWork.sorted(top.keys, (a, b) => a < b ? -1 : 1, pace)
+      if (this.#unsorted !== undefined) {
+        top.keys = yield* SlicedWork.sorted(this.#unsorted, (a, b) => a < b ? -1 : 1, pace)
       }
-      this.#advance(top)
-      if (this.#size + 8 * this.#tokens.length >= pieceSize) yield this.#piece()
+      this.#unsorted = undefined
+      this.#fill()
+      if (this.#isFull) yield this.#piece()
     }
-    if (this.#tokens.length > 0) yield this.#piece()
+    if (this.#count > 0) yield this.#piece()
   }
 }
 
