@@ -44,6 +44,11 @@ export interface Run {
   defaults?: number
   /** Grows with each part that is stored without its schema (`ExactState.ts`). */
   unfit: number
+  /**
+   * True once a struct was an instance or had a hidden field, or a key was not at the place of its
+   * hash. A copy may then differ, although the value fits its schema.
+   */
+  isIrregular?: boolean
   /** True once a time needs format 4 (`Times.ts`). */
   hasIrregularTimes?: boolean
   /** Counts the boxes that `PreciseValues.ts` writes. It is absent unless the format is 5. */

@@ -91,24 +91,49 @@ const collections: Readonly<Record<string, Collection>> = {
 
 const textOf = (tree: unknown): string => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), true)).join()
 
+/** Effect orders hashes by their lowest five bits, then by the next five, and so on. */
+const precedes = (a: number, b: number): boolean => {
+  let shift = 0
+  while (shift < 30 && ((a ^ b) >>> shift & 31) === 0) shift += 5
+  return (a >>> shift & 31) < (b >>> shift & 31)
+}
+
 /** Sorts the items whose keys have the same hash, because SchemaBinary loses their order. */
 function* sortCollisions(
   items: Array<unknown>,
-  hashes: ReadonlyArray<number>,
+  collisions: ReadonlyMap<number, number>,
   keyOf: (item: unknown) => unknown,
-  { pace }: Run
+  run: Run
 ): Work {
-  let group: Array<{ readonly item: unknown; readonly text: string }> = []
-  for (const [i, item] of items.entries()) {
-    const isLast = hashes[i] !== hashes[i + 1]
-    if (!isLast || group.length > 0) group.push({ item, text: textOf(keyOf(item)) })
-    if (pace.isDue(group.length > 0 ? 10 : 0.1)) yield
-    if (!isLast || group.length === 0) continue
+  for (const [first, last] of collisions) {
+    const group: Array<{ readonly item: unknown; readonly text: string }> = []
+    for (const item of items.slice(first, last + 1)) {
+      group.push({ item, text: textOf(keyOf(item)) })
+      if (run.pace.isDue(10)) yield
+    }
     group.sort((a, b) => a.text < b.text ? 1 : -1)
-    for (const [back, one] of group.entries()) items[i - back] = one.item
-    group = []
+    for (const [back, { item, text }] of group.entries()) {
+      items[last - back] = item
+      if (text === group[back + 1]?.text) run.isIrregular = true
+    }
   }
   return items
+}
+
+/** Follows the hashes of a collection's keys, in the order of its items. */
+class HashOrder {
+  /** Maps the first place of each repeated hash to its last one. */
+  readonly collisions = new Map<number, number>()
+  #hash = 0
+  #first = 0
+
+  add(hash: number, place: number, run: Run): void {
+    if (place > 0 && hash === this.#hash) return void this.collisions.set(this.#first, place)
+    // `HashMap.modifyHash` can store a key under any hash.
+    if (place > 0 && !precedes(this.#hash, hash)) run.isIrregular = true
+    this.#hash = hash
+    this.#first = place
+  }
 }
 
 const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string, kind: Collection): Convert => {
@@ -121,7 +146,7 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
   return inSlices(function*(value, run) {
     if (!from.is(value)) return expected(type)
     const builder = to.begin()
-    const hashes: Array<number> = []
+    const order = keyOf && new HashOrder()
     let i = 0
     for (const item of value as Iterable<unknown>) {
       let result: unknown
@@ -133,19 +158,19 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
         let part = key === absent ? absent : entry.value(item[1], run)
         if (part instanceof Task) part = yield part
         if (part instanceof Refusal) return part.at(1).at(i)
-        if (part !== absent) result = [key, part]
+        if (part !== absent) result = Object.is(key, item[0]) && Object.is(part, item[1]) ? item : [key, part]
       }
       result ??= convert(item, run)
       if (result instanceof Task) result = yield result
       if (result instanceof Refusal) return result.at(i)
       builder.add(result)
-      if (keyOf !== undefined) hashes.push(Hash.hash(keyOf(item)) | 0)
+      if (keyOf !== undefined) order?.add(Hash.hash(keyOf(item)) | 0, i, run)
       i++
       if (run.pace.isDue()) yield
     }
-    return keyOf === undefined
+    return keyOf === undefined || order === undefined
       ? builder.end()
-      : yield* sortCollisions(builder.end() as Array<unknown>, hashes, keyOf, run)
+      : yield* sortCollisions(builder.end() as Array<unknown>, order.collisions, keyOf, run)
   })
 }
 

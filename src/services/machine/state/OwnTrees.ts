@@ -11,7 +11,7 @@ import type { Properties } from "./Tree.ts"
 type Test = (value: unknown, run: Run) => boolean
 
 /** See the keys in `Structs.ts`. */
-const isOwnKey = ({ name, type }: SchemaAST.PropertySignature): boolean =>
+export const isOwnKey = ({ name, type }: SchemaAST.PropertySignature): boolean =>
   typeof name === "string" && !name.startsWith("\0") && findFieldId(name, type) === findFieldId(name, SchemaAST.unknown)
 
 const struct = ({ indexSignatures, propertySignatures: fields }: SchemaAST.Objects): Test | undefined => {

@@ -24,6 +24,7 @@ import * as DeepJson from "../json/DeepJson.ts"
 import * as WholeState from "../legacy/WholeState.ts"
 import { attempt, type Compiler, complete, lossesMax, Refusal, type Run } from "./Conversion.ts"
 import * as ExactState from "./ExactState.ts"
+import { isPlainSchema } from "./PlainSchemas.ts"
 import * as PreciseValues from "./PreciseValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import { Box, jsonType, KeyLists } from "./Tree.ts"
@@ -69,6 +70,11 @@ export interface StateContent<S> {
   readonly decode: (bytes: Uint8Array) => S
   readonly write: (state: S, form?: Form, observe?: Observer) => Stream.Stream<Uint8Array>
   readonly read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) => Effect.Effect<S, E>
+  /**
+   * Writes the state's copy through `form` as `Unordered`. A restarted server has only what a
+   * snapshot keeps, which must not raise an alarm.
+   */
+  readonly writeSortedCopy: (state: S, form: Form) => Stream.Stream<Uint8Array>
 }
 
 /** Annotates a schema that encodes any state as JSON text. Such a state is its own tree. */
@@ -184,6 +190,12 @@ const warningOnce = (): (run: Run) => Effect.Effect<void> => {
     })
 }
 
+const streamed = (slices: Iterable<unknown>): Stream.Stream<Uint8Array> =>
+  Stream.fromIterable(slices, { chunkSize: 1 }).pipe(
+    Stream.tap(() => Effect.yieldNow),
+    Stream.filter(Predicate.isUint8Array)
+  )
+
 const writeTree = (
   schema: Schema.Constraint,
   state: unknown,
@@ -193,9 +205,7 @@ const writeTree = (
 ): Stream.Stream<Uint8Array> => {
   const report = (failure?: string): Effect.Effect<void> =>
     observe === undefined ? Effect.void : Effect.flatMap(SlicedWork.run(finding(schema, state, run, failure)), observe)
-  return Stream.fromIterable(writing(schema, state, writer, run), { chunkSize: 1 }).pipe(
-    Stream.tap(() => Effect.yieldNow),
-    Stream.filter(Predicate.isUint8Array),
+  return streamed(writing(schema, state, writer, run)).pipe(
     Stream.tapCause((cause) => Cause.hasDies(cause) ? report(Reply.describe(Cause.squash(cause))) : Effect.void),
     Stream.onEnd(Effect.suspend(() => report()))
   )
@@ -240,6 +250,24 @@ const inPieces = (bytes: Uint8Array): ReadonlyArray<Uint8Array> =>
 
 const readInPart = (lost: string): Error => new Error(`it would be read only in part: ${lost}`)
 
+/** Makes the copy only if it may differ, because that takes most of the time and the memory. */
+function* sortedCopy<S>(
+  schema: Schema.Constraint,
+  { read, write }: StateContent<S>,
+  state: S,
+  form: Form
+): SlicedWork.Steps<Stream.Stream<Uint8Array>> {
+  const isExact = form === "Exact" || form === "Lenient"
+  if (isExact && isJsonText(schema)) return write(state, "Unordered")
+  if (isExact && isPlainSchema(schema.ast)) {
+    const run = beginWriting("Unordered")
+    const tree = yield* complete(jsonSorter.of(schema.ast), state, run)
+    const isKept = run.unfit === 0 && run.dropped === 0 && run.isIrregular !== true
+    if (isKept) return streamed(TreeWriter.pieces(tree, run.lists, true, true))
+  }
+  return Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Unordered")))
+}
+
 export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
   const whole = WholeState.make(schema)
   const exact = ExactState.writer(schema.ast)
@@ -258,7 +286,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
   }
   const warnIfInexact = warningOnce()
   const reader = ExactState.reader(schema.ast)
-  return {
+  const content: StateContent<S> = {
     encode: (state, form = "Whole") =>
       form === "Whole"
         ? whole.encode(state)
@@ -293,6 +321,9 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         if (lost !== undefined && run.lost > 0) throw readInPart(lost)
         if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)))
         return state
-      }))
+      })),
+    writeSortedCopy: (state, form) =>
+      Stream.unwrap(Effect.suspend(() => SlicedWork.run(sortedCopy(schema, content, state, form))))
   }
+  return content
 }

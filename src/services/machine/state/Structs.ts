@@ -170,6 +170,7 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
     const keys: Array<string> = []
     const values: Array<unknown> = []
     let isSame = !reorders && (prototype === Object.prototype || prototype === null)
+    if (!isSame) run.isIrregular = true
     const outer = run.field
     const isWatched = keepsPlaces && object !== run.encoded
     if (isWatched && !isSame) noteLoss(run, `${name} turns an instance into a plain object`)
@@ -190,6 +191,7 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
         continue
       }
       const part = i < own.length && !reorders ? object[key] : valueOfField(object, key)
+      if (i >= own.length && part !== absent) run.isIrregular = true
       if (field !== undefined) run.field = key
       let result = property.convert(isOmitted(part) ? absent : Defaults.unmarked(part), run)
       if (result instanceof Task) result = yield result

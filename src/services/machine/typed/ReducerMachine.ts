@@ -1,7 +1,6 @@
 /** Assembles one version of a machine of `make`. */
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
-import * as Stream from "effect/Stream"
 import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
@@ -12,7 +11,6 @@ import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
 import {
   comparedForm,
-  type Form,
   hasIrregularTimes,
   hasPreciseValues,
   isJsonText,
@@ -65,10 +63,6 @@ const initialOf = <S, C, R>(
   }
 })
 
-/** A restarted server has only what a snapshot keeps, which must not raise an alarm. */
-const sortedCopy = <S>({ read, write }: StateContent<S>, state: S, form: Form): Stream.Stream<Uint8Array> =>
-  Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Unordered")))
-
 /** A command's bytes tell an absent field from an `undefined` one, which must raise no alarm. */
 const sortedTimers = <C>(
   timers: Timers<C>,
@@ -99,7 +93,7 @@ const hashingOf = <S, C, R, Q, A>(
     held.results && {
       results: held.results,
       resultLayout: JSON.stringify([describe(schemas.result), usesTime]),
-      capture: Effect.sync(() => sortedCopy(content, held.state, held.form)),
+      capture: Effect.sync(() => content.writeSortedCopy(held.state, held.form)),
       stateLayout: JSON.stringify([
         describe(schemas.state),
         usesTime,
@@ -112,7 +106,7 @@ const hashingOf = <S, C, R, Q, A>(
   captureSorted: Effect.sync(() =>
     ReducerContent.write(
       [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],
-      sortedCopy(content, held.state, held.form)
+      content.writeSortedCopy(held.state, held.form)
     )
   )
 })
