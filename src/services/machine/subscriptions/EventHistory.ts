@@ -60,6 +60,8 @@ export class EventHistory implements Part {
   readonly #waiting = new Set<() => void>()
   /** These functions get each entry that leaves the history. */
   readonly beforeDrop = new Set<(oldest: Emitted) => void>()
+  /** These functions run after each change, possibly within `apply`. */
+  readonly onPublish = new Set<() => void>()
   #all: Array<Emitted> = []
   #bytes = 0
   /** The history is complete after this index. */
@@ -162,6 +164,7 @@ export class EventHistory implements Part {
 
   /** Wakes the subscribers after a change. */
   publish(): void {
+    for (const notify of this.onPublish) notify()
     if (this.#waiting.size === 0) return
     const waiting = [...this.#waiting]
     this.#waiting.clear()

@@ -11,8 +11,10 @@ import { areSame } from "../encoding/SchemaNotes.ts"
 import { type Message, messages, type Request, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { SubscriptionContext } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
+import * as PromptQueries from "../interface/PromptQueries.ts"
 import { EventCursor } from "./EventCursor.ts"
 import type { EventHistory } from "./EventHistory.ts"
+import { type Watch, WatchSweeps } from "./WatchSweeps.ts"
 
 /** The most subscriptions that work in one turn of the event loop. */
 const workingMax = 8
@@ -20,6 +22,7 @@ const workingMax = 8
 interface Parts {
   readonly history: EventHistory
   readonly query: Service["query"]
+  readonly sweeps: WatchSweeps
   readonly inTurn: <A>(work: () => Effect.Effect<A>) => Effect.Effect<A>
 }
 
@@ -44,26 +47,30 @@ const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Mess
 }
 
 const answers = (
-  { history, inTurn, query: own }: Parts,
+  { history, inTurn, query: own, sweeps }: Parts,
   request: Extract<Request, { readonly _tag: "Watch" }>,
   { query = own }: SubscriptionContext
 ): Stream.Stream<Message> => {
   const asked = new Uint8Array(request.query)
-  let position = request.from - 1
-  let sent: Uint8Array | undefined
+  const ask = PromptQueries.of({ query })
+  const watch: Watch = { ask: () => ask(asked, undefined), position: request.from - 1, sent: undefined }
   const look = (): Effect.Effect<Uint8Array> => {
-    position = history.index
+    watch.position = history.index
     return query(asked)
   }
+  const alone = Effect.suspend(() => Effect.andThen(history.passed(watch.position), inTurn(look)))
+  const later = request.isExact || !PromptQueries.isPrompt(query)
+    ? alone
+    : Effect.flatMap(sweeps.changed(watch), (begun) => PromptQueries.isComplete(begun) ? begun : inTurn(() => begun))
   return Stream.fromEffectRepeat(Effect.gen(function*() {
     for (;;) {
-      yield* history.passed(position)
-      const reply = yield* inTurn(look)
+      // The first answer waits for no pause between sweeps.
+      const reply = yield* watch.sent === undefined ? alone : later
       // A decorated query can take so long that it sees a later state.
-      if (request.isExact && history.index !== position) continue
-      if (sent !== undefined && areSame(sent, reply)) continue
-      sent = reply
-      return { _tag: "Answer", reply, index: position } satisfies Message
+      if (request.isExact && history.index !== watch.position) continue
+      if (watch.sent !== undefined && areSame(watch.sent, reply)) continue
+      watch.sent = reply
+      return { _tag: "Answer", reply, index: watch.position } satisfies Message
     }
   }))
 }
@@ -73,7 +80,12 @@ const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
 
 export const make = (history: EventHistory, query: Service["query"]): NonNullable<Service["subscribe"]> => {
   const turns = Semaphore.makeUnsafe(workingMax)
-  const parts: Parts = { history, query, inTurn: (work) => turns.withPermit(Effect.andThen(Effect.yieldNow, work)) }
+  const parts: Parts = {
+    history,
+    query,
+    sweeps: new WatchSweeps(history),
+    inTurn: (work) => turns.withPermit(Effect.andThen(Effect.yieldNow, work))
+  }
   return (bytes, context) =>
     Stream.suspend(() => {
       const request = requestIn(bytes)

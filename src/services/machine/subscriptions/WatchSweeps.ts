@@ -1,0 +1,122 @@
+/**
+ * Asks the queries of all waiting watches in one loop, a *sweep*. Most answers stay the same, and
+ * waking a fiber for each would cost more than its query.
+ */
+import * as Clock from "effect/Clock"
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { monotonicMs } from "../../time/MonotonicClock.ts"
+import { areSame } from "../encoding/SchemaNotes.ts"
+import { isComplete } from "../interface/PromptQueries.ts"
+import type { EventHistory } from "./EventHistory.ts"
+
+/** A slice ends at the first of these limits. */
+const sliceMax = { asked: 256, woken: 8, ms: 2 } as const
+
+/** No pause follows a sweep of so many watches. */
+const unpacedMax = 16
+const pauseMsPerWatch = 0.2
+const pausePerWork = 30
+const pauseMsMax = 100
+
+/** Work takes no time on a simulated clock, so no test has to move its clock for an answer. */
+const pauseMsAfter = (asked: number, workMs: number): number =>
+  Math.floor(Math.min((asked - unpacedMax) * pauseMsPerWatch, pausePerWork * workMs, pauseMsMax))
+
+/** See `PromptQuery`. */
+type Begun = Effect.Effect<Uint8Array>
+
+export interface Watch {
+  readonly ask: () => Begun
+  /** The index at which the query was last asked. */
+  position: LogIndex
+  sent: Uint8Array | undefined
+}
+
+interface Waiting {
+  readonly watch: Watch
+  readonly context: Context.Context<never>
+  readonly wake: (begun: Begun) => void
+}
+
+/** Returns `undefined` if the answer is the one that was sent. */
+const findChange = ({ ask, sent }: Watch): Begun | undefined => {
+  try {
+    const begun = ask()
+    return sent && isComplete(begun) && Exit.isSuccess(begun) && areSame(sent, begun.value) ? undefined : begun
+  } catch (defect) {
+    return Exit.die(defect)
+  }
+}
+
+export class WatchSweeps {
+  readonly #history: EventHistory
+  readonly #waiting = new Set<Waiting>()
+  #isDue = false
+  #isRunning = false
+
+  constructor(history: EventHistory) {
+    this.#history = history
+    history.onPublish.add(() => this.#request())
+  }
+
+  /** Waits until the query has another answer, has failed, or needs a fiber. */
+  changed(watch: Watch): Effect.Effect<Begun> {
+    return Effect.withFiber(({ context }) =>
+      Effect.callback((resume) => {
+        const waiting: Waiting = { watch, context, wake: (begun) => resume(Effect.succeed(begun)) }
+        this.#waiting.add(waiting)
+        if (this.#history.index > watch.position) this.#request()
+        return Effect.sync(() => void this.#waiting.delete(waiting))
+      })
+    )
+  }
+
+  #request(): void {
+    this.#isDue = true
+    const first = this.#isRunning ? undefined : this.#waiting.values().next().value
+    if (first === undefined) return
+    this.#isRunning = true
+    Effect.runForkWith(first.context)(this.#run)
+  }
+
+  readonly #run: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    const clock = yield* Clock.Clock
+    while (this.#isDue) {
+      // No query may run within `apply`.
+      yield* Effect.yieldNow
+      this.#isDue = false
+      const left = [...this.#waiting].filter(({ watch }) => watch.position < this.#history.index).toReversed()
+      const asked = left.length
+      let workMs = this.#slice(left, clock)
+      while (left.length > 0) {
+        yield* Effect.yieldNow
+        workMs += this.#slice(left, clock)
+      }
+      const pauseMs = pauseMsAfter(asked, workMs)
+      if (pauseMs > 0) yield* Effect.sleep(pauseMs)
+    }
+    this.#isRunning = false
+  })
+
+  /** Takes watches from the end of `left`. Returns the milliseconds that their queries took. */
+  #slice(left: Array<Waiting>, clock: Clock.Clock): number {
+    const startMs = monotonicMs(clock)
+    const changes: Array<readonly [Waiting, Begun]> = []
+    let workMs = 0
+    for (let i = 0; i < sliceMax.asked && changes.length < sliceMax.woken && workMs < sliceMax.ms; i++) {
+      const waiting = left.pop()
+      if (waiting === undefined) break
+      if (!this.#waiting.has(waiting)) continue
+      waiting.watch.position = this.#history.index
+      const begun = findChange(waiting.watch)
+      if (begun !== undefined) changes.push([waiting, begun])
+      workMs = monotonicMs(clock) - startMs
+    }
+    // A subscriber may move a simulated clock, so it runs after the measurement.
+    for (const [waiting, begun] of changes) if (this.#waiting.delete(waiting)) waiting.wake(begun)
+    return workMs
+  }
+}
