@@ -13,8 +13,8 @@ const lazy = <T>(schema: Schema.Codec<T, unknown>): Codec<T> => {
 }
 
 /**
- * Has the bytes of `Schema.Int` for every index. With any check in a message, Effect's parser would
- * visit and copy all of its events.
+ * Has the bytes of `Schema.Int` only up to 48 bits, the size of an index. With any check in a
+ * message, Effect's parser would visit and copy all of its events.
  */
 const Index = Schema.Number
 

@@ -4,9 +4,16 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { requests } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
+import {
+  emitted as storedEvents,
+  messages,
+  positions,
+  requests
+} from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
 import { EventCursor } from "../../../../src/services/machine/subscriptions/EventCursor.ts"
 import { EventHistory } from "../../../../src/services/machine/subscriptions/EventHistory.ts"
+import * as TypedSubscriptions from "../../../../src/services/machine/subscriptions/TypedSubscriptions.ts"
 import { finish } from "../../../../src/services/scheduling/SlicedWork.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
@@ -130,6 +137,33 @@ describe.each([undefined, "sum"])("subscriptions to a machine with the name %s",
       })
       assert.deepStrictEqual(roles, ["read", "admin"])
     }).pipe(Effect.scoped, inCluster(hiding)))
+})
+
+describe("the events of a message", () => {
+  it.effect("arrive as one chunk, up to the first unreadable entry", () =>
+    Effect.gen(function*() {
+      const event = StateMachine.codec(Schema.String)
+      const all = [1, 2, 3, 4].map((index) => ({
+        index,
+        events: [index === 3 ? Uint8Array.of(255) : event.encode("a")]
+      }))
+      const { events } = TypedSubscriptions.make({
+        read: () => Effect.succeed(Reply.success(positions.encode(4))),
+        subscribe: () => Stream.succeed(messages.encode({ _tag: "Events", all })),
+        encodeQuery: event.encode,
+        answer: event,
+        event
+      })
+      const pull = yield* Stream.toPull(events({ after: 0 }))
+      assert.deepStrictEqual((yield* pull).map(({ index }) => index), [1, 2])
+      assert.deepInclude(yield* Effect.flip(pull), { reason: "Unreadable" })
+    }))
+
+  it("have the released bytes for indices of every size", () => {
+    const released = Schema.Array(Schema.Struct({ index: Schema.Int, events: Schema.Array(Schema.Uint8Array) }))
+    const all = Array.from({ length: 49 }, (_, bits) => ({ index: 2 ** bits - 1, events: [Uint8Array.of(1)] }))
+    assert.deepStrictEqual(storedEvents.encode(all), StateMachine.codec(released).encode(all))
+  })
 })
 
 describe("a history of events", () => {

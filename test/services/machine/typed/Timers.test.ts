@@ -162,3 +162,11 @@ describe("timers", () => {
     assert.isAbove(totals.done, 50)
   })
 })
+
+it("a snapshot has the released bytes for timers at any time", () => {
+  const timers = new Timers(StateMachine.codec(Schema.Int), layoutOf(Schema.Int))
+  const all = [0, 1.8e12, 2 ** 50, 1e300].map((atMs) => ({ name: String(atMs), atMs, command: Uint8Array.of(1) }))
+  finish(timers.replace(0, all))
+  const released = Schema.Array(Schema.Struct({ name: Schema.String, atMs: Schema.Finite, command: Schema.Uint8Array }))
+  assert.deepStrictEqual([...timers.capture()][1], StateMachine.codec(released).encode(all))
+})
