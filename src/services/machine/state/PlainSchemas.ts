@@ -1,6 +1,6 @@
 /**
  * Recognizes the schemas that read a value back as it was written, if it fits them and is regular
- * (`Run.isIrregular`). No transformation or constructor runs, and a tree fits one member of a union.
+ * (`Run.isIrregular`). No transformation or constructor runs, and no union is ambiguous.
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { allParts } from "../encoding/SchemaLayout.ts"

@@ -7,6 +7,7 @@ import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { LinkedSet } from "../../../support/LinkedMap.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import { isComplete } from "../interface/PromptQueries.ts"
@@ -53,7 +54,7 @@ const findChange = ({ ask, sent }: Watch): Begun | undefined => {
 
 export class WatchSweeps {
   readonly #history: EventHistory
-  readonly #waiting = new Set<Waiting>()
+  readonly #waiting = new LinkedSet<Waiting>()
   #isDue = false
   #isRunning = false
 
@@ -76,7 +77,7 @@ export class WatchSweeps {
 
   #request(): void {
     this.#isDue = true
-    const first = this.#isRunning ? undefined : this.#waiting.values().next().value
+    const first = this.#isRunning ? undefined : this.#waiting.first
     if (first === undefined) return
     this.#isRunning = true
     Effect.runForkWith(first.context)(this.#run)

@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Hash from "effect/Hash"
+import * as Equal from "effect/Equal"
 import * as HashMap from "effect/HashMap"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -41,6 +41,6 @@ describe("the checksum of a state", () => {
   it.effect("is that of its copy if the copies of its keys are equal", () =>
     isAsCopy(
       Schema.HashMap(Schema.Struct({ id: Schema.Int }), Schema.Int),
-      HashMap.make([{ id: 1, [Hash.symbol]: () => 1 }, 1], [{ id: 1, [Hash.symbol]: () => 2 }, 2])
+      HashMap.make([Equal.byReference({ id: 1 }), 1], [Equal.byReference({ id: 1 }), 2])
     ))
 })
