@@ -66,7 +66,7 @@ const repliesOf = (procedure: Procedure): ReadonlyArray<Schema.Codec<AnyReply, u
   const value = successSchema.ast._tag === "Literal" ? Schema.Union([successSchema]) : successSchema
   const success = Schema.TaggedStruct(_tag, { value })
   if (errorSchema.ast._tag === "Never") return [success]
-  // With the class of an error in the schema, every failure would lose the plain codec.
+  // The encoded form lets a reply be decoded without making an error and its stack trace.
   const error = Schema.Union([Schema.toEncoded(errorSchema)])
   return [success, Schema.TaggedStruct(failedTag(procedure), { error })]
 }

@@ -40,6 +40,7 @@ const samples: ReadonlyArray<unknown> = [
   7,
   (2 ** 41 - 1) / 10,
   2 ** 41 / 10,
+  2 ** 48,
   "",
   true,
   null

@@ -123,14 +123,16 @@ const writeFraction = (writer: Writer, value: number): number => {
   return forms.decimal
 }
 
-/** Declines integers beyond 48 bits, whose bytes differ between `Int` and `Number`. */
-export const number = (passes: Check): Part => {
+/** An integer beyond 48 bits is a float in a bare `Number`. Checks may give it other bytes. */
+export const number = (passes: Check, isBare = false): Part => {
+  const isLarge = (value: number): boolean => isBare && Number.isInteger(value) && Math.abs(value) >= 2 ** 48
   const integer = (value: number): unknown => Number.isInteger(value) && passes(value) ? value : declined
   const fraction = (value: number): unknown => isFraction(value) && passes(value) ? value : declined
+  const float = (value: number): unknown => isLarge(value) ? value : fraction(value)
   const decimal = (digits: number, places: number): unknown => fraction(digits / powerOfTen(places))
   const writeField: Part["writeField"] = (writer, value) => {
     if (typeof value !== "number" || !passes(value)) return declined
-    if (isFraction(value)) return writeFraction(writer, value)
+    if (isFraction(value) || isLarge(value)) return writeFraction(writer, value)
     if (Number.isNaN(value) || Math.abs(value) >= 2 ** 48 || Object.is(value, -0)) return declined
     writer.signed(value)
     return forms.integer
@@ -139,7 +141,7 @@ export const number = (passes: Check): Part => {
     kind: kinds.number,
     write: (writer, value) => writeField(writer, value) !== declined,
     read: (reader, end) => {
-      if (end - reader.at === 8) return fraction(reader.float())
+      if (end - reader.at === 8) return float(reader.float())
       const digits = reader.signed()
       return reader.at === end ? integer(digits) : decimal(digits, reader.byte())
     },
@@ -147,7 +149,7 @@ export const number = (passes: Check): Part => {
     readField: (reader, form) => {
       if (form === forms.integer) return integer(reader.signed())
       if (form === forms.decimal) return decimal(reader.signed(), reader.byte())
-      return form === forms.float ? fraction(reader.float()) : declined
+      return form === forms.float ? float(reader.float()) : declined
     }
   }
 }

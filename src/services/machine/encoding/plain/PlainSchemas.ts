@@ -33,6 +33,7 @@ const hashOfTag = ({ literal, name }: Parts.Tag): number => {
 
 const declarations = new Map<string | undefined, (...parameters: ReadonlyArray<Parts.Part>) => Parts.Part>([
   ["effect/schema/Date", () => Parts.date],
+  ["effect/schema/Uint8Array", () => Parts.declining],
   ["effect/schema/DateTimeUtc", () => Parts.dateTimeUtc],
   ["effect/schema/Option", Parts.option]
 ])
@@ -237,7 +238,7 @@ const arrayOf = (ast: SchemaAST.Arrays, compiler: Compiler): Parts.Part => {
 }
 
 const newPart = (ast: AST, compiler: Compiler): Parts.Part => {
-  if (ast._tag === "Number") return Parts.number(checkOf(ast))
+  if (ast._tag === "Number") return Parts.number(checkOf(ast), ast.checks === undefined)
   if (ast._tag === "String") return Parts.string(checkOf(ast))
   if (ast._tag === "Boolean") return Parts.boolean(checkOf(ast))
   if (ast._tag === "Null") return Parts.constant(Parts.kinds.null, null)

@@ -1,5 +1,6 @@
 import { assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Schema from "effect/Schema"
+import { WireMessage } from "../../../../../src/layers/wire/MessageCodec.ts"
 import { agreesWith } from "../../../../../src/services/machine/encoding/plain/FormatCheck.ts"
 import * as Reply from "../../../../../src/services/machine/encoding/Reply.ts"
 import { type Codec, codec, effectCodec, replyCodec } from "../../../../../src/services/machine/encoding/ValueCodec.ts"
@@ -92,6 +93,12 @@ describe("the codec of plain schemas", () => {
         assert.deepStrictEqual(codec(schema).decode(bytes), value)
       }
     }
+  })
+
+  it("takes the large numbers with which followers ask for a read index", () => {
+    const message = { _tag: "RequestReadIndex", term: 1, ask: 2 ** 50 + 1 } as const
+    const bytes = replyCodec(WireMessage).encodeReply?.(message)?.slice(1)
+    assert.deepStrictEqual(bytes, effectCodec(WireMessage).encode(message))
   })
 
   it("lets a check use another codec", () => {

@@ -95,6 +95,7 @@ const rareLeaves: ReadonlyArray<Case> = [
   { schema: Schema.toType(Point), value: () => new Point({ x: 1 }) },
   { schema: Point.pipe(Schema.encodeKeys({ x: "y" })), value: () => new Point({ x: 1 }) },
   { schema: Schema.BigInt, value: () => 1n },
+  { schema: Schema.Uint8Array, value: () => Uint8Array.of(1) },
   { schema: Schema.Unknown, value: text },
   { schema: Schema.suspend(() => Schema.Int), value: integer },
   { schema: Schema.tagDefaultOmit("A"), value: () => "A" },
