@@ -15,7 +15,7 @@ import { UnfitState } from "./UnfitState.ts"
 import { VersionStatus } from "./VersionStatus.ts"
 
 /** The version of this package. A test compares it with package.json. */
-export const version = "0.5.0"
+export const version = "0.6.0"
 
 /**
  * Returns the base URL of a server, such as `http://127.0.0.1:7101`, or `undefined` if it isn't
