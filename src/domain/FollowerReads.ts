@@ -56,14 +56,14 @@ export const askAgain = (state: NodeState, leaderId: NodeId, turn: Turn.Turn): N
   return isOverdue ? ask(state, leaderId, turn) : state
 }
 
-/** Handles another server's request. Only a leader can give it a read index. */
+/** Handles another server's request. Only the leader of its term can give it a read index. */
 export const onRequestReadIndex = (
   state: NodeState,
   from: NodeId,
   message: RequestReadIndex,
   turn: Turn.Turn
 ): NodeState => {
-  if (isLeader(state)) return ReadIndex.onAsk(state, { from, ask: message.ask }, turn)
+  if (isLeader(state) && message.term === state.term) return ReadIndex.onAsk(state, { from, ask: message.ask }, turn)
   Turn.send(turn, from, {
     _tag: "RequestReadIndexResponse",
     term: state.term,

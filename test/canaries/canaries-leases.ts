@@ -39,7 +39,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R2",
     bug: "a leader answers a follower's read request without a heartbeat round",
     file: "src/domain/FollowerReads.ts",
-    find: "if (isLeader(state)) return ReadIndex.onAsk(state, { from, ask: message.ask }, turn)",
+    find:
+      "if (isLeader(state) && message.term === state.term) return ReadIndex.onAsk(state, { from, ask: message.ask }, turn)",
     replace: `if (isLeader(state)) {
     Turn.send(turn, from, {
       _tag: "RequestReadIndexResponse",
@@ -62,6 +63,17 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/domain/FollowerReads.test.ts"],
     property: /a learner's is answered by a round/
+  },
+  {
+    id: "F1r",
+    rule: "R1",
+    bug: "a leader answers a follower's read request with its commit index before its no-op is committed",
+    file: "src/domain/ReadIndex.ts",
+    find: "requestIds: [], readIndex: chooseReadIndex(state)",
+    replace: "requestIds: [], readIndex: state.commitIndex",
+    caughtBy: "tests",
+    tests: ["test/domain/FollowerReads.test.ts"],
+    property: /it answers with the no-op's index/
   },
   {
     id: "F1d",

@@ -4,6 +4,8 @@ import { isEmptyWrite } from "../../src/domain/Command.ts"
 import { type Event, ticked } from "../../src/domain/Event.ts"
 import type { RequestReadIndex } from "../../src/domain/Message.ts"
 import type { NodeState } from "../../src/domain/NodeState.ts"
+import { withProgress } from "../../src/domain/Pipeline.ts"
+import { initial } from "../../src/domain/Progress.ts"
 import { add, ask } from "./Changes.ts"
 import { after, answersTo, entriesOf, node, type Outcome, received, stepped } from "./Given.ts"
 import { type Packet, PureCluster, type Reply } from "./PureCluster.ts"
@@ -295,6 +297,13 @@ describe("the leader's side of a question", () => {
     assert.deepEqual([cluster.replies.get(read), cluster.state("n3").commitIndex], [served(2), 2])
   })
 
+  it("rule L11: needs a round if the asker has forgotten entries", () => {
+    const state = leading().leaderState("n1")
+    const forgetful = withProgress(state, "n3", { ...initial(1, 0), doubt: { _tag: "Proved" } })
+    const answers = answersTo(stepped(forgetful, received("n3", question(7)), 1000), "n3")
+    assert.deepEqual(answers.map(({ _tag }) => _tag), ["AppendEntries"])
+  })
+
   it("rule R2: a learner's is answered by a round that was sent after it came, not by an earlier one", () => {
     const cluster = leading(["n1", "n2"], ["n3"])
     cluster.timeout("n1")
@@ -342,6 +351,7 @@ describe("the leader's side of a question", () => {
     cluster.settle(({ message }) => message._tag !== "AppendEntriesResponse")
     assert.strictEqual(cluster.state("n1").commitIndex, 0)
     const id = cluster.read("n3", "Leader")
+    cluster.settle((packet) => isQuestion(packet) || isAnswer(packet))
     cluster.settle()
     assert.deepEqual(cluster.replies.get(id), served(4))
   })
@@ -378,6 +388,7 @@ describe("the leader's side of a question", () => {
     assert.strictEqual(cluster.elect("n1").term, 3)
     cluster.heal()
     cluster.step("n1", received("n3", question(askOf(cluster))))
+    assert.deepInclude(cluster.packets.find(isAnswer)?.message, { readIndex: undefined })
     cluster.settle()
     assert.strictEqual(cluster.replies.get(id)?._tag, "Refused")
   })

@@ -23,12 +23,29 @@ export const OwnServer = Context.Reference<OwnServer | undefined>("titan/client/
   defaultValue: () => undefined
 })
 
-/** Returns the route that begins at the own server while that is current, and then seeks the leader. */
-export const ownFirst = ({ isCurrent, url: own }: OwnServer, leader: Route): Route => ({
-  ...leader,
-  next: (tried) => !tried.has(own) && isCurrent() ? own : leader.next(tried),
-  onAnswer: (url) => {
-    // The own server answers without leading.
-    if (url !== own) leader.onAnswer(url)
+/** After a failure, the own server is avoided so long, because each attempt may delay its reads. */
+const avoidedMs = 5000
+
+interface NearbyRoute extends Route {
+  /** Returns false if the own server should only name the leader. */
+  readonly isOwnUsable: () => boolean
+}
+
+/** Returns the route that begins at the own server if it is usable, and then seeks the leader. */
+export const ownFirst = ({ isCurrent, url: own }: OwnServer, leader: Route, now: () => number): NearbyRoute => {
+  let avoidedUntilMs = -Infinity
+  const isOwnUsable = (): boolean => isCurrent() && now() >= avoidedUntilMs
+  return {
+    isOwnUsable,
+    isAnyServer: false,
+    next: (tried) => !tried.has(own) && isOwnUsable() ? own : leader.next(tried),
+    onAnswer: (url) => {
+      // The own server answers without leading.
+      if (url !== own) leader.onAnswer(url)
+    },
+    onFailure: (url, failure) => {
+      if (url === own && isOwnUsable()) avoidedUntilMs = now() + avoidedMs
+      leader.onFailure(url, failure)
+    }
   }
-})
+}

@@ -1,4 +1,4 @@
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -10,6 +10,7 @@ import * as Protocol from "../../../src/features/KeyValueProtocol.ts"
 import * as ClientHttp from "../../../src/layers/client-protocol/ClientHttp.ts"
 import { requestBytesMax } from "../../../src/layers/client-protocol/ClientRpc.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
+import { anywhere } from "../../../src/services/client/NearbyReads.ts"
 import { RaftClient, Unreachable } from "../../../src/services/RaftClient.ts"
 import { ChangeRefused, NotLeader, OutcomeUnknown, RaftNode } from "../../../src/services/RaftNode.ts"
 import { report } from "../../../src/services/status/ServerStatus.ts"
@@ -41,6 +42,19 @@ describe("a client in the process of a node", () => {
       assert.strictEqual((yield* put(client))._tag, "Written")
       assert.deepStrictEqual([node.sequenced.length, node.sequenced[0]?.sequence], [1, 1])
       assert.strictEqual((yield* Protocol.wire.on(client).read({ _tag: "Get", key: "k" }))._tag, "Found")
+    }))
+
+  it.live("lets a node that is current answer the queries of a `Machine` without leading", () =>
+    Effect.gen(function*() {
+      const { service } = FakeNode.make()
+      const readAll = vi.fn(service.readAll)
+      const client = yield* built(
+        RaftClientHttp.layerEmbedded({ url: nowhere, urlOf: () => undefined }).pipe(
+          Layer.provide(Layer.succeed(RaftNode, { ...service, readAll, isCurrent: () => true }))
+        )
+      )
+      yield* client.read(Uint8Array.of(1), anywhere)
+      assert.deepStrictEqual(readAll.mock.calls.map(([, options]) => options?.consistency), ["follower"])
     }))
 
   it.live("follows the node's hint to the leader, over the network, and comes back when the node leads", () =>

@@ -61,6 +61,19 @@ describe("a machine's client in a follower", () => {
       assert.deepStrictEqual(asked, ["other linearizable"])
     }))
 
+  test("avoids the follower for a while if it gets no read index", ({ asked, cluster: { network }, seat }) =>
+    Effect.gen(function*() {
+      const { send } = network
+      const loss = vi.spyOn(network, "send").mockImplementation((from, to, message) =>
+        message._tag === "RequestReadIndex" ? Effect.void : send(from, to, message)
+      )
+      yield* seat.Hold({ name: "ada" })
+      yield* Effect.replicateEffect(Effect.delay(seat.Holder(), 100), 2)
+      loss.mockRestore()
+      yield* Effect.ignore(Effect.delay(seat.Holder(), 5000))
+      assert.deepStrictEqual(asked, ["own follower", "other linearizable", "other linearizable", "own follower"])
+    }))
+
   test("sees a write of which the follower has not heard", ({ asked, cluster, own, seat }) =>
     Effect.gen(function*() {
       yield* cluster.isolate(own)
