@@ -14,7 +14,7 @@ import type { Service } from "../interface/Machine.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import { EventCursor } from "./EventCursor.ts"
 import type { EventHistory } from "./EventHistory.ts"
-import { type Watch, WatchSweeps } from "./WatchSweeps.ts"
+import * as WatchSweeps from "./WatchSweeps.ts"
 
 /** The most subscriptions that work in one turn of the event loop. */
 const workingMax = 8
@@ -22,7 +22,7 @@ const workingMax = 8
 interface Parts {
   readonly history: EventHistory
   readonly query: Service["query"]
-  readonly sweeps: WatchSweeps
+  readonly changed: WatchSweeps.Changed
   readonly inTurn: <A>(work: () => Effect.Effect<A>) => Effect.Effect<A>
 }
 
@@ -47,13 +47,13 @@ const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Mess
 }
 
 const answers = (
-  { history, inTurn, query: own, sweeps }: Parts,
+  { changed, history, inTurn, query: own }: Parts,
   request: Extract<Request, { readonly _tag: "Watch" }>,
   { query = own }: SubscriptionContext
 ): Stream.Stream<Message> => {
   const asked = new Uint8Array(request.query)
   const ask = PromptQueries.of({ query })
-  const watch: Watch = { ask: () => ask(asked, undefined), position: request.from - 1, sent: undefined }
+  const watch: WatchSweeps.Watch = { ask: () => ask(asked, undefined), position: request.from - 1, sent: undefined }
   const look = (): Effect.Effect<Uint8Array> => {
     watch.position = history.index
     return query(asked)
@@ -61,7 +61,7 @@ const answers = (
   const alone = Effect.suspend(() => Effect.andThen(history.passed(watch.position), inTurn(look)))
   const later = request.isExact || !PromptQueries.isPrompt(query)
     ? alone
-    : Effect.flatMap(sweeps.changed(watch), (begun) => PromptQueries.isComplete(begun) ? begun : inTurn(() => begun))
+    : Effect.flatMap(changed(watch), (begun) => PromptQueries.isComplete(begun) ? begun : inTurn(() => begun))
   return Stream.fromEffectRepeat(Effect.gen(function*() {
     for (;;) {
       // The first answer waits for no pause between sweeps.
@@ -83,7 +83,7 @@ export const make = (history: EventHistory, query: Service["query"]): NonNullabl
   const parts: Parts = {
     history,
     query,
-    sweeps: new WatchSweeps(history),
+    changed: WatchSweeps.make(history),
     inTurn: (work) => turns.withPermit(Effect.andThen(Effect.yieldNow, work))
   }
   return (bytes, context) =>

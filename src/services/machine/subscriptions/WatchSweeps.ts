@@ -6,9 +6,11 @@ import * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Scheduler from "effect/Scheduler"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { LinkedSet } from "../../../support/LinkedMap.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
+import { unwatched } from "../../time/WatchedClock.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import { isComplete } from "../interface/PromptQueries.ts"
 import type { EventHistory } from "./EventHistory.ts"
@@ -52,7 +54,7 @@ const findChange = ({ ask, sent }: Watch): Begun | undefined => {
   }
 }
 
-export class WatchSweeps {
+class Sweeps {
   readonly #history: EventHistory
   readonly #waiting = new LinkedSet<Waiting>()
   #isDue = false
@@ -60,27 +62,28 @@ export class WatchSweeps {
 
   constructor(history: EventHistory) {
     this.#history = history
-    history.onPublish.add(() => this.#request())
   }
 
-  /** Waits until the query has another answer, has failed, or needs a fiber. */
   changed(watch: Watch): Effect.Effect<Begun> {
     return Effect.withFiber(({ context }) =>
       Effect.callback((resume) => {
         const waiting: Waiting = { watch, context, wake: (begun) => resume(Effect.succeed(begun)) }
         this.#waiting.add(waiting)
+        this.#history.onPublish.add(this.#request)
         if (this.#history.index > watch.position) this.#request()
         return Effect.sync(() => void this.#waiting.delete(waiting))
       })
     )
   }
 
-  #request(): void {
+  readonly #request = (): void => {
     this.#isDue = true
-    const first = this.#isRunning ? undefined : this.#waiting.first
-    if (first === undefined) return
+    if (this.#isRunning) return
+    const { first } = this.#waiting
+    if (first === undefined) return void this.#history.onPublish.delete(this.#request)
     this.#isRunning = true
-    Effect.runForkWith(first.context)(this.#run)
+    // The subscriber may be a workflow, which would take a pause for its own timer.
+    Effect.runForkWith(first.context)(unwatched(this.#run))
   }
 
   readonly #run: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
@@ -120,4 +123,18 @@ export class WatchSweeps {
     for (const [waiting, begun] of changes) if (this.#waiting.delete(waiting)) waiting.wake(begun)
     return workMs
   }
+}
+
+/** Waits until the query has another answer, has failed, or needs a fiber. */
+export type Changed = (watch: Watch) => Effect.Effect<Begun>
+
+/** Each scheduler has its own sweeps, because a test can pause the process of one subscriber. */
+export const make = (history: EventHistory): Changed => {
+  const all = new WeakMap<Scheduler.Scheduler, Sweeps>()
+  return (watch) =>
+    Effect.flatMap(Scheduler.Scheduler, (scheduler) => {
+      const sweeps = all.get(scheduler) ?? new Sweeps(history)
+      all.set(scheduler, sweeps)
+      return sweeps.changed(watch)
+    })
 }

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Scheduler from "effect/Scheduler"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
@@ -62,6 +63,22 @@ describe.each([undefined, "sum"])("subscriptions to a machine with the name %s",
       assert.deepStrictEqual(answers, [10, 11, 13])
       assert.deepStrictEqual(emitted.map(({ events }) => events), [[""], ["x"], ["xx"]])
       assert.deepStrictEqual(yield* collected(sum.events({ after: emitted[0]?.index })), emitted.slice(1))
+    }).pipe(Effect.scoped, inCluster()))
+
+  it.effect("go on while the process of another subscriber is paused", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const leader = yield* cluster.awaitLeader
+      const other = cluster.processes.get(leader === "n1" ? "n2" : "n1") ?? assert.fail("no process")
+      const sum = Sum.on(cluster.node(leader), name)
+      yield* sum.propose(1)
+      yield* Effect.provideService(collected(sum.watch("zero")), Scheduler.Scheduler, other)
+      const answers = yield* collected(sum.watch("sum"))
+      other.pause()
+      yield* sum.propose(2)
+      yield* TestClock.adjust(100)
+      other.resume()
+      assert.deepStrictEqual(answers, [1, 3])
     }).pipe(Effect.scoped, inCluster()))
 
   it.effect("wait for a server that is behind", () =>

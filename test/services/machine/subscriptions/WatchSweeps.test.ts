@@ -9,6 +9,7 @@ import { messages, requests } from "../../../../src/services/machine/encoding/Su
 import * as PromptQueries from "../../../../src/services/machine/interface/PromptQueries.ts"
 import { EventHistory } from "../../../../src/services/machine/subscriptions/EventHistory.ts"
 import * as ServedSubscriptions from "../../../../src/services/machine/subscriptions/ServedSubscriptions.ts"
+import * as WatchedClock from "../../../../src/services/time/WatchedClock.ts"
 
 const settled = Effect.repeat(Effect.yieldNow, { times: 100 })
 
@@ -27,7 +28,7 @@ const machineOf = Effect.fnUntraced(
         return answer(history.index, id)
       })
     )
-    const open = Effect.fnUntraced(function*(id: number, taking: Effect.Effect<void>) {
+    const open = Effect.fnUntraced(function*(id: number, taking: Effect.Effect<void>, own: Clock.Clock = clock) {
       const seen: Array<number> = []
       const request = requests.encode({ _tag: "Watch", query: Uint8Array.of(id), from: 1, isExact: false })
       const fiber = yield* Stream.runForEach(subscribe(request, { clusterId: "" }), (bytes) => {
@@ -35,11 +36,13 @@ const machineOf = Effect.fnUntraced(
         if (message._tag !== "Answer") return Effect.void
         seen.push(...message.reply)
         return taking
-      }).pipe(Effect.provideService(Clock.Clock, clock), Effect.forkScoped)
+      }).pipe(Effect.provideService(Clock.Clock, own), Effect.forkScoped)
       return { seen, fiber }
     })
     history.advance(1)
     return {
+      clock,
+      open,
       asked: () => asked,
       watch: (length: number, taking: Effect.Effect<void> = Effect.void) =>
         Effect.tap(Effect.all(Array.from({ length }, (_, id) => open(id, taking))), settled),
@@ -71,6 +74,16 @@ describe("watches", () => {
       yield* TestClock.adjust(10)
       yield* settled
       haveSeen(all, [1, 2, 6])
+    }))
+
+  it.effect("go on if one belongs to a workflow that holds back its timers", () =>
+    Effect.gen(function*() {
+      const { apply, clock, open, watch } = yield* machineOf(1)
+      yield* open(0, Effect.void, WatchedClock.make(clock, { watch: () => Effect.never, behindMs: () => 0 }))
+      const all = yield* watch(65)
+      yield* apply(2)
+      yield* Effect.andThen(TestClock.adjust(10), settled)
+      haveSeen(all, [1, 2, 3])
     }))
 
   it.effect.each([{ count: 16, costMs: 1 }, { count: 100, costMs: 0 }])(
