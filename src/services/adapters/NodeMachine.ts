@@ -7,6 +7,7 @@ import { attached } from "../composition/BoundService.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { Service } from "../machine/interface/Machine.ts"
+import * as PromptQueries from "../machine/interface/PromptQueries.ts"
 import * as Reception from "../machine/requests/Reception.ts"
 import * as Eager from "../scheduling/Eager.ts"
 
@@ -40,6 +41,8 @@ export const adapt = (given: Service): NodeMachine => {
   return {
     ...machine,
     applyNow: Eager.of(given, "apply"),
+    // Only the watches of a prompt query share a sweep.
+    query: PromptQueries.like(given.query, machine.query),
     ...Reception.make(given),
     hasReplies: (machine.format ?? machine.machines) !== undefined,
     limits: machine.limits ?? (() => []),

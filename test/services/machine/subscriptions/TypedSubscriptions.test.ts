@@ -5,6 +5,7 @@ import * as Scheduler from "effect/Scheduler"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as NodeMachine from "../../../../src/services/adapters/NodeMachine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import {
   emitted as storedEvents,
@@ -12,6 +13,7 @@ import {
   positions,
   requests
 } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
+import { isPrompt } from "../../../../src/services/machine/interface/PromptQueries.ts"
 import { EventCursor } from "../../../../src/services/machine/subscriptions/EventCursor.ts"
 import { EventHistory } from "../../../../src/services/machine/subscriptions/EventHistory.ts"
 import * as TypedSubscriptions from "../../../../src/services/machine/subscriptions/TypedSubscriptions.ts"
@@ -42,6 +44,13 @@ const collected = Effect.fnUntraced(function*<A, E>(stream: Stream.Stream<A, E>)
 })
 
 const failureOf = <A, E>(stream: Stream.Stream<A, E>) => Effect.flip(Stream.runDrain(stream))
+
+// Watches would only become slower, so nothing else shows this.
+it.effect("a node can sweep the watches of a machine without a name", () =>
+  Effect.gen(function*() {
+    const machine = yield* NodeMachine.adopt(yield* StateMachine.StateMachine)
+    assert.isTrue(isPrompt(NodeMachine.adapt(machine).query))
+  }).pipe(Effect.provide(Sum.layer)))
 
 describe.each([undefined, "sum"])("subscriptions to a machine with the name %s", (name) => {
   const inCluster = (layer = Sum.layer) =>
