@@ -1,9 +1,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Scheduler from "effect/Scheduler"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as NodeMachine from "../../../../src/services/adapters/NodeMachine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import {
   emitted as storedEvents,
@@ -11,6 +13,7 @@ import {
   positions,
   requests
 } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
+import { isPrompt } from "../../../../src/services/machine/interface/PromptQueries.ts"
 import { EventCursor } from "../../../../src/services/machine/subscriptions/EventCursor.ts"
 import { EventHistory } from "../../../../src/services/machine/subscriptions/EventHistory.ts"
 import * as TypedSubscriptions from "../../../../src/services/machine/subscriptions/TypedSubscriptions.ts"
@@ -42,6 +45,13 @@ const collected = Effect.fnUntraced(function*<A, E>(stream: Stream.Stream<A, E>)
 
 const failureOf = <A, E>(stream: Stream.Stream<A, E>) => Effect.flip(Stream.runDrain(stream))
 
+// Watches would only become slower, so nothing else shows this.
+it.effect("a node can sweep the watches of a machine without a name", () =>
+  Effect.gen(function*() {
+    const machine = yield* NodeMachine.adopt(yield* StateMachine.StateMachine)
+    assert.isTrue(isPrompt(NodeMachine.adapt(machine).query))
+  }).pipe(Effect.provide(Sum.layer)))
+
 describe.each([undefined, "sum"])("subscriptions to a machine with the name %s", (name) => {
   const inCluster = (layer = Sum.layer) =>
     Effect.provide(TestCluster.layer(name === undefined ? { stateMachine: layer } : { machines: { sum: layer } }))
@@ -62,6 +72,22 @@ describe.each([undefined, "sum"])("subscriptions to a machine with the name %s",
       assert.deepStrictEqual(answers, [10, 11, 13])
       assert.deepStrictEqual(emitted.map(({ events }) => events), [[""], ["x"], ["xx"]])
       assert.deepStrictEqual(yield* collected(sum.events({ after: emitted[0]?.index })), emitted.slice(1))
+    }).pipe(Effect.scoped, inCluster()))
+
+  it.effect("go on while the process of another subscriber is paused", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const leader = yield* cluster.awaitLeader
+      const other = cluster.processes.get(leader === "n1" ? "n2" : "n1") ?? assert.fail("no process")
+      const sum = Sum.on(cluster.node(leader), name)
+      yield* sum.propose(1)
+      yield* Effect.provideService(collected(sum.watch("zero")), Scheduler.Scheduler, other)
+      const answers = yield* collected(sum.watch("sum"))
+      other.pause()
+      yield* sum.propose(2)
+      yield* TestClock.adjust(100)
+      other.resume()
+      assert.deepStrictEqual(answers, [1, 3])
     }).pipe(Effect.scoped, inCluster()))
 
   it.effect("wait for a server that is behind", () =>
