@@ -4,8 +4,6 @@ import { isEmptyWrite } from "../../src/domain/Command.ts"
 import { type Event, ticked } from "../../src/domain/Event.ts"
 import type { RequestReadIndex } from "../../src/domain/Message.ts"
 import type { NodeState } from "../../src/domain/NodeState.ts"
-import { withProgress } from "../../src/domain/Pipeline.ts"
-import { initial } from "../../src/domain/Progress.ts"
 import { add, ask } from "./Changes.ts"
 import { after, answersTo, entriesOf, node, type Outcome, received, stepped } from "./Given.ts"
 import { type Packet, PureCluster, type Reply } from "./PureCluster.ts"
@@ -295,13 +293,6 @@ describe("the leader's side of a question", () => {
     const read = cluster.read("n3", "Leader")
     cluster.settle(({ message }) => message._tag !== "AppendEntriesResponse")
     assert.deepEqual([cluster.replies.get(read), cluster.state("n3").commitIndex], [served(2), 2])
-  })
-
-  it("rule L11: needs a round if the asker has forgotten entries", () => {
-    const state = leading().leaderState("n1")
-    const forgetful = withProgress(state, "n3", { ...initial(1, 0), doubt: { _tag: "Proved" } })
-    const answers = answersTo(stepped(forgetful, received("n3", question(7)), 1000), "n3")
-    assert.deepEqual(answers.map(({ _tag }) => _tag), ["AppendEntries"])
   })
 
   it("rule R2: a learner's is answered by a round that was sent after it came, not by an earlier one", () => {

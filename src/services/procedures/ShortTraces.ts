@@ -7,7 +7,7 @@ const errors: { readonly name: string; stackTraceLimit?: number } = Error
 /** False with `--frozen-intrinsics`, and in engines without this limit. */
 const hasLimit = Object.getOwnPropertyDescriptor(Error, "stackTraceLimit")?.writable === true
 
-/** Returns a function whose errors have at most so many frames, whether it returns or throws them. */
+/** Limits the frames of the errors that `work` returns or throws. */
 export const withFrames = <P extends ReadonlyArray<unknown>, A>(
   framesMax: number,
   work: (...given: P) => A
