@@ -22,6 +22,22 @@ export const typed = StateMachine.make({
   shrinks
 })
 
+/** A snapshot copies all of its small objects. */
+export const structs = StateMachine.make({
+  command: Schema.NullOr(Texts),
+  result: Schema.Void,
+  query: Schema.Void,
+  answer: Schema.Int,
+  state: Schema.Array(Schema.Array(Schema.Struct({ text: Schema.String, tags: Schema.Array(Schema.Int) }))),
+  initial: [],
+  apply: (batches, texts) => ({
+    state: texts === null ? [] : [...batches, texts.map((text, i) => ({ text, tags: [i] }))],
+    result: undefined
+  }),
+  respond: (batches) => batches.reduce((sum, { length }) => sum + length, 0),
+  shrinks
+})
+
 interface Rows {
   batches: Array<ReadonlyArray<{ readonly text: string; readonly tags: ReadonlyArray<object> }>>
 }

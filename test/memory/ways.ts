@@ -83,10 +83,10 @@ const caches: Way = ({ titan }) => {
   }
 }
 
-const typed: Way = ({ raft }) => {
-  const machine = Machines.typed.on(raft, "typed")
+const typed = (machineName: "typed" | "structs", count: number, length: number): Way => ({ raft }) => {
+  const machine = Machines[machineName].on(raft, machineName)
   return {
-    grow: (name) => Effect.runPromise(Effect.as(machine.propose(texts(name, 250, 1000)), 250)),
+    grow: (name) => Effect.runPromise(Effect.as(machine.propose(texts(name, count, length)), count)),
     count: () => Effect.runPromise(machine.read()),
     free: () => Effect.runPromise(machine.propose(null))
   }
@@ -115,7 +115,8 @@ export const ways: Readonly<Record<string, Way>> = {
   jobs,
   leases,
   caches,
-  "a typed machine": typed,
+  "a typed machine": typed("typed", 250, 1000),
+  "small structs": typed("structs", 1000, 20),
   "a plain machine": plain("plain", 1000, 20),
   "sparse objects": plain("sparse", 30, 10),
   "slices of long texts": plain("slices", 50, 5000),

@@ -166,6 +166,6 @@ export const findKind = (limit: Limit): Kind => {
 
 /** Returns true if operators should do something about the limit. */
 export const isNear = (limit: Limit): boolean =>
-  limit.isReached === true || usedShare(limit) >= findKind(limit).warnFrom
+  limit.isReached === true || limit.stopped !== undefined || usedShare(limit) >= findKind(limit).warnFrom
 
 export const describe = (limit: Limit): string => describeAs(findKind(limit).of, limit)

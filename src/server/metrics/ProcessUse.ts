@@ -4,9 +4,9 @@
  */
 import * as Effect from "effect/Effect"
 import { readdir, readFile } from "node:fs"
-import { totalmem } from "node:os"
 import { performance } from "node:perf_hooks"
 import { getHeapStatistics } from "node:v8"
+import * as MemoryLimits from "../../services/options/MemoryLimits.ts"
 
 export interface ProcessUse {
   readonly cpu: NodeJS.CpuUsage
@@ -32,16 +32,13 @@ const openFilesMax = Effect.callback<number | undefined>((resume) =>
   })
 )
 
-/** Without a limit, `constrainedMemory` returns 0 or more than the machine has. */
-const memoryBytesMax = (): number => Math.min(process.constrainedMemory() || Infinity, totalmem())
-
 export const processUse: Effect.Effect<ProcessUse> = Effect.map(
   Effect.all([openFiles, openFilesMax], { concurrency: 2 }),
   ([files, filesMax]) => ({
     cpu: process.cpuUsage(),
     memory: process.memoryUsage(),
     heapBytesMax: getHeapStatistics().heap_size_limit,
-    memoryBytesMax: memoryBytesMax(),
+    memoryBytesMax: MemoryLimits.ofProcess().process,
     startedSeconds: performance.timeOrigin / 1000,
     openFiles: files,
     openFilesMax: filesMax

@@ -13,6 +13,7 @@ import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
 import * as NewServer from "./cluster/NewServer.ts"
 import { UpgradeHold } from "./cluster/UpgradeHold.ts"
 import { Comparisons } from "./comparisons/Comparisons.ts"
+import { CopyWork } from "./CopyWork.ts"
 import { PacedWrites } from "./Fairness.ts"
 import type { MainLoops } from "./MainLoops.ts"
 import { MemoryKeeper } from "./memory/MemoryKeeper.ts"
@@ -58,12 +59,22 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
   const { compactor, disk } = snapshots
   const takeSnapshot = Effect.ignore(compactor.take)
   const hashing = machine.stateHashing
-  const comparisons = new Comparisons({ ...base, hashing })
-  const memory = heap && new MemoryKeeper({ ...base, subscriptions, takeSnapshot, compactor, comparisons }, heap)
-  const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy() && memory?.hasSpareRoom !== false
+  const copyWork = new CopyWork(heap, options.ignoreMemory)
+  const comparisons = new Comparisons({ ...base, hashing, copyWork })
+  const memory = heap &&
+    new MemoryKeeper({ ...base, subscriptions, takeSnapshot, compactor, comparisons, copyWork }, heap)
+  const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy()
   const notes = machine.nodeHooks?.hasFixedRules === true ? undefined : storage.checksumNotes
-  const checksums = notes && new ChecksumKeeper({ ...base, notes, hashing, canCopy }, replayed)
-  const upgrades = new Upgrades({ ...base, stored: schemas.storedVersions, levels, fork, memory, takeSnapshot })
+  const checksums = notes && new ChecksumKeeper({ ...base, notes, hashing, canCopy, copyWork }, replayed)
+  const upgrades = new Upgrades({
+    ...base,
+    stored: schemas.storedVersions,
+    levels,
+    fork,
+    memory,
+    copyWork,
+    takeSnapshot
+  })
 
   // The leader's own entries, in the order in which they precede a batch.
   const clocks = new MachineClocks({

@@ -22,13 +22,50 @@ const findHeapLimit = (): number => {
   return oldBytesMax(v8.getHeapStatistics().heap_size_limit, flags)
 }
 
+/** Returns no text for a file that this system lacks or hides. */
+const readText = (path: string): string => {
+  try {
+    return process.getBuiltinModule("node:fs").readFileSync(path, "utf8")
+  } catch {
+    return ""
+  }
+}
+
+/** Node reports the lower of a control group's limits, but only the hard one ends a process. */
+export const hardLimit = (reported: number, read: (path: string) => string = readText): number => {
+  const groups = read("/proc/self/cgroup")
+  const v1 = /^\d+:memory:(.*)$/m.exec(groups)?.[1]
+  const names = (v1 ?? /^0::(.*)$/m.exec(groups)?.[1] ?? "").split("/")
+  const [root, soft, hard] = v1 === undefined
+    ? ["", "high", "max"]
+    : ["/memory", "soft_limit_in_bytes", "limit_in_bytes"]
+  const withParents = (file: string): ReadonlyArray<number> =>
+    names.map((_, i) =>
+      Number(read(`/sys/fs/cgroup${root}${names.slice(0, i + 1).join("/")}/memory.${file}`)) || Infinity
+    )
+  return withParents(soft).includes(reported) ? Math.min(...withParents(hard)) : reported
+}
+
+/**
+ * Returns the memory besides objects and buffers, without file pages, which Linux can reclaim.
+ * Call it at the start, because the resident size stays high after data was freed.
+ */
+export const restBytes = (): number => {
+  const { external, heapUsed, rss } = process.memoryUsage()
+  const fileKiB = Number(/^RssFile:\s*(\d+)/m.exec(readText("/proc/self/status"))?.[1] ?? 0)
+  return Math.max(0, rss - 1024 * fileKiB - heapUsed - external)
+}
+
+const findProcessLimit = (): number => {
+  const total = globalThis.process?.getBuiltinModule?.("node:os").totalmem() || Infinity
+  const reported = globalThis.process?.constrainedMemory?.() || Infinity
+  return reported < total ? Math.min(total, hardLimit(reported)) : total
+}
+
 /** Returns the limits of the heap and of the whole process, or Infinity for an unknown one. */
 export const ofProcess = (): { readonly heap: number; readonly process: number } => ({
   heap: findHeapLimit(),
-  process: Math.min(
-    globalThis.process?.constrainedMemory?.() || Infinity,
-    globalThis.process?.getBuiltinModule?.("node:os").totalmem() || Infinity
-  )
+  process: findProcessLimit()
 })
 
 /** Each limit is the memory divided by `per`, up to `max`. */

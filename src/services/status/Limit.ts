@@ -24,9 +24,11 @@ export interface Limit {
   readonly server?: string
   /** True if its container or machine does so, and not its heap. */
   readonly isOfContainer?: boolean
+  /** The work that has stopped for lack of this memory, and has not succeeded since. */
+  readonly stopped?: ReadonlyArray<string>
 }
 
-/** The limit for the live memory of a server, with room for the copies of its states. */
+/** The limit for the live memory of a server, with room for a snapshot. */
 export const statesLimitName = "state-memory-bytes"
 export const statesWords = "the memory for replicated state"
 
@@ -70,7 +72,8 @@ export const describeAs = (words: string, limit: Limit): string => {
   const source = server === undefined
     ? ""
     : `, with the program's own objects, in the ${limit.isOfContainer ? "container" : "heap"} of ${server}`
-  return `${words} is ${full} (${amount(limit, used)} of ${amount(limit, max)}${source})`
+  const stopped = limit.stopped === undefined ? "" : `, which has stopped ${limit.stopped.join(" and ")}`
+  return `${words} is ${full} (${amount(limit, used)} of ${amount(limit, max)}${source})${stopped}`
 }
 
 /** Returns true if the store has refused a write, and has not become smaller since. */

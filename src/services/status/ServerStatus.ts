@@ -172,7 +172,8 @@ const addedFields = {
         )
       ),
       server: Schema.optionalKey(Schema.String),
-      isOfContainer: Schema.optionalKey(Schema.Boolean)
+      isOfContainer: Schema.optionalKey(Schema.Boolean),
+      stopped: Schema.optionalKey(Schema.Array(Schema.String))
     }))
   ),
   /**

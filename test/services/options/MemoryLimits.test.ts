@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import { defaultOf, oldBytesMax } from "../../../src/services/options/MemoryLimits.ts"
+import { defaultOf, hardLimit, oldBytesMax } from "../../../src/services/options/MemoryLimits.ts"
 
 it.for(
   [
@@ -10,6 +10,19 @@ it.for(
   ] as const
 )("a limit of %i MiB with flags '%s' leaves %i MiB for lasting objects", ([limit, flags, old]) => {
   assert.strictEqual(oldBytesMax(limit * 2 ** 20, flags), old * 2 ** 20)
+})
+
+it.for(
+  [
+    ["0::/a/b", { "a/b/memory.high": "100", "a/b/memory.max": "max" }, Infinity],
+    ["0::/a/b", { "a/b/memory.high": "100", "a/memory.max": "300" }, 300],
+    ["4:memory:/a", { "memory/memory.soft_limit_in_bytes": "100", "memory/memory.limit_in_bytes": "200" }, 200],
+    ["", {}, 100]
+  ] as const
+)("the group '%s' with %o has a hard limit of %d", ([groups, files, limit]) => {
+  const read = (path: string): string =>
+    path === "/proc/self/cgroup" ? groups : Reflect.get(files, path.replace("/sys/fs/cgroup/", "")) ?? ""
+  assert.strictEqual(hardLimit(100, read), limit)
 })
 
 it("the smaller of heap and container sets the defaults", () => {

@@ -234,7 +234,7 @@ const inHeap = (
   grows: (command: Uint8Array) => boolean
 ): MemoryUser => ({
   bytes: () => store.state.bytes,
-  copies: 0,
+  copyBytes: () => 0,
   drop: store.dropKeys,
   demandOf: (command, bytesMax) => usage.demandInHeap(command, grows, bytesMax),
   parts: usage.parts,

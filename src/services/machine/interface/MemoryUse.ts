@@ -9,8 +9,8 @@ export interface MemoryUser {
   readonly bytes: () => number
   /** Returns true if the machine has had commands since that snapshot. */
   readonly hasChanged?: () => boolean
-  /** The number of further copies of the state that writing or reading a snapshot may take. */
-  readonly copies: number
+  /** Estimates the further heap that writing or reading a snapshot takes, from the state alone. */
+  readonly copyBytes: () => number
   /** Frees the state. No read begins until its next `restore` has ended. */
   readonly drop?: () => void
   /** Called only when room is short. `bytesMax` is the limit for all states together. */
@@ -53,5 +53,10 @@ export const userOf = (
   hasChanged: () => boolean
 ): MemoryUser | undefined => {
   if (stateInHeap === undefined && (isFullFor ?? reopen) !== undefined) return undefined
-  return { bytes: snapshotBytes, copies: 2, ...(stateInHeap?.bytes === undefined && { hasChanged }), ...stateInHeap }
+  return {
+    bytes: snapshotBytes,
+    copyBytes: () => 2 * snapshotBytes(),
+    ...(stateInHeap?.bytes === undefined && { hasChanged }),
+    ...stateInHeap
+  }
 }

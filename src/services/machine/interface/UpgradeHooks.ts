@@ -22,8 +22,8 @@ export interface UpgradeHooks {
    * switch uses the result if the state is still the same.
    */
   readonly tryNext: Effect.Effect<Trial>
-  /** Returns the number of copies of the state that `tryNext` needs. */
-  readonly trialCopies: () => number
+  /** Estimates the memory that `tryNext` takes until the program's function has returned. */
+  readonly trialBytes: () => number
   /** Returns true if this process has applied a command. The machine then refuses `beginning`. */
   readonly hasCommands: () => boolean
   /** Releases the result of `tryNext`. */

@@ -27,7 +27,7 @@ import * as ExactState from "./ExactState.ts"
 import { isPlainSchema } from "./PlainSchemas.ts"
 import * as PreciseValues from "./PreciseValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
-import { Box, jsonType, KeyLists } from "./Tree.ts"
+import { Box, jsonType, KeyLists, type TreeSize } from "./Tree.ts"
 import { TreeReader } from "./TreeReader.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 
@@ -61,8 +61,8 @@ export type Form =
   | "SortedLenient"
   | "Unordered"
 
-/** Learns whether a state that was written or read as a tree fits its schema. */
-export type Observer = (found: UnfitState | undefined) => Effect.Effect<void>
+/** Learns whether a state that was written or read as a tree fits its schema, and its size. */
+export type Observer = (found: UnfitState | undefined, size: TreeSize) => Effect.Effect<void>
 
 /** The default form is `Whole`. `encode` and `decode` take one turn. */
 export interface StateContent<S> {
@@ -204,7 +204,9 @@ const writeTree = (
   observe?: Observer
 ): Stream.Stream<Uint8Array> => {
   const report = (failure?: string): Effect.Effect<void> =>
-    observe === undefined ? Effect.void : Effect.flatMap(SlicedWork.run(finding(schema, state, run, failure)), observe)
+    observe === undefined
+      ? Effect.void
+      : Effect.flatMap(SlicedWork.run(finding(schema, state, run, failure)), (found) => observe(found, run.lists.size))
   return streamed(writing(schema, state, writer, run)).pipe(
     Stream.tapCause((cause) => Cause.hasDies(cause) ? report(Reply.describe(Cause.squash(cause))) : Effect.void),
     Stream.onEnd(Effect.suspend(() => report()))
@@ -319,7 +321,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         const run = beginReading(lists, isPrecise)
         const state = yield* explained(SlicedWork.run(stateOf(schema, tree, reader, run)))
         if (lost !== undefined && run.lost > 0) throw readInPart(lost)
-        if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)))
+        if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)), lists.size)
         return state
       })),
     writeSortedCopy: (state, form) =>

@@ -27,6 +27,13 @@ export const put = (object: Properties, key: string, value: unknown): void => {
 /** Passes the keys of large objects on to the next stage, because V8 can't list them in slices. */
 export class KeyLists {
   readonly #lists = new Map<object, ReadonlyArray<string>>()
+  readonly size: TreeSize = { objectBytes: 0, textBytes: 0 }
+
+  /** Counts a piece of the tree that was written or read. */
+  onPiece(tokens: number, textBytes: number): void {
+    this.size.objectBytes += 16 * tokens
+    this.size.textBytes += textBytes
+  }
 
   keep(object: object, keys: ReadonlyArray<string>): void {
     if (keys.length > 256) this.#lists.set(object, keys)
@@ -44,6 +51,9 @@ export class KeyLists {
     return keys
   }
 }
+
+/** The estimated heap for a tree. It shares its texts with its state. */
+export type TreeSize = Record<"objectBytes" | "textBytes", number>
 
 /** Returns the entry of a stack that a cycle repeats sooner or later (Brent's algorithm). */
 export const landmark = <A>(stack: ReadonlyArray<A>): A | undefined =>

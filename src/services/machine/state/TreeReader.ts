@@ -86,6 +86,7 @@ export class TreeReader {
   /** Reads the two frames of a piece. */
   read(json: Uint8Array, bytes: Uint8Array): void {
     const tokens: ReadonlyArray<Token> = JSON.parse(new TextDecoder().decode(json))
+    this.lists.onPiece(tokens.length, json.length)
     const names: Array<unknown> = []
     let taken = 0
     for (let i = 0; i < tokens.length; i++) {

@@ -168,6 +168,7 @@ class Writer {
   #piece(): Uint8Array {
     this.#tokens.length = this.#count
     const tokens = framed(new TextEncoder().encode(JSON.stringify(this.#tokens)))
+    this.#lists.onPiece(this.#count, tokens.length)
     const piece = Bytes.concat([tokens, framed(Bytes.concat(this.#bytes))])
     this.#count = 0
     this.#bytes = []

@@ -10,7 +10,8 @@ import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
-import type { Form } from "../state/StateContent.ts"
+import type { Form, Observer } from "../state/StateContent.ts"
+import type { TreeSize } from "../state/Tree.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { ResultSum } from "./ResultSum.ts"
 import type { Timers } from "./Timers.ts"
@@ -77,6 +78,12 @@ export class CommandRunner<S, C, R> {
   /** Present from `firstLevel.checkedReplays` on. */
   results: ResultSum | undefined
   readonly unfit = new UnfitReport()
+  /** The size of the state when it was last written or read. */
+  size: TreeSize = { objectBytes: 0, textBytes: 0 }
+  readonly onTree: Observer = (found, size) => {
+    this.size = size
+    return this.unfit.observe(found)
+  }
   /** The checks that a test has turned on. */
   audit: Audit<S, R> | undefined
   observe: ((state: S, change: Change) => void) | undefined

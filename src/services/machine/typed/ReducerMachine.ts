@@ -101,7 +101,7 @@ const hashingOf = <S, C, R, Q, A>(
       ])
     },
   capture: Effect.sync(() =>
-    ReducerContent.write([timers], content.write(held.state, comparedForm(held.form), held.unfit.observe))
+    ReducerContent.write([timers], content.write(held.state, comparedForm(held.form), held.onTree))
   ),
   captureSorted: Effect.sync(() =>
     ReducerContent.write(

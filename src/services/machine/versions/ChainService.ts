@@ -38,7 +38,7 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   running: () => running.number,
   formatOf: (version) => running.find(version)?.format,
   hasCommands: () => running.hasCommands,
-  trialCopies: running.trialCopies,
+  trialBytes: running.trialBytes,
   tryNext: running.tryNext,
   discard: running.discard,
   beginning: (version) => {
@@ -119,7 +119,8 @@ export const make = (chain: Chain): Service => {
       clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
       // A plain object is its own tree.
       stateInHeap: {
-        copies: chain.every(({ schemas }) => isJsonText(schemas.state)) ? 0 : 1,
+        copyBytes: () =>
+          isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
         drop: () => running.current.release()
       },
       versions: versionsOf(running),

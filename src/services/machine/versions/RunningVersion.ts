@@ -92,9 +92,10 @@ export class RunningVersion {
     this.#tried = undefined
   }
 
-  readonly trialCopies = (): number => {
+  readonly trialBytes = (): number => {
+    const { objectBytes, textBytes } = this.current.held.size
     const next = this.find(this.number + 1)?.definition
-    return next === undefined ? 0 : VersionConversion.copies(this.current.definition, next)
+    return next === undefined ? 0 : VersionConversion.copies(this.current.definition, next) * (objectBytes + textBytes)
   }
 
   readonly tryNext: Effect.Effect<Trial> = Effect.gen({ self: this }, function*() {
@@ -136,6 +137,7 @@ export class RunningVersion {
   *#switching(next: Version, state: unknown, index: LogIndex): SlicedWork.Steps<void> {
     const { conversions, schemas, version } = next.definition
     yield* this.history.convert(schemas.event, conversions?.event)
+    next.held.size = this.current.held.size
     this.#enter(next, state, version)
     this.history.advance(index)
     this.history.publish()
@@ -205,7 +207,7 @@ export class RunningVersion {
     const { definition: { content }, held, timers } = this.current
     const parts = [timers, this.history]
     if (this.#isMissing) return ReducerContent.write(parts, Stream.empty, notBegun)
-    const state = content.write(held.state, snapshotForm(held.form), held.unfit.observe)
+    const state = content.write(held.state, snapshotForm(held.form), held.onTree)
     return held.hasLevel || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state
   })
 
@@ -216,7 +218,7 @@ export class RunningVersion {
       if (next === undefined) return yield* this.#lacking(stored.version, "the snapshot")
       const state = stored.version === notBegun
         ? yield* Effect.as(Stream.runDrain(stored.state), next.held.state)
-        : yield* next.definition.content.read(stored.state, next.held.unfit.observe)
+        : yield* next.definition.content.read(stored.state, next.held.onTree)
       return yield* SlicedWork.run(this.#restoring(next, state, stored))
     }))
 }

@@ -52,8 +52,8 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
   conversions?.state === undefined
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
 
-/** The function's result, its decoded tree and the new state, and one more for growth. */
-export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 4
+/** The function's argument and its result. Nothing can stop the function halfway. */
+export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 2
 
 /** Returns the new state as a snapshot restores it, without any field of the old schema. */
 export const state = (

@@ -8,6 +8,7 @@ import { mustMove } from "../../../domain/NodeState.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import type { StorageError } from "../../Storage.ts"
 import { StateHashes } from "../comparisons/StateHashes.ts"
+import type { CopyWork } from "../CopyWork.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 import * as Checksums from "./Checksums.ts"
 
@@ -16,6 +17,9 @@ const pauseMs = 1000
 
 /** The pause after hashing the states is this many times as long as the work. */
 const pausePerHashing = 200
+
+/** The pause after hashing has run short of memory. */
+const retryMs = 60_000
 
 /** The most snapshots that may be on the disk before the core knows of them. */
 const newSnapshotsMax = 3
@@ -34,7 +38,8 @@ export interface Beginning {
 interface Parts extends NodeBase {
   readonly notes: { readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError> }
   readonly hashing: StateHashing | undefined
-  /** False while the heap has no room for the copy that hashing makes of the states. */
+  readonly copyWork: CopyWork
+  /** False while other work holds a copy of the states. */
   readonly canCopy: () => boolean
 }
 
@@ -105,7 +110,7 @@ export class ChecksumKeeper implements NodePart {
 
   /** Hashes the states if a command may have changed them. Returns the cost in milliseconds. */
   #hashStates(): Effect.Effect<number> {
-    const { applier: { between }, canCopy, hashing, state } = this.#parts
+    const { applier: { between }, canCopy, copyWork, hashing, state } = this.#parts
     return Effect.gen({ self: this }, function*() {
       if (!canCopy() || mustMove(state())) {
         this.#hashDue.openUnsafe()
@@ -113,13 +118,17 @@ export class ChecksumKeeper implements NodePart {
       }
       const reading = Checksums.read(hashing)
       if ([...reading].every(([sum, value]) => this.#hashed.get(sum) === value)) return 0
-      this.#hashed = reading
       this.#isHashing = true
       const { copies, index } = yield* between(({ index }) =>
         Effect.map(Checksums.copyStates(hashing), (copies) => ({ copies, index }))
       )
-      const hashed = yield* this.#hashes.hash(copies)
+      const hashed = yield* copyWork.run("the checksum of states for replays", this.#hashes.hash(copies))
       this.#isHashing = false
+      if (hashed === undefined) {
+        this.#hashDue.openUnsafe()
+        return retryMs / pausePerHashing
+      }
+      this.#hashed = reading
       this.#states = { index, checksums: Checksums.ofStates(hashed) }
       this.#noteDue.openUnsafe()
       return hashed.costMs

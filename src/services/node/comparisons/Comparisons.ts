@@ -20,6 +20,7 @@ import { divergedText, type StateComparison } from "../../status/StateComparison
 import { type Storage, StorageError } from "../../Storage.ts"
 import type { Applier } from "../apply/Applier.ts"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
+import type { CopyWork } from "../CopyWork.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts"
 import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
@@ -63,6 +64,7 @@ const lastReported = (phase: Phase): Reported | undefined => {
 
 interface Parts extends NodeBase {
   readonly verdict: OwnVerdict
+  readonly copyWork: CopyWork
   readonly hashing: StateHashing | undefined
 }
 
@@ -184,7 +186,8 @@ export class Comparisons implements NodePart {
       if (!isFit) return Effect.sync(() => this.#report(leaderId, round, abstention))
       this.#hashing++
       return Effect.map(this.#hashes.capture(this.#parts.hashing, round.isThorough), (copies) => {
-        this.#running?.fork(Effect.map(this.#hashes.hash(copies), (hashed) => {
+        const hashing = this.#parts.copyWork.run("the comparison of states", this.#hashes.hash(copies))
+        this.#running?.fork(Effect.map(hashing, (hashed = abstention) => {
           this.#hashing--
           this.#report(leaderId, round, hashed)
         }))

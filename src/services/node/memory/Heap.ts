@@ -28,9 +28,7 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   // Other runtimes only imitate these measurements.
   if (v8 === undefined || "bun" in process.versions || "deno" in process.versions) return undefined
   const { constants, PerformanceObserver } = process.getBuiltinModule("node:perf_hooks")
-  // The resident size stays high after data was freed, so it only tells the size of the rest.
-  const { external, heapUsed, rss } = process.memoryUsage()
-  const restBytes = Math.max(0, rss - heapUsed - external)
+  const restBytes = MemoryLimits.restBytes()
   const used = (): Usage => {
     const lasting = v8.getHeapSpaceStatistics().filter((space) => !space.space_name.startsWith("new_"))
     const heap = lasting.reduce((sum, space) => sum + space.space_used_size, 0)

@@ -5,6 +5,7 @@ import { ticked } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import type { Trial, UpgradeHooks } from "../../machine/interface/UpgradeHooks.ts"
+import type { CopyWork } from "../CopyWork.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { Answer } from "./SwitchStep.ts"
@@ -14,7 +15,8 @@ export interface Parts extends NodeBase {
   /** Runs work until the node stops. */
   readonly fork: (work: Effect.Effect<void>) => Fiber.Fiber<void>
   readonly send: (to: NodeId, note: TrialNote) => void
-  readonly memory: Pick<MemoryKeeper, "lackingBytes"> | undefined
+  readonly memory: Pick<MemoryKeeper, "freeBytes"> | undefined
+  readonly copyWork: CopyWork
 }
 
 /** The longer timeouts outlast a trial, so that the servers hear each other before they end. */
@@ -86,10 +88,11 @@ export class MemberTrial {
   /** All members convert together, so a lack of memory would end them all, at every start. */
   #tryIfRoom(): Effect.Effect<Trial> {
     return Effect.suspend((): Effect.Effect<Trial> => {
-      const lackingMiB = Math.ceil((this.#parts.memory?.lackingBytes(this.#versions.trialCopies()) ?? 0) / 2 ** 20)
-      if (lackingMiB <= 0) return this.#versions.tryNext
-      const problem = `the heap lacks at least ${lackingMiB} MiB for the conversion: raise --max-old-space-size`
-      return Effect.succeed({ _tag: "Failed", problem })
+      const { copyWork, memory } = this.#parts
+      const problem = "the conversion needs more memory: raise --max-old-space-size or the container's limit"
+      const failed: Trial = { _tag: "Failed", problem }
+      if (this.#versions.trialBytes() > (memory?.freeBytes ?? Infinity)) return Effect.succeed(failed)
+      return Effect.map(copyWork.run("the conversion of a state", this.#versions.tryNext), (trial) => trial ?? failed)
     })
   }
 

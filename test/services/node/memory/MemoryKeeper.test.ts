@@ -4,6 +4,7 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueProtocol from "../../../../src/features/KeyValueProtocol.ts"
@@ -18,7 +19,7 @@ import * as PlainMachine from "../../../../src/services/named-machines/PlainMach
 import { CurrentOrigin } from "../../../../src/services/node/Fairness.ts"
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import { MemoryKeeper } from "../../../../src/services/node/memory/MemoryKeeper.ts"
-import { requestTo } from "../../../../src/services/StateMachine.ts"
+import { reducer, requestTo } from "../../../../src/services/StateMachine.ts"
 import { Storage } from "../../../../src/services/Storage.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others, settled } from "../../cluster.ts"
@@ -88,6 +89,37 @@ it.effect("a machine in a full heap is named, and refused until it shrinks, even
     yield* whileTimePasses(add(10_000))
   }))
 
+it.effect.each([true, false])(
+  "room for a snapshot depends on the state's objects alone; alone: %s",
+  (isAlone) =>
+    Effect.gen(function*() {
+      const rows = reducer({
+        command: Schema.Array(Schema.String),
+        state: Schema.Array(Schema.String),
+        initial: [],
+        apply: (_, all) => all
+      })
+      const { collect, node } = yield* setup(isAlone ? rows.layer : KeyValueStore.layerWithMachines({ rows }))
+      const { propose } = isAlone ? rows.on(node) : rows.on(node, "rows")
+      yield* Effect.andThen(whileTimePasses(propose(["x".repeat(100_000)])), collect(700_000))
+      yield* Effect.andThen(whileTimePasses(propose(Array(5000).fill(""))), collect(700_000))
+      assert.include(yield* refusal(propose([])), "for machine")
+    })
+)
+
+it.effect("a cache in half of the heap causes no snapshots", () =>
+  Effect.gen(function*() {
+    const { add, collect, heapOf, leader, node } = yield* setup()
+    yield* Effect.all([collect(550_000), whileTimePasses(add(1)), TestClock.adjust(1000)])
+    const { snapshotIndex } = yield* node.status
+    for (const share of [0.52, 0.6, 0.52, 0.6]) {
+      heapOf(leader).usedShare = share + 0.1
+      heapOf(leader).collect(share * 1e6)
+      yield* Effect.andThen(whileTimePasses(add(1)), TestClock.adjust(300))
+    }
+    assert.deepInclude(yield* node.status, { snapshotIndex })
+  }))
+
 it.effect("a small machine gets half of the reserve", () =>
   Effect.gen(function*() {
     const { add, collect } = yield* setup(undefined, {}, 10_000_000)
@@ -126,7 +158,10 @@ it.effect("full servers keep their leader, and give V8 a reason to collect", () 
   Effect.gen(function*() {
     const { cluster, collect, heapOf, leader } = yield* setup()
     const [roomy = ""] = others(cluster, leader)
-    yield* Effect.andThen(collect(800_000, others(cluster, roomy)), TestClock.adjust(11_000))
+    Object.assign(heapOf(roomy), { usedShare: 0.7, littered: 0 })
+    yield* collect(800_000, others(cluster, roomy))
+    heapOf(leader).littered = 0
+    yield* TestClock.adjust(11_000)
     assert.deepStrictEqual([yield* leaderOf(cluster), heapOf(leader).littered > 0, heapOf(roomy).littered], [
       leader,
       true,
@@ -215,8 +250,8 @@ it.effect.each([true, false])(
       )
       const line = bytes("x".repeat(100_000))
       const add = node.propose(isAlone ? line : requestTo("lines", line))
-      for (const live of [240_000, 260_000]) yield* Effect.andThen(whileTimePasses(add), collect(live))
-      yield* collect(260_000)
+      for (const live of [500_000, 400_000]) yield* Effect.andThen(whileTimePasses(add), collect(live))
+      yield* collect(400_000)
       assert.include(yield* refusal(add), "has the option shrinks")
     })
 )

@@ -6,8 +6,8 @@ const quiet = { used: 900, collected: undefined, stored: 10, copied: 0 }
 it.for(
   [
     ["ignores garbage", {}, 500],
-    ["follows a state that grows", { stored: 15 }, 700],
-    ["never exceeds the used memory", { stored: 99 }, 900],
+    ["rises only with a collection", { stored: 15 }, 500],
+    ["never exceeds the used memory", { used: 400 }, 400],
     ["follows a state that shrinks", { stored: 5 }, 300],
     ["believes a collection", { collected: 800, stored: 1 }, 800],
     ["does not count the copy for a snapshot twice", { collected: 800, copied: 400 }, 500]

@@ -6,7 +6,11 @@ export class FakeHeap implements Heap {
   readonly atStart = { heap: 0, process: 0 }
   #outside = 0
   #collected: number | undefined
-  readonly used = () => ({ heap: 0.99 * this.max.heap, process: 0.99 * this.max.heap + this.#outside })
+  usedShare = 0.99
+  readonly used = () => ({
+    heap: this.usedShare * this.max.heap,
+    process: this.usedShare * this.max.heap + this.#outside
+  })
 
   littered = 0
   readonly litter = () => void this.littered++

@@ -195,7 +195,7 @@ describe("the checksums of an unchanged program", () => {
   )
 
   it.effect(
-    "leave out a state whose copies may not fit into the heap",
+    "cover a state beside the program's cache",
     simulated(function*() {
       const texts = StateMachine.reducer({
         command: Schema.Int,
@@ -214,14 +214,14 @@ describe("the checksums of an unchanged program", () => {
               // The state is measured after the first command.
               for (let i = 0; i < 3; i++) {
                 yield* texts.on(client).propose(length)
-                heap.collect(length)
+                heap.collect(500_000 + length)
                 yield* Effect.sleep(10_000)
               }
               const { last, states } = notes.decode(files.get("n1") ?? assert.fail("no note"))
               return states.index === last.index
             }))
       ).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
-      assert.deepStrictEqual(hashed, [true, false, true])
+      assert.deepStrictEqual(hashed, [true, true, true])
     })
   )
 })

@@ -1,0 +1,29 @@
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import { describe, isNear } from "../../../src/server/health/LimitAdvice.ts"
+import { CopyWork } from "../../../src/services/node/CopyWork.ts"
+import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
+import { FakeHeap } from "./memory/fakeHeap.ts"
+
+it.effect("work that runs short of memory stops, and is reported until it succeeds", () => {
+  const lines: Array<string> = []
+  return Effect.gen(function*() {
+    const heap = new FakeHeap()
+    const work = new CopyWork(heap, false)
+    const copy = (live: number, outside = 0) =>
+      whileTimePasses(
+        work.run(
+          "the copy",
+          Effect.sync(() => heap.collect(live, outside)).pipe(Effect.andThen(Effect.sleep(50)), Effect.as("done"))
+        )
+      )
+    assert.isUndefined(yield* copy(850_000))
+    assert.isUndefined(yield* copy(0, 3_600_000))
+    assert.lengthOf(lines.filter((line) => line.includes("the copy has stopped")), 1)
+    const limit = { name: "state-memory-bytes", used: 1, max: 2, ...work.report() }
+    assert.isTrue(isNear(limit))
+    assert.include(describe(limit), "has stopped the copy")
+    assert.deepStrictEqual([yield* copy(780_000), work.report()], ["done", {}])
+  }).pipe(Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))])))
+})
