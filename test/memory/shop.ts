@@ -1,5 +1,6 @@
 /** A server whose program keeps refreshing a cache in half of a heap of 256 MiB. */
 import { readFileSync } from "node:fs"
+import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { serve, upgrade } from "titan-raft/promise"
 
@@ -13,7 +14,7 @@ const { values } = parseArgs({
   }
 })
 
-const release = readFileSync(`${values["data-dir"]}/../release`, "utf8")
+const release = readFileSync(join(values["data-dir"], "..", "release"), "utf8")
 
 const orders = (version: number) => ({
   version,
@@ -26,6 +27,7 @@ await serve({
   id: values.id,
   directory: values["data-dir"],
   peers: Object.fromEntries(values.peer.map((peer) => peer.split("="))),
+  electionTimeoutMs: "2000-4000",
   machines: {
     orders: release === "next" ? upgrade(orders(1), orders(2), { state: (old) => structuredClone(old) }) : orders(1)
   }

@@ -111,13 +111,13 @@ it.effect("a cache in half of the heap causes no snapshots", () =>
   Effect.gen(function*() {
     const { add, collect, heapOf, leader, node } = yield* setup()
     yield* Effect.all([collect(550_000), whileTimePasses(add(1)), TestClock.adjust(1000)])
-    const { snapshotIndex } = yield* node.status
+    const { snapshot } = yield* node.status
     for (const share of [0.52, 0.6, 0.52, 0.6]) {
       heapOf(leader).usedShare = share + 0.1
       heapOf(leader).collect(share * 1e6)
       yield* Effect.andThen(whileTimePasses(add(1)), TestClock.adjust(300))
     }
-    assert.deepInclude(yield* node.status, { snapshotIndex })
+    assert.deepInclude(yield* node.status, { snapshot })
   }))
 
 it.effect("a small machine gets half of the reserve", () =>
@@ -228,7 +228,9 @@ it.effect("a state is dropped only after a comparison has released it", () =>
     let isHashing = true
     const done: Array<string> = []
     const keeper = new MemoryKeeper({
-      machine: { nodeHooks: { stateInHeap: { bytes: () => 900_000, drop: () => done.push("drop") } } },
+      machine: {
+        nodeHooks: { stateInHeap: { bytes: () => 900_000, copyBytes: () => 0, drop: () => done.push("drop") } }
+      },
       compactor: { released: Effect.void },
       comparisons: { holdsCopy: () => isHashing },
       subscriptions: { pausedFor: (work: unknown) => work }
