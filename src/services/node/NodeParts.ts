@@ -57,24 +57,14 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
   // The parts that copy the state, and the memory for that.
   const snapshots = yield* SnapshotWork.make(base)
   const { compactor, disk } = snapshots
-  const takeSnapshot = Effect.ignore(compactor.take)
-  const hashing = machine.stateHashing
   const copyWork = new CopyWork(heap, options.ignoreMemory)
-  const comparisons = new Comparisons({ ...base, hashing, copyWork })
-  const memory = heap &&
-    new MemoryKeeper({ ...base, subscriptions, takeSnapshot, compactor, comparisons, copyWork }, heap)
+  const forCopies = { ...base, copyWork, hashing: machine.stateHashing, takeSnapshot: Effect.ignore(compactor.take) }
+  const comparisons = new Comparisons(forCopies)
+  const memory = heap && new MemoryKeeper({ ...forCopies, subscriptions, compactor, comparisons }, heap)
   const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy()
   const notes = machine.nodeHooks?.hasFixedRules === true ? undefined : storage.checksumNotes
-  const checksums = notes && new ChecksumKeeper({ ...base, notes, hashing, canCopy, copyWork }, replayed)
-  const upgrades = new Upgrades({
-    ...base,
-    stored: schemas.storedVersions,
-    levels,
-    fork,
-    memory,
-    copyWork,
-    takeSnapshot
-  })
+  const checksums = notes && new ChecksumKeeper({ ...forCopies, notes, canCopy }, replayed)
+  const upgrades = new Upgrades({ ...forCopies, stored: schemas.storedVersions, levels, fork, memory })
 
   // The leader's own entries, in the order in which they precede a batch.
   const clocks = new MachineClocks({
