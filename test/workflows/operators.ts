@@ -20,8 +20,8 @@ import { aroundCalls } from "../../src/testing/cluster/Calls.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 
-const leaves = ["step", "step", "nested", "retry", "sleep", "wait"] as const
-const branches = ["timeout", "timeout", "race", "forEach", "inTurn"] as const
+const leaves = ["step", "step", "nested", "retry", "sleep", "wait", "request"] as const
+const branches = ["timeout", "timeout", "race", "forEach", "inTurn", "thenRead"] as const
 
 interface Part {
   readonly kind: (typeof leaves | typeof branches)[number]
@@ -33,7 +33,7 @@ interface Part {
 const generate = (draws: Draws, name: string, depth: number): Part => {
   const isLeaf = depth === 0 || (depth < 3 && draws.happens(0.25))
   const kind = draws.pick<Part["kind"]>(isLeaf ? leaves : branches)
-  const length = isLeaf ? 0 : kind === "timeout" ? 1 : kind === "forEach" ? 3 : 2
+  const length = isLeaf ? 0 : kind === "timeout" || kind === "thenRead" ? 1 : kind === "forEach" ? 3 : 2
   const parts = Array.from({ length }, (_, i) => generate(draws, name + i, depth - 1))
   return { kind, name, ms: 4000 * (1 + draws.below(kind === "timeout" ? 20 : 10)), parts }
 }
@@ -48,6 +48,9 @@ interface World {
   readonly see: (name: string, result: string) => void
 }
 
+/** Stands for a query outside of steps, which takes its time in every run. */
+const read = WatchedClock.unwatched(Effect.sleep(400))
+
 const interpret = ({ kind, ms, name, parts }: Part, world: World): Task => {
   const work = (text: string) => Effect.as(Effect.delay(Effect.sync(() => world.done.push(text)), ms), text)
   const tasks = parts.map((part) => interpret(part, world))
@@ -59,6 +62,9 @@ const interpret = ({ kind, ms, name, parts }: Part, world: World): Task => {
       Effect.retry(world.step(name, Effect.filterOrFail(work(name), hasRunBefore, () => "busy")), Schedule.spaced(ms)),
     sleep: () => Effect.as(Effect.sleep(ms), name),
     wait: () => Effect.as(world.wait(name, ms), name),
+    request: () =>
+      Effect.flatMap(Effect.timeoutOption(read, ms), ({ _tag }) => world.step(name, work(`${name} ${_tag}`))),
+    thenRead: () => Effect.tap(Effect.map(Effect.all(tasks), String), read),
     timeout: () =>
       Effect.map(Effect.timeoutOption(Effect.all(tasks), ms), Option.match({ onNone: () => "late", onSome: String })),
     race: () => Effect.raceAllFirst(tasks),
@@ -73,8 +79,9 @@ const plainRun = Effect.fnUntraced(function*(program: Part) {
   const clock = yield* Clock.Clock
   const ends: Array<number> = []
   const done: Array<string> = []
-  const watch = (ms: number) => Effect.as(Effect.sync(() => ends.push(clock.currentTimeMillisUnsafe() + ms)), ms)
-  const noting = WatchedClock.make(clock, { watch, behindMs: () => 0 })
+  const watch = (ms: number) =>
+    Effect.as(Effect.sync(() => ends.push(Math.round((clock.currentTimeMillisUnsafe() + ms) / 4000))), ms)
+  const noting = WatchedClock.make(clock, watch)
   const task = interpret(program, { done, see: () => {}, step: (_, work) => work, wait: (_, ms) => Effect.sleep(ms) })
   const running = yield* Effect.forkChild(Effect.provideService(task, Clock.Clock, noting))
   while (running.pollUnsafe() === undefined) yield* TestClock.adjust(1000)

@@ -16,21 +16,15 @@ export const unwatched = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effec
     baseOf(clock) !== clock ? Effect.provideService(effect, Clock.Clock, baseOf(clock)) : effect
   )
 
-interface Owner {
-  /** Waits for a timer. Returns the milliseconds that are left if it hands the timer back. */
-  readonly watch: (ms: number) => Effect.Effect<number>
-  /** Sets the time of day back. Spans use nanoseconds, which stay as they are. */
-  readonly behindMs: () => number
-}
-
-export const make = (clock: Clock.Clock, { behindMs, watch }: Owner): Watched => ({
+/** `watch` waits for a timer, and returns the milliseconds that are left if it hands it back. */
+export const make = (clock: Clock.Clock, watch: (ms: number) => Effect.Effect<number>): Watched => ({
   // A `TestClock` has further members.
   ...clock,
   [base]: clock,
-  currentTimeMillis: Effect.map(clock.currentTimeMillis, (ms) => ms - behindMs()),
+  currentTimeMillis: clock.currentTimeMillis,
   currentTimeNanos: clock.currentTimeNanos,
   monotonicTimeNanos: clock.monotonicTimeNanos,
-  currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe() - behindMs(),
+  currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe(),
   currentTimeNanosUnsafe: () => clock.currentTimeNanosUnsafe(),
   monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
   sleep: (duration) => {

@@ -79,7 +79,7 @@ describe("watches", () => {
   it.effect("go on if one belongs to a workflow that holds back its timers", () =>
     Effect.gen(function*() {
       const { apply, clock, open, watch } = yield* machineOf(1)
-      yield* open(0, Effect.void, WatchedClock.make(clock, { watch: () => Effect.never, behindMs: () => 0 }))
+      yield* open(0, Effect.void, WatchedClock.make(clock, () => Effect.never))
       const all = yield* watch(65)
       yield* apply(2)
       yield* Effect.andThen(TestClock.adjust(10), settled)

@@ -28,8 +28,7 @@ export const runHandler = Effect.fnUntraced(
     const { sequencer } = run.root
     // The first call reports this failure. A job without calls needs no history.
     yield* Effect.ignore(sequencer.load())
-    const owner = { watch: (ms: number) => sequencer.sleep(ms), behindMs: () => sequencer.timers.behindMs }
-    const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), owner)
+    const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), (ms) => sequencer.sleep(ms))
     return yield* guardFinalizers(run, Effect.provideService(handler, Clock.Clock, clock))
   }
 )

@@ -99,8 +99,8 @@ describe("a step", () => {
       yield* run(
         jobs.addMany(["alone", "steps", "timeout", "other"].map((payload) => ({ payload, timeLimit: "1 minute" })))
       )
-      yield* TestClock.adjust("10 seconds")
-      assert.deepStrictEqual(seen, ["other"])
+      yield* TestClock.adjust("20 seconds")
+      assert.sameMembers(seen, ["timeout", "other"])
     }))
 
   it.effect("is part of the span of its run, which a wait ends without an error", () =>

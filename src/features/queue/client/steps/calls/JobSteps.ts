@@ -357,9 +357,7 @@ export class JobSteps implements RunOfScopes {
     if (stays) return Effect.succeed(false)
     const lines = this.journal.takeLines()
     if (lines !== undefined) return Effect.as(this.journal.write(lines), true)
-    const timer = waits.at(-1)?.timer
-    this.hasOverlap ||= timer !== undefined
-    const warning = timer === "Late" ? this.worker.steps.warnOnce(lateTimers) : Effect.void
+    const warning = waits.at(-1)?.timer === "Late" ? this.worker.steps.warnOnce(lateTimers) : Effect.void
     return Effect.flatMap(warning, () => isPausing ? this.evict(waits) : this.suspend(waits))
   }
 

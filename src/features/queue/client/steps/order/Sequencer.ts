@@ -284,7 +284,10 @@ export class Sequencer {
     if (probing !== undefined) return this.#start([probing.call])
     const gate = next._tag === "Live" ? replay.timeline.tail : next._tag === "Entry" ? next.entry.gate : next.gate
     const fired = this.timers.firedBefore(gate)
-    if (fired !== undefined) return this.#fire(fired, false)
+    // A request outside of steps may delay the call that this timer has to end.
+    const after = fired && next._tag === "Blocked" ? replay.timeline.timers.get(fired.name)?.after : undefined
+    const isEarly = after !== undefined && gate.dropped.some((id) => after.has(id) && !this.hasBegun(id))
+    if (fired !== undefined && !isEarly) return this.#fire(fired, false)
     if (next._tag === "Live") return this.#goOn(replay, starting)
     if (next._tag === "Blocked") return this.#whileBlocked(replay, next)
     const { entry } = next
@@ -351,9 +354,7 @@ export class Sequencer {
       return
     }
     const nowMs = this.#run.clock.elapsedMs
-    if (this.#calls.openCount === 0) {
-      return yield* Effect.asVoid(this.#await(this.timers.first("Unknown") ?? this.timers.first(), false))
-    }
+    if (this.#calls.openCount === 0) return yield* Effect.asVoid(this.#await(this.timers.first("Unknown"), false))
     if (this.#course.recordsAll) replay.pacing.block(blocked.gate, nowMs)
     const sinceMs = this.#blockedSinceMs ??= nowMs
     const leftMs = sinceMs + this.#course.patienceMs(replay, blocked, sinceMs) - nowMs

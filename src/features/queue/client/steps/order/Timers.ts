@@ -6,8 +6,6 @@
  * begun or ended last. With jitter, its place among the timers since that call identifies it.
  * Requests outside of steps have other timers in each run, so a replay never requires a timer. It
  * waits for an unknown one in real time, and checks the calls that this ends.
- *
- * A replay skips the pauses, so the handler's clock then shows the time of the history.
  */
 import * as Effect from "effect/Effect"
 import { createHash } from "node:crypto"
@@ -41,9 +39,11 @@ export class Timers {
   readonly #pending = new Map<string, Timer>()
   readonly #unnoted = new Set<Timer>()
   readonly #facts: Array<TimerFact> = []
+  /** The timers with a stored end that the handler has cancelled. */
+  readonly #cancelled: Array<string> = []
   #timeline = new Timeline()
   /** The latest beginning or end of a call, and the timers since then by their durations. */
-  #anchor = { event: "", atMs: 0, timers: 0, counts: new Map<number, number>() }
+  #anchor = { event: "", atMs: 0, timers: 0, fired: 0, counts: new Map<number, number>() }
   /** The names of the timers of the history that this run has begun. */
   readonly #resumed = new Set<string>()
   #offsetMs = 0
@@ -54,11 +54,6 @@ export class Timers {
   #isClosed = false
   /** True if a timer has fired since the latest outcome. */
   hasFired = false
-  /** The age of the latest event that the replay has repeated. */
-  behindMs = 0
-  /** The history gets these only once the handler has a timer. */
-  readonly #times: Array<TimerFact> = []
-  #hasTimers = false
 
   constructor(clock: LeaderClock) {
     this.#clock = clock
@@ -70,43 +65,26 @@ export class Timers {
 
   /** True if the history must get facts before the next call starts. */
   get hasNews(): boolean {
-    return this.#facts.length > 0 || (this.#hasTimers && this.#times.length > 0)
+    return this.#facts.length > 0
   }
 
   load(timeline: Timeline): Effect.Effect<unknown> {
     this.#timeline = timeline
-    return Effect.map(this.#clock.nowMs, (nowMs) => {
-      this.#offsetMs = nowMs - this.#clock.elapsedMs
-      this.#hasTimers = timeline.timers.size > 0
-      this.#noteOutcome("")
-    })
+    return Effect.map(this.#clock.nowMs, (nowMs) => this.#offsetMs = nowMs - this.#clock.elapsedMs)
   }
 
   get #nowMs(): number {
     return Math.round(this.#offsetMs + this.#clock.elapsedMs)
   }
 
-  #showTime(atMs: number = Infinity): void {
-    this.behindMs = this.#isLive || this.#isClosed ? 0 : Math.max(0, this.#nowMs - atMs)
-  }
-
-  /** Shows the recorded time of a stored outcome. Without one, it records the present time. */
-  #noteOutcome(call: string): void {
-    // The failure of a call may have been reopened since.
-    const timeMs = call === "" || this.#timeline.entryOf.has(call) ? this.#timeline.times.get(call) : undefined
-    this.#hasGoneOn ||= this.#isLive
-    this.#showTime(timeMs)
-    if (timeMs === undefined) this.#times.push(["time", call, this.#nowMs])
-  }
-
   noteEnd(call: string, isInterrupted: boolean): void {
     this.noteCall(`end ${call}`)
     this.hasFired &&= isInterrupted
-    if (!isInterrupted) this.#noteOutcome(call)
+    if (!isInterrupted) this.#hasGoneOn ||= this.#isLive
   }
 
   noteCall(event: string): void {
-    this.#anchor = { event, atMs: this.#clock.elapsedMs, timers: 0, counts: new Map() }
+    this.#anchor = { event, atMs: this.#clock.elapsedMs, timers: 0, fired: 0, counts: new Map() }
   }
 
   noteDropped(call: string): void {
@@ -123,6 +101,7 @@ export class Timers {
       else this.#unnoted.add(timer)
       onChange()
       return Effect.sync(() => {
+        if ((this.#storedMs(timer) ?? timeMax) < timeMax) this.#cancelled.push(timer.name)
         this.#remove(timer)
         onChange()
       })
@@ -140,9 +119,11 @@ export class Timers {
   }
 
   #note(timer: Timer): void {
-    if (!this.#unnoted.delete(timer)) return
-    this.#hasTimers = true
-    this.#facts.push(["begun", timer.name, timer.ms, timer.place])
+    if (this.#unnoted.delete(timer)) this.#facts.push(["begun", timer.name, timer.ms, timer.place])
+  }
+
+  #storedMs(timer: Timer): number | undefined {
+    return timer.storedMs ?? this.#timeline.timers.get(timer.name)?.due
   }
 
   #remove(timer: Timer): void {
@@ -188,8 +169,7 @@ export class Timers {
   fire(timer: Timer, isNew: boolean): void {
     if (isNew && this.#anchor.timers - this.size < notedFiringsMax) this.#note(timer)
     if (isNew && !this.#unnoted.has(timer)) this.#facts.push(["fired", timer.name, this.#nowMs])
-    const firedMs = this.#timeline.timers.get(timer.name)?.fired
-    if (firedMs !== undefined) this.#showTime(firedMs)
+    this.#anchor.fired++
     this.#remove(timer)
     this.hasFired = true
     this.#hasNewFiring ||= isNew
@@ -201,7 +181,6 @@ export class Timers {
   endReplay(): void {
     if (this.#isLive) return
     this.#isLive = true
-    this.behindMs = 0
     for (const timer of this.#pending.values()) {
       if (this.#timeline.timers.has(timer.name)) timer.sinceMs = this.#clock.elapsedMs
     }
@@ -221,17 +200,22 @@ export class Timers {
   /** Returns the facts that the history lacks. */
   takeFacts(): ReadonlyArray<TimerFact> {
     for (const timer of this.#unnoted) this.#note(timer)
-    if (this.#hasTimers) this.#facts.push(...this.#times.splice(0))
     return this.#facts.splice(0)
   }
 
   /** Returns true if a job that only waits must stay in its worker. See `Timeline.wakes`. */
   keepsJob(wakes: Timeline["wakes"], limitAtMs: number): boolean {
-    const last = wakes.at(-1)
-    if (last === undefined) {
-      const { atMs } = this.#anchor
-      return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, (atMs + limitAtMs) / 2)
+    const { atMs, fired } = this.#anchor
+    const halfMs = (atMs + limitAtMs) / 2
+    // A new timer may be the timeout of a running request. A quick heartbeat always has a new one.
+    for (const timer of this.#pending.values()) {
+      if (this.#storedMs(timer) !== undefined || (fired >= timelyWakesMax && timer.ms <= timerStayMs + overlapMs)) {
+        continue
+      }
+      if (this.#clock.elapsedMs < Math.min(timer.sinceMs + timerStayMs, halfMs)) return true
     }
+    const last = wakes.at(-1)
+    if (last === undefined) return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, halfMs)
     // A timer with another duration in each run would begin again for ever.
     const isRenamed = last.some((name) => !this.#resumed.has(name))
     return isRenamed && !this.#hasNewFiring && this.first("Unknown") !== undefined
@@ -246,12 +230,14 @@ export class Timers {
 
   /** Notes the ends of all timers, and returns the wait for the first one. */
   asWaits(wakes: Timeline["wakes"], offsetMs: number): ReadonlyArray<Wait> {
+    // A deadline that was met must not expire while the next run repeats a request under it.
+    for (const name of this.#cancelled.splice(0)) this.#facts.push(["due", name, timeMax])
     let isLate = false
     let dueMs = timeMax
     for (const timer of this.#pending.values()) {
       const pauseMs = this.#pauseMs(timer, wakes)
       isLate ||= pauseMs > timer.ms
-      let storedMs = timer.storedMs ?? this.#timeline.timers.get(timer.name)?.due
+      let storedMs = this.#storedMs(timer)
       if (storedMs === undefined) {
         storedMs = timer.storedMs = Math.min(timeMax, Math.ceil(offsetMs + timer.sinceMs + Math.max(timer.ms, pauseMs)))
         this.#note(timer)
@@ -267,9 +253,7 @@ export class Timers {
   /** Hands all timers back to the clock, because finalizers and detached fibers outlive the run. */
   close(): void {
     this.#isClosed = true
-    this.behindMs = 0
     this.hasFired = false
-    this.#hasTimers = false
     this.#facts.length = 0
     for (const timer of this.#pending.values()) {
       this.#remove(timer)

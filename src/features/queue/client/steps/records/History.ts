@@ -3,6 +3,7 @@
  * work has got them, each with the calls that had begun before. `StepRecords.ts` has the format.
  */
 import { escape } from "../../../../../layers/kv/ReservedPrefixes.ts"
+import { timeMax } from "../../../model/Limits.ts"
 import { ownFailure, parsePath, pathOf, type StepRecord } from "../../../model/StepRecords.ts"
 import type { StoredError } from "./StoredErrors.ts"
 
@@ -23,9 +24,9 @@ export type PatchAnswer = readonly [name: string, isPatched: boolean, isAtOnce?:
 export type TimerFact =
   | readonly [kind: "begun", timer: string, ms: number, place: string]
   | readonly [kind: "fired", timer: string, atMs: number]
-  /** The handler has got the outcome of a call. An empty call stands for its start. */
+  /** Only 0.5.0 writes and uses this fact. */
   | readonly [kind: "time", call: string, atMs: number]
-  /** The job has left its worker while the timer was pending. */
+  /** The job has left its worker while the timer was pending. `timeMax` revokes that end. */
   | readonly [kind: "due", timer: string, dueMs: number]
   /** The handler has interrupted a call after a timer had fired. */
   | readonly [kind: "dropped", call: string]
@@ -35,7 +36,8 @@ export interface StoredTimer {
   readonly name: string
   readonly ms: number
   due?: number
-  fired?: number
+  /** The calls of its gate that had begun when it fired. */
+  after?: ReadonlySet<string>
 }
 
 /** Adds to the history what other records don't show. In `work`, a lone step needs none. */
@@ -133,8 +135,6 @@ export class Timeline {
   readonly patchesAtOnce = new Set<string>()
   /** The timers that notes list, by their names and by their places. */
   readonly timers = new Map<string, StoredTimer>()
-  /** The times at which a handler with timers has got its outcomes, by their calls. */
-  readonly times = new Map<string, number>()
   /** The patches for which each run must ask. */
   readonly requiredPatches = new Set<string>()
   /** The required patches that no call has followed. */
@@ -216,18 +216,21 @@ export class Timeline {
     for (const [from, to] of jumps) this.jumps.set(from, to)
   }
 
-  addTimers({ isContinued, paced, timers = [] }: Note): void {
+  addTimers({ begun = [], call, isContinued, paced, timers = [] }: Note): void {
     if (paced !== undefined) this.paced.push(paced)
+    let earlier: ReadonlySet<string> | undefined
     for (const [kind, name, ms, place] of timers) {
       const timer = this.timers.get(name)
       if (kind === "dropped") this.unseen.add(name)
-      else if (kind === "time") this.times.set(name, ms)
       else if (kind === "begun") this.timers.set(name, { name, ms }).set(place, { name, ms })
-      else if (timer !== undefined) timer[kind] = ms
+      else if (kind === "due" && timer !== undefined) timer.due = ms
+      else if (kind === "fired" && timer !== undefined) {
+        timer.after = earlier ??= new Set(this.tail.begun.filter((id) => id !== call && !begun.includes(id)))
+      }
       if (kind === "begun") this.tail.timers.push(name)
       if (kind === "fired" || kind === "dropped") this.tail[kind].push(name)
     }
-    const due = timers.flatMap(([kind, name]) => kind === "due" ? name : [])
+    const due = timers.flatMap(([kind, name, ms]) => kind === "due" && ms < timeMax ? name : [])
     if (due.length > 0 && !isContinued) this.wakes.push(due)
   }
 

@@ -12,6 +12,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../../../../src/features/coordination/Lock.ts"
 import * as JobQueue from "../../../../../../src/features/queue/JobQueue.ts"
 import { KeyValueClient } from "../../../../../../src/layers/kv/KeyValueClient.ts"
+import { unwatched } from "../../../../../../src/services/time/WatchedClock.ts"
 import * as TestCluster from "../../../../../../src/testing/TestCluster.ts"
 
 type Task = Effect.Effect<unknown, unknown, KeyValueClient>
@@ -144,32 +145,61 @@ it.effect("a replay skips a pause, so that the timeout around it has not run out
     assert.deepStrictEqual([yield* stateAfter(50_000), done], ["completed", ["pay", "ship"]])
   })))
 
-it.effect.each([Schedule.spaced, Schedule.fixed])(
-  "a schedule sees the time of the history: case %#",
-  (every) =>
+it.effect("a job stops with a reason if a retry that reads the clock takes another path", () =>
+  simulated(Effect.gen(function*() {
+    let tries = 0
+    const { done, jobs, stateAfter } = yield* start((job, step) => {
+      const ship = job.step("ship", Effect.failSync(() => ++tries), { attempts: 1 })
+      const pauses = Schedule.spaced(20_000).pipe(Schedule.upTo({ duration: 50_000 }))
+      return Effect.all([Effect.ignore(Effect.retry(ship, pauses)), job.sleep("nap", 5000), step("refund")])
+    })
+    yield* stateAfter(200_000)
+    assert.deepStrictEqual([tries, done], [4, []])
+    assert.include(Option.getOrThrow(yield* jobs.get("a")).error, "nap")
+  })))
+
+it.effect("a replay sees the present time", () =>
+  simulated(Effect.gen(function*() {
+    const hours: Array<number> = []
+    const { stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+      hours.push(Math.floor((yield* Clock.currentTimeMillis) / hour))
+      yield* Effect.andThen(Effect.timeout(step("pay"), 5000), job.sleep("pack", hour))
+    }))
+    assert.deepStrictEqual([yield* stateAfter(hour + 5000), hours], ["completed", [0, 1]])
+  })))
+
+const read = unwatched(Effect.sleep(3000))
+
+it.effect.each(["wait", "timer"])(
+  "a deadline that was met stays met while a replay reads, before a %s",
+  (next) =>
     simulated(Effect.gen(function*() {
-      let tries = 0
-      const { stateAfter } = yield* start((job) => {
-        const ship = job.step("ship", Effect.delay(Effect.failSync(() => ++tries), 300), { attempts: 1 })
-        const pauses = every(20_000).pipe(Schedule.upTo({ duration: 50_000 }))
-        return Effect.raceFirst(Effect.ignore(Effect.retry(ship, pauses)), job.sleep("deadline", hour))
-      })
-      assert.deepStrictEqual([yield* stateAfter(70_000), tries], ["completed", 4])
+      const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+        const order = Effect.gen(function*() {
+          const { _tag } = yield* Effect.timeoutOption(
+            Effect.andThen(job.sleep("settle", 60_000), next === "wait" ? read : Effect.timeout(read, 9000)),
+            120_000
+          )
+          yield* next === "wait" ? job.sleep("evening", 300_000) : Effect.sleep(300_000)
+          yield* step(_tag)
+        })
+        yield* next === "wait" ? order : Effect.raceFirst(order, job.waitFor("cancel"))
+      }))
+      assert.deepStrictEqual([yield* stateAfter(hour / 4), done], ["completed", ["Some"]])
     }))
 )
 
-it.effect("a replay shows the time at which a late run has got its outcome", () =>
-  simulated(Effect.gen(function*() {
-    const cluster = yield* TestCluster.TestCluster
-    const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
-      const startMs = yield* Effect.tap(Clock.currentTimeMillis, job.step("first", Effect.void))
-      yield* Effect.timeout(job.sleep("offer", 5000), hour)
-      const isLate = (yield* Clock.currentTimeMillis) - startMs > 15_000
-      yield* Effect.andThen(job.sleep("nap", 5000), step(isLate ? "refund" : "ship"))
+it.effect.each([[0, 30_000], [0, hour], [8000, 5000], [60_000, 5000]] as const)(
+  "a request beside a wait gets its answer; delay and timeout: %j",
+  ([delayMs, ms]) =>
+    simulated(Effect.gen(function*() {
+      const { done, stateAfter } = yield* start((job, step) => {
+        const check = Effect.flatMap(Effect.delay(Effect.timeoutOption(read, ms), delayMs), ({ _tag }) => step(_tag))
+        return Effect.all([job.sleep("grace", 600_000), check], { concurrency: 2 })
+      })
+      assert.deepStrictEqual([yield* stateAfter(100_000), done], ["delayed", ["Some"]])
     }))
-    yield* Effect.all([TestClock.adjust(3000), cluster.crash("n1"), TestClock.adjust(15_000), cluster.restart("n1")])
-    assert.deepStrictEqual([yield* stateAfter(60_000), done], ["completed", ["refund"]])
-  })))
+)
 
 it.effect("a new patch keeps the order of the timers in parallel branches", () =>
   simulated(Effect.gen(function*() {
