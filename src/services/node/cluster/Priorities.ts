@@ -72,6 +72,8 @@ export class Priorities {
   #sentMs = -Infinity
   #healthySinceMs: number | undefined
   #hold: Hold | undefined
+  /** The hold of a transfer to this server while it led already. */
+  #stay: { readonly term: number; readonly untilMs: number } | undefined
   #writeMs = 0
 
   constructor(parts: Parts, isHealthy: () => boolean) {
@@ -120,13 +122,19 @@ export class Priorities {
     if (ownPriority(this.#parts.state()) > 0 || this.#heard.size > 0) this.#hold = { _tag: "Requested" }
   }
 
+  /** Holds a transfer whose successor is this leader itself. */
+  stay(): void {
+    this.#stay = { term: this.#parts.state().term, untilMs: this.#parts.now() + holdMs }
+  }
+
   /** Forgets a request that has begun no transfer, so that an automatic handover holds nothing. */
   dropRequest(): void {
     if (this.#hold?._tag === "Requested") this.#hold = undefined
   }
 
-  /** Returns true if a follower has a priority, and none holds a requested transfer in place. */
+  /** Returns true if a follower has a priority, and no server holds a requested transfer in place. */
   get areInForce(): boolean {
+    if (this.#stay?.term === this.#parts.state().term && this.#parts.now() < this.#stay.untilMs) return false
     return this.#heard.size > 0 && ![...this.#heard.values()].some(({ isHolding }) => isHolding)
   }
 

@@ -60,6 +60,7 @@ const prepared = (
     const transfer = transferAtOnce(parts, to, isStopping, () => isRequested ? to ?? handOvers.preferred() : to)
     const isPossible = Transfer.isPossible(state(), to, now())
     if (isPossible && isRequested) handOvers.priorities.hold()
+    if (isRequested && to === state().id && NodeState.isLeader(state())) handOvers.priorities.stay()
     if (early === undefined || !(isPossible || isStopping)) return transfer
     const preparation = together([early.drain(), isPossible ? early.beforeTransfer() : undefined])
     const whole = preparation === undefined

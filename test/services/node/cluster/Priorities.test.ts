@@ -84,6 +84,13 @@ describe("leaderPriority", () => {
       assert.strictEqual(yield* leaderAfter(cluster, 25_000), high)
     }))
 
+  it.effect("leaves a transfer to the present leader in place", () =>
+    Effect.gen(function*() {
+      const { cluster, low } = yield* ranked
+      yield* during(cluster.node(low).transferLeadership(low), 500)
+      assert.strictEqual(yield* leaderAfter(cluster, 15_000), low)
+    }))
+
   it.effect("still counts after a transfer that has failed", () =>
     Effect.gen(function*() {
       const { cluster, high, low, middle } = yield* ranked
