@@ -12,6 +12,7 @@ import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Access from "./client/Access.ts"
 import { DatabaseError, fromFailure, invalidAt, type SqlFailure } from "./client/DatabaseError.ts"
+import * as Nesting from "./client/Nesting.ts"
 import * as OwnLockWarning from "./client/OwnLockWarning.ts"
 import type { Database, Result, Statement } from "./client/Service.ts"
 import * as SnapshotReads from "./client/SnapshotReads.ts"
@@ -74,7 +75,7 @@ const checkAll = (given: ReadonlyArray<Statement>): Effect.Effect<Array<Messages
 
 const create = (client: Access.Client, name: string): Database => {
   const { access, ...watches } = Watches.make(OwnLockWarning.add(Access.make(client, name), name))
-  const write = Writes.make(access)
+  const write = Nesting.guard(access, Writes.make(access))
   const batch: Writes.Write = (all) =>
     Effect.flatMapEager(
       SnapshotReads.batch(access, all),

@@ -14,7 +14,7 @@ import { RaftClient } from "../../services/RaftClient.ts"
 import * as RealTime from "../../services/time/RealTime.ts"
 import { forCaller, fromProgram } from "../Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "../Runner.ts"
-import { type BeginOptions, encloseKey, modeKey } from "./DriverHooks.ts"
+import { type BeginOptions, encloseKey, enterKey, modeKey } from "./DriverHooks.ts"
 import * as NestedCalls from "./NestedCalls.ts"
 import * as OutsideWrites from "./OutsideWrites.ts"
 
@@ -129,8 +129,10 @@ const statementsOf = <O extends Abortable, P>(
 ): Statements<O> => {
   const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) => {
     onCall?.(sql)
+    const provide = NestedCalls.capture()
     return run(
-      (_, others) => Effect.flatMap(on, (all): Effect.Effect<unknown, unknown> => all[name](sql, values, others as P)),
+      (_, others) =>
+        provide(Effect.flatMap(on, (all): Effect.Effect<unknown, unknown> => all[name](sql, values, others as P))),
       options
     ) as Promise<never>
   }
@@ -225,7 +227,7 @@ export const make =
     const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
     const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) => {
       OutsideWrites.note(name)
-      const used = NestedCalls.provide(Effect.flatMap(database, use))
+      const used = NestedCalls.capture()(Effect.flatMap(database, use))
       return run(onlySignal(() => used, `this method of the database "${name}"`), options)
     }
     return {
@@ -243,16 +245,22 @@ export const make =
       begin: async (options?: BeginOptions & Abortable) => {
         OutsideWrites.note(name)
         const mode = options?.[modeKey] ?? (options?.deferred === true ? "Snapshot" : "Locked")
-        const begun = NestedCalls.provide(Effect.flatMap(database, (on) => beginAs(on, mode)))
+        const begun = NestedCalls.capture()(Effect.flatMap(database, (on) => beginAs(on, mode)))
+        const entered = options?.[enterKey] === true ? NestedCalls.enter() : undefined
         const tx = await run((_, others) => Effect.andThen(refuseIf(checkBegin(others ?? {})), begun), options)
+          .catch((error: unknown) => {
+            entered?.leave()
+            throw error
+          })
+        entered?.add(tx)
         const [transaction, settled] = transactionOf(run, tx)
-        const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
+        const rollback = (): Promise<void> => run(() => tx.rollback, undefined).finally(entered?.leave)
         // Programs expect a failed commit to free the lock.
         const abandon = (error: unknown): Promise<never> => rollback().then(() => Promise.reject(error))
         const commit = (): Promise<void> => settled().then(() => run(() => tx.commit, undefined), abandon)
         return {
           ...transaction,
-          commit,
+          commit: () => commit().finally(entered?.leave),
           rollback,
           [Symbol.asyncDispose]: rollback,
           [encloseKey]: NestedCalls.enclose(tx)

@@ -8,7 +8,11 @@ export const modeKey: unique symbol = Symbol.for("titan-raft/sql/mode")
 
 export const encloseKey: unique symbol = Symbol.for("titan-raft/sql/enclose")
 
+export const enterKey: unique symbol = Symbol.for("titan-raft/sql/enter")
+
 export interface BeginOptions {
+  /** Treats the rest of the calling async function as the transaction's callback. */
+  readonly [enterKey]?: boolean
   readonly deferred?: boolean | undefined
   /** Overrides `deferred`. */
   readonly [modeKey]?: Mode

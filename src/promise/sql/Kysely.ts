@@ -9,6 +9,7 @@ import { Savepoints } from "../../features/sql/model/Savepoints.ts"
 import type { Value } from "../../features/sql/model/Values.ts"
 import type { Database, OpenTransaction, Transaction } from "./Database.ts"
 import { checkDatabase } from "./DriverChecks.ts"
+import { type BeginOptions, enterKey } from "./DriverHooks.ts"
 import { type Transact, transactKey } from "./StepDatabase.ts"
 
 /**
@@ -71,8 +72,10 @@ class Connection implements Kysely.DatabaseConnection {
 
   async begin({ accessMode }: Kysely.TransactionSettings): Promise<void> {
     if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
+    // Kysely runs the callback in the function that calls this one, so no await may precede `begin`.
+    const options: BeginOptions = { deferred: accessMode === "read only", [enterKey]: true }
     this.open = this.lent === undefined
-      ? await this.config.database.begin({ deferred: accessMode === "read only" })
+      ? await this.config.database.begin(options)
       : { ...this.lent, commit: async () => {}, rollback: async () => {} }
     this.#savepoints = new Savepoints()
   }

@@ -19,8 +19,23 @@ export const enclose = (tx: OpenTransaction) => async <A>(body: () => Promise<A>
   }
 }
 
-/** Gives `effect` the transactions that enclose the caller of this function. */
-export const provide = <A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, E> => {
+/** Encloses the rest of the calling async function, for a driver that never sees the callback. */
+export const enter = (): { readonly add: (tx: OpenTransaction) => void; readonly leave: () => void } => {
+  const outers = (enclosing.getStore() ?? []).filter(({ state }) => state() !== "Over")
+  let hasLeft = false
+  running++
+  enclosing.enterWith(outers)
+  return {
+    add: (tx) => void outers.push(...Nesting.inside([], tx)),
+    leave: () => {
+      if (!hasLeft && --running === 0) enclosing.disable()
+      hasLeft = true
+    }
+  }
+}
+
+/** Returns a function that gives an effect the transactions that enclose the present caller. */
+export const capture = (): <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E> => {
   const outers = enclosing.getStore()
-  return outers === undefined ? effect : Effect.provideService(effect, Nesting.Enclosing, outers)
+  return (effect) => outers === undefined ? effect : Effect.provideService(effect, Nesting.Enclosing, outers)
 }

@@ -34,6 +34,33 @@ describe("the write lock of Drizzle's transactions", { concurrent: false }, () =
     assert.lengthOf(await db.all(select), 1)
   })
 
+  it("refuses single writes inside of one, also in Kysely, and lets those beside it wait", async () => {
+    await using titan = await serveInMemory({ databases: { shop: options, other: options } })
+    const db = drizzle(titan.database("shop"))
+    const kysely = new Kysely({ dialect: new TitanDialect({ database: titan.database("other") }) })
+    const write = () => sql.raw(insert).execute(kysely)
+    const begun = Promise.withResolvers<void>()
+    const refused = [
+      db.transaction(async () => db.run(insert)),
+      kysely.transaction().execute(() => {
+        begun.resolve()
+        return write()
+      })
+    ].map((one) => failure(one))
+    await begun.promise.then(write)
+    for (const error of await Promise.all(refused)) assert.deepInclude(error.cause ?? error, { reason: "Refused" })
+    assert.lengthOf(await titan.database("other").all(select), 1)
+  }, 10_000)
+
+  it("keeps the order of single writes that it doesn't await", async () => {
+    await using titan = await start()
+    const shop = titan.database("shop")
+    const write = (item: string) => shop.run("insert into orders values (?)", [item])
+    const inner = await drizzle(shop).transaction(async () => [write("a"), write("b")])
+    await Promise.all([...inner, write("c")])
+    assert.deepEqual((await shop.all(select)).map(({ item }) => item), ["a", "b", "c"])
+  })
+
   it("allows writes to another database, and writes after the outer transaction's end", async () => {
     await using titan = await serveInMemory({ databases: { shop: options, other: options } })
     const write = (name: string) => drizzle(titan.database(name)).transaction(async (tx) => tx.run(insert))

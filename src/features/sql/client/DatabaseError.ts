@@ -116,8 +116,8 @@ export const lostLock = (): DatabaseError =>
 export const nestedWrite = (): DatabaseError =>
   new DatabaseError({
     reason: "Refused",
-    message: "not applied: this transaction needs the write lock, but it began inside another transaction, "
-      + "which has that lock; write with the outer transaction, or begin this one after the outer one has ended"
+    message: "not applied: this write needs the write lock, but it began inside another transaction, "
+      + "which has that lock; write with the outer transaction (tx instead of db), or after it has ended"
   })
 
 export const outdated = (): DatabaseError =>

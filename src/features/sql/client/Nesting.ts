@@ -5,7 +5,10 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { Access } from "./Access.ts"
+import { CallOrder } from "./CallOrder.ts"
+import { nestedWrite } from "./DatabaseError.ts"
 import type { OpenTransaction } from "./Service.ts"
+import type { Write } from "./Writes.ts"
 
 export interface Outer {
   /** Identifies the client and the database. */
@@ -40,6 +43,28 @@ export const of = (access: Access): Effect.Effect<Nesting> =>
     return { isNested: has("Held") || has("Reserved"), isLockedOut: () => has("Held") }
   })
 
-/** Waits half a second at most. An outer transaction that doesn't await the inner one ends soon. */
-export const staysLockedOut = (isLockedOut: () => boolean): Effect.Effect<boolean> =>
-  Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), { times: 24, while: (stays): boolean => stays })
+/** Waits `waitMs` at most. An outer transaction that doesn't await the inner one ends soon. */
+export const staysLockedOut = (isLockedOut: () => boolean, waitMs = 500): Effect.Effect<boolean> =>
+  Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), {
+    times: waitMs / 20 - 1,
+    while: (stays): boolean => stays
+  })
+
+/** Programs often don't await a single write, such as of a log, so the outer one gets more time. */
+const singleWaitMs = 3000
+
+/** Refuses single writes that an enclosing transaction locks out. Later ones don't overtake them. */
+export const guard = (access: Access, write: Write): Write => {
+  const order = new CallOrder()
+  let waiting = 0
+  return (...given) =>
+    Effect.flatMap(of(access), ({ isLockedOut }) => {
+      if (waiting === 0 && !isLockedOut()) return write(...given)
+      const waited = isLockedOut() ? staysLockedOut(isLockedOut, singleWaitMs) : Effect.succeed(false)
+      waiting++
+      return order.run((turn) => Effect.tap(waited, turn)).pipe(
+        Effect.ensuring(Effect.sync(() => waiting--)),
+        Effect.flatMap((stays) => stays ? Effect.failSync(nestedWrite) : write(...given))
+      )
+    })
+}
