@@ -13,6 +13,8 @@ export interface UpgradeHooks {
   readonly newest: number
   /** The first version that doesn't state its number. */
   readonly unnumbered?: number | undefined
+  /** The last version that can't tell which of its commands the previous one knows. */
+  readonly withoutIsKnown?: number | undefined
   /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
   readonly running: () => number
   /** Returns the schemas of a version. Commands must not go to the `apply` of the result. */

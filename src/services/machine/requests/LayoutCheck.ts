@@ -68,6 +68,9 @@ const replyCheck = (replies: Direction): Check | undefined => {
   }
 }
 
+export const acceptsAll = ({ ast }: Layouts.AnySchema): boolean =>
+  ast._tag === "Unknown" || ast._tag === "Any" || [Schema.Json, Schema.MutableJson].some((json) => json.ast === ast)
+
 /** Without a word from `upgrade`, only a schema that refuses some values shows what is known. */
 const wasKnownBefore = (
   versionSchemas: Layouts.VersionSchemas,
@@ -76,9 +79,7 @@ const wasKnownBefore = (
 ): boolean => {
   const isKnown = next.conversions?.isKnown
   if (isKnown !== undefined) return isKnown(next.codecs.command.decode(command)) === true
-  const { ast } = Layouts.nearest(versionSchemas, next.version - 1).schemas.command
-  return ast._tag !== "Unknown" && ast._tag !== "Any" &&
-    ![Schema.Json, Schema.MutableJson].some((json) => json.ast === ast)
+  return !acceptsAll(Layouts.nearest(versionSchemas, next.version - 1).schemas.command)
 }
 
 /** An earlier version means the same by a command if its conversion gives that command again. */

@@ -13,6 +13,7 @@ import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
 import { initialBytesMax } from "../Limits.ts"
+import { acceptsAll } from "../requests/LayoutCheck.ts"
 import { isJsonText } from "../state/StateContent.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { type Chain, versionSchemasOf } from "../typed/Definition.ts"
@@ -35,6 +36,10 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   oldest: running.all[0].definition.version,
   newest: Arr.lastNonEmpty(running.all).definition.version,
   unnumbered: running.all.find(({ definition }) => definition.isUnnumbered)?.definition.version,
+  withoutIsKnown: running.all.findLast(({ definition: { conversions, version } }) => {
+    const previous = running.find(version - 1)?.definition
+    return previous !== undefined && conversions?.isKnown === undefined && acceptsAll(previous.schemas.command)
+  })?.definition.version,
   running: () => running.number,
   formatOf: (version) => running.find(version)?.format,
   hasCommands: () => running.hasCommands,
