@@ -82,7 +82,7 @@ export const make = ({
       timeMs,
       isStopped: isStopped(),
       timeline: machine.timelines?.idIn(clusterId),
-      ...(machine.timelines === undefined && diskMarks(diskId, peers)),
+      ...diskMarks(diskId, peers),
       machines: machine.machines?.statuses?.(),
       ...partList.reduce<Partial<Status>>((all, part) => Object.assign(all, part.report?.(state())), {}),
       ownMachines: ownMachines(state(), machine),

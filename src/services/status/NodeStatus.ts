@@ -144,7 +144,7 @@ export interface Status {
   readonly limits?: ReadonlyArray<Limit>
   /** The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. */
   readonly timeline?: string | undefined
-  /** The ends of the members' disk ids, by which clients know a cluster without timelines. */
+  /** The ends of the members' disk ids, by which clients know a cluster and its survivors. */
   readonly diskMarks?: ReadonlyArray<string>
   /** The certificates with which this server works, if it uses TLS. */
   readonly certificates?: ReadonlyArray<Certificate> | undefined

@@ -180,7 +180,7 @@ const addedFields = {
    * one.
    */
   timeline: Schema.optionalKey(Schema.String),
-  /** The ends of the members' disk ids, by which clients know a cluster without timelines. */
+  /** The ends of the members' disk ids, by which clients know a cluster and its survivors. */
   diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The voters whose memory has no room for growth, if there are any. */
   withoutMemory: Schema.optionalKey(Schema.Array(Schema.String)),

@@ -61,6 +61,11 @@ export class OwnCluster {
     return this.isInside || (timeline === own.timeline && term === own.term)
   }
 
+  /** `titan recover` begins the new cluster's id with the end of the survivor's former disk id. */
+  #isRecovered({ clusterId }: ServerStatus): boolean {
+    return this.#status?.diskMarks?.some((mark) => clusterId?.slice(0, 8) === mark.slice(-8)) === true
+  }
+
   #note(url: string, status: ServerStatus): ServerStatus {
     this.isInside ||= isAtOwnUrl(url, status)
     const own = status.members.find(({ id }) => id === status.id)?.url
@@ -85,6 +90,8 @@ export class OwnCluster {
     return Effect.gen({ self: this }, function*() {
       if (this.isGiven(url)) return this.#observed(url, connection)
       const status = yield* statusOf(connection)
+      // Behind a tunnel, the URL may lead to a recovered copy of a member's directory.
+      if (this.#isRecovered(status) && (this.isInside || (yield* this.findsAlias))) return connection
       // The cluster at the endpoints may have been restored meanwhile.
       if (!this.#has(status)) yield* Effect.ignore(this.#ask())
       if (this.#has(status)) return connection

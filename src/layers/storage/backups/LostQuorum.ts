@@ -302,7 +302,9 @@ const write = Effect.fnUntraced(function*(
   options: Options
 ) {
   const { entries, identity: { nodeId }, snapshot } = held
-  const layer = StorageFile.layer({ ...options, directory: to, clusterId: randomBytes(8).toString("hex"), nodeId })
+  // Clients know the survivor by the end of its former disk id (`OwnCluster.ts`).
+  const clusterId = held.identity.diskId.slice(-8) + randomBytes(4).toString("hex")
+  const layer = StorageFile.layer({ ...options, directory: to, clusterId, nodeId })
   const written = Effect.gen(function*() {
     const storage = yield* Storage
     yield* storage.recover(alone)

@@ -36,6 +36,9 @@ describe("a client", () => {
       assert.isFalse(yield* admits({ clusterId: "shop" }))
       const disks = [{ diskMarks: ["3", "2"], term: 8 }, { diskMarks: ["3", "4"] }]
       assert.deepStrictEqual(yield* Effect.forEach(disks, admits), [true, false])
+      Object.assign(own, { diskMarks: ["0000aaaaaaaa"] })
+      const recovered = [{ clusterId: "bbbbbbbb12345678" }, { clusterId: "aaaaaaaa12345678" }]
+      assert.deepStrictEqual(yield* Effect.forEach(recovered, admits), [false, isInside])
     }))
 
   it.live.each(
