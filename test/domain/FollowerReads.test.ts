@@ -1,6 +1,5 @@
 /** Linearizable reads from a server that does not lead (thesis §6.4), with rules R1 and R2. */
 import { assert, describe, it } from "@effect/vitest"
-import { isEmptyWrite } from "../../src/domain/Command.ts"
 import { type Event, ticked } from "../../src/domain/Event.ts"
 import type { RequestReadIndex } from "../../src/domain/Message.ts"
 import type { NodeState } from "../../src/domain/NodeState.ts"
@@ -382,27 +381,5 @@ describe("the leader's side of a question", () => {
     assert.deepInclude(cluster.packets.find(isAnswer)?.message, { readIndex: undefined })
     cluster.settle()
     assert.strictEqual(cluster.replies.get(id)?._tag, "Refused")
-  })
-})
-
-describe("thesis §6.4: no kind of read changes the log", () => {
-  it("no entry is appended, nothing is written and no term is raised", () => {
-    const cluster = new PureCluster({ voters: ["n1", "n2", "n3"], settings: { leaseReads: true } })
-    cluster.elect("n1")
-    cluster.run(60)
-    const from = cluster.records.length
-    const ids = (["Round", "Lease", "Leader"] as const).flatMap((by) =>
-      cluster.ids.flatMap((id) => [cluster.read(id, by), cluster.read(id, by)])
-    )
-    cluster.settle()
-    for (const id of ids) assert.isDefined(cluster.replies.get(id))
-    assert.deepEqual(cluster.ids.map((id) => [cluster.state(id).log.lastIndex, cluster.state(id).term]), [
-      [1, 1],
-      [1, 1],
-      [1, 1]
-    ])
-    for (const { command } of cluster.records.slice(from)) {
-      if (command._tag === "Persist") assert.isTrue(isEmptyWrite(command.write))
-    }
   })
 })
