@@ -71,7 +71,9 @@ export const nameMax = 200
 export const settleTurns = 3
 /** An outcome waits for so many reports in a row, because a loop can report for ever. */
 export const reportsMax = 16
-/** A waiting job stays in its worker for so long after a timer has begun. */
+/** A job with a timer waits so long for a request outside of steps. */
+export const requestStayMs = 60_000
+/** A waiting job stays in its worker for a timer that is due so soon after its latest call. */
 export const timerStayMs = 10_000
 /** The history notes so many timers that fire between two calls. Further ones are a heartbeat's. */
 export const notedFiringsMax = 1000

@@ -29,7 +29,7 @@ export const runHandler = Effect.fnUntraced(
     // The first call reports this failure. A job without calls needs no history.
     yield* Effect.ignore(sequencer.load())
     const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), (ms) => sequencer.sleep(ms))
-    return yield* guardFinalizers(run, Effect.provideService(handler, Clock.Clock, clock))
+    return yield* guardFinalizers(run, sequencer.timers.requests.watch(handler, clock))
   }
 )
 

@@ -100,7 +100,7 @@ describe("a step", () => {
         jobs.addMany(["alone", "steps", "timeout", "other"].map((payload) => ({ payload, timeLimit: "1 minute" })))
       )
       yield* TestClock.adjust("20 seconds")
-      assert.sameMembers(seen, ["timeout", "other"])
+      assert.deepStrictEqual(seen, ["other"])
     }))
 
   it.effect("is part of the span of its run, which a wait ends without an error", () =>

@@ -23,6 +23,7 @@ import { afterFailure, type RetryPolicy, type StepRetries } from "../../RetryBac
 import { CallNames } from "../CallNames.ts"
 import type { Failures, Restore } from "../order/Failures.ts"
 import type { Wait } from "../order/OpenWaits.ts"
+import { unwatchedIn } from "../order/Requests.ts"
 import type { Host } from "../order/Run.ts"
 import type { Call } from "../order/Sequencer.ts"
 import * as History from "../records/History.ts"
@@ -67,6 +68,9 @@ interface Reports {
 
 const lateTimers =
   "has a timer that fires again and again beside a wait, and now fires less often; put it into a step, or use job.sleep"
+
+const cutRequest =
+  "leaves to wait, and interrupts a slow effect outside of steps, which may then time out; put that effect into a step"
 
 export class JobSteps implements RunOfScopes {
   readonly worker: StepWorker
@@ -235,7 +239,8 @@ export class JobSteps implements RunOfScopes {
           typeof turn === "object" && turn.failure !== undefined
             ? scope.failures.replay(turn, turn.failure)
             : run(scope, call, turn !== "New"))
-        return Effect.onExit(restore(unwatched(this.#onlyOutcomes(scope, name, running))), (exit) => {
+        const plain = Effect.updateContext(this.#onlyOutcomes(scope, name, running), unwatchedIn<R>)
+        return Effect.onExit(scope.sequencer.timers.requests.except(fiber, restore(plain)), (exit) => {
           const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
           if (Exit.isFailure(exit)) {
             this.#names.free(name)
@@ -357,7 +362,14 @@ export class JobSteps implements RunOfScopes {
     if (stays) return Effect.succeed(false)
     const lines = this.journal.takeLines()
     if (lines !== undefined) return Effect.as(this.journal.write(lines), true)
-    const warning = waits.at(-1)?.timer === "Late" ? this.worker.steps.warnOnce(lateTimers) : Effect.void
+    const timer = waits.at(-1)?.timer
+    this.hasOverlap ||= timer !== undefined
+    const cutsRequest = timer !== undefined && this.root.sequencer.timers.requests.untilMs > -Infinity
+    const warning = cutsRequest
+      ? Effect.logWarning(`${this.title} ${cutRequest}`)
+      : timer === "Late"
+      ? this.worker.steps.warnOnce(lateTimers)
+      : Effect.void
     return Effect.flatMap(warning, () => isPausing ? this.evict(waits) : this.suspend(waits))
   }
 

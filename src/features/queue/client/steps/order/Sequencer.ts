@@ -8,7 +8,6 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
-import { unwatched } from "../../../../../services/time/WatchedClock.ts"
 import { briefWaitMs, overlapMs, reportsMax, settleTurns } from "../../../model/Limits.ts"
 import type { Entry, Gate, Timeline } from "../records/History.ts"
 import type { NewRecord, StepError } from "../records/StepJournal.ts"
@@ -18,6 +17,7 @@ import type { Course } from "./Course.ts"
 import { HistoryWriter } from "./HistoryWriter.ts"
 import { OpenWaits, type Wait } from "./OpenWaits.ts"
 import { type Blocked, Replay } from "./Replay.ts"
+import { unwatchedIn } from "./Requests.ts"
 import type { Run } from "./Run.ts"
 import { type Timer, Timers } from "./Timers.ts"
 
@@ -108,12 +108,13 @@ export class Sequencer {
 
   /** Waits for the turn of a timer of the handler. */
   sleep(ms: number): Effect.Effect<number> {
-    return Effect.withFiber(({ context }) =>
-      this.timers.watch(ms, () => {
+    return Effect.withFiber((fiber) => {
+      const timer = this.timers.watch(ms, () => {
         this.#needsSettling = true
-        this.#wake(context)
+        this.#wake(fiber.context)
       })
-    )
+      return this.timers.requests.except(fiber, timer)
+    })
   }
 
   /** Answers `job.patched` before the next outcome, so that the question decides no race. */
@@ -209,7 +210,8 @@ export class Sequencer {
     if (this.#isRunning) return
     this.#isRunning = true
     // The loop serves all calls, so the interruption of one must not end it.
-    Effect.runForkWith(context)(unwatched(Effect.onError(this.#loop(), (cause) => this.#fail(Exit.failCause(cause)))))
+    const fork = Effect.runForkWith(unwatchedIn(context))
+    fork(Effect.onError(this.#loop(), (cause) => this.#fail(Exit.failCause(cause))))
   }
 
   /** Waits for a change, at most until this time of the machine. */
@@ -219,6 +221,9 @@ export class Sequencer {
   }
 
   #fire(timer: Timer, isNew: boolean): Effect.Effect<void> {
+    if (isNew && this.timers.awaitsRequest(timer, this.#run.limitAtMs)) {
+      return Effect.asVoid(this.#until(this.#run.clock.elapsedMs + overlapMs))
+    }
     this.#needsSettling = true
     this.#isReacting = false
     return Effect.sync(() => this.timers.fire(timer, isNew))

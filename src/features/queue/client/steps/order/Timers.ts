@@ -9,10 +9,19 @@
  */
 import * as Effect from "effect/Effect"
 import { createHash } from "node:crypto"
-import { briefWaitMs, notedFiringsMax, overlapMs, timelyWakesMax, timeMax, timerStayMs } from "../../../model/Limits.ts"
+import {
+  briefWaitMs,
+  notedFiringsMax,
+  overlapMs,
+  requestStayMs,
+  timelyWakesMax,
+  timeMax,
+  timerStayMs
+} from "../../../model/Limits.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
 import { type Gate, Timeline, type TimerFact } from "../records/History.ts"
 import type { Wait } from "./OpenWaits.ts"
+import { Requests } from "./Requests.ts"
 
 export interface Timer {
   readonly name: string
@@ -36,6 +45,7 @@ const isSimilar = (a: number, b: number): boolean =>
 
 export class Timers {
   readonly #clock: LeaderClock
+  readonly requests: Requests
   readonly #pending = new Map<string, Timer>()
   readonly #unnoted = new Set<Timer>()
   readonly #facts: Array<TimerFact> = []
@@ -43,7 +53,7 @@ export class Timers {
   readonly #cancelled: Array<string> = []
   #timeline = new Timeline()
   /** The latest beginning or end of a call, and the timers since then by their durations. */
-  #anchor = { event: "", atMs: 0, timers: 0, fired: 0, counts: new Map<number, number>() }
+  #anchor = { event: "", atMs: 0, timers: 0, counts: new Map<number, number>() }
   /** The names of the timers of the history that this run has begun. */
   readonly #resumed = new Set<string>()
   #offsetMs = 0
@@ -57,6 +67,7 @@ export class Timers {
 
   constructor(clock: LeaderClock) {
     this.#clock = clock
+    this.requests = new Requests(clock)
   }
 
   get size(): number {
@@ -84,7 +95,7 @@ export class Timers {
   }
 
   noteCall(event: string): void {
-    this.#anchor = { event, atMs: this.#clock.elapsedMs, timers: 0, fired: 0, counts: new Map() }
+    this.#anchor = { event, atMs: this.#clock.elapsedMs, timers: 0, counts: new Map() }
   }
 
   noteDropped(call: string): void {
@@ -166,10 +177,17 @@ export class Timers {
     return !this.#hasGoneOn && missing.some((name) => this.#timeline.timers.get(name)?.due !== undefined)
   }
 
+  /** Returns true if a timer has run out between two runs, and would end a repeated request. */
+  awaitsRequest(timer: Timer, limitAtMs: number): boolean {
+    const { ms, sinceMs } = timer
+    return this.dueMs(timer) <= sinceMs + overlapMs &&
+      this.#clock.elapsedMs <
+        Math.min(sinceMs + Math.min(ms, requestStayMs), (sinceMs + limitAtMs) / 2, this.requests.untilMs)
+  }
+
   fire(timer: Timer, isNew: boolean): void {
     if (isNew && this.#anchor.timers - this.size < notedFiringsMax) this.#note(timer)
     if (isNew && !this.#unnoted.has(timer)) this.#facts.push(["fired", timer.name, this.#nowMs])
-    this.#anchor.fired++
     this.#remove(timer)
     this.hasFired = true
     this.#hasNewFiring ||= isNew
@@ -205,15 +223,10 @@ export class Timers {
 
   /** Returns true if a job that only waits must stay in its worker. See `Timeline.wakes`. */
   keepsJob(wakes: Timeline["wakes"], limitAtMs: number): boolean {
-    const { atMs, fired } = this.#anchor
+    const { atMs } = this.#anchor
     const halfMs = (atMs + limitAtMs) / 2
-    // A new timer may be the timeout of a running request. A quick heartbeat always has a new one.
-    for (const timer of this.#pending.values()) {
-      if (this.#storedMs(timer) !== undefined || (fired >= timelyWakesMax && timer.ms <= timerStayMs + overlapMs)) {
-        continue
-      }
-      if (this.#clock.elapsedMs < Math.min(timer.sinceMs + timerStayMs, halfMs)) return true
-    }
+    // Leaving would interrupt a request, and a timer may be its timeout.
+    if (this.size > 0 && this.#clock.elapsedMs < Math.min(this.requests.untilMs, halfMs)) return true
     const last = wakes.at(-1)
     if (last === undefined) return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, halfMs)
     // A timer with another duration in each run would begin again for ever.

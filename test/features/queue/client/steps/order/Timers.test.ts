@@ -201,6 +201,59 @@ it.effect.each([[0, 30_000], [0, hour], [8000, 5000], [60_000, 5000]] as const)(
     }))
 )
 
+it.effect.each([[40_000, "Some", false], [90_000, "None", true]] as const)(
+  "a request of %i ms beside two waits gets its answer, or a warning",
+  ([ms, result, warns]) =>
+    simulated(Effect.gen(function*() {
+      const lines: Array<string> = []
+      const { done, stateAfter } = yield* start((job, step) => {
+        const request = Effect.timeoutOption(unwatched(Effect.sleep(ms)), 120_000)
+        const check = Effect.flatMap(request, ({ _tag }) => step(_tag))
+        return Effect.all([job.waitFor("paid"), job.waitFor("packed"), check], { concurrency: 3 })
+      }).pipe(
+        Effect.provide(Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])),
+        Effect.provideService(References.MinimumLogLevel, "Warn")
+      )
+      assert.deepStrictEqual([yield* stateAfter(200_000), done], ["delayed", [result]])
+      assert.strictEqual(lines.join().includes("may then time out"), warns)
+    }))
+)
+
+it.effect.each(["alone", "race", "forEach"] as const)(
+  "a deadline around waits frees the worker at once: %s",
+  (shape) =>
+    simulated(Effect.gen(function*() {
+      const { stateAfter } = yield* start((job, step) => {
+        const waits: Record<typeof shape, Task> = {
+          alone: job.waitFor("go"),
+          race: Effect.race(job.waitFor("go"), Effect.sleep(hour)),
+          forEach: Effect.forEach([step("mail"), job.waitFor("a"), job.waitFor("b")], (call: Task) => call, {
+            concurrency: 2
+          })
+        }
+        return Effect.timeout(Effect.all([job.log("begun"), job.progress(1), step("pay"), waits[shape]]), 24 * hour)
+      })
+      assert.strictEqual(yield* stateAfter(3000), "delayed")
+    }))
+)
+
+it.effect.each(["step", "handler"])(
+  "a deadline that was met stays met when an operator retries a failed %s",
+  (failing) =>
+    simulated(Effect.gen(function*() {
+      let isBroken = true
+      const { done, jobs, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
+        const { _tag } = yield* Effect.timeoutOption(Effect.andThen(job.sleep("settle", 60_000), read), 120_000)
+        const check = isBroken ? Effect.fail("down") : Effect.void
+        yield* Effect.andThen(failing === "step" ? job.step("check", check) : check, step(_tag))
+      }))
+      assert.strictEqual(yield* stateAfter(200_000), "failed")
+      isBroken = false
+      yield* jobs.retry("a")
+      assert.deepStrictEqual([yield* stateAfter(20_000), done], ["completed", ["Some"]])
+    }))
+)
+
 it.effect("a new patch keeps the order of the timers in parallel branches", () =>
   simulated(Effect.gen(function*() {
     let isDeployed = false

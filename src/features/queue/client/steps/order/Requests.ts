@@ -1,0 +1,87 @@
+/**
+ * Finds the requests that a handler with Effect makes outside of steps. A request is a fiber that
+ * waits for anything but a call, a timer, or the fibers that it has just started. A timer alone
+ * doesn't show whether it limits a request, which needs the worker, or a wait, which doesn't.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Tracer from "effect/Tracer"
+import { baseOf } from "../../../../../services/time/WatchedClock.ts"
+import { requestStayMs } from "../../../model/Limits.ts"
+import type { LeaderClock } from "../../LeaderClock.ts"
+
+type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+type Watching = Tracer.Tracer & { readonly unwatched?: Tracer.Tracer }
+
+/** Restores the clock and the tracer of the worker, for steps and for Titan's own work. */
+export const unwatchedIn = <R>(context: Context.Context<R>): Context.Context<R> => {
+  const { unwatched }: Watching = Context.get(context, Tracer.Tracer)
+  const clocked = Context.add(context, Clock.Clock, baseOf(Context.get(context, Clock.Clock)))
+  return unwatched === undefined ? clocked : Context.add(clocked, Tracer.Tracer, unwatched)
+}
+
+export class Requests {
+  readonly #clock: LeaderClock
+  readonly #fibers = new Map<AnyFiber, { sinceMs: number; hasForked: boolean }>()
+  #started = 0
+  /** The fibers that are in a call or wait for a timer. */
+  readonly #known = new Set<AnyFiber>()
+
+  constructor(clock: LeaderClock) {
+    this.#clock = clock
+  }
+
+  /** The time until which the job waits for its requests, or `-Infinity` without any. */
+  get untilMs(): number {
+    let latestMs = -Infinity
+    for (const [fiber, { hasForked, sinceMs }] of this.#fibers) {
+      if (!hasForked && !this.#known.has(fiber)) latestMs = Math.max(latestMs, sinceMs)
+    }
+    return latestMs + requestStayMs
+  }
+
+  /** Runs a call or a timer, which is no request. */
+  except<A, E, R>(fiber: AnyFiber, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    const state = this.#fibers.get(fiber)
+    if (state === undefined || this.#known.has(fiber)) return effect
+    this.#known.add(fiber)
+    return Effect.ensuring(
+      effect,
+      Effect.sync(() => {
+        this.#known.delete(fiber)
+        state.sinceMs = this.#clock.elapsedMs
+      })
+    )
+  }
+
+  /** Runs a handler with its clock, and follows the fibers that have this clock. */
+  watch<A, E, R>(handler: Effect.Effect<A, E, R>, clock: Clock.Clock): Effect.Effect<A, E, R> {
+    const clocked = Effect.provideService(handler, Clock.Clock, clock)
+    return Effect.flatMap(Effect.tracer, (tracer) => Effect.withTracer(clocked, this.#around(tracer, clock)))
+  }
+
+  /** Only a tracer sees each operation of each fiber. */
+  #around(tracer: Tracer.Tracer, clock: Clock.Clock): Watching {
+    return {
+      unwatched: tracer,
+      span: tracer === Tracer.nativeTracer ? tracer.span : (options) => tracer.span(options),
+      context: (operation, fiber) => {
+        if (!this.#fibers.has(fiber) && fiber.getRef(Clock.Clock) === clock) this.#add(fiber)
+        const started = this.#started
+        const next = tracer.context ? tracer.context(operation, fiber) : operation["~effect/Effect/evaluate"](fiber)
+        const state = this.#fibers.get(fiber)
+        if (state !== undefined) state.hasForked = this.#started > started
+        return next
+      }
+    }
+  }
+
+  #add(fiber: AnyFiber): void {
+    this.#started++
+    this.#fibers.set(fiber, { sinceMs: this.#clock.elapsedMs, hasForked: false })
+    fiber.addObserver(() => this.#fibers.delete(fiber))
+  }
+}
