@@ -72,7 +72,7 @@ class Connection implements Kysely.DatabaseConnection {
 
   async begin({ accessMode }: Kysely.TransactionSettings): Promise<void> {
     if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
-    // Kysely runs the callback in the function that calls this one, so no await may precede `begin`.
+    // Kysely runs the callback in the calling function, so no await may precede `begin`.
     const options: BeginOptions = { deferred: accessMode === "read only", [enterKey]: true }
     this.open = this.lent === undefined
       ? await this.config.database.begin(options)

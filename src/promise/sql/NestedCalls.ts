@@ -19,8 +19,15 @@ export const enclose = (tx: OpenTransaction) => async <A>(body: () => Promise<A>
   }
 }
 
+interface Entered {
+  readonly add: (tx: OpenTransaction) => void
+  readonly leave: () => void
+}
+
 /** Encloses the rest of the calling async function, for a driver that never sees the callback. */
-export const enter = (): { readonly add: (tx: OpenTransaction) => void; readonly leave: () => void } => {
+export const enter = (node: string = process.versions.node): Entered | undefined => {
+  // An earlier `enterWith` also encloses unrelated promises of the same tick.
+  if (Number.parseInt(node) < 24) return undefined
   const outers = (enclosing.getStore() ?? []).filter(({ state }) => state() !== "Over")
   let hasLeft = false
   running++
