@@ -39,15 +39,16 @@ describe("the write lock of Drizzle's transactions", { concurrent: false }, () =
     const db = drizzle(titan.database("shop"))
     const kysely = new Kysely({ dialect: new TitanDialect({ database: titan.database("other") }) })
     const write = () => sql.raw(insert).execute(kysely)
-    const begun = Promise.withResolvers<void>()
+    let onBegun: (() => void) | undefined
+    const begun = new Promise<void>((resolve) => onBegun = resolve)
     const refused = [
       db.transaction(async () => db.run(insert)),
       kysely.transaction().execute(() => {
-        begun.resolve()
+        onBegun?.()
         return write()
       })
     ].map((one) => failure(one))
-    await begun.promise.then(write)
+    await begun.then(write)
     for (const error of await Promise.all(refused)) assert.deepInclude(error.cause ?? error, { reason: "Refused" })
     assert.lengthOf(await titan.database("other").all(select), 1)
   }, 10_000)

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { CamelCasePlugin, type Generated, Kysely, type Migration, Migrator, sql } from "kysely"
 import { TitanDialect, transaction, transactionOf } from "../../../src/promise/sql/Kysely.ts"
-import { failure, payloadsOf, shopServer } from "../../features/sql/drivers/shopServer.ts"
+import { elsewhere, failure, payloadsOf, shopServer } from "../../features/sql/drivers/shopServer.ts"
 
 interface Tables {
   orders: { id: Generated<number>; item: string }
@@ -55,7 +55,7 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
     const failed = await failure(
       db.transaction().execute(async (trx) => {
         await order(trx, "inside")
-        await order(db, "outside")
+        await elsewhere(() => order(db, "outside"))
         assert.deepEqual(await items(db), ["outside"])
         throw error
       })
@@ -94,7 +94,7 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
     const race = (db: Kysely<Tables>, name: string) =>
       db.transaction().execute(async (trx) => {
         const { insertId } = await order(trx, name)
-        await order(db, `beside ${name}`)
+        await elsewhere(() => order(db, `beside ${name}`))
         return insertId
       })
     assert.isUndefined(await race(open(), "a"))
@@ -185,7 +185,7 @@ describe("the Migrator of Kysely", { concurrent: false }, () => {
   it("fails with a conflict if another program has applied the migration meanwhile", { tags: "slow" }, async () => {
     const overtaken: Migration = {
       up: async (db) => {
-        await migrator({ a: restock }).migrateToLatest()
+        await elsewhere(() => migrator({ a: restock }).migrateToLatest())
         await restock.up(db)
       }
     }

@@ -4,6 +4,12 @@ import * as Latch from "effect/Latch"
 
 export class CallOrder {
   readonly #places = new Set<Latch.Latch>()
+  #ended = 0
+
+  /** Returns the number of calls so far, or `undefined` while one is under way. */
+  get idleAfter(): number | undefined {
+    return this.#places.size === 0 ? this.#ended : undefined
+  }
 
   /** Takes the next place at once. `call` may prepare its work before it waits for `turn`. */
   run<A, E>(call: (turn: Effect.Effect<void>) => Effect.Effect<A, E>): Effect.Effect<A, E> {
@@ -15,6 +21,7 @@ export class CallOrder {
       }),
       (place) => call(place.await),
       (place) => {
+        this.#ended++
         this.#places.delete(place)
         const [next] = this.#places
         return next === undefined ? Effect.void : Effect.asVoid(next.open)

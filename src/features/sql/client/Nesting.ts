@@ -2,8 +2,10 @@
  * Records the transactions whose callbacks enclose the running code. A transaction must not wait
  * for their lock, because they may be waiting for it, and all other writes would stall.
  */
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 import type { Access } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { nestedWrite } from "./DatabaseError.ts"
@@ -14,6 +16,8 @@ export interface Outer {
   /** Identifies the client and the database. */
   readonly access: Access
   readonly state: () => "None" | "Reserved" | "Held" | "Over"
+  /** See `CallOrder.idleAfter`. */
+  readonly idleAfter: () => number | undefined
 }
 
 export const Enclosing = Context.Reference<ReadonlyArray<Outer>>("titan/sql/Enclosing", { defaultValue: () => [] })
@@ -43,28 +47,33 @@ export const of = (access: Access): Effect.Effect<Nesting> =>
     return { isNested: has("Held") || has("Reserved"), isLockedOut: () => has("Held") }
   })
 
-/** Waits `waitMs` at most. An outer transaction that doesn't await the inner one ends soon. */
-export const staysLockedOut = (isLockedOut: () => boolean, waitMs = 500): Effect.Effect<boolean> =>
-  Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), {
-    times: waitMs / 20 - 1,
-    while: (stays): boolean => stays
-  })
+/** Waits half a second at most. An outer transaction that doesn't await the inner one ends soon. */
+export const staysLockedOut = (isLockedOut: () => boolean): Effect.Effect<boolean> =>
+  Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), { times: 24, while: (stays): boolean => stays })
 
 /** Programs often don't await a single write, such as of a log, so the outer one gets more time. */
-const singleWaitMs = 3000
+const idleMsMax = 3000
 
-/** Refuses single writes that an enclosing transaction locks out. Later ones don't overtake them. */
+/** Refuses single writes that an idle outer transaction locks out. Keeps the order of writes. */
 export const guard = (access: Access, write: Write): Write => {
   const order = new CallOrder()
-  let waiting = 0
+  // Only the first write in the order polls, so all share the time of the latest statement.
+  let activeMs = -Infinity
+  const wait = Effect.fnUntraced(function*(holder: Outer | undefined, turn: Effect.Effect<void>) {
+    const clock = yield* Clock.Clock
+    const fromMs = monotonicMs(clock)
+    yield* turn
+    while (holder?.state() === "Held") {
+      if (monotonicMs(clock) - Math.max(fromMs, activeMs) >= idleMsMax) return yield* nestedWrite()
+      const before = holder.idleAfter()
+      yield* Effect.sleep(20)
+      if (before === undefined || before !== holder.idleAfter()) activeMs = monotonicMs(clock)
+    }
+  })
   return (...given) =>
-    Effect.flatMap(of(access), ({ isLockedOut }) => {
-      if (waiting === 0 && !isLockedOut()) return write(...given)
-      const waited = isLockedOut() ? staysLockedOut(isLockedOut, singleWaitMs) : Effect.succeed(false)
-      waiting++
-      return order.run((turn) => Effect.tap(waited, turn)).pipe(
-        Effect.ensuring(Effect.sync(() => waiting--)),
-        Effect.flatMap((stays) => stays ? Effect.failSync(nestedWrite) : write(...given))
-      )
+    Effect.flatMap(Enclosing, (enclosing) => {
+      const holder = enclosing.find((outer) => outer.access === access && outer.state() === "Held")
+      if (holder === undefined && order.idleAfter !== undefined) return write(...given)
+      return Effect.flatMap(order.run((turn) => wait(holder, turn)), () => write(...given))
     })
 }

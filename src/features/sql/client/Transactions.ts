@@ -67,6 +67,8 @@ class Attempt {
 
   readonly state: Nesting.Outer["state"] = () => this.#isOver ? "Over" : this.#steps.lockState
 
+  readonly idleAfter: Nesting.Outer["idleAfter"] = () => this.#order.idleAfter
+
   readonly hasUnusedLock = (): boolean =>
     !this.#isOver && this.#steps.lockState !== "None" && !this.#steps.isWrite && this.#store.mark() === 0
 
@@ -294,7 +296,7 @@ const beginOnce: (access: Access, wanted: Mode, observe: UnusedLockWarning.Obser
     const options: Options = { holdMs: lockHoldMs, usesSnapshot, isTiedToConnection: true, isLockedOut }
     const steps = new OpenTransaction(access, yield* access.circumstances, options)
     const attempt = new Attempt(steps, usesSnapshot ? outdated : lostLock)
-    const tx = Nesting.mark(toTransaction(attempt), { access, state: attempt.state })
+    const tx = Nesting.mark(toTransaction(attempt), { access, state: attempt.state, idleAfter: attempt.idleAfter })
     if (mode === "Snapshot") return tx
     const mayWrite = yield* attempt.lock(mode)
     return yield* mayWrite ? observe(tx, attempt.hasUnusedLock) : beginOnce(access, "Snapshot", observe)

@@ -132,7 +132,7 @@ export class Priorities {
     if (this.#hold?._tag === "Requested") this.#hold = undefined
   }
 
-  /** Returns true if a follower has a priority, and no server holds a requested transfer in place. */
+  /** Returns true if a follower has a priority, and no server holds a requested transfer. */
   get areInForce(): boolean {
     if (this.#stay?.term === this.#parts.state().term && this.#parts.now() < this.#stay.untilMs) return false
     return this.#heard.size > 0 && ![...this.#heard.values()].some(({ isHolding }) => isHolding)

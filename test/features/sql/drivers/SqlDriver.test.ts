@@ -12,6 +12,7 @@ import type { SqlError } from "effect/sql/SqlError"
 import * as Stream from "effect/Stream"
 import * as String from "effect/String"
 import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
+import { Enclosing } from "../../../../src/features/sql/client/Nesting.ts"
 import * as Database from "../../../../src/features/sql/Database.ts"
 import * as SqlDriver from "../../../../src/features/sql/drivers/SqlDriver.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
@@ -181,9 +182,9 @@ describe("withTransaction", () => {
     "depends on the rowid only if the program reads it",
     Effect.fn(function*(sql, shop) {
       let runs = 0
-      yield* sql.withTransaction(
-        Effect.andThen(add(sql, "a").raw, () => shop.run("insert into users (name) values (?)", [++runs]))
-      )
+      const elsewhere = () =>
+        Effect.provideService(shop.run("insert into users (name) values (?)", [++runs]), Enclosing, [])
+      yield* sql.withTransaction(Effect.andThen(add(sql, "a").raw, elsewhere))
       assert.deepEqual(yield* names(sql), ["1", "a"])
     })
   )

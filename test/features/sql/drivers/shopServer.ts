@@ -1,6 +1,7 @@
 /** One server with the database `shop`, for all tests of a file. */
 import { assert, beforeAll, beforeEach } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { AsyncLocalStorage } from "node:async_hooks"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -45,6 +46,9 @@ export const shopServer = (schema: string): ShopServer => {
   }, 60_000)
   return server
 }
+
+/** Runs a function as another request would: outside of the caller's transaction. */
+export const elsewhere = AsyncLocalStorage.snapshot()
 
 export const failure = (promise: PromiseLike<unknown>): PromiseLike<Error> =>
   promise.then(() => assert.fail("it has succeeded"), (error: Error) => error)
