@@ -29,7 +29,9 @@ await serve({
   peers: Object.fromEntries(values.peer.map((peer) => peer.split("="))),
   electionTimeoutMs: "2000-4000",
   machines: {
-    orders: release === "next" ? upgrade(orders(1), orders(2), { state: (old) => structuredClone(old) }) : orders(1)
+    orders: release === "next"
+      ? upgrade(orders(1), orders(2), { state: (old) => structuredClone(old), isKnown: () => true })
+      : orders(1)
   }
 })
 

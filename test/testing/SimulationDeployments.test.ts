@@ -201,7 +201,7 @@ const mistakes: Record<string, Mistake> = {
   "a changed rule of a plain object": {
     message: /a changed rule is an upgrade\n/,
     check: (isRight, options) =>
-      Simulation.check(isRight ? upgrade(plain(1), plain(2)) : plain(2), clients, {
+      Simulation.check(isRight ? upgrade(plain(1), plain(2), { isKnown: () => true }) : plain(2), clients, {
         ...options,
         previous: { ...clients, machine: plain(1) }
       })

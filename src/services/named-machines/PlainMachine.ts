@@ -236,7 +236,8 @@ type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ..
  * program. Give `next` its number, such as `version: 2`.
  *
  * Until the switch, the commands of new clients fail as not applied, because `previous` might
- * ignore them. `isKnown` names those that it may apply.
+ * ignore them. `isKnown` names those that it may apply. Without it, a server refuses to start
+ * beside one that lacks `next`.
  *
  * **Example** (A field with a new name)
  *

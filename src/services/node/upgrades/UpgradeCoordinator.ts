@@ -42,7 +42,6 @@ export class UpgradeCoordinator implements Source {
   readonly member: MemberTrial
   readonly #parts: Parts
   #round: Round
-  #hasStarted = false
   /** Commands up to this request were checked and encoded for an earlier version. */
   #staleId: RequestId = 0
   /** The version that this server's snapshot is known to have. */
@@ -125,16 +124,6 @@ export class UpgradeCoordinator implements Source {
     this.#parts.fork(Effect.annotateLogs(line, { ...(name !== "" && { machine: name }), ...fields }))
   }
 
-  /** A new cluster and a single server switch before their first command. */
-  #warnOfRefusals(state: NodeState): void {
-    const { withoutIsKnown: version = 0 } = this.machine.versions
-    if (version <= this.#round.version || Log.isBlank(state.log) || listPeers(state).length === 0) return
-    const text = `until all servers have version ${version} of the state machine, this program's commands fail as ` +
-      `not applied. If that version adds no command, add "isKnown: () => true" to the options of upgrade. ` +
-      "Otherwise let isKnown return false for the new commands"
-    this.#log(Effect.logWarning(text), { node: state.id })
-  }
-
   /** Called after each turn. */
   observe(state: NodeState, nowMs: number): void {
     const version = this.machine.versions.running()
@@ -146,8 +135,6 @@ export class UpgradeCoordinator implements Source {
     if (version !== this.#round.version || state.term !== this.#round.term) {
       this.#round = { term: state.term, version, phase: SwitchStep.idle, isNew: false }
     }
-    if (!this.#hasStarted) this.#warnOfRefusals(state)
-    this.#hasStarted = true
     this.#cover(state)
     this.member.observe(state)
     if (!this.#isCurrent && isLeader(state) && this.#round.isAppended !== true) this.#lead(state, nowMs)

@@ -24,6 +24,7 @@ const second = { initial: { size: 500 }, apply: (state: { size: number }, count:
 
 const upgraded = (onConversion = (): void => {}) =>
   PlainMachine.upgrade(first, second, {
+    isKnown: () => true,
     state: ({ text }) => {
       onConversion()
       return { size: text.length }
