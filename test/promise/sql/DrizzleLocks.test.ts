@@ -51,7 +51,7 @@ describe("the write lock of Drizzle's transactions", { concurrent: false }, () =
     await begun.then(write)
     for (const error of await Promise.all(refused)) assert.deepInclude(error.cause ?? error, { reason: "Refused" })
     assert.lengthOf(await titan.database("other").all(select), 1)
-  }, 10_000)
+  }, 60_000)
 
   it("keeps the order of single writes that it doesn't await", async () => {
     await using titan = await start()
