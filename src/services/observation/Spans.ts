@@ -11,7 +11,7 @@ import * as Tracer from "effect/Tracer"
 
 /** Returns the tracer that the program has given to a fiber, unless tracing is turned off. */
 export const tracerOf = ({ cache }: Fiber.Fiber<unknown, unknown>): Tracer.Tracer | undefined =>
-  cache.tracerEnabled && cache.tracer !== Tracer.nativeTracer ? cache.tracer : undefined
+  cache.tracerEnabled && cache.tracer?.span !== Tracer.nativeTracer.span ? cache.tracer : undefined
 
 /** Returns the attribute `error.type` of OpenTelemetry's conventions, if `exit` has an error. */
 export const errorType = (exit: Exit.Exit<unknown, unknown>): string | undefined => {
