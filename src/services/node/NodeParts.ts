@@ -57,11 +57,11 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
   // The parts that copy the state, and the memory for that.
   const snapshots = yield* SnapshotWork.make(base)
   const { compactor, disk } = snapshots
-  const copyWork = new CopyWork(heap, options.ignoreMemory)
+  const copyWork = new CopyWork(options.ignoreMemory ? undefined : heap)
   const forCopies = { ...base, copyWork, hashing: machine.stateHashing, takeSnapshot: Effect.ignore(compactor.take) }
   const comparisons = new Comparisons(forCopies)
-  const memory = heap && new MemoryKeeper({ ...forCopies, subscriptions, compactor, comparisons }, heap)
-  const canCopy = (): boolean => !snapshots.holdsCopy() && !comparisons.holdsCopy()
+  const memory = heap && new MemoryKeeper({ ...forCopies, subscriptions, compactor }, heap)
+  const canCopy = (): boolean => !snapshots.holdsCopy() && !copyWork.isRunning()
   const notes = machine.nodeHooks?.hasFixedRules === true ? undefined : storage.checksumNotes
   const checksums = notes && new ChecksumKeeper({ ...forCopies, notes, canCopy }, replayed)
   const upgrades = new Upgrades({ ...forCopies, stored: schemas.storedVersions, levels, fork, memory })

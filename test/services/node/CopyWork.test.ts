@@ -10,7 +10,7 @@ it.effect("work that runs short of memory stops, and is reported until it succee
   const lines: Array<string> = []
   return Effect.gen(function*() {
     const heap = new FakeHeap()
-    const work = new CopyWork(heap, false)
+    const work = new CopyWork(heap)
     const copy = (live: number, outside = 0) =>
       whileTimePasses(
         work.run(
@@ -21,9 +21,9 @@ it.effect("work that runs short of memory stops, and is reported until it succee
     assert.isUndefined(yield* copy(850_000))
     assert.isUndefined(yield* copy(0, 3_600_000))
     assert.lengthOf(lines.filter((line) => line.includes("the copy has stopped")), 1)
-    const limit = { name: "state-memory-bytes", used: 1, max: 2, ...work.report() }
+    const limit = { name: "state-memory-bytes", used: 1, max: 2, stopped: [...work.stopped] }
     assert.isTrue(isNear(limit))
     assert.include(describe(limit), "has stopped the copy")
-    assert.deepStrictEqual([yield* copy(780_000), work.report()], ["done", {}])
+    assert.deepStrictEqual([yield* copy(780_000), work.stopped.size], ["done", 0])
   }).pipe(Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))])))
 })

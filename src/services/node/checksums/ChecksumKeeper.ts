@@ -7,7 +7,7 @@ import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { mustMove } from "../../../domain/NodeState.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import type { StorageError } from "../../Storage.ts"
-import { StateHashes } from "../comparisons/StateHashes.ts"
+import { StateHashes, stopped } from "../comparisons/StateHashes.ts"
 import type { CopyWork } from "../CopyWork.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 import * as Checksums from "./Checksums.ts"
@@ -17,9 +17,6 @@ const pauseMs = 1000
 
 /** The pause after hashing the states is this many times as long as the work. */
 const pausePerHashing = 200
-
-/** The pause after hashing has run short of memory. */
-const retryMs = 60_000
 
 /** The most snapshots that may be on the disk before the core knows of them. */
 const newSnapshotsMax = 3
@@ -54,8 +51,6 @@ export class ChecksumKeeper implements NodePart {
   #written: Omit<Checksums.Note, "last"> | undefined
   #hashed: Checksums.Reading = new Map()
   #isFailing = false
-  #isHashing = false
-  readonly holdsCopy = (): boolean => this.#isHashing
 
   constructor(parts: Parts, { base, states }: Beginning) {
     this.#parts = parts
@@ -118,15 +113,13 @@ export class ChecksumKeeper implements NodePart {
       }
       const reading = Checksums.read(hashing)
       if ([...reading].every(([sum, value]) => this.#hashed.get(sum) === value)) return 0
-      this.#isHashing = true
       const { copies, index } = yield* between(({ index }) =>
         Effect.map(Checksums.copyStates(hashing), (copies) => ({ copies, index }))
       )
       const hashed = yield* copyWork.run("the checksum of states for replays", this.#hashes.hash(copies))
-      this.#isHashing = false
       if (hashed === undefined) {
         this.#hashDue.openUnsafe()
-        return retryMs / pausePerHashing
+        return stopped.costMs
       }
       this.#hashed = reading
       this.#states = { index, checksums: Checksums.ofStates(hashed) }

@@ -26,7 +26,7 @@ import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts
 import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
 import { findReordered, judge, type Report } from "./ComparisonVerdict.ts"
 import type { OwnVerdict } from "./OwnVerdict.ts"
-import { type Hashed, StateHashes } from "./StateHashes.ts"
+import { type Hashed, StateHashes, stopped } from "./StateHashes.ts"
 
 /** Another hash function, or another meaning of the notes, needs another name. */
 export const topic = PeerNotes.topic("hashes", Note)
@@ -99,10 +99,6 @@ export class Comparisons implements NodePart {
 
   get status(): StateComparison | undefined {
     return this.#parts.verdict.result
-  }
-
-  holdsCopy(): boolean {
-    return this.#hashing > 0
   }
 
   get hashingSeconds(): number {
@@ -187,7 +183,7 @@ export class Comparisons implements NodePart {
       this.#hashing++
       return Effect.map(this.#hashes.capture(this.#parts.hashing, round.isThorough), (copies) => {
         const hashing = this.#parts.copyWork.run("the comparison of states", this.#hashes.hash(copies))
-        this.#running?.fork(Effect.map(hashing, (hashed = abstention) => {
+        this.#running?.fork(Effect.map(hashing, (hashed = stopped) => {
           this.#hashing--
           this.#report(leaderId, round, hashed)
         }))

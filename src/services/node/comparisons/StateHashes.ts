@@ -11,6 +11,9 @@ export interface Hashed {
   readonly costMs: number
 }
 
+/** The result of hashing that has run short of memory. Its cost causes a pause of a minute. */
+export const stopped: Hashed = { hashes: [], costMs: 300 }
+
 export interface Copy {
   readonly machine: string
   readonly version: string

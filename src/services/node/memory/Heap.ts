@@ -14,8 +14,8 @@ export interface Heap {
   readonly atStart: Usage
   /** Includes garbage. */
   readonly used: () => Usage
-  /** Returns the usage that a full garbage collection has left, if one ran since the last call. */
-  readonly takeCollected: () => Usage | undefined
+  /** Returns the usage that the latest full garbage collection has left, or `atStart`. */
+  readonly collected: () => Usage
   /** Leaves some garbage, as work would. V8 may never collect in a process that has none. */
   readonly litter: () => void
 }
@@ -34,7 +34,7 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
     const heap = lasting.reduce((sum, space) => sum + space.space_used_size, 0)
     return { heap, process: heap + v8.getHeapStatistics().external_memory + restBytes }
   }
-  let collected: Usage | undefined
+  let collected = used()
   let recent: ReadonlyArray<unknown> = []
   const isFull = (entry: object): boolean => Reflect.get(entry, "detail")?.kind === constants.NODE_PERFORMANCE_GC_MAJOR
   const observer = new PerformanceObserver((list) => {
@@ -44,16 +44,11 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   })
   observer.observe({ entryTypes: ["gc"] })
   yield* Effect.addFinalizer(() => Effect.sync(() => observer.disconnect()))
-  const takeCollected = (): Usage | undefined => {
-    const usage = collected
-    collected = undefined
-    return usage
-  }
   const max = MemoryLimits.ofProcess()
   // Only objects that have lived for a while count towards a full collection.
   const litter = (): void =>
     void (recent = [...recent, Array<number>(1 << 16).fill(0)].slice(-Math.ceil(max.heap / 2 ** 26)))
-  return { max, atStart: used(), used, takeCollected, litter }
+  return { max, atStart: collected, used, collected: () => collected, litter }
 })
 
 export const HeapSource: Context.Reference<HeapSource> = Context.Reference<HeapSource>("titan/HeapSource", {

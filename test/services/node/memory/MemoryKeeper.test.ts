@@ -120,6 +120,20 @@ it.effect("a cache in half of the heap causes no snapshots", () =>
     assert.deepInclude(yield* node.status, { snapshot })
   }))
 
+it.effect("a comparison that runs short of memory is in the status, and is repeated after a minute", () =>
+  Effect.gen(function*() {
+    const { add, cluster, heapOf, limit } = yield* setup()
+    const stoppedAfter = Effect.fnUntraced(function*(ms: number, isExhausted: boolean) {
+      for (const id of cluster.ids) heapOf(id).isExhausted = isExhausted
+      yield* TestClock.adjust(ms)
+      return (yield* limit)?.stopped
+    })
+    yield* whileTimePasses(add(1))
+    assert.deepStrictEqual(yield* stoppedAfter(12_000, true), ["the comparison of states"])
+    assert.isDefined(yield* stoppedAfter(30_000, false))
+    assert.isUndefined(yield* stoppedAfter(30_000, false))
+  }))
+
 it.effect("a small machine gets half of the reserve", () =>
   Effect.gen(function*() {
     const { add, collect } = yield* setup(undefined, {}, 10_000_000)
@@ -223,7 +237,7 @@ it.effect("coordination keeps its share if a late measurement finds the reserve 
     yield* refusal(lock("c"))
   }))
 
-it.effect("a state is dropped only after a comparison has released it", () =>
+it.effect("a state is dropped only after hashing has released it", () =>
   Effect.gen(function*() {
     let isHashing = true
     const done: Array<string> = []
@@ -232,7 +246,7 @@ it.effect("a state is dropped only after a comparison has released it", () =>
         nodeHooks: { stateInHeap: { bytes: () => 900_000, copyBytes: () => 0, drop: () => done.push("drop") } }
       },
       compactor: { released: Effect.void },
-      comparisons: { holdsCopy: () => isHashing },
+      copyWork: { isRunning: () => isHashing },
       subscriptions: { pausedFor: (work: unknown) => work }
     } as never, new FakeHeap())
     yield* Effect.forkChild(keeper.withRoom(Effect.sync(() => done.push("read"))))

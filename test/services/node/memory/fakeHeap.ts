@@ -5,7 +5,7 @@ export class FakeHeap implements Heap {
   readonly max: { heap: number; process: number }
   readonly atStart = { heap: 0, process: 0 }
   #outside = 0
-  #collected: number | undefined
+  #collected = this.atStart
   usedShare = 0.99
   readonly used = () => ({
     heap: this.usedShare * this.max.heap,
@@ -20,13 +20,11 @@ export class FakeHeap implements Heap {
   }
 
   collect(live: number, outside = 0): void {
-    this.#collected = live
+    this.#collected = { heap: live, process: live + outside }
     this.#outside = outside
   }
 
-  readonly takeCollected = () => {
-    const heap = this.#collected
-    this.#collected = undefined
-    return heap === undefined ? undefined : { heap, process: heap + this.#outside }
-  }
+  /** If true, every look finds a new collection that has freed nothing. */
+  isExhausted = false
+  readonly collected = () => this.isExhausted ? this.used() : this.#collected
 }

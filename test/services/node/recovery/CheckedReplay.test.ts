@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as HashMap from "effect/HashMap"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
 import { execSync } from "node:child_process"
 import { cpSync, mkdtempSync, readFileSync, rmSync, truncateSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -222,6 +223,27 @@ describe("the checksums of an unchanged program", () => {
             }))
       ).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
       assert.deepStrictEqual(hashed, [true, true, true])
+    })
+  )
+
+  it.effect(
+    "follow without another command after memory has run short",
+    simulated(function*() {
+      const heap = new FakeHeap()
+      const files = new Map<string, Uint8Array>()
+      const isHashed = Effect.sync(() => {
+        const { last, states } = notes.decode(files.get("n1") ?? assert.fail("no note"))
+        return states.index === last.index
+      })
+      yield* serving(storageWith(files), ledger({}).layer, (client) =>
+        Effect.gen(function*() {
+          yield* Effect.replicateEffect(ledger({}).on(client).propose(1), 2)
+          heap.isExhausted = true
+          assert.isFalse(yield* Effect.delay(isHashed, 3000))
+          heap.isExhausted = false
+          yield* TestClock.adjust(60_000)
+          assert.isTrue(yield* isHashed)
+        })).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
     })
   )
 })
