@@ -9,11 +9,8 @@
  * - `calls`: the function calls of these requests in each process; `--json` lists them by file
  * - `bytes`: the allocations for each request of a batch, which `calls` prints too
  * - `snapshot`: the effect of a snapshot of 1,000,000 keys on a node under 20,000 puts/s
- * - `elections`: whether three servers that take such snapshots at the same time during puts hold
- *   elections
  * - `machines`: commands per second of users' machines, and the longest turn of the event loop
  *   while they write and restore 100 MB. `--titan DIRECTORY` measures another built checkout
- * - `store`: operations per second and bytes per key of the key-value store's state machine alone
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
  * - `footprint`: the peak memory of servers beside etcd's, the jobs that fit into 2 GiB, and the
  *   snapshot of a busy database. `--row` selects `keys`, `jobs` or `database`
@@ -26,11 +23,7 @@
  * - `restart`: the time until a node answers, with a large snapshot and with a long log
  * - `start`: the processor time of an import and of a server's start, beside BullMQ and etcd, and
  *   the memory of an idle server
- * - `step`: proposals per second of the pure core, with three servers in one process and no input
- *   or output
  * - `test-cluster`: the processor time of a job, a put or another event in simulated time
- * - `wal`: records and bytes per second of the write-ahead log, compared with plain writes and
- *   syncs of the same bytes
  * - `minimal`: the same load on three processes that only read, write and sync, as an upper bound
  * - `failover`: the time from the kill of the leader to the next acknowledged put
  * - `slow-disk`: the time of a put before and 5 s after the leader's or a follower's disk becomes
@@ -39,19 +32,8 @@
  * - `idle`: the processor time of three processes without requests
  * - `groups`: three processes with 1, 4 and 8 independent clusters, idle and busy
  * - `catch-up`: how fast a follower that was down catches up, and the effect on puts
- * - `coordination`: the cost of 10,000 watches and of 10,000 leases next to a full load of puts
- * - `leases`: the leader's processor time for leases, of one client and of many, at a fixed rate of
- *   puts
  * - `locks`: locks taken and released per second, with and without other programs that want them
- * - `limits`: calls per second to rate limits, circuits and caches of Effect's services
- * - `workers`: jobs per second of up to 64 workers in one and in four processes, with 100,000 jobs
- *   waiting
- * - `job-commands`: the processor time of each command of a queue with 200,000 jobs, on the state
- *   machine alone, and the memory of a job
- * - `http`: puts over the HTTP API, by `wrk`
  * - `scaling`: the same load with ten times as many keys, connections, sessions, watches and leases
- * - `rolling`: the longest time without an acknowledgement while three servers are restarted one
- *   after the other during puts
  *
  * `--vs etcd` measures Titan and etcd in alternating rounds and prints one line of JSON at the end,
  * which begins with the ratios. With `--svg FILE` it also draws the results. `--row put-64`
@@ -94,48 +76,37 @@ import { spawnSync } from "node:child_process"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { cpus } from "node:os"
 import { parseArgs } from "node:util"
-import * as Archive from "./archive.ts"
-import * as Bank from "./bank.ts"
-import * as Busy from "./busy.ts"
-import * as Bytes from "./bytes.ts"
-import * as Calls from "./calls.ts"
-import * as CatchUp from "./catchUp.ts"
-import * as Cluster from "./cluster.ts"
-import * as Coordination from "./coordination.ts"
-import * as Elections from "./elections.ts"
-import * as Entities from "./entities.ts"
-import * as Failover from "./failover.ts"
-import * as Footprint from "./footprint.ts"
-import * as Groups from "./groups.ts"
-import * as Http from "./http.ts"
-import * as Idle from "./idle.ts"
-import * as Import from "./import.ts"
-import * as JobCommands from "./jobCommands.ts"
-import * as Latency from "./latency.ts"
-import * as Leases from "./leases.ts"
-import * as Limits from "./limits.ts"
-import * as Locks from "./locks.ts"
-import * as Machines from "./machines.ts"
-import * as Memory from "./memory.ts"
-import * as Minimal from "./minimal.ts"
-import * as Pages from "./pages.ts"
-import * as Restart from "./restart.ts"
-import * as Rolling from "./rolling.ts"
-import * as Scaling from "./scaling.ts"
-import * as SlowDisk from "./slowDisk.ts"
-import * as Snapshot from "./snapshot.ts"
-import * as Sql from "./sql.ts"
-import * as Start from "./start.ts"
-import * as Step from "./step.ts"
-import * as Store from "./store.ts"
-import * as TestCluster from "./testCluster.ts"
-import * as Versus from "./versus.ts"
-import * as VersusBullMQ from "./versusBullMQ.ts"
-import * as VersusDbos from "./versusDbos.ts"
-import * as VersusHashicorp from "./versusHashicorp.ts"
-import * as VersusRelease from "./versusRelease.ts"
-import * as Wal from "./wal.ts"
-import * as Workers from "./workers.ts"
+import * as Bank from "./engine/bank.ts"
+import * as Bytes from "./engine/bytes.ts"
+import * as Groups from "./engine/groups.ts"
+import * as Machines from "./engine/machines.ts"
+import * as TestCluster from "./engine/testCluster.ts"
+import * as VersusHashicorp from "./engine/versusHashicorp.ts"
+import * as VersusRelease from "./engine/versusRelease.ts"
+import * as Entities from "./entities/entities.ts"
+import * as Busy from "./faults/busy.ts"
+import * as CatchUp from "./faults/catchUp.ts"
+import * as Failover from "./faults/failover.ts"
+import * as SlowDisk from "./faults/slowDisk.ts"
+import * as Calls from "./latency/calls.ts"
+import * as Latency from "./latency/latency.ts"
+import * as Minimal from "./latency/minimal.ts"
+import * as VersusBullMQ from "./queues/versusBullMQ.ts"
+import * as VersusDbos from "./queues/versusDbos.ts"
+import * as Footprint from "./resources/footprint.ts"
+import * as Idle from "./resources/idle.ts"
+import * as Memory from "./resources/memory.ts"
+import * as Restart from "./resources/restart.ts"
+import * as Snapshot from "./resources/snapshot.ts"
+import * as Start from "./resources/start.ts"
+import * as Archive from "./sql/archive.ts"
+import * as Import from "./sql/import.ts"
+import * as Pages from "./sql/pages.ts"
+import * as Sql from "./sql/sql.ts"
+import * as Cluster from "./store/cluster.ts"
+import * as Locks from "./store/locks.ts"
+import * as Scaling from "./store/scaling.ts"
+import * as VersusEtcd from "./store/versusEtcd.ts"
 
 const refuse = (problem: string): never => {
   process.stderr.write(`${problem}\n`)
@@ -197,7 +168,7 @@ const ownRows = new Map([
   ["postgres-sql", Sql.rowNames],
   ["hashicorp", VersusHashicorp.rowNames]
 ])
-const rowNames = ownRows.get(flags.vs ?? positionals[0] ?? "") ?? Versus.rowNames
+const rowNames = ownRows.get(flags.vs ?? positionals[0] ?? "") ?? VersusEtcd.rowNames
 const unknownRow = flags.row.find((row) => !rowNames.includes(row))
 if (unknownRow !== undefined) refuse(`unknown row ${unknownRow}; choose from ${rowNames.join(", ")}`)
 // The servers inherit this environment.
@@ -216,7 +187,7 @@ const name = flags.vs === undefined ? positionals[0] ?? "cluster" : `--vs ${flag
  * Benchmarks that measure their own process, which must therefore run with the same options as a
  * server.
  */
-const inThisProcess: ReadonlyArray<string> = ["snapshot", "memory", "store", "job-commands"]
+const inThisProcess: ReadonlyArray<string> = ["snapshot", "memory"]
 
 const benches = {
   cluster: Cluster.bench({
@@ -228,15 +199,11 @@ const benches = {
     rate: flags.rate === undefined ? undefined : Number(flags.rate)
   }),
   archive: Archive.bench({ ...options, archive: flags.archive, megabytes: Number(flags.megabytes) }),
-  coordination: Coordination.bench(options),
   calls: Calls.bench,
   bytes: Bytes.bench,
   latency: Latency.bench(options),
-  leases: Leases.bench(options),
   locks: Locks.bench(options),
-  "job-commands": JobCommands.bench,
   "test-cluster": TestCluster.bench,
-  limits: Limits.bench(options),
   failover: Failover.bench(options),
   footprint: Footprint.bench(options),
   "slow-disk": SlowDisk.bench(options),
@@ -245,25 +212,18 @@ const benches = {
   idle: Idle.bench(options),
   import: Import.bench({ ...options, megabytes: Number(flags.megabytes), nodes: Number(flags.nodes) }),
   "catch-up": CatchUp.bench(options),
-  http: Http.bench(options),
   snapshot: Snapshot.bench(options),
-  elections: Elections.bench(options),
   machines: Machines.bench({ ...options, titan: flags.titan }),
   memory: Memory.bench,
   minimal: Minimal.bench,
   pages: Pages.bench({ ...options, megabytes: Number(flags.megabytes), nodes: Number(flags.nodes) }),
   restart: Restart.bench(options),
-  rolling: Rolling.bench(options),
   scaling: Scaling.bench(options),
   start: Start.bench(options),
-  step: Step.bench(options),
-  store: Store.bench,
-  wal: Wal.bench(options),
-  workers: Workers.bench(options),
   "--vs bullmq": VersusBullMQ.bench(options),
   "--vs dbos": VersusDbos.bench(options),
   "--vs dqlite": Sql.bench("dqlite", options),
-  "--vs etcd": Versus.bench(options),
+  "--vs etcd": VersusEtcd.bench(options),
   "--vs hashicorp": VersusHashicorp.bench({ ...options, titan: flags.titan }),
   "--vs release": VersusRelease.bench({ ...options, titan: flags.titan }),
   "--vs postgres": Entities.bench(options),
