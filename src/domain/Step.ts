@@ -20,38 +20,32 @@ import * as Configuration from "./Configuration.ts"
 import * as DiskWaits from "./DiskWaits.ts"
 import * as Divergence from "./Divergence.ts"
 import * as Election from "./Election.ts"
-import { origin, type Term } from "./Entry.ts"
+import type { Entry, LogIndex, Term } from "./Entry.ts"
 import type { Event } from "./Event.ts"
 import * as FollowerReads from "./FollowerReads.ts"
 import { broken } from "./Invariants.ts"
 import * as LevelChange from "./LevelChange.ts"
+import * as Log from "./Log.ts"
 import * as Membership from "./Membership.ts"
 import type { Message } from "./Message.ts"
 import * as NewServer from "./NewServer.ts"
 import type { NodeId } from "./NodeId.ts"
-import {
-  committedConfiguration,
-  hasDiverged,
-  isBeginning,
-  isLeader,
-  knownLeader,
-  make,
-  type NodeState
-} from "./NodeState.ts"
+import { committedConfiguration, hasDiverged, isBeginning, isLeader, knownLeader, type NodeState } from "./NodeState.ts"
 import * as Pipeline from "./Pipeline.ts"
 import * as Proposing from "./Proposing.ts"
 import * as ReadIndex from "./ReadIndex.ts"
 import * as ReadTargets from "./ReadTargets.ts"
 import * as Replication from "./Replication.ts"
 import { adoptTerm, becomeFollower, followLeader } from "./RoleChange.ts"
-import * as Settings from "./Settings.ts"
-import { none } from "./Snapshot.ts"
 import * as Transfer from "./Transfer.ts"
 import * as Turn from "./Turn.ts"
 
-export type { Command } from "./Command.ts"
+export type { Command, HardState } from "./Command.ts"
+export type { Entry } from "./Entry.ts"
 export type { Event } from "./Event.ts"
+export type { Message } from "./Message.ts"
 export type { NodeState } from "./NodeState.ts"
+export { initial, restart } from "./Start.ts"
 
 /**
  * The next state of a server, and the commands that its driver must carry out, in order.
@@ -65,48 +59,28 @@ export interface Stepped {
 }
 
 /**
- * Returns the state of a new server: a follower in term 0 with an empty log. Throws a `RangeError`
- * for invalid settings or an invalid configuration.
+ * Returns the entries `from`..`to` (inclusive) of a server's log. Throws a `RangeError` if the log
+ * lacks one of them. Only those that an `Apply` has named are committed.
  *
- * **Example** (Let a server start an election)
+ * **Example** (List the entries that a step has committed)
  *
  * ```ts
- * import { Configuration, Step } from "titan-raft"
+ * import { entries, type Stepped } from "titan-raft/Step"
  *
- * const state = Step.initial({ id: "n1", configuration: Configuration.ofVoters(["n1", "n2", "n3"]), seed: 1 })
- *
- * Step.step(state, { _tag: "Ticked" }, Step.nextDeadlineMs(state)).state.role._tag // => "PreCandidate"
+ * const committed = ({ commands, state }: Stepped) =>
+ *   commands.flatMap((command) => command._tag === "Apply" ? entries(state, command) : [])
  * ```
  *
- * @category constructors
- * @since 0.3.0
+ * @category getters
+ * @since 0.6.0
  */
-export const initial = (options: {
-  readonly id: NodeId
-  readonly configuration: Configuration.Configuration
-  readonly settings?: Partial<Settings.Settings> | undefined
-  /** Decides the election timeouts. Give each server its own integer. */
-  readonly seed: number
-  /** The current monotonic time. Default: 0. */
-  readonly nowMs?: number | undefined
-}): NodeState => {
-  const { configuration, id, nowMs = 0, seed } = options
-  const made = Settings.make(options.settings)
-  if ("problems" in made) throw new RangeError(`the settings are invalid: ${made.problems.join("; ")}`)
-  const problem = Configuration.isUnknown(configuration) ? undefined : Configuration.problem(configuration)
-  if (problem !== undefined) throw new RangeError(`the configuration is invalid: ${problem}`)
-  return make({
-    id,
-    settings: made.settings,
-    configuration,
-    hardState: { term: 0, votedFor: undefined },
-    snapshot: none(configuration),
-    prev: origin,
-    entries: [],
-    logTimeMs: 0,
-    random: seed >>> 0,
-    nowMs
-  })
+export const entries = (
+  { log }: NodeState,
+  range: { readonly from: LogIndex; readonly to: LogIndex }
+): ReadonlyArray<Entry> => {
+  const first = Log.firstIndex(log)
+  if (range.from >= first && range.to <= log.lastIndex) return Log.slice(log, range)
+  throw new RangeError(`the log has the entries ${first} to ${log.lastIndex}, not ${range.from} to ${range.to}`)
 }
 
 /**

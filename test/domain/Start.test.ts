@@ -31,3 +31,29 @@ it("invalid settings and configurations are refused", () => {
   assert.throws(() => Step.initial({ ...options, settings: { electionTimeoutMsMin: -1 } }), /electionTimeoutMsMin/)
   assert.throws(() => Step.initial({ ...options, configuration: Configuration.ofVoters(["a", "a"]) }), /named twice/)
 })
+
+const noop = (index: number, term = 2): Step.Entry => ({ index, term, payload: { _tag: "Noop" } })
+const hardState = { term: 2, votedFor: "n2" }
+
+it("a restarted server keeps its vote and its log, and counts nothing as committed", () => {
+  const state = Step.restart({ ...options, hardState, entries: [noop(1), noop(2)] })
+  assert.include(state, { ...hardState, commitIndex: 0 })
+  assert.deepEqual(Step.entries(state, { from: 2, to: 2 }), [noop(2)])
+  assert.throws(() => Step.entries(state, { from: 2, to: 3 }), /has the entries 1 to 2, not 2 to 3/)
+})
+
+it("a server restarts after its snapshot, with the members of that", () => {
+  const snapshot = { last: { index: 5, term: 1 }, configuration: Configuration.ofVoters(["n1", "n4"]), sizeBytes: 9 }
+  const state = Step.restart({ ...options, hardState, snapshot, entries: [noop(6)] })
+  assert.include(state, { commitIndex: 5, lastApplied: 5 })
+  assert.deepEqual(state.configuration.latest.voters, ["n1", "n4"])
+  assert.throws(() => Step.entries(state, { from: 5, to: 6 }), /has the entries 6 to 6/)
+})
+
+it("a restart refuses a log with a gap, a repeated entry, or a term that was not stored", () => {
+  const restart = (...entries: Array<Step.Entry>) => () => Step.restart({ ...options, hardState, entries })
+  assert.throws(restart(noop(2)), /entry 2 of term 2 can't follow entry 0/)
+  assert.throws(restart(noop(1, 1), noop(1)), /can't follow entry 1/)
+  assert.throws(restart(noop(1), noop(2, 1)), /can't follow entry 1/)
+  assert.throws(restart(noop(1, 3)), /Store every hardState/)
+})

@@ -1,0 +1,107 @@
+/** The first state of a server, for programs that drive `step` themselves. */
+import type { HardState } from "./Command.ts"
+import * as Configuration from "./Configuration.ts"
+import type { Entry, EntryId } from "./Entry.ts"
+import type { NodeId } from "./NodeId.ts"
+import { make, type NodeState } from "./NodeState.ts"
+import * as Settings from "./Settings.ts"
+import { none, type Snapshot } from "./Snapshot.ts"
+
+interface Options {
+  readonly id: NodeId
+  /** The members with which the server first started. Its log has all later changes. */
+  readonly configuration: Configuration.Configuration
+  readonly settings?: Partial<Settings.Settings> | undefined
+  /** Decides timeouts and numbers reads. Give each start of each server its own integer. */
+  readonly seed: number
+  /** The current monotonic time. Default: 0. */
+  readonly nowMs?: number | undefined
+}
+
+interface Stored {
+  readonly hardState: HardState
+  /** The log after the snapshot, or all of it. */
+  readonly entries: ReadonlyArray<Entry>
+  /** The snapshot that the state machine has restored. */
+  readonly snapshot?: Snapshot | undefined
+  /** The log time of the snapshot, which only sessions need. Default: 0. */
+  readonly logTimeMs?: number | undefined
+}
+
+const checkLog = (prev: EntryId, { entries, hardState }: Stored): void => {
+  let last = prev
+  for (const entry of entries) {
+    if (entry.index !== last.index + 1 || entry.term < last.term) {
+      throw new RangeError(
+        `entry ${entry.index} of term ${entry.term} can't follow entry ${last.index} of term ${last.term}. `
+          + "Pass the log after the snapshot, and let each write replace the log from its first entry on"
+      )
+    }
+    last = entry
+  }
+  if (last.term > hardState.term) {
+    throw new RangeError(`the log has term ${last.term}, but hardState only ${hardState.term}. Store every hardState`)
+  }
+}
+
+/**
+ * Returns the state of a new server: a follower in term 0 with an empty log. Throws a `RangeError`
+ * for invalid settings or an invalid configuration.
+ *
+ * **Example** (Let a server start an election)
+ *
+ * ```ts
+ * import { Configuration, Step } from "titan-raft"
+ *
+ * const state = Step.initial({ id: "n1", configuration: Configuration.ofVoters(["n1", "n2", "n3"]), seed: 1 })
+ *
+ * Step.step(state, { _tag: "Ticked" }, Step.nextDeadlineMs(state)).state.role._tag // => "PreCandidate"
+ * ```
+ *
+ * @category constructors
+ * @since 0.3.0
+ */
+export const initial = (options: Options): NodeState =>
+  restart({ ...options, hardState: { term: 0, votedFor: undefined }, entries: [] })
+
+/**
+ * Returns the state of a server after a crash: a follower with the data of its `Persist` commands.
+ * `Apply` then repeats the log after the snapshot. Throws a `RangeError` for invalid options, and
+ * for a log with a gap.
+ *
+ * **Example** (Remember a vote)
+ *
+ * ```ts
+ * import { Configuration, Step } from "titan-raft"
+ *
+ * const configuration = Configuration.ofVoters(["n1", "n2", "n3"])
+ * const stored = { hardState: { term: 4, votedFor: "n2" }, entries: [] }
+ *
+ * Step.restart({ id: "n1", configuration, seed: 2, ...stored }).votedFor // => "n2"
+ * ```
+ *
+ * @category constructors
+ * @since 0.6.0
+ */
+export const restart = (options: Options & Stored): NodeState => {
+  const { entries, hardState, id, logTimeMs = 0, nowMs = 0, seed, snapshot = none(options.configuration) } = options
+  const { configuration, last, level } = snapshot
+  const made = Settings.make(options.settings)
+  if ("problems" in made) throw new RangeError(`the settings are invalid: ${made.problems.join("; ")}`)
+  const problem = Configuration.isUnknown(configuration) ? undefined : Configuration.problem(configuration)
+  if (problem !== undefined) throw new RangeError(`the configuration is invalid: ${problem}`)
+  checkLog(last, options)
+  return make({
+    id,
+    settings: made.settings,
+    configuration,
+    hardState,
+    snapshot,
+    prev: last,
+    entries,
+    logTimeMs,
+    level,
+    random: seed >>> 0,
+    nowMs
+  })
+}
