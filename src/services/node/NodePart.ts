@@ -25,7 +25,8 @@ export interface NodePart extends Applier.Listener {
   readonly loops?: ReadonlyArray<Effect.Effect<never, StorageError>>
   /** Returns true while the part may have a copy of the state in the heap. */
   readonly holdsCopy?: () => boolean
-  readonly report?: (state: NodeState) => Partial<Status>
+  /** Returns the optional fields of the status that this part owns. */
+  readonly report?: (state: NodeState, nowMs: number) => Partial<Status>
 }
 
 export interface NodeBase {

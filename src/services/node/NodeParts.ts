@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
+import type * as Scope from "effect/Scope"
 import { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { LogProgress } from "../status/LogProgress.ts"
 import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
@@ -35,8 +36,54 @@ import { DiskMonitor } from "./stalls/DiskMonitor.ts"
 import { findOutage } from "./stalls/Outage.ts"
 import { Upgrades } from "./upgrades/Upgrades.ts"
 
-/** Builds the parts that others call by name. */
-export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replayed, schemas }: Recovered) {
+/** An assembled node: its main loops, and the parts that others call by name. */
+export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "compactor" | "disk"> {
+  /** Measures the time without a known leader. */
+  readonly leaderless: LeaderlessClock
+  /** Notices that commits have stalled, or that this server is catching up. */
+  readonly progress: LogProgress
+  /** Notices a write that hangs. */
+  readonly diskMonitor: DiskMonitor
+
+  /** Takes, sends and receives snapshots. It owns `compactor` and `disk`. */
+  readonly snapshots: SnapshotWork.SnapshotWork
+  /** Refuses growth before the heap is full; `undefined` without a `heap` to measure. */
+  readonly memory: MemoryKeeper | undefined
+  /** Compares this server's state with those of the others. */
+  readonly comparisons: Comparisons
+  /** `undefined` if the machine has fixed rules, or the storage keeps no checksums. */
+  readonly checksums: ChecksumKeeper | undefined
+  /** Switches machines to their next versions, and holds their commands meanwhile. */
+  readonly upgrades: Upgrades
+
+  /** Raises the feature level, and refuses commands that need a higher one. */
+  readonly levels: FeatureLevels
+  /** Begins the cluster's timeline, and holds requests until then. */
+  readonly timelines: Timelines
+  /** Writes the leader's time into the log, for the machines that use it. */
+  readonly clocks: MachineClocks
+  /** Puts the leader's own entries before the commands of a batch. */
+  readonly ownEntries: OwnEntries
+  /** Runs work for as long as this server leads. */
+  readonly leadership: Leadership
+  /** Transfers the leadership when another server should lead. */
+  readonly handOvers: HandOvers
+  /** Stores the configuration with which a new server begins. */
+  readonly newServer: NewServer.NewServer
+
+  readonly subscriptions: Subscriptions
+  /** Paces the writes of callers that bring rules of fairness. */
+  readonly pacedWrites: PacedWrites
+  /** Keeps the commands that the leader's machine runs before the log. */
+  readonly earlyCommands: EarlyCommands
+  /** Callbacks from outside the node. They run after the parts have observed a turn. */
+  readonly watchers: Set<Observers.Watcher>
+}
+
+export const make = Effect.fnUntraced(function*(
+  base: MainLoops,
+  { first, replayed, schemas }: Recovered
+): Effect.fn.Return<NodeParts, never, Scope.Scope> {
   const { applyMonitor, heap, id, machine, now, offer, options, persister, state, storage, transport } = base
   const hold = new UpgradeHold(options.holdUpgrades, state(), transport)
   const levels = new FeatureLevels(id, machine, transport, hold, offer)
@@ -100,8 +147,6 @@ export const make = Effect.fnUntraced(function*(base: MainLoops, { first, replay
     watchers: new Set<Observers.Watcher>()
   }
 })
-
-export type NodeParts = Effect.Success<ReturnType<typeof make>>
 
 /** Seeded runs depend on this order. */
 export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray<NodePart> => {

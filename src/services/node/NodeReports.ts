@@ -20,79 +20,51 @@ const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks
   return others.length === 0 ? {} : { diskMarks: [own, ...others].map((id) => id.slice(-12)) }
 }
 
-const withoutMemory = ({ configuration }: NodeState, memory: NodeParts["memory"]): Pick<Status, "withoutMemory"> => {
-  const full = configuration.latest.voters.filter((id) => memory?.rooms.hasRoom(id) === false)
-  return full.length === 0 ? {} : { withoutMemory: full }
-}
-
 const ownMachines = (state: NodeState, { nodeHooks = {} }: NodeParts["machine"]): ReadonlyArray<OwnMachine> => {
   if (nodeHooks.hasFixedRules === true) return []
   return nodeHooks.ownMachines?.()
     ?? [ownMachine(nodeHooks.versions?.running(), state.snapshot.sizeBytes, state.lastApplied)]
 }
 
-export const make = ({
-  applier,
-  applyMonitor,
-  comparisons,
-  diskMonitor,
-  isStopped,
-  leaderless,
-  levels,
-  machine,
-  memory,
-  now,
-  options,
-  partList,
-  progress,
-  requests,
-  snapshots: { compactor, disk, receiver, sender },
-  state,
-  storage: { hasRoom, identity: { clusterId, diskId }, writes },
-  subscriptions,
-  transport
-}: NodeParts): Reports => ({
+const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Status => {
+  const { machine } = node
+  const state = node.state()
+  const nowMs = node.now()
+  const status: Status = {
+    ...describeNode(state, node.clusterId, nowMs),
+    ...node.snapshots.status(),
+    ...node.progress.report(state),
+    ...node.requests.counts.reported,
+    leaderless: node.leaderless.gap(),
+    stalled: node.applyMonitor.stall(nowMs, Settings.diskStallMs(state.settings)),
+    peers,
+    ...diskMarks(node.storage.identity.diskId, peers),
+    timeMs,
+    isStopped: node.isStopped(),
+    machines: machine.machines?.statuses?.(),
+    ownMachines: ownMachines(state, machine),
+    unfitStates: machine.nodeHooks?.unfitStates?.(),
+    limits: NodeLimits.of(state, node.options, node)
+  }
+  for (const part of node.partList) Object.assign(status, part.report?.(state, nowMs))
+  // A stopped server leads nobody, whatever its last role was.
+  return status.isStopped ? { ...status, role: "Follower", leaderId: undefined, followers: [] } : status
+}
+
+export const make = (node: NodeParts): Reports => ({
   measures: Effect.sync(() => ({
-    counts: requests.counts,
-    waiting: { requests: requests.size, bytes: requests.bytes },
-    sessions: applier.sessions().size,
-    hashingSeconds: comparisons.hashingSeconds,
-    subscriptions: subscriptions.counts,
-    leaderContactAgeMs: ReadRequests.contactAgeMs(state(), now()),
-    writes,
-    traffic: transport.traffic()
+    counts: node.requests.counts,
+    waiting: { requests: node.requests.size, bytes: node.requests.bytes },
+    sessions: node.applier.sessions().size,
+    hashingSeconds: node.comparisons.hashingSeconds,
+    subscriptions: node.subscriptions.counts,
+    leaderContactAgeMs: ReadRequests.contactAgeMs(node.state(), node.now()),
+    writes: node.storage.writes,
+    traffic: node.transport.traffic()
   })),
-  status: Effect.zipWith(transport.contacts, Clock.currentTimeMillis, (peers, timeMs): Status => {
-    const status = {
-      ...describeNode(state(), clusterId, now()),
-      leaderless: leaderless.gap(),
-      ...progress.report(state()),
-      disk: hasRoom() && !disk.isFull ? "ok" as const : "full" as const,
-      ...(hasRoom() && disk.isFull && { hasDiskReserve: true as const }),
-      ...disk.sharing(),
-      diskHungMs: diskMonitor.hungMs(state(), now()),
-      stalled: applyMonitor.stall(now(), Settings.diskStallMs(state().settings)),
-      ...requests.counts.reported,
-      sending: sender.sending(),
-      receiving: receiver.receiving(),
-      peers,
-      supportedLevels: levels.announced,
-      ...levels.reportTitan(state()),
-      ...levels.hold.report(state()),
-      timeMs,
-      isStopped: isStopped(),
-      timeline: machine.timelines?.idIn(clusterId),
-      ...diskMarks(diskId, peers),
-      machines: machine.machines?.statuses?.(),
-      ...partList.reduce<Partial<Status>>((all, part) => Object.assign(all, part.report?.(state())), {}),
-      ownMachines: ownMachines(state(), machine),
-      unfitStates: machine.nodeHooks?.unfitStates?.(),
-      ...(compactor.isLogStuck() && { isLogStuck: true as const }),
-      comparison: comparisons.status,
-      ...withoutMemory(state(), memory),
-      limits: NodeLimits.of(state(), options, { requests, applier, subscriptions, machine, memory })
-    }
-    // A stopped server leads nobody, whatever its last role was.
-    return isStopped() ? { ...status, role: "Follower", leaderId: undefined, followers: [] } : status
-  })
+  status: Effect.zipWith(
+    node.transport.contacts,
+    Clock.currentTimeMillis,
+    (peers, timeMs) => statusOf(node, peers, timeMs)
+  )
 })

@@ -188,10 +188,10 @@ export class FeatureLevels {
     return this.#titanSupported === 0 ? Levels.latest(levels) : Levels.ofTitan(Levels.logged(levels))
   }
 
-  /** Returns the fields of the status that only a user's machine that runs alone has. */
-  reportTitan(state: NodeState): Pick<Status, "supportedTitanLevels" | "titanLevel"> {
-    if (this.#titanSupported === 0) return {}
-    return { titanLevel: this.titanLevel(state), supportedTitanLevels: this.#announcedOfTitan }
+  report(state: NodeState): Pick<Status, "supportedLevels" | "supportedTitanLevels" | "titanLevel" | "upgradesHeldBy"> {
+    const common = { supportedLevels: this.announced, ...this.hold.report(state) }
+    if (this.#titanSupported === 0) return common
+    return { ...common, titanLevel: this.titanLevel(state), supportedTitanLevels: this.#announcedOfTitan }
   }
 
   /** Does what `refusalOfLevel` does, for Titan's level. */

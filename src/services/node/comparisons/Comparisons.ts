@@ -16,7 +16,8 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import { hasDiverged, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import type { Note as EncodedNote } from "../../adapters/NodeTransport.ts"
 import { comparable, type StateHashing } from "../../machine/interface/StateHashing.ts"
-import { divergedText, type StateComparison } from "../../status/StateComparison.ts"
+import type { Status } from "../../status/NodeStatus.ts"
+import { divergedText } from "../../status/StateComparison.ts"
 import { type Storage, StorageError } from "../../Storage.ts"
 import type { Applier } from "../apply/Applier.ts"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
@@ -97,8 +98,8 @@ export class Comparisons implements NodePart {
     this.#hadNews = !parts.verdict.isClean
   }
 
-  get status(): StateComparison | undefined {
-    return this.#parts.verdict.result
+  report(): Pick<Status, "comparison"> {
+    return { comparison: this.#parts.verdict.result }
   }
 
   get hashingSeconds(): number {
@@ -199,7 +200,7 @@ export class Comparisons implements NodePart {
     const mayReplace = this.#replacements < replacementsMs.length && !isReplacing(state, nowMs)
     // A remembered verdict may name a machine that this program no longer compares.
     const machines = comparable(this.#parts.hashing)
-    const diverged = (this.status?.diverged ?? []).filter(({ machine }) =>
+    const diverged = (this.#parts.verdict.result?.diverged ?? []).filter(({ machine }) =>
       hashed.hashes.length === 0 || machines.has(machine)
     )
     const report: Report = { ...hashed, id: state.id, diverged, mayReplace }

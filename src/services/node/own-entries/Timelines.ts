@@ -18,6 +18,7 @@ import { isLeader, knownLeader, mustMove, type NodeState } from "../../../domain
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { StateMachine } from "../../StateMachine.ts"
+import type { Status } from "../../status/NodeStatus.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { type Parts as WaitingParts, StateWaiters } from "../waiting/StateWaiters.ts"
 import { type OwnEntry, retryMs, type Source } from "./OwnEntries.ts"
@@ -98,6 +99,10 @@ export class Timelines implements Source {
   /** Returns the reply to a client that tries to begin a timeline. */
   readonly refusalOf = (command: Uint8Array): Uint8Array | undefined =>
     this.#parts.machine.timelines?.isBeginning(command) === true ? Reply.unreadable : undefined
+
+  report(): Pick<Status, "timeline"> {
+    return { timeline: this.id() }
+  }
 
   /** Called after each turn. */
   observe(): void {

@@ -2,6 +2,7 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import type { Status } from "../../status/NodeStatus.ts"
 import { DiskKeeper } from "../disk/DiskKeeper.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 import * as Compactor from "./Compactor.ts"
@@ -16,6 +17,11 @@ export interface SnapshotWork extends Required<Pick<NodePart, "holdsCopy" | "loo
   readonly disk: DiskKeeper
   readonly sender: SnapshotSender.SnapshotSender
   readonly receiver: SnapshotReceiver.SnapshotReceiver
+  /** Has required fields, which the compiler could not check in the hook `report`. */
+  readonly status: () => Pick<
+    Status,
+    "disk" | "hasDiskReserve" | "isLogStuck" | "receiving" | "sending" | "sharedBytes"
+  >
 }
 
 /** The time in which the core handles an event, and the storage deletes the previous snapshot. */
@@ -39,7 +45,7 @@ const trimLog = Effect.fnUntraced(function*(
 
 export const make = Effect.fnUntraced(
   function*(base: NodeBase): Effect.fn.Return<SnapshotWork, never, Scope.Scope> {
-    const { applier, machine, now, offer, requests, state, storage, transport } = base
+    const { applier, hasRoom, machine, now, offer, requests, state, storage, transport } = base
     const use = machine.nodeHooks?.disk
     const shared = { offer, state, storage, transport }
     const { counts } = requests
@@ -71,6 +77,14 @@ export const make = Effect.fnUntraced(
     if (pages !== undefined) loops.push(...SnapshotRepair.loopsFor(nodeId, pages, compactor))
     const topics = { [questions.name]: receiver.onPageQuestion, [answers.name]: sender.onPageAnswer }
     const holdsCopy = (): boolean => state().isTakingSnapshot || applier.lastApplied() < state().snapshot.last.index
-    return { compactor, disk, sender, receiver, onFailed: failedCommands.failed, loops, topics, holdsCopy }
+    const status: SnapshotWork["status"] = () => ({
+      disk: hasRoom() && !disk.isFull ? "ok" : "full",
+      ...(hasRoom() && disk.isFull && { hasDiskReserve: true }),
+      ...disk.sharing(),
+      ...(compactor.isLogStuck() && { isLogStuck: true }),
+      sending: sender.sending(),
+      receiving: receiver.receiving()
+    })
+    return { compactor, disk, sender, receiver, onFailed: failedCommands.failed, loops, topics, holdsCopy, status }
   }
 )

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as DiskWaits from "../../../domain/DiskWaits.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
+import type { Status } from "../../status/NodeStatus.ts"
 
 interface Parts {
   /** Returns the start time of the current write, and Infinity between writes. */
@@ -31,6 +32,10 @@ export class DiskMonitor {
   hungMs(state: NodeState, nowMs: number): number | undefined {
     const ms = this.writingMs(nowMs)
     return ms >= DiskWaits.stalledAfterMs(state) && this.#parts.hasRoom() ? Math.round(ms) : undefined
+  }
+
+  report(state: NodeState, nowMs: number): Pick<Status, "diskHungMs"> {
+    return { diskHungMs: this.hungMs(state, nowMs) }
   }
 
   /** Call it after each turn. */
