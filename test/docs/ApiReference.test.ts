@@ -35,6 +35,8 @@ describe("the API reference", () => {
     for (
       const shown of [
         "  readonly get: (key: string, options?: GetOptions) =>",
+        "  readonly isConfigurationCommitted: boolean",
+        "  withoutMemory: Schema.optionalKey(",
         "  static readonly layer: Layer.Layer<KeyValueClient, never, RaftClient>\n}",
         "class NotLeader extends Schema.TaggedError<NotLeader>()(\"NotLeader\", {\n  leader:",
         "const make: (options: Options) => Effect.Effect<TestCluster, never, Scope.Scope>"

@@ -150,10 +150,26 @@ const categoryOf = ({ docstring }: Export): string => /@category (.+)/.exec(docs
 
 const fenced = (code: string): string => `\`\`\`ts\n${code}\n\`\`\``
 
+/** The declarations that hold further fields of an export, and have no section of their own. */
+const inherited = [
+  { use: /extends CoreStatus\b/, file: "src/services/status/NodeStatus.ts", start: "interface CoreStatus " },
+  { use: /\b[sS]haredFields\b/, file: "src/services/status/SharedFields.ts", start: "const sharedFields " }
+]
+
+const withInherited = (signature: string): string => {
+  const others = inherited.filter(({ use }) => use.test(signature)).map(({ file, start }) => {
+    const lines = linesOf(join(root, file)).map((line) => line.replace(/^export /, ""))
+    const first = lines.findIndex((line) => line.startsWith(start))
+    if (first < 0) throw new Error(`${file} has no "${start}"; update the list "inherited"`)
+    return declarationAt(lines, first).join("\n")
+  })
+  return [signature, ...others].join("\n\n")
+}
+
 /** Formats an export: its summary, its declaration and the rest of its docstring. */
 const sectionOf = (one: Export, declared: string): string => {
   const [summary = "", ...others] = proseOf(one.docstring).split("\n\n")
-  return [`### ${one.name}`, summary, fenced(signatureOf(one, declared)), ...others].join("\n\n")
+  return [`### ${one.name}`, summary, fenced(withInherited(signatureOf(one, declared))), ...others].join("\n\n")
 }
 
 export const pageOf = ({ file, name, statement }: Module, declared: string): string => {

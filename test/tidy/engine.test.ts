@@ -21,8 +21,7 @@ const released: Readonly<Record<string, RegExp>> = {
   "machine/interface/Rights.ts": /"queue"|"cron"|"database"|databaseOf/,
   // Public types have these fields, and a status has the name of its failed check.
   "Transport.ts": /etcdUrl/,
-  "status/NodeStatus.ts": /\barchive\b/,
-  "status/ServerStatus.ts": /\barchive\b/,
+  "status/SharedFields.ts": /\barchive\b/,
   "status/Readiness.ts": /database/,
   // `DiskFull` has the field `quota`, and the metric of refusals has the label `QuotaFull`.
   "errors/Refusal.ts": /\bquota\b|leasesQuota/,

@@ -1,32 +1,8 @@
 /** A limit of a server, and how much of it is in use. */
 import { byteSize } from "../text/Wording.ts"
+import type { Limit, LimitPart } from "./SharedFields.ts"
 
-/** One user of a limit, such as `queue:emails` or `machine:orders`. */
-export interface LimitPart {
-  readonly name: string
-  readonly bytes: number
-  /** The name of its own largest part. */
-  readonly mostly?: string
-  /** Present for a state machine. */
-  readonly hasShrinks?: boolean
-}
-
-export interface Limit {
-  /** The name of the setting without `-max`, such as `store-bytes`. */
-  readonly name: string
-  readonly used: number
-  readonly max: number
-  /** True if requests are refused below `max`, because they need more than is left. */
-  readonly isReached?: boolean
-  /** The users of the limit, the largest first. */
-  readonly parts?: ReadonlyArray<LimitPart>
-  /** The server whose memory sets `max`. */
-  readonly server?: string
-  /** True if its container or machine does so, and not its heap. */
-  readonly isOfContainer?: boolean
-  /** The work that has stopped for lack of this memory, and has not succeeded since. */
-  readonly stopped?: ReadonlyArray<string>
-}
+export type { Limit, LimitPart }
 
 /** The limit for the live memory of a server, with room for a snapshot. */
 export const statesLimitName = "state-memory-bytes"

@@ -6,13 +6,9 @@ import * as Schema from "effect/Schema"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { majority } from "../../domain/Quorum.ts"
-import { MachineStatus } from "./MachineStatus.ts"
 import type { Status } from "./NodeStatus.ts"
-import { OwnMachine } from "./OwnMachine.ts"
 import * as Readiness from "./Readiness.ts"
-import { StateComparison } from "./StateComparison.ts"
-import { UnfitState } from "./UnfitState.ts"
-import { VersionStatus } from "./VersionStatus.ts"
+import { pickShared, sharedFields } from "./SharedFields.ts"
 
 /** The version of this package. A test compares it with package.json. */
 export const version = "0.6.0"
@@ -65,24 +61,12 @@ const Peer = Schema.Struct({
   )
 })
 
-/** Fields that later versions have added. Older servers leave them out. */
+/** Later fields that `Status` lacks, or has in another form. Older servers leave them out. */
 const addedFields = {
   /** The reason why this server isn't ready (`/readyz`); null if it is. */
   notReady: Schema.optionalKey(Schema.NullOr(Schema.String)),
   /** The name of the check that `notReady` describes, as in `/readyz?verbose`. */
   failedCheck: Schema.optionalKey(Schema.String),
-  /** Present if the leader has committed nothing for too long although entries wait. */
-  commitStalledMs: Schema.optionalKey(Schema.Int),
-  /** On a leader: the servers that help no majority, because entries have waited `ms` for them. */
-  notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
-  /** The states of your own machines that their schemas refuse. A limited token sees none. */
-  unfitStates: Schema.optionalKey(Schema.Array(UnfitState)),
-  /** Your own state machines. A limited token sees those that it may read. */
-  ownMachines: Schema.optionalKey(Schema.Array(OwnMachine)),
-  /** The versions of your own machines that have upgrades. A limited token sees none. */
-  machineVersions: Schema.optionalKey(Schema.Array(VersionStatus)),
-  /** The latest comparison of its state with those of the other servers. */
-  comparison: Schema.optionalKey(StateComparison),
   /** The time without a known leader, in milliseconds; null while it knows one. */
   leaderlessMs: Schema.optionalKey(Schema.NullOr(Schema.Int)),
   peers: Schema.optionalKey(Schema.Array(Peer)),
@@ -101,94 +85,14 @@ const addedFields = {
   ),
   /** The number of sessions that it has refused since it started, because all were in use. */
   sessionsRefused: Schema.optionalKey(Schema.Int),
-  /**
-   * The commands that it has answered since it started, and the sum of their times from the call to
-   * the result, in seconds. Two values give the mean time between them.
-   */
-  answered: Schema.optionalKey(Schema.Struct({ commands: Schema.Int, seconds: Schema.Finite })),
-  /** The id of its latest event (`GET /v1/events`). */
-  lastEvent: Schema.optionalKey(Schema.String),
-  /** Counts of recent events, such as `leaderChanges` in 15 minutes. */
-  recent: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite)),
-  /**
-   * Its automatic backups, if it saves any. Without a backup, `ageMs` counts from its start.
-   * `failures` counts since the last success, and `problem` is the cause of the latest one.
-   */
-  backups: Schema.optionalKey(Schema.Struct({
-    everyMs: Schema.Finite,
-    ageMs: Schema.Finite,
-    sizeBytes: Schema.optionalKey(Schema.Int),
-    failures: Schema.Int,
-    problem: Schema.optionalKey(Schema.String)
-  })),
-  /**
-   * Its uploads, if it has an archive. `index` is the latest revision that can be restored, and
-   * `lagMs` how long the next committed entry has waited. `gap` is the latest place at which
-   * entries are missing. `keepMs` is its `--archive-keep`. `failures` and `problem` are as in
-   * `backups`. A limited token sees no `location`, and in both only a general `problem`.
-   */
-  archive: Schema.optionalKey(Schema.Struct({
-    location: Schema.optionalKey(Schema.String),
-    keepMs: Schema.optionalKey(Schema.Finite),
-    index: Schema.optionalKey(Schema.Int),
-    lagMs: Schema.Finite,
-    failures: Schema.Int,
-    problem: Schema.optionalKey(Schema.String),
-    /** The time since it listed the archive. */
-    listAgeMs: Schema.optionalKey(Schema.Finite),
-    /** The latest snapshot that it sees there, and for how long it has known it. */
-    snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
-    /** The time since it began a new history, because its log doesn't continue the old one. */
-    forkAgeMs: Schema.optionalKey(Schema.Finite),
-    gap: Schema.optionalKey(Schema.Struct({ afterIndex: Schema.Int, ageMs: Schema.Finite }))
-  })),
   /** The feature level in force. */
   level: Schema.optionalKey(Schema.Int),
   /** The feature levels that this server and the members it is connected to support. */
   supportedLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
-  /** Titan's level, if a user's machine runs alone. `level` is then the machine's own. */
-  titanLevel: Schema.optionalKey(Schema.Int),
   /** Like `supportedLevels`, for `titanLevel`. */
   supportedTitanLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
-  /** This server's setting `leaderPriority`, unless it is 0. */
-  leaderPriority: Schema.optionalKey(Schema.Int),
-  /** The members whose setting `holdUpgrades` is in effect, if there are any. */
-  upgradesHeldBy: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** The limits of this server, by the names of their settings without `-max`. */
-  limits: Schema.optionalKey(
-    Schema.Array(Schema.Struct({
-      name: Schema.String,
-      used: Schema.Finite,
-      max: Schema.Finite,
-      isReached: Schema.optionalKey(Schema.Boolean),
-      parts: Schema.optionalKey(
-        Schema.Array(
-          Schema.Struct({
-            name: Schema.String,
-            bytes: Schema.Finite,
-            mostly: Schema.optionalKey(Schema.String),
-            hasShrinks: Schema.optionalKey(Schema.Boolean)
-          })
-        )
-      ),
-      server: Schema.optionalKey(Schema.String),
-      isOfContainer: Schema.optionalKey(Schema.Boolean),
-      stopped: Schema.optionalKey(Schema.Array(Schema.String))
-    }))
-  ),
-  /**
-   * The id of the present timeline. Every creation, restore and recovery of a cluster begins a new
-   * one.
-   */
-  timeline: Schema.optionalKey(Schema.String),
-  /** The ends of the members' disk ids, by which clients know a cluster and its survivors. */
-  diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** The voters whose memory has no room for growth, if there are any. */
-  withoutMemory: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The certificates in use and when they expire, in milliseconds since 1970. */
-  certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite }))),
-  /** The state machines beside the store that report their status, such as SQL databases. */
-  machines: Schema.optionalKey(Schema.Array(MachineStatus))
+  certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite })))
 }
 
 /**
@@ -214,8 +118,6 @@ export const ServerStatus = Schema.Struct({
    */
   snapshotIndex: Schema.Int,
   snapshotBytes: Schema.Int,
-  /** The bytes that the next snapshot is expected to share with it, if there are any. */
-  sharedBytes: Schema.optionalKey(Schema.Int),
   /**
    * The configuration in force, whether it is committed or not. `configurationIndex` is its log
    * index, or 0 for the one that the cluster began with.
@@ -251,7 +153,8 @@ export const ServerStatus = Schema.Struct({
   /** The snapshot that is being received from the leader. */
   receiving: Schema.NullOr(Schema.Struct({ from: Schema.String, ...transfer })),
   version: Schema.String,
-  ...addedFields
+  ...addedFields,
+  ...sharedFields
 })
 
 /**
@@ -296,10 +199,8 @@ const readiness = (status: Status): Pick<ServerStatus, "failedCheck" | "notReady
   return failed === undefined ? { notReady: null } : { notReady: failed.text, failedCheck: failed.name }
 }
 
-const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedFields> => ({
+const convertAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedFields> => ({
   ...readiness(status),
-  ...(status.commitStalledMs === undefined ? {} : { commitStalledMs: status.commitStalledMs }),
-  ...(status.notStoring === undefined ? {} : { notStoring: status.notStoring }),
   leaderlessMs: rounded(status.leaderless?.forMs),
   peers: status.peers.map(({ ageMs, copy, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
     id,
@@ -317,34 +218,17 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   timeMs: status.timeMs,
   stalled: status.stalled === undefined ? null : { ...status.stalled, ms: Math.round(status.stalled.ms) },
   sessionsRefused: status.sessionsRefused ?? 0,
-  ...(status.answered === undefined ? {} : { answered: status.answered }),
-  ...(status.lastEvent === undefined ? {} : { lastEvent: status.lastEvent }),
-  ...(status.recent === undefined ? {} : { recent: status.recent }),
-  ...(status.backups === undefined ? {} : { backups: status.backups }),
-  ...(status.archive === undefined ? {} : { archive: status.archive }),
   level: status.level ?? 0,
   supportedLevels: Object.fromEntries(status.supportedLevels ?? []),
   ...(status.titanLevel !== undefined && {
-    titanLevel: status.titanLevel,
     supportedTitanLevels: Object.fromEntries(status.supportedTitanLevels ?? [])
   }),
-  ...(status.leaderPriority === undefined ? {} : { leaderPriority: status.leaderPriority }),
-  ...(status.upgradesHeldBy === undefined ? {} : { upgradesHeldBy: status.upgradesHeldBy }),
-  ...(status.limits === undefined ? {} : { limits: status.limits }),
-  ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
-  ...(status.diskMarks === undefined ? {} : { diskMarks: status.diskMarks }),
-  ...(status.withoutMemory === undefined ? {} : { withoutMemory: status.withoutMemory }),
-  ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
-  ...(status.comparison === undefined ? {} : { comparison: status.comparison }),
-  ...(status.machineVersions?.length ? { machineVersions: status.machineVersions } : {}),
-  ...(status.ownMachines?.length ? { ownMachines: status.ownMachines } : {}),
-  ...(status.unfitStates?.length ? { unfitStates: status.unfitStates } : {}),
-  ...(status.machines?.length ? { machines: status.machines } : {})
+  ...(status.certificates === undefined ? {} : { certificates: status.certificates })
 })
 
 /** Converts the `Status` of a node. Example: `report(yield* node.status, (id) => urls[id])`. */
-export const report = (whole: Status, urlOf: UrlOf): ServerStatus => {
-  const { configuration, ...status } = whole
+export const report = (status: Status, urlOf: UrlOf): ServerStatus => {
+  const { configuration } = status
   return {
     id: status.id,
     clusterId: status.clusterId,
@@ -357,7 +241,6 @@ export const report = (whole: Status, urlOf: UrlOf): ServerStatus => {
     prevLogIndex: status.prevLogIndex,
     snapshotIndex: status.snapshot.last.index,
     snapshotBytes: status.snapshot.sizeBytes,
-    ...(status.sharedBytes !== undefined && { sharedBytes: status.sharedBytes }),
     configuration: {
       voters: configuration.voters,
       learners: configuration.learners,
@@ -372,6 +255,7 @@ export const report = (whole: Status, urlOf: UrlOf): ServerStatus => {
     sending: status.sending,
     receiving: status.receiving ?? null,
     version,
-    ...pickAddedFields(whole)
+    ...convertAddedFields(status),
+    ...pickShared(status)
   }
 }

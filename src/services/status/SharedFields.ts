@@ -1,0 +1,169 @@
+/**
+ * The optional fields that a node's `Status` and the `ServerStatus` have in the same form. A new
+ * field needs a line in `sharedFields`, and a part that reports it (`NodePart.report`).
+ */
+import * as Schema from "effect/Schema"
+import { MachineStatus } from "./MachineStatus.ts"
+import { OwnMachine } from "./OwnMachine.ts"
+import { StateComparison } from "./StateComparison.ts"
+import { UnfitState } from "./UnfitState.ts"
+import { VersionStatus } from "./VersionStatus.ts"
+
+/** One user of a limit, such as `queue:emails` or `machine:orders`. */
+const LimitPart = Schema.Struct({
+  name: Schema.String,
+  bytes: Schema.Finite,
+  /** The name of its own largest part. */
+  mostly: Schema.optionalKey(Schema.String),
+  /** Present for a state machine. */
+  hasShrinks: Schema.optionalKey(Schema.Boolean)
+})
+export type LimitPart = typeof LimitPart.Type
+
+const Limit = Schema.Struct({
+  /** The name of the setting without `-max`, such as `store-bytes`. */
+  name: Schema.String,
+  used: Schema.Finite,
+  max: Schema.Finite,
+  /** True if requests are refused below `max`, because they need more than is left. */
+  isReached: Schema.optionalKey(Schema.Boolean),
+  /** The users of the limit, the largest first. */
+  parts: Schema.optionalKey(Schema.Array(LimitPart)),
+  /** The server whose memory sets `max`. */
+  server: Schema.optionalKey(Schema.String),
+  /** True if its container or machine does so, and not its heap. */
+  isOfContainer: Schema.optionalKey(Schema.Boolean),
+  /** The work that has stopped for lack of this memory, and has not succeeded since. */
+  stopped: Schema.optionalKey(Schema.Array(Schema.String))
+})
+export type Limit = typeof Limit.Type
+
+/** The state of a server's automatic backups. */
+const Backups = Schema.Struct({
+  everyMs: Schema.Finite,
+  /** The age of the latest backup, or the uptime of a server without a backup. */
+  ageMs: Schema.Finite,
+  sizeBytes: Schema.optionalKey(Schema.Int),
+  /** The number of failures since the last success. */
+  failures: Schema.Int,
+  /** The cause of the latest of these failures. */
+  problem: Schema.optionalKey(Schema.String)
+})
+export type Backups = typeof Backups.Type
+
+/** The state of a server's uploads to the archive. */
+const Archiving = Schema.Struct({
+  /** The directory or URL of the archive. */
+  location: Schema.optionalKey(Schema.String),
+  /** How far back the archive reaches (`--archive-keep`). The shortest of all servers decides. */
+  keepMs: Schema.optionalKey(Schema.Finite),
+  /** The latest revision that the archive can restore, as far as this server knows. */
+  index: Schema.optionalKey(Schema.Int),
+  /**
+   * How long the oldest committed entry that the archive can't restore has waited. A follower
+   * leaves out two minutes, in which its leader should upload.
+   */
+  lagMs: Schema.Finite,
+  /** The number of failures since the last success. */
+  failures: Schema.Int,
+  /** The cause of the latest of these failures. */
+  problem: Schema.optionalKey(Schema.String),
+  /** The time since this server began its latest successful list of the archive. */
+  listAgeMs: Schema.optionalKey(Schema.Finite),
+  /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
+  snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
+  /** The time since it began a new history, because its log doesn't continue the old one. */
+  forkAgeMs: Schema.optionalKey(Schema.Finite),
+  /** The latest entries that this server has found missing, and could not upload any more. */
+  gap: Schema.optionalKey(Schema.Struct({ afterIndex: Schema.Int, ageMs: Schema.Finite }))
+})
+export type Archiving = typeof Archiving.Type & { readonly location: string }
+
+export const sharedFields = {
+  /** The bytes that the next snapshot is expected to share with the latest, if there are any. */
+  sharedBytes: Schema.optionalKey(Schema.Int),
+  /**
+   * The milliseconds for which the leader has committed nothing although entries wait. Present from
+   * 5 seconds on, or from 10 of the longest election timeouts if that is longer.
+   */
+  commitStalledMs: Schema.optionalKey(Schema.Int),
+  /**
+   * On a leader: the servers that help no majority, because entries have waited `ms` for them. It
+   * may name the leader itself, and is absent if all servers store entries.
+   */
+  notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
+  /**
+   * The states of your own machines that did not fit their schemas when they were last checked. A
+   * limited token sees none.
+   */
+  unfitStates: Schema.optionalKey(Schema.Array(UnfitState)),
+  /**
+   * Your own state machines, with their versions and sizes. A limited token sees those that it may
+   * read.
+   */
+  ownMachines: Schema.optionalKey(Schema.Array(OwnMachine)),
+  /**
+   * The versions of your own machines, if the program has a later one than the first. A limited
+   * token sees none.
+   */
+  machineVersions: Schema.optionalKey(Schema.Array(VersionStatus)),
+  /** The latest comparison of this server's state with those of the others, since its start. */
+  comparison: Schema.optionalKey(StateComparison),
+  /**
+   * The commands that this server has answered since it started, and the sum of their times from
+   * the call to the result, in seconds. Two values give the mean time between them.
+   */
+  answered: Schema.optionalKey(Schema.Struct({ commands: Schema.Int, seconds: Schema.Finite })),
+  /** The id of the server's latest event (`GET /v1/events`). */
+  lastEvent: Schema.optionalKey(Schema.String),
+  /**
+   * Counts of recent events, each within its window (`Problems.windowMinutes`), such as
+   * `leaderChanges` in 15 minutes.
+   */
+  recent: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite)),
+  /** The automatic backups of this server, if it saves any. */
+  backups: Schema.optionalKey(Backups),
+  /**
+   * This server's uploads, if it has an archive. A limited token sees no `location`, and only a
+   * general `problem` here and in `backups`.
+   */
+  archive: Schema.optionalKey(Archiving),
+  /** Titan's level, if a user's machine runs alone. `level` is then the machine's own. */
+  titanLevel: Schema.optionalKey(Schema.Int),
+  /** This server's setting `leaderPriority`, unless it is 0. */
+  leaderPriority: Schema.optionalKey(Schema.Int),
+  /** The members whose setting `holdUpgrades` is in effect, if there are any. */
+  upgradesHeldBy: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** The limits of this server, and how much of each is in use. */
+  limits: Schema.optionalKey(Schema.Array(Limit)),
+  /**
+   * The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. Every
+   * creation, restore and recovery of a cluster begins a new one.
+   */
+  timeline: Schema.optionalKey(Schema.String),
+  /** The ends of the members' disk ids, by which clients know a cluster and its survivors. */
+  diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** The voters whose memory has no room for growth, if there are any. */
+  withoutMemory: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** The state machines beside the store that report their status, such as SQL databases. */
+  machines: Schema.optionalKey(Schema.Array(MachineStatus))
+}
+
+type Sent = Schema.Struct.Type<typeof sharedFields>
+type OrUndefined<Fields> = { [Name in keyof Fields]: Fields[Name] | undefined }
+
+/** The released `Status` allows an explicit `undefined` in these fields. */
+type Loose = "comparison" | "machines" | "timeline" | "unfitStates"
+
+export interface SharedFields extends Omit<Sent, Loose>, OrUndefined<Pick<Sent, Loose>> {}
+
+const names = Object.keys(sharedFields) as ReadonlyArray<keyof Sent>
+const omittedIfEmpty = new Set<keyof Sent>(["machines", "machineVersions", "ownMachines", "unfitStates"])
+
+/** Returns the shared fields that have a value. */
+export const pickShared = (status: SharedFields): Sent =>
+  Object.fromEntries(names.flatMap((name) => {
+    const value = status[name]
+    const isEmpty = omittedIfEmpty.has(name) && Array.isArray(value) && value.length === 0
+    return value === undefined || isEmpty ? [] : [[name, value]]
+  }))
