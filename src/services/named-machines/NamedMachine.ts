@@ -8,7 +8,6 @@ import { renumbered, type Renumbering } from "../../domain/Numbering.ts"
 import { findFormat } from "../adapters/NodeMachine.ts"
 import * as CommandGuard from "../machine/compatibility/CommandGuard.ts"
 import { isTooNew } from "../machine/compatibility/CommandLevels.ts"
-import * as Rehearsal from "../machine/compatibility/Rehearsal.ts"
 import { stateChangesSince } from "../machine/compatibility/StartupCheck.ts"
 import { restoring } from "../machine/compatibility/StateRestoring.ts"
 import { owning } from "../machine/decorators/OwnedResults.ts"
@@ -18,6 +17,7 @@ import * as Reply from "../machine/encoding/Reply.ts"
 import type { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../machine/encoding/SchemaNotes.ts"
 import * as VersionEntries from "../machine/encoding/VersionEntries.ts"
+import type { Check, Stored } from "../machine/interface/CommandChecks.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import { type MemoryUser, userOf } from "../machine/interface/MemoryUse.ts"
@@ -53,8 +53,8 @@ const storedFor = (
   name: string,
   opened: Opened | undefined,
   commands: ReadonlyArray<Committed>
-): ReadonlyArray<Rehearsal.Stored> => {
-  const stored: Array<Rehearsal.Stored> = []
+): ReadonlyArray<Stored> => {
+  const stored: Array<Stored> = []
   const waiting: Array<Committed> = []
   let writers = opened?.writers
   for (const entry of commands) {
@@ -81,11 +81,15 @@ export class NamedMachine {
   readonly ready = Latch.makeUnsafe()
   readonly #format: Format | undefined
   readonly #reader: CommandGuard.Reader | undefined
+  readonly #beforeApply: Check | undefined
   #opened: Opened | undefined
   /** The version for which the latest opening has declared this program's schema, if it has. */
   #declaredVersion: number | undefined
-  /** The last command that the log had at the start. */
-  #storedIndex = 0
+  /**
+   * Commands without a declared schema must decode up to here. If leaders can't check commands,
+   * this is the end of the log at the start, because a client's mistake must not stop a server.
+   */
+  #assumedIndex: LogIndex
   #snapshotBytes = 0
   #entries = 0
   #hasChanged = false
@@ -96,9 +100,13 @@ export class NamedMachine {
     this.#format = findFormat(plain)
     this.machine = this.#format === undefined ? owning(plain) : plain
     this.memory = userOf(this.machine, () => this.#snapshotBytes, () => this.#hasChanged)
-    this.#reader = this.#format === undefined ? undefined : new CommandGuard.Reader(this.#format, this.machine)
-    const wrapper = this.#format?.wrapper
-    if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
+    const reader = this.#format && new CommandGuard.Reader(this.#format, this.machine, name)
+    this.#reader = reader
+    this.#assumedIndex = reader?.checks.seesClientBytes ? Infinity : 0
+    this.#beforeApply = reader?.checks.guard((commands) => {
+      const writers = this.#opened?.writers ?? []
+      reader.check(commands, writers, writers[0]?.version ?? 1, writers.length === 0 ? this.#assumedIndex : -1)
+    })
   }
 
   /** The highest feature level that this program supports for the machine. */
@@ -189,37 +197,16 @@ export class NamedMachine {
 
   /** Returns the reason why this program must not apply a command of the log, if there is one. */
   problem(command: Uint8Array, { writers }: Pick<Opened, "writers">): string | undefined {
-    return this.#format?.wrapper === undefined && !this.#readsAll(writers)
-      ? this.#reader?.problem(command, writers)
-      : undefined
+    const reader = this.#reader
+    if (!reader?.checks.seesClientBytes || (writers.length > 0 && reader.isSafe(writers))) return undefined
+    return reader.problem(command, writers)
   }
 
-  /** Does the same for a wrapped machine, given all commands after the present state. */
+  /** Does the same where the bytes alone don't tell, given all commands after the present state. */
   rehearse(commands: ReadonlyArray<Committed>): Effect.Effect<string | undefined> {
-    const wrapper = this.#format?.wrapper
-    if (wrapper === undefined || this.#reader === undefined) return Effect.undefined
-    this.#storedIndex = commands.at(-1)?.index ?? 0
-    return Effect.map(
-      Rehearsal.problem(wrapper, this.#reader, storedFor(this.name, this.#opened, commands)),
-      (problem) => problem && `${problem} (state machine ${this.name})`
-    )
-  }
-
-  #check(commands: ReadonlyArray<Committed>): void {
-    const writers = this.#opened?.writers ?? []
-    if (this.#readsAll(writers)) return
-    // Leaders append any bytes for a wrapped machine, and a wrong one must not stop a server.
-    const isUnchecked = writers.length === 0 && this.#format?.wrapper !== undefined
-    for (const { command, index } of commands) {
-      if (isUnchecked && index > this.#storedIndex) return
-      const problem = this.#reader?.problem(command, writers)
-      if (problem !== undefined) throw CommandGuard.stoppedAt(index, `${problem} (state machine ${this.name})`)
-    }
-  }
-
-  /** True if no command of these writers needs a check. */
-  #readsAll(writers: Opened["writers"]): boolean {
-    return this.#reader === undefined || (writers.length > 0 && this.#reader.isSafe(writers))
+    if (this.#reader === undefined || this.#reader.checks.seesClientBytes) return Effect.undefined
+    this.#assumedIndex = commands.at(-1)?.index ?? 0
+    return this.#reader.checkStored(storedFor(this.name, this.#opened, commands))
   }
 
   /** True if this program could misread a command that was written with the present schema. */
@@ -239,7 +226,7 @@ export class NamedMachine {
     return Effect.suspend(() => {
       const opened = this.#opened
       if (opened === undefined) return Effect.succeed(commands.map(() => Reply.unreadable))
-      if (this.#format?.wrapper === undefined) this.#check(commands)
+      this.#beforeApply?.(commands)
       this.#hasChanged = true
       this.#entries += commands.length
       const isRefused = isTooNew(this.machine, opened)

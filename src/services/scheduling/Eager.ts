@@ -7,17 +7,16 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Marks from "../composition/Marks.ts"
 
 type Operation = (...given: ReadonlyArray<never>) => Effect.Effect<unknown, unknown>
-
-const eagerForms = new WeakMap<object, unknown>()
 
 /** Returns an ordinary function for a service, whose effect calls `eager`. `of` finds it again. */
 export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
   eager: (...given: P) => Effect.Effect<A, E>
 ): (...given: P) => Effect.Effect<A, E> => {
   const ordinary = (...given: P): Effect.Effect<A, E> => Effect.suspend(() => eager(...given))
-  eagerForms.set(ordinary, eager)
+  Marks.eagerForm.set(ordinary, eager)
   return ordinary
 }
 
@@ -28,10 +27,8 @@ export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
 export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(service: S, name: K): S[K] => {
   // Called as a method, because it may use `this`.
   const inFiber: Operation = (...given) => Effect.suspend(() => service[name](...given))
-  return (eagerForms.get(service[name]) ?? inFiber) as S[K]
+  return (Marks.eagerForm.get(service[name]) ?? inFiber) as S[K]
 }
-
-export const hasForm = (operation: Operation): boolean => eagerForms.has(operation)
 
 /** Returns true if eager work has succeeded. */
 const isDone = (begun: Effect.Effect<unknown, unknown>): boolean =>

@@ -1,6 +1,7 @@
 /** Wraps every call of a service, whichever members it has. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import * as Marks from "../../services/composition/Marks.ts"
 import * as Envelope from "../../services/machine/encoding/Envelope.ts"
 
 interface Wrappers {
@@ -20,7 +21,7 @@ const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
   if (apart !== undefined) {
     Envelope.takeApart(wrapper as Envelope.SendBytes<unknown>, (...args) => wrappers.effect(apart(...args)))
   }
-  return Envelope.passingLike(member, wrapper)
+  return Marks.copy(member, wrapper)
 }
 
 /** Returns a copy with wrapped effects and streams, also those that its functions return. */

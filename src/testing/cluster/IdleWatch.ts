@@ -15,8 +15,8 @@ import { announcementDelayMs } from "../../domain/Pipeline.ts"
 import * as Settings from "../../domain/Settings.ts"
 import type * as Step from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import * as Marks from "../../services/composition/Marks.ts"
 import { completed } from "../../services/machine/decorators/InnerMachine.ts"
-import { passingLike } from "../../services/machine/encoding/Envelope.ts"
 import * as PromptQueries from "../../services/machine/interface/PromptQueries.ts"
 import { CurrentRead, type ReadContext } from "../../services/machine/interface/Requests.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
@@ -73,7 +73,7 @@ export const withUnskippedTime = (
       const begun = ask(bytes, read)
       return PromptQueries.isComplete(begun) ? begun : Effect.provideService(begun, CurrentRead, read)
     })
-    passingLike(given.query, query)
+    Marks.copy(given.query, query)
     const clocks = Array.from(machine.nodeHooks?.clocks ?? [], (one) => ({ ...one, source: clock }))
     const nodeHooks = { ...machine.nodeHooks, clocks }
     if (whileLeading === undefined) return { ...machine, nodeHooks, query }

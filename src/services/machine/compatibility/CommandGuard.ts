@@ -9,12 +9,12 @@ import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
+import { type Check, type CommandChecks, type CommandReader, direct, type Stored } from "../interface/CommandChecks.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
 import * as CommandLevels from "./CommandLevels.ts"
-import { isUnambiguous } from "./ConvertedCommands.ts"
 
 /** Advice for commands that a new version of the program can't read. */
 export const replaceCommands =
@@ -39,19 +39,21 @@ export class CommandUnreadable extends Error {
   }
 }
 
-export const stoppedAt = (index: LogIndex, problem: string): Error =>
-  new CommandUnreadable(`the command of entry ${index} ${problem}`)
-
 type Writers = ReadonlyArray<SchemaNotes.Writer>
 
 /** Checks commands against the schemas of the programs that may have written them. */
-export class Reader {
+export class Reader implements CommandReader {
+  readonly checks: CommandChecks
+  /** Names a machine beside the store at the end of a message. */
+  readonly #suffix: string
   readonly #format: Format
   readonly #levelMax: number
   readonly #versions: UpgradeHooks | undefined
   readonly #changes = new WeakMap<SchemaNotes.Writer, SchemaChanges.Changes>()
 
-  constructor(format: Format, machine: StateMachine["Service"]) {
+  constructor(format: Format, machine: StateMachine["Service"], name?: string) {
+    this.checks = format.checks ?? direct
+    this.#suffix = name === undefined ? "" : ` (state machine ${name})`
     this.#format = format
     this.#levelMax = machine.levels?.supported ?? 0
     this.#versions = machine.nodeHooks?.versions
@@ -91,13 +93,20 @@ export class Reader {
     return writers.some((writer) => this.#changesFrom(writer).misread !== undefined)
   }
 
-  /** True if a wrapper passes on a valid command that no writer can have meant otherwise. */
+  /** True if some schema may have produced these bytes. */
+  isEncoded(command: Uint8Array): boolean {
+    return isFramed(CommandLevels.read(command).content)
+  }
+
+  /** True if the program has made a valid command that no writer can have meant otherwise. */
   #isConverted(command: Uint8Array, writers: Writers): boolean {
+    const { isConverted } = this.checks
+    if (isConverted === undefined) return false
     const { command: present, reread } = this.#formatFor(writers)
-    const again = this.#format.wrapper === undefined ? undefined : reread(command)
+    const again = reread(command)
     const { content } = CommandLevels.read(command)
     return again !== undefined && SchemaNotes.areSame(again, command)
-      && writers.every((writer) => !this.mayMisread([writer]) || isUnambiguous(content, writer.form, present))
+      && writers.every((writer) => !this.mayMisread([writer]) || isConverted(content, writer.form, present))
   }
 
   /**
@@ -123,6 +132,28 @@ export class Reader {
     if (again === undefined) return `cannot be read: ${first("refused") ?? lost ?? "its schema refuses it"}`
     return lost === undefined || SchemaNotes.areSame(again, command) ? undefined : `would be read only in part: ${lost}`
   }
+
+  /** Does the same for the commands that the log has at the start. */
+  checkStored(commands: Iterable<Stored>): Effect.Effect<string | undefined> {
+    return Effect.map(this.checks.checkStored(this, commands), (problem) => problem && problem + this.#suffix)
+  }
+
+  /**
+   * Throws if this program must not apply committed commands of a version. Up to `assumedIndex`
+   * their writers are not certain, so each command must also decode.
+   */
+  check(commands: ReadonlyArray<Committed>, writers: Writers, version: number, assumedIndex: LogIndex): void {
+    const first = commands[0]?.index ?? 0
+    const last = commands.at(-1)?.index ?? 0
+    const isSafe = this.isSafe(SchemaNotes.writersAt(writers, first, version))
+      && writers.every(({ from }) => from <= first || from > last)
+    if (isSafe && first > assumedIndex) return
+    for (const { command, index } of commands) {
+      const problem = (isSafe ? undefined : this.problem(command, SchemaNotes.writersAt(writers, index, version)))
+        ?? (index <= assumedIndex ? this.problem(command, []) : undefined)
+      if (problem !== undefined) throw new CommandUnreadable(`the command of entry ${index} ${problem}${this.#suffix}`)
+    }
+  }
 }
 
 interface Options {
@@ -140,6 +171,7 @@ const changesSchema = (command: Uint8Array): boolean =>
 
 export class CommandGuard {
   readonly #options: Options
+  readonly #beforeApply: Check
   #notes: SchemaNotes.Notes
   #stored: Uint8Array | undefined
   #hasOtherWriters = false
@@ -151,8 +183,12 @@ export class CommandGuard {
     this.#notes = options.notes
     this.#stored = options.stored
     this.#note(options.notes)
-    const { wrapper } = options.format
-    if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
+    const { reader } = options
+    this.#beforeApply = reader.checks.guard((commands) => {
+      // The machine itself stops at a command of a version that it lacks.
+      if (reader.formatOf(this.version) === undefined) return
+      reader.check(commands, this.#notes.writers, this.version, this.#notes.assumedIndex ?? 0)
+    })
   }
 
   readonly save = Effect.suspend((): Effect.Effect<void, StorageError> => {
@@ -179,8 +215,7 @@ export class CommandGuard {
    */
   get isUnsure(): boolean {
     if (this.#options.reader.formatOf(this.version) === undefined) return false
-    // Servers below that level pass a declaration to the wrapper, which may fail at it.
-    return this.#hasOtherWriters || (this.#notes.isUnsure && this.#options.format.wrapper?.hasLevel !== false)
+    return this.#hasOtherWriters || (this.#notes.isUnsure && this.#options.reader.checks.takesDeclarations)
   }
 
   #note(notes: SchemaNotes.Notes): void {
@@ -216,10 +251,10 @@ export class CommandGuard {
 
   readonly #apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
     Effect.suspend(() => {
-      const { format, machine } = this.#options
+      const { machine } = this.#options
       const at = commands.findIndex(({ command }) => changesSchema(command))
       if (at === -1) {
-        if (format.wrapper === undefined) this.#check(commands)
+        this.#beforeApply(commands)
         return machine.apply(commands)
       }
       const before = commands.slice(0, at)
@@ -234,24 +269,6 @@ export class CommandGuard {
         return [...first, ...second, ...(after.length === 0 ? [] : yield* this.#apply(after))]
       })
     })
-
-  #check(commands: ReadonlyArray<Committed>): void {
-    const { reader } = this.#options
-    // The machine itself stops at a command of a version that it lacks.
-    if (reader.formatOf(this.version) === undefined) return
-    const { assumedIndex = 0, writers } = this.#notes
-    const first = commands[0]?.index ?? 0
-    const last = commands.at(-1)?.index ?? 0
-    const present = SchemaNotes.writersAt(writers, first, this.version)
-    const isSafe = reader.isSafe(present) && writers.every(({ from }) => from <= first || from > last)
-    if (isSafe && first > assumedIndex) return
-    for (const { command, index } of commands) {
-      const problem = reader.problem(command, SchemaNotes.writersAt(writers, index, this.version))
-        ?? (index <= assumedIndex ? reader.problem(command, []) : undefined)
-      if (problem === undefined) continue
-      throw stoppedAt(index, problem)
-    }
-  }
 
   readonly #follow = ({ command, index }: Committed): Effect.Effect<void> =>
     Effect.suspend(() => {

@@ -17,12 +17,12 @@ import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
+import type { CommandChecks, Stored } from "../interface/CommandChecks.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/Machine.ts"
 import * as CommandGuard from "./CommandGuard.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 import * as NeededVersions from "./NeededVersions.ts"
-import * as Rehearsal from "./Rehearsal.ts"
 import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
 
 const keepCommands =
@@ -34,7 +34,7 @@ function* unappliedIn(
   known: ReadonlyArray<SchemaNotes.Writer>,
   hasNotes: boolean,
   reader: CommandGuard.Reader
-): Generator<Rehearsal.Stored> {
+): Generator<Stored> {
   let writers = known
   let version = reader.running
   for (const entry of entries) {
@@ -52,24 +52,6 @@ function* unappliedIn(
     }
   }
 }
-
-/** Returns the reason why this program must not apply these commands, if there is one. */
-const unappliedProblem = Effect.fnUntraced(function*(
-  reader: CommandGuard.Reader,
-  unapplied: Iterable<Rehearsal.Stored>
-) {
-  for (const { committed: { command, index }, writers } of unapplied) {
-    if (index % 1000 === 999) yield* Effect.yieldNow
-    const problem = reader.problem(command, writers)
-    if (problem !== undefined) return `the command of entry ${index} ${problem}`
-  }
-  return undefined
-})
-
-const requireFit = (problem: string | undefined): Effect.Effect<void, StorageError> =>
-  problem === undefined
-    ? Effect.void
-    : Effect.fail(refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands))
 
 /** Sets the machine to the state that this log began with, and returns that state. */
 const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array | undefined => {
@@ -180,7 +162,7 @@ const supportedLevel = ({ levels }: StateMachine["Service"]): number => levels?.
 const refusalsOf = ({ isReadable }: Format, levelMax: number) => (command: Uint8Array): Uint8Array | undefined =>
   isReadable(command) || CommandLevels.read(command).level > levelMax ? undefined : Reply.unreadable
 
-const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service"], { wrapper }: Format) {
+const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service"], checks: CommandChecks) {
   const stored = machineNotes === undefined ? undefined : yield* machineNotes.read
   const noted = stored === undefined ? undefined : yield* Effect.try({
     try: () => SchemaNotes.notes.decode(stored),
@@ -190,7 +172,7 @@ const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service
         "Start this server with the version of Titan that wrote them, or a later one"
       )
   })
-  if (noted === undefined || wrapper === undefined || noted.coversWrappers === true) return { stored, noted }
+  if (noted === undefined || checks.seesClientBytes || noted.coversWrappers === true) return { stored, noted }
   // The schemas may have changed since these notes were written.
   const unknown: SchemaNotes.Notes = { writers: [], isUnsure: noted.isUnsure }
   return { stored, noted: unknown }
@@ -274,10 +256,9 @@ export const open = Effect.fnUntraced(function*<A>(
 ): Effect.fn.Return<Opened<A>, StorageError> {
   if (format === undefined) return yield* openWithoutFormat(machine, storage, recovered, restore)
   const { machineNotes } = storage
-  const { noted, stored } = yield* readNotes(storage, format)
-  const known = noted?.writers ?? []
   const reader = new CommandGuard.Reader(format, machine)
-  const { wrapper } = format
+  const { noted, stored } = yield* readNotes(storage, reader.checks)
+  const known = noted?.writers ?? []
   const { last } = recovered.snapshot
   const lost = yield* lostPartSince(noted, reader)
   const first = reader.formatOf(1)
@@ -285,17 +266,18 @@ export const open = Effect.fnUntraced(function*<A>(
   // Restores before anything is written, because on failure the notes must keep the schema of the
   // stored state.
   const restored = yield* refusing(restoring(machine, format, restore, lost))
-  // The restored state tells the version of the first commands, and a wrapper may need it.
+  // The restored state tells the version of the first commands, and their check may need it.
   yield* NeededVersions.check(machine, recovered)
-  const unapplied = unappliedIn(recovered, known, machineNotes !== undefined, reader)
-  if (wrapper === undefined) yield* requireFit(yield* unappliedProblem(reader, unapplied))
-  else yield* requireFit(yield* Rehearsal.problem(wrapper, reader, [...unapplied]))
+  const problem = yield* reader.checkStored(unappliedIn(recovered, known, machineNotes !== undefined, reader))
+  if (problem !== undefined) {
+    return yield* refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands)
+  }
   const mayMisread = reader.mayMisread(SchemaNotes.writersAt(known, last.index + 1, reader.running))
   const log = yield* withoutTail(storage, recovered, mayMisread)
   const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)
   // Without notes, this program has read every command by now, except for packed ones.
   const next = (known.length === 0 ? last.index : lastIndex) + 1
-  const isAssumed = known.length === 0 && wrapper !== undefined && machineNotes !== undefined
+  const isAssumed = known.length === 0 && !reader.checks.seesClientBytes && machineNotes !== undefined
   const assumedIndex = isAssumed ? lastIndex : noted?.assumedIndex ?? 0
   const guard = yield* CommandGuard.make({
     machine,

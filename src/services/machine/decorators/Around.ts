@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Stream from "effect/Stream"
+import * as Marks from "../../composition/Marks.ts"
 import * as KnownOptions from "../../options/KnownOptions.ts"
-import { passingLike } from "../encoding/Envelope.ts"
 import { type Service, StateMachine } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
 import { completed } from "./InnerMachine.ts"
@@ -33,7 +33,7 @@ const decorated = (machine: Service, { apply, query, restore, snapshot }: Around
     ...(apply && { apply: (commands, store) => apply(Effect.suspend(() => machine.apply(commands, store)), commands) }),
     ...(query &&
       {
-        query: passingLike(machine.query, (bytes: Uint8Array) =>
+        query: Marks.copy(machine.query, (bytes: Uint8Array) =>
           query(
             Effect.suspend(() => machine.query(bytes)),
             bytes

@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import { attached, bound } from "../../composition/BoundService.ts"
+import * as Marks from "../../composition/Marks.ts"
 import { copy } from "../../options/Reads.ts"
-import { passingLike } from "../encoding/Envelope.ts"
 import type { StateMachine } from "../interface/Machine.ts"
 
 /** Returns the same machine, whose results share no memory with anything else. */
@@ -15,6 +15,6 @@ export const owning = (given: StateMachine["Service"]): StateMachine["Service"] 
     ...attached(machine),
     apply: (commands, store) => Effect.map(machine.apply(commands, store), (results) => results.map(copy)),
     // Eager, because an answer that is complete at once needs no fiber (`PromptQueries.ts`).
-    query: passingLike(machine.query, (query: Uint8Array) => Effect.mapEager(machine.query(query), copy))
+    query: Marks.copy(machine.query, (query: Uint8Array) => Effect.mapEager(machine.query(query), copy))
   }
 }

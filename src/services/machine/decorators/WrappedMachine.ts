@@ -7,12 +7,14 @@ import { hasFeature } from "../../../support/Features.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
+import type { Check, CommandChecks, CommandReader, Gate, Stored } from "../interface/CommandChecks.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
-import type { Gate, Wrapper } from "../interface/WrapperHooks.ts"
+import { isUnambiguous } from "./ConvertedCommands.ts"
 import { completed } from "./InnerMachine.ts"
 import { owning } from "./OwnedResults.ts"
+import * as Rehearsal from "./Rehearsal.ts"
 
 /** Runs `apply` with a function at the gate. */
 const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effect<A>): Effect.Effect<A> =>
@@ -27,12 +29,14 @@ const withoutOwnEntry = (committed: Committed): Committed =>
     ? { ...committed, command: TimeEntries.voided }
     : committed
 
-class CheckedWrapper implements Wrapper {
+class CheckedWrapper implements CommandChecks {
+  readonly seesClientBytes = false
+  readonly isConverted = isUnambiguous
   readonly #outer: Service
   readonly #inner: Format
   readonly #gate: Gate
   level = 0
-  check: (commands: ReadonlyArray<Committed>) => void = () => {}
+  #check: Check = () => {}
 
   constructor(outer: Service, inner: Format, gate: Gate) {
     this.#outer = outer
@@ -40,8 +44,19 @@ class CheckedWrapper implements Wrapper {
     this.#gate = gate
   }
 
-  get hasLevel(): boolean {
+  /** Servers below this level pass a declaration to the wrapper, which may fail at it. */
+  get takesDeclarations(): boolean {
     return hasFeature(this, "ownMachines")
+  }
+
+  checkStored(reader: CommandReader, commands: Iterable<Stored>): Effect.Effect<string | undefined> {
+    return Rehearsal.problem(this, reader, [...commands])
+  }
+
+  /** The check runs at the gate, so nothing is left to do before `apply`. */
+  guard(check: Check): Check {
+    this.#check = check
+    return () => {}
   }
 
   get snapshot(): Service["snapshot"] {
@@ -50,7 +65,7 @@ class CheckedWrapper implements Wrapper {
 
   /** No client has packed Titan's own entries, so the wrapper must not unpack them. */
   readonly #isOfTitan = ({ command }: Committed): boolean =>
-    (this.hasLevel && TimeEntries.isMarked(command))
+    (hasFeature(this, "ownMachines") && TimeEntries.isMarked(command))
     || (hasFeature(this, "machineVersions") && VersionEntries.isMarked(command))
     || SchemaNotes.declared(command) !== undefined
 
@@ -58,7 +73,7 @@ class CheckedWrapper implements Wrapper {
     let verdict: Effect.Effect<void> = Effect.void
     const admit: Gate["admit"] = (arrived) => {
       try {
-        this.check(arrived)
+        this.#check(arrived)
       } catch (defect) {
         verdict = Effect.die(defect)
       }
@@ -113,7 +128,7 @@ export const adopted = (given: Service): Service => {
     ...outer,
     apply,
     // A leader can't tell from the bytes of a client whether the inner machine will read them.
-    format: { ...format, apply, wrapper, isReadable: () => true },
+    format: { ...format, apply, checks: wrapper, isReadable: () => true },
     ...(nodeHooks?.onTitanLevel && { nodeHooks: { ...nodeHooks, onTitanLevel } })
   }
 }

@@ -12,6 +12,7 @@
  */
 import type * as Effect from "effect/Effect"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
+import * as Marks from "../../composition/Marks.ts"
 import * as NamedRequests from "./NamedRequests.ts"
 
 const requestMark = new TextEncoder().encode("\0titan as ")
@@ -91,28 +92,18 @@ export const splitReply = (
   return { layouts: bytes.subarray(start, end), reply: bytes.subarray(end) }
 }
 
-/** Registered, because a program may load two copies of this module. */
-const passes = Symbol.for("titan/passesRequests")
-
-/**
- * Marks a function that passes requests on unchanged. A program's own function may read or pack
- * them, and expects no envelope.
- */
-export const passing = <F extends object>(send: F): F => Object.defineProperty(send, passes, { value: true })
-
-export const isPassing = (send: object | undefined): boolean => send !== undefined && passes in send
+/** Returns true if a function may be given an envelope. */
+export const isPassing = (send: object | undefined): boolean => send !== undefined && Marks.passesRequests.has(send)
 
 export type SendBytes<E> = (request: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E>
 
 /** Sends a request in an envelope. Others may share the reply, so the caller only decodes it. */
 export type Send<E> = (head: Uint8Array, request: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E>
 
-const takingApart = new WeakMap<object, Send<unknown>>()
-
 /** Gives a node's function a form that saves joining an envelope, only to take it off again. */
-export const takeApart = <E>(send: SendBytes<E>, apart: Send<E>): void => void takingApart.set(send, apart)
+export const takeApart = <E>(send: SendBytes<E>, apart: Send<E>): void => Marks.apartForm.set(send, apart)
 
-export const apartOf = <E>(send: SendBytes<E>): Send<E> | undefined => takingApart.get(send) as Send<E> | undefined
+export const apartOf = <E>(send: SendBytes<E>): Send<E> | undefined => Marks.apartForm.get(send) as Send<E> | undefined
 
 /** Returns a function that puts the name of `machine` and a head before a request, in one copy. */
 export const enclosing = (machine: string | undefined): typeof join => {
@@ -122,25 +113,4 @@ export const enclosing = (machine: string | undefined): typeof join => {
     if (latest?.head !== head) latest = { head, addressed: NamedRequests.encode(machine, head) }
     return join(latest.addressed, request)
   }
-}
-
-const bySchemas = Symbol.for("titan/answersBySchemas")
-
-/** Marks the `query` of a typed machine. A program's replacement may use other layouts. */
-export const typedQuery = <F extends object>(query: F): F => Object.defineProperty(query, bySchemas, { value: true })
-
-export const isTypedQuery = (query: object): boolean => bySchemas in query
-
-/** Gives `wrapper`, which changes no bytes, the mark of `inner`. */
-export const passingLike = <F extends object>(inner: object, wrapper: F): F => {
-  if (isTypedQuery(inner)) return typedQuery(wrapper)
-  return isPassing(inner) ? passing(wrapper) : wrapper
-}
-
-type Target = Partial<Record<"propose" | "read" | "readStale" | "subscribe", object | undefined>>
-
-/** Marks the functions of a node, or of a client whose connections can handle envelopes. */
-export const passingAll = <T extends Target>(target: T): T => {
-  for (const send of [target.propose, target.read, target.readStale, target.subscribe]) if (send) passing(send)
-  return target
 }

@@ -97,6 +97,9 @@ export const commandIn = ({ payload }: Entry): Uint8Array | undefined => "bytes"
 
 /** Returns the schemas that the entry at `index` may have been written with. */
 export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex, running = 1): ReadonlyArray<Writer> => {
+  // The usual case runs before every `apply`, and needs no copy.
+  const only = writers.length === 1 ? writers[0] : undefined
+  if (only !== undefined && only.from <= index && (only.version ?? 1) === running) return writers
   const until = writers.filter(({ from, version = 1 }) => from <= index && version === running)
   return until.slice(Math.max(0, until.findLastIndex(({ isAlone }) => isAlone)))
 }

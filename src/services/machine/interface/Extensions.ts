@@ -7,10 +7,10 @@ import type { ProposeError, Role, SubscriptionFailed } from "../../errors/RaftEr
 import type { Limit } from "../../status/Limit.ts"
 import type { MachineStatus } from "../../status/MachineStatus.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import type { CommandChecks, Gate } from "./CommandChecks.ts"
 import type { WordsFor } from "./MachineNames.ts"
 import type { ApplyToStore, Committed, RequestKind } from "./Requests.ts"
 import type { StateHashing } from "./StateHashing.ts"
-import type { Gate, Wrapper } from "./WrapperHooks.ts"
 
 /**
  * All optional members of a state machine. A node works without them.
@@ -334,7 +334,7 @@ export interface Format {
   /** @internal */
   readonly gate?: Gate
   /** @internal */
-  readonly wrapper?: Wrapper
+  readonly checks?: CommandChecks
   readonly command: SchemaLayout
   /** Returns whether the schema accepts a command. */
   readonly isReadable: (command: Uint8Array) => boolean

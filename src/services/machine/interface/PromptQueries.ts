@@ -7,6 +7,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Marks from "../../composition/Marks.ts"
 import type { StateMachine } from "./Machine.ts"
 import { CurrentRead, type ReadContext } from "./Requests.ts"
 
@@ -22,28 +23,22 @@ export type ReceivedQuery = (
 
 type Query = StateMachine["Service"]["query"]
 
-const prompt = new WeakMap<Query, PromptQuery>()
-
 /** Returns the function `query` of a machine that answers as `ask` does. */
 export const make = (ask: PromptQuery): Query => {
   const query: Query = (bytes) => Effect.flatMap(CurrentRead, (read) => ask(bytes, read))
-  prompt.set(query, ask)
+  Marks.promptForm.set(query, ask)
   return query
 }
 
 /** Gives `wrapper`, which changes no query and no answer, the prompt query of `inner`. */
-export const like = (inner: Query, wrapper: Query): Query => {
-  const ask = prompt.get(inner)
-  if (ask !== undefined) prompt.set(wrapper, ask)
-  return wrapper
-}
+export const like = (inner: Query, wrapper: Query): Query => Marks.copy(inner, wrapper, [Marks.promptForm])
 
 /** Returns the function that asks a machine: its prompt query, or else `query`. */
 export const of = (machine: Pick<StateMachine["Service"], "query">): PromptQuery =>
   // Called as a method, because `query` may use `this`.
-  prompt.get(machine.query) ?? ((query) => machine.query(query))
+  (Marks.promptForm.get(machine.query) as PromptQuery | undefined) ?? ((query) => machine.query(query))
 
-export const isPrompt = (query: Query): boolean => prompt.has(query)
+export const isPrompt = (query: Query): boolean => Marks.promptForm.has(query)
 
 /** Returns true if nothing is left to do. */
 export const isComplete = (begun: Effect.Effect<Uint8Array>): begun is Exit.Exit<Uint8Array> => Exit.isExit(begun)

@@ -32,6 +32,6 @@ export interface ServedSchemas extends VersionSchemas {
 /** The members of a machine that decide how its requests are checked. */
 export interface Addressee {
   readonly nodeHooks?: { readonly versionSchemas?: ServedSchemas }
-  readonly format?: { readonly command: unknown; readonly wrapper?: unknown } | undefined
+  readonly format?: { readonly command: unknown; readonly checks?: { readonly seesClientBytes: boolean } } | undefined
   readonly query: object
 }

@@ -5,6 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import * as Marks from "../../composition/Marks.ts"
 import { type Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
 import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
@@ -52,7 +53,7 @@ export class Translator {
   readonly #withRoles: ReadonlyArray<
     { readonly versionSchema: Layouts.VersionSchema; readonly rules: Pick<Service, "roleFor"> }
   >
-  readonly #isWrapped: Readonly<Record<Layouts.Kind, boolean>>
+  readonly #seesClientBytes: Readonly<Record<Layouts.Kind, boolean>>
   readonly #offers: Readonly<Record<Layouts.Kind, Array<Offer>>> = { command: [], query: [], events: [] }
 
   constructor(versionSchemas: Layouts.ServedSchemas, { format, query }: Layouts.Addressee) {
@@ -61,7 +62,11 @@ export class Translator {
     this.#withRoles = versionSchemas.all
       .map((versionSchema) => ({ versionSchema, rules: versionSchema.declared?.() ?? {} }))
       .filter(({ rules }) => rules.roleFor !== undefined)
-    this.#isWrapped = { command: format?.wrapper !== undefined, query: !Envelope.isTypedQuery(query), events: false }
+    this.#seesClientBytes = {
+      command: format?.checks?.seesClientBytes ?? true,
+      query: Marks.answersBySchemas.has(query),
+      events: true
+    }
   }
 
   get #running(): Layouts.VersionSchema {
@@ -74,11 +79,11 @@ export class Translator {
     return this.#offers[kind][place] ??= offerOf(this.#versionSchemas, kind, Layouts.of(kind, running, reader))
   }
 
-  /** The wrapper of a machine without versions may itself convert the requests of other clients. */
+  /** A program without versions may itself convert the requests of other clients. */
   #isUnchecked(kind: Layouts.Kind, running: Layouts.VersionSchema, client: number | undefined): boolean {
     return client === undefined
       ? running === this.#oldest
-      : client === 1 && running.version === 1 && this.#isWrapped[kind]
+      : client === 1 && running.version === 1 && !this.#seesClientBytes[kind]
   }
 
   /** Returns the roles that later versions require, because a request may wait through a switch. */

@@ -3,10 +3,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
-import { passing } from "../../../../src/services/machine/encoding/Envelope.ts"
 import type { AnySchema } from "../../../../src/services/machine/requests/Layouts.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
-import { refusalOf, run, serving, take } from "./programs.ts"
+import { passing, refusalOf, run, serving, take } from "./programs.ts"
 
 const Text: AnySchema = Schema.Struct({ name: Schema.String })
 const Nullable: AnySchema = Schema.Struct({ name: Schema.NullOr(Schema.String) })

@@ -1,10 +1,12 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { passing } from "../../../../src/services/machine/encoding/Envelope.ts"
+import { passingAll } from "../../../../src/services/composition/Marks.ts"
 import type { Target } from "../../../../src/services/StateMachine.ts"
 import type * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+
+export const passing = <F extends object>(propose: F): F => passingAll({ propose }).propose
 
 export const run = TestCluster.whileTimePasses
 

@@ -1,6 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import * as Schema from "effect/Schema"
-import { isUnambiguous } from "../../../../src/services/machine/compatibility/ConvertedCommands.ts"
+import { isUnambiguous } from "../../../../src/services/machine/decorators/ConvertedCommands.ts"
 import { describe } from "../../../../src/services/machine/encoding/SchemaLayout.ts"
 import { codec } from "../../../../src/services/machine/encoding/ValueCodec.ts"
 

@@ -4,32 +4,32 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { areSame, type Writer } from "../encoding/SchemaNotes.ts"
+import { areSame } from "../encoding/SchemaNotes.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
-import { isFramed } from "../encoding/ValueCodec.ts"
+import type { CommandReader, Stored } from "../interface/CommandChecks.ts"
 import type { Committed } from "../interface/Requests.ts"
-import type { Wrapper } from "../interface/WrapperHooks.ts"
-import type { Reader } from "./CommandGuard.ts"
-import * as CommandLevels from "./CommandLevels.ts"
 
-/** A command of the log, and the schemas that it may have been written with. */
-export interface Stored {
-  readonly committed: Committed
-  readonly writers: ReadonlyArray<Writer>
+interface Wrapper {
+  readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>>
+  /**
+   * Returns the bytes that the wrapper passes on for a command, or `undefined` if it fails before.
+   * The wrapper is interrupted at the gate, so the inner machine applies nothing.
+   */
+  readonly rehearse: (committed: Committed) => Effect.Effect<ReadonlyArray<Uint8Array> | undefined>
 }
 
 /**
  * A packed command without a known schema is checked only when it is applied. Nothing suggests a
  * change there, and a rehearsal would refuse every wrapper that keeps a state.
  */
-const isInDoubt = (reader: Reader, { committed: { command }, writers }: Stored): boolean =>
-  isFramed(CommandLevels.read(command).content)
+const isInDoubt = (reader: CommandReader, { committed: { command }, writers }: Stored): boolean =>
+  reader.isEncoded(command)
     ? reader.problem(command, writers) !== undefined
     : !reader.isSafe(writers) && !TimeEntries.isMarked(command)
 
 const stateful = "has an earlier schema, and cannot be checked because the wrapper of apply keeps a state"
 
-const problemOf = Effect.fnUntraced(function*(wrapper: Wrapper, reader: Reader, { committed, writers }: Stored) {
+const problemOf = Effect.fnUntraced(function*(wrapper: Wrapper, reader: CommandReader, { committed, writers }: Stored) {
   const passed = yield* wrapper.rehearse(committed)
   if (passed === undefined) return "has an earlier schema, and the wrapper of apply fails at it"
   const problem = passed.map((command) => reader.problem(command, writers)).find((found) => found !== undefined)
@@ -44,7 +44,7 @@ const problemOf = Effect.fnUntraced(function*(wrapper: Wrapper, reader: Reader, 
 /** Returns the reason why this program must not apply the commands, if there is one. */
 export const problem = Effect.fnUntraced(function*(
   wrapper: Wrapper,
-  reader: Reader,
+  reader: CommandReader,
   commands: ReadonlyArray<Stored>
 ): Effect.fn.Return<string | undefined> {
   const doubtful = commands.filter((stored) => isInDoubt(reader, stored))
