@@ -243,9 +243,10 @@ describe("installed in an empty project", () => {
         yield* run(folder, "npm", [...npmInstall, `effect@${oldest}`])
         const program = `
         import { DateTime, Schema } from "effect"
+        import { latestEncodings } from "./src/services/machine/state/LevelRules.ts"
         import { make } from "./src/services/machine/state/StateContent.ts"
         const { decode, encode } = make(Schema.DateTimeUtcFromHttpDate)
-        console.log(String(decode(encode(DateTime.makeUnsafe(1234), "Precise")).epochMilliseconds))`
+        console.log(String(decode(encode(DateTime.makeUnsafe(1234), latestEncodings.snapshot)).epochMilliseconds))`
         assert.match(yield* run(folder, "node", ["--input-type=module", "--eval", program]), /^1234$/m)
       })),
     { timeout: 300_000 }

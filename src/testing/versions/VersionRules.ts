@@ -6,13 +6,15 @@ import type { EntryId } from "../../domain/Entry.ts"
 import { AmbientValues } from "../../services/machine/audit/AmbientValues.ts"
 import { elsewheres } from "../../services/machine/audit/StateAudit.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
+import { unordered } from "../../services/machine/encoding/StateEncoding.ts"
 import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
 import { type Codec, codec } from "../../services/machine/encoding/ValueCodec.ts"
+import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { isJsonText, unorderedJson } from "../../services/machine/state/StateContent.ts"
 import { encodingOf, eventConverter } from "../../services/machine/subscriptions/EventHistory.ts"
 import { commandConverter, type Definition } from "../../services/machine/typed/Definition.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
-import { calling, preciseForms } from "../../services/machine/versions/VersionConversion.ts"
+import { calling } from "../../services/machine/versions/VersionConversion.ts"
 import { attempted } from "../history/Replay.ts"
 import { ifOnPurpose, isBug, type IsRefusal } from "../rules/Bugs.ts"
 import { demand, Violation } from "../rules/Violation.ts"
@@ -56,7 +58,7 @@ const unreadable = (what: string, value: unknown, reason: string): Violation =>
 /** Returns a state of the previous program as the next one reads it from a snapshot. */
 export const restored = ({ next, previous }: Twins, state: unknown): unknown => {
   try {
-    return next.content.decode(previous.content.encode(state, "Audited"))
+    return next.content.decode(previous.content.encode(state, latestEncodings.initial))
   } catch (error) {
     throw unreadable("state", state, describe(error))
   }
@@ -84,7 +86,7 @@ export const checkCommand = ({ next, previous }: Twins, bytes: Uint8Array): void
   )
 }
 
-const stateText = ({ content }: Definition, state: unknown): string => hexadecimal(content.encode(state, "Unordered"))
+const stateText = ({ content }: Definition, state: unknown): string => hexadecimal(content.encode(state, unordered))
 
 /** Returns equal texts for outcomes that are equal to the next program. */
 const textOf = (twins: Twins, side: keyof Twins, outcome: Outcome): string => {
@@ -147,13 +149,13 @@ const checkPure = (name: string, { version }: Definition, old: unknown, convert:
 /** Returns the state after an upgrade. */
 export const converted = (from: Definition, to: Definition, state: unknown): unknown => {
   const convert = (): unknown => {
-    const copy = from.content.decode(from.content.encode(state, preciseForms.old))
+    const copy = from.content.decode(from.content.encode(state, latestEncodings.conversion.old))
     const steps = calling(to.conversions?.state ?? identity, copy)
     let step = steps.next()
     while (step.done !== true) step = steps.next()
-    return to.content.decode(to.content.encode(step.value, preciseForms.next))
+    return to.content.decode(to.content.encode(step.value, latestEncodings.conversion.next))
   }
-  checkPure("state", to, state, () => hexadecimal(to.content.encode(convert(), preciseForms.hash)))
+  checkPure("state", to, state, () => hexadecimal(to.content.encode(convert(), latestEncodings.conversion.hash)))
   try {
     return convert()
   } catch (error) {

@@ -36,7 +36,7 @@ export const watchedClass = (name: string, ast: SchemaAST.AST, convert: Convert)
       : privateFieldsOf(prototype).map(dropped)
   })
   return (value, run) => {
-    if (run.inexact === undefined || !isInstance(value)) return convert(value, run)
+    if (!run.notesLosses || !isInstance(value)) return convert(value, run)
     const object = value as object
     for (const loss of lossesOfClass(Object.getPrototypeOf(object) ?? Object.prototype)) noteLoss(run, loss)
     if (indexSignatures.length > 0) return convert(value, run)

@@ -4,8 +4,9 @@
  */
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import type * as SlicedWork from "../../scheduling/SlicedWork.ts"
-import { containsItself, type KeyLists, landmark } from "./Tree.ts"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import type { Encoding } from "../encoding/StateEncoding.ts"
+import { containsItself, KeyLists, landmark } from "./Tree.ts"
 
 /** Stands for the value of an absent field. */
 export const absent: unique symbol = Symbol("absent")
@@ -33,15 +34,14 @@ export class Refusal {
 
 export const expected = (what: string): Refusal => new Refusal(() => `Expected ${what}`)
 
-export interface Run {
-  readonly pace: SlicedWork.Pace
-  readonly lists: KeyLists
+/** The facts that a run collects about its value. */
+interface Findings {
   /** Grows when the schema does not know a property of the state or of the stored tree. */
   dropped: number
   /** Counts those of the stored tree that were neither `undefined` nor at their defaults. */
   lost: number
-  /** Counts the fields that are marked as defaults (`Defaults.ts`). Without it, none is marked. */
-  defaults?: number
+  /** True once a field is marked as a default (`Defaults.ts`). */
+  hasDefaults?: boolean
   /** Grows with each part that is stored without its schema (`ExactState.ts`). */
   unfit: number
   /**
@@ -51,25 +51,38 @@ export interface Run {
   isIrregular?: boolean
   /** True once a time needs format 4 (`Times.ts`). */
   hasIrregularTimes?: boolean
-  /** Counts the boxes that `PreciseValues.ts` writes. It is absent unless the format is 5. */
-  preciseValues?: number
-  /** Describes the losses so far. It is absent if no warning can follow. */
-  inexact?: ReadonlyArray<string> | undefined
+  /** True once the tree is known to have format 5 (`PreciseValues.ts`). */
+  hasPreciseValues?: boolean
+  /** Describes the losses so far. It stays empty without `notesLosses`. */
+  inexact: ReadonlyArray<string>
+}
+
+/** One pass over a state or a tree, with its fixed options, its findings and its position. */
+export interface Run extends Pick<Encoding, "marksDefaults" | "notesLosses">, Findings {
+  readonly pace: SlicedWork.Pace
+  readonly lists: KeyLists
   /** The innermost declared field around the current value. */
   field?: string | undefined
   /** The latest output of a transformation. It need not be read back as it is. */
   encoded?: unknown
   /** The schema whose latest tree has proved readable. */
   readBack?: SchemaAST.AST | undefined
-  /** True if the JSON of an instance has a bigint as text. Otherwise a bigint fails the run. */
-  readonly isLenient?: boolean
 }
+
+export const begin = (lists: KeyLists = new KeyLists(), pace: SlicedWork.Pace = new SlicedWork.Pace()): Run => ({
+  pace,
+  lists,
+  dropped: 0,
+  lost: 0,
+  unfit: 0,
+  inexact: []
+})
 
 export const lossesMax = 32
 
 /** Replaces the list, so that a caller can return to the earlier one after a failed attempt. */
 export const noteLoss = (run: Run, problem: string): void => {
-  if (run.inexact === undefined || run.inexact.length >= lossesMax) return
+  if (!run.notesLosses || run.inexact.length >= lossesMax) return
   const loss = run.field === undefined ? problem : `in the field "${run.field}", ${problem}`
   if (!run.inexact.includes(loss)) run.inexact = [...run.inexact, loss]
 }

@@ -49,7 +49,7 @@ const unchecked = (ast: SchemaAST.AST): Test | undefined => {
     case "Null":
       return (value) => value === null
     case "Undefined":
-      // Some forms omit such a field.
+      // Sorted encodings omit such a field.
       return () => false
     case "Objects":
       return struct(ast)

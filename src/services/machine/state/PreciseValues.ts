@@ -21,6 +21,7 @@ import { watchedClass } from "./ClassLosses.ts"
 import {
   absent,
   attempt,
+  begin,
   type Compiler,
   type Convert,
   inSlices,
@@ -115,7 +116,7 @@ const mayExpectJson = (ast: SchemaAST.AST): boolean => {
 }
 
 /** A second conversion of a value must not count for the snapshot. */
-const aside = ({ pace }: Run): Run => ({ pace, lists: new KeyLists(), dropped: 0, lost: 0, unfit: 0 })
+const aside = ({ pace }: Run): Run => begin(new KeyLists(), pace)
 
 const bytesOf = (tree: unknown): Uint8Array => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), false, true))
 
@@ -136,7 +137,7 @@ const contentOf = (tree: unknown): Content | undefined =>
   tree instanceof Box && tree.type === preciseType ? tree.value as Content : undefined
 
 const boxed = (content: Content, run: Run): Box => {
-  run.preciseValues = (run.preciseValues ?? 0) + 1
+  run.hasPreciseValues = true
   return new Box(preciseType, content)
 }
 
@@ -255,7 +256,7 @@ const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
     }
     return tree
   })
-  return (value, run) => run.inexact === undefined ? convert(value, run) : readingBack(value, run)
+  return (value, run) => run.notesLosses ? readingBack(value, run) : convert(value, run)
 }
 
 /** Refuses the same values as the strict compiler of that purpose. */
@@ -311,7 +312,7 @@ export const reading: SchemaCompiler.Around = (ast, convert) => {
     return result instanceof Task ? yield result : result
   })
   return (tree, run) => {
-    const mayHaveBoxes = run.preciseValues !== undefined && typeof tree === "object"
+    const mayHaveBoxes = run.hasPreciseValues === true && typeof tree === "object"
     return mayHaveBoxes && (isOpaque || contentOf(tree) !== undefined) ? open(tree, run) : convert(tree, run)
   }
 }

@@ -93,7 +93,7 @@ const precise = (compiler: Compiler, kind: PreciseKind): Convert => {
   return (value, run) => {
     const parts = kind.open(value)
     if (parts === false) return expected("another kind")
-    run.preciseValues = (run.preciseValues ?? 0) + 1
+    run.hasPreciseValues = true
     return compiler.of(items)(parts, run)
   }
 }

@@ -20,9 +20,10 @@ import { Incoming, unreadable } from "../../snapshot-content/ContentFrames.ts"
 import type { UnfitState } from "../../status/UnfitState.ts"
 import { LostPart } from "../compatibility/StateRestoring.ts"
 import * as Reply from "../encoding/Reply.ts"
+import { type Encoding, unordered } from "../encoding/StateEncoding.ts"
 import * as DeepJson from "../json/DeepJson.ts"
 import * as WholeState from "../legacy/WholeState.ts"
-import { attempt, type Compiler, complete, lossesMax, Refusal, type Run } from "./Conversion.ts"
+import { attempt, begin, type Compiler, complete, lossesMax, Refusal, type Run } from "./Conversion.ts"
 import * as ExactState from "./ExactState.ts"
 import { isPlainSchema } from "./PlainSchemas.ts"
 import * as PreciseValues from "./PreciseValues.ts"
@@ -31,50 +32,20 @@ import { Box, jsonType, KeyLists, type TreeSize } from "./Tree.ts"
 import { TreeReader } from "./TreeReader.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 
-/**
- * - `Whole` is the format below `firstLevel.ownMachines`. It takes one turn, and loses the order of
- *   properties.
- * - `Ordered` keeps the order. Its bytes depend only on the state and the schema.
- * - `Exact` is `Ordered`, but also takes a state that its schema refuses (`ExactState.ts`).
- * - `Marked` is `Exact` for snapshots: it marks fields that have their defaults (`Defaults.ts`).
- * - `Lenient` is `Exact`, but also takes a bigint in an untyped instance. Checks that raise an
- *   alarm use it, because a server may have values that an earlier snapshot has rounded.
- * - `Precise` is `Lenient` for snapshots: it marks defaults, and has `PreciseValues.ts`.
- * - `Compared` is `Precise` without the marks. A follower with rounded values thus differs from its
- *   leader as if in order, and takes the leader's snapshot.
- * - `Audited` is `Ordered` with precise values, for initial and converted states, and tests.
- * - `Sorted` is only for hashes. It is equal for a state and its copy through `Whole`. An
- *   optional field that is `undefined` counts as absent.
- * - `SortedLenient` is `Sorted`, but also takes a bigint in an untyped instance.
- * - `Unordered` is `SortedLenient`, but also sorts the keys of a plain object's JSON.
- */
-export type Form =
-  | "Whole"
-  | "Ordered"
-  | "Exact"
-  | "Marked"
-  | "Lenient"
-  | "Precise"
-  | "Compared"
-  | "Audited"
-  | "Sorted"
-  | "SortedLenient"
-  | "Unordered"
-
 /** Learns whether a state that was written or read as a tree fits its schema, and its size. */
 export type Observer = (found: UnfitState | undefined, size: TreeSize) => Effect.Effect<void>
 
-/** The default form is `Whole`. `encode` and `decode` take one turn. */
+/** Without an encoding, the state is written whole. `encode` and `decode` take one turn. */
 export interface StateContent<S> {
-  readonly encode: (state: S, form?: Form) => Uint8Array
+  readonly encode: (state: S, encoding?: Encoding) => Uint8Array
   readonly decode: (bytes: Uint8Array) => S
-  readonly write: (state: S, form?: Form, observe?: Observer) => Stream.Stream<Uint8Array>
+  readonly write: (state: S, encoding?: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
   readonly read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) => Effect.Effect<S, E>
   /**
-   * Writes the state's copy through `form` as `Unordered`. A restarted server has only what a
-   * snapshot keeps, which must not raise an alarm.
+   * Writes the state's copy through `encoding` as `unordered`. A restarted server has only what
+   * a snapshot keeps, which must not raise an alarm.
    */
-  readonly writeSortedCopy: (state: S, form: Form) => Stream.Stream<Uint8Array>
+  readonly writeSortedCopy: (state: S, encoding: Encoding) => Stream.Stream<Uint8Array>
 }
 
 /** Annotates a schema that encodes any state as JSON text. Such a state is its own tree. */
@@ -92,18 +63,14 @@ const timesMark = new TextEncoder().encode("\0tree 4")
 
 const preciseMark = new TextEncoder().encode("\0tree 5")
 
-export const snapshotForm = (form: Form): Form => form === "Lenient" ? "Precise" : form === "Exact" ? "Marked" : form
-
-export const comparedForm = (form: Form): Form => form === "Lenient" ? "Compared" : form
-
 export const hasIrregularTimes = (bytes: Uint8Array): boolean => timesMark.every((byte, i) => bytes[i] === byte)
 
 export const hasPreciseValues = (bytes: Uint8Array): boolean => preciseMark.every((byte, i) => bytes[i] === byte)
 
-const markFor = ({ defaults = 0, hasIrregularTimes = false, preciseValues = 0, unfit }: Run): Uint8Array => {
-  if (preciseValues > 0) return preciseMark
-  if (hasIrregularTimes) return timesMark
-  return defaults > 0 ? defaultsMark : unfit > 0 ? unfitMark : mark
+const markFor = (run: Run): Uint8Array => {
+  if (run.hasPreciseValues) return preciseMark
+  if (run.hasIrregularTimes) return timesMark
+  return run.hasDefaults ? defaultsMark : run.unfit > 0 ? unfitMark : mark
 }
 
 const hasMark = (bytes: Uint8Array): boolean =>
@@ -111,32 +78,20 @@ const hasMark = (bytes: Uint8Array): boolean =>
 
 const pieceBytes = 64 << 10
 
-const begin = (lists = new KeyLists()): Run => ({ pace: new SlicedWork.Pace(), lists, dropped: 0, lost: 0, unfit: 0 })
-
-const beginWriting = (form: Form): Run => ({
-  ...begin(),
-  ...(form === "Marked" || form === "Precise") && { defaults: 0 },
-  isLenient: ["Lenient", "Precise", "Compared", "Audited", "SortedLenient", "Unordered"].includes(form)
-})
-
-const beginReading = (lists: KeyLists, isPrecise: boolean): Run => ({
-  ...begin(lists),
-  ...isPrecise && { preciseValues: 0 }
-})
-
-const jsonSorter: Compiler = { ...ExactState.sorter }
-
 /** Each `yield` ends a slice, and may give bytes. */
-function* writing(schema: Schema.Constraint, state: unknown, writer: Compiler, run: Run): Generator<unknown, void> {
+type Writing = (state: unknown, encoding: Encoding, run: Run) => Generator<unknown, void>
+
+const writingOf = (schema: Schema.Constraint): Writing => {
   const isJson = isJsonText(schema)
-  const tree = isJson ? new Box(jsonType, state) : yield* complete(writer.of(schema.ast), state, run)
-  if (!writer.isSorted) yield markFor(run).slice()
-  yield* TreeWriter.pieces(
-    tree,
-    run.lists,
-    writer.isSorted && (!isJson || writer === jsonSorter),
-    run.isLenient === true && !isJson
-  )
+  const rounding = { strict: SchemaCompiler.strict.Ordered, keeping: ExactState.writer(schema.ast) }
+  const precise = { strict: PreciseValues.writer("Ordered"), keeping: ExactState.preciseWriter(schema.ast) }
+  return function*(state, { isLenient, isPrecise, keepsUnfit, sorts }, run) {
+    const { keeping, strict } = isPrecise ? precise : rounding
+    const writer = sorts ? ExactState.sorter : keepsUnfit ? keeping : strict
+    const tree = isJson ? new Box(jsonType, state) : yield* complete(writer.of(schema.ast), state, run)
+    if (!sorts) yield markFor(run).slice()
+    yield* TreeWriter.pieces(tree, run.lists, isJson ? sorts === "All" : writer.isSorted, isLenient && !isJson)
+  }
 }
 
 /** Returns equal bytes for JSON values that differ only in the order of their keys. */
@@ -168,22 +123,22 @@ const inexactInitial = "the initial state has a value that its schema may not re
 export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effect.Effect<void> =>
   Effect.suspend(() => {
     if (isJsonText(schema)) return Effect.void
-    const run: Run = { ...begin(), inexact: [] }
+    const run: Run = { ...begin(), notesLosses: true }
     try {
       SlicedWork.finish(attempt(PreciseValues.writer("Ordered").of(schema.ast), initial, run))
     } catch {
       // The first snapshot reports a state that it can't write.
     }
-    const problem = run.inexact?.map(inOneLine).join("; ")
+    const problem = run.inexact.map(inOneLine).join("; ")
     if (problem) return Effect.annotateLogs(Effect.logWarning(inexactInitial), { problem })
-    return run.preciseValues === undefined ? Effect.void : Effect.logWarning(inexactInitial)
+    return run.hasPreciseValues ? Effect.logWarning(inexactInitial) : Effect.void
   })
 
 const warningOnce = (): (run: Run) => Effect.Effect<void> => {
   const known = new Set<string>()
   return (run) =>
     Effect.suspend(() => {
-      const problems = (run.inexact ?? []).filter((one) => !known.has(one)).slice(0, lossesMax - known.size)
+      const problems = run.inexact.filter((one) => !known.has(one)).slice(0, lossesMax - known.size)
       if (problems.length === 0) return Effect.void
       for (const problem of problems) known.add(problem)
       return Effect.annotateLogs(Effect.logWarning(inexact), { problem: problems.map(inOneLine).join("; ") })
@@ -199,7 +154,7 @@ const streamed = (slices: Iterable<unknown>): Stream.Stream<Uint8Array> =>
 const writeTree = (
   schema: Schema.Constraint,
   state: unknown,
-  writer: Compiler,
+  slices: Iterable<unknown>,
   run: Run,
   observe?: Observer
 ): Stream.Stream<Uint8Array> => {
@@ -207,7 +162,7 @@ const writeTree = (
     observe === undefined
       ? Effect.void
       : Effect.flatMap(SlicedWork.run(finding(schema, state, run, failure)), (found) => observe(found, run.lists.size))
-  return streamed(writing(schema, state, writer, run)).pipe(
+  return streamed(slices).pipe(
     Stream.tapCause((cause) => Cause.hasDies(cause) ? report(Reply.describe(Cause.squash(cause))) : Effect.void),
     Stream.onEnd(Effect.suspend(() => report()))
   )
@@ -257,54 +212,39 @@ function* sortedCopy<S>(
   schema: Schema.Constraint,
   { read, write }: StateContent<S>,
   state: S,
-  form: Form
+  encoding: Encoding
 ): SlicedWork.Steps<Stream.Stream<Uint8Array>> {
-  const isExact = form === "Exact" || form === "Lenient"
-  if (isExact && isJsonText(schema)) return write(state, "Unordered")
-  if (isExact && isPlainSchema(schema.ast)) {
-    const run = beginWriting("Unordered")
-    const tree = yield* complete(jsonSorter.of(schema.ast), state, run)
+  if (encoding.keepsUnfit && isJsonText(schema)) return write(state, unordered)
+  if (encoding.keepsUnfit && isPlainSchema(schema.ast)) {
+    const run = begin()
+    const tree = yield* complete(ExactState.sorter.of(schema.ast), state, run)
     const isKept = run.unfit === 0 && run.dropped === 0 && run.isIrregular !== true
     if (isKept) return streamed(TreeWriter.pieces(tree, run.lists, true, true))
   }
-  return Stream.unwrap(Effect.map(read(write(state, form)), (copy) => write(copy, "Unordered")))
+  return Stream.unwrap(Effect.map(read(write(state, encoding)), (copy) => write(copy, unordered)))
 }
 
 export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
   const whole = WholeState.make(schema)
-  const exact = ExactState.writer(schema.ast)
-  const precise = ExactState.preciseWriter(schema.ast)
-  const writers = {
-    Ordered: SchemaCompiler.strict.Ordered,
-    Exact: exact,
-    Marked: exact,
-    Lenient: exact,
-    Precise: precise,
-    Compared: precise,
-    Audited: PreciseValues.writer("Ordered"),
-    Sorted: ExactState.sorter,
-    SortedLenient: ExactState.sorter,
-    Unordered: jsonSorter
-  }
+  const writing = writingOf(schema)
   const warnIfInexact = warningOnce()
   const reader = ExactState.reader(schema.ast)
   const content: StateContent<S> = {
-    encode: (state, form = "Whole") =>
-      form === "Whole"
+    encode: (state, encoding) =>
+      encoding === undefined || encoding.isWhole
         ? whole.encode(state)
-        : TreeWriter.gathered(writing(schema, state, writers[form], beginWriting(form))),
+        : TreeWriter.gathered(writing(state, encoding, { ...begin(), marksDefaults: encoding.marksDefaults })),
     decode: (bytes) => {
       if (!hasMark(bytes)) return whole.decode(bytes)
       const { lists, tree } = decodeTree(bytes)
-      return SlicedWork.finish(stateOf(schema, tree, reader, beginReading(lists, hasPreciseValues(bytes))))
+      const run: Run = { ...begin(lists), hasPreciseValues: hasPreciseValues(bytes) }
+      return SlicedWork.finish(stateOf(schema, tree, reader, run))
     },
-    write: (state, form = "Whole", observe = undefined) =>
+    write: (state, encoding, observe) =>
       Stream.suspend(() => {
-        if (form === "Whole") return Stream.fromArray(inPieces(whole.encode(state)))
-        const run = beginWriting(form)
-        // A comparison restores nothing, so it need not look for losses.
-        if (form === "Precise" || form === "Audited") run.inexact = []
-        return Stream.onEnd(writeTree(schema, state, writers[form], run, observe), warnIfInexact(run))
+        if (encoding === undefined || encoding.isWhole) return Stream.fromArray(inPieces(whole.encode(state)))
+        const run: Run = { ...begin(), marksDefaults: encoding.marksDefaults, notesLosses: encoding.notesLosses }
+        return Stream.onEnd(writeTree(schema, state, writing(state, encoding, run), run, observe), warnIfInexact(run))
       }),
     read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) =>
       Effect.scoped(Effect.gen(function*() {
@@ -318,14 +258,14 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         }
         const isPrecise = hasPreciseValues(yield* incoming.peek(mark.length))
         const { lists, tree } = yield* readTree(incoming)
-        const run = beginReading(lists, isPrecise)
+        const run: Run = { ...begin(lists), hasPreciseValues: isPrecise }
         const state = yield* explained(SlicedWork.run(stateOf(schema, tree, reader, run)))
         if (lost !== undefined && run.lost > 0) throw readInPart(lost)
         if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)), lists.size)
         return state
       })),
-    writeSortedCopy: (state, form) =>
-      Stream.unwrap(Effect.suspend(() => SlicedWork.run(sortedCopy(schema, content, state, form))))
+    writeSortedCopy: (state, encoding) =>
+      Stream.unwrap(Effect.suspend(() => SlicedWork.run(sortedCopy(schema, content, state, encoding))))
   }
   return content
 }

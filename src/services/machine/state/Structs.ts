@@ -198,8 +198,8 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
       run.field = outer
       if (result === absent && !property.isOptional) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(isWriting ? key : property.to)
-      if (run.defaults !== undefined && result !== absent && field?.isDefault?.(part, result, run) === true) {
-        run.defaults++
+      if (run.marksDefaults && result !== absent && field?.isDefault?.(part, result, run) === true) {
+        run.hasDefaults = true
         result = Defaults.marked(result)
       }
       if (result === absent && part !== absent && keepsPlaces) result = omitted

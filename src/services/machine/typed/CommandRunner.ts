@@ -10,7 +10,8 @@ import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
-import type { Form, Observer } from "../state/StateContent.ts"
+import { type Rules, rulesAt } from "../state/LevelRules.ts"
+import type { Observer } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { ResultSum } from "./ResultSum.ts"
@@ -71,11 +72,8 @@ export class CommandRunner<S, C, R> {
   readonly #warnings = new Set<string>()
   #loggedWarnings = 0
   state: S
-  /** True from `firstLevel.ownMachines` on. */
-  hasLevel = false
-  /** The form of the state in snapshots and hashes, which follows the feature level. */
-  form: Form = "Whole"
-  /** Present from `firstLevel.checkedReplays` on. */
+  rules: Rules = rulesAt(0)
+  /** Present once the rules check replays. */
   results: ResultSum | undefined
   readonly unfit = new UnfitReport()
   /** The size of the state when it was last written or read. */
@@ -113,7 +111,9 @@ export class CommandRunner<S, C, R> {
         ? apply(before, command.value, place)
         : this.#audited(this.audit, command.value, bytes, place)
       const reply = Reply.of(codecs.result, next.result)
-      const events = next.events === undefined || !this.hasLevel ? undefined : history.encode(next.events)
+      const events = next.events === undefined || !this.rules.hasTimersAndEvents
+        ? undefined
+        : history.encode(next.events)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
       // This is the last step that may throw, and it then changes nothing.
@@ -134,7 +134,7 @@ export class CommandRunner<S, C, R> {
   }
 
   #applyOne(committed: Committed, failures: Array<Failure>): Uint8Array {
-    if (!this.hasLevel) return this.#execute(committed.command, committed, failures)
+    if (!this.rules.hasTimersAndEvents) return this.#execute(committed.command, committed, failures)
     this.#parts.history.advance(committed.index)
     const timeMs = TimeEntries.decode(committed.command)
     if (timeMs === undefined) return this.#execute(committed.command, committed, failures)

@@ -5,12 +5,13 @@ import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
+import { ordered, sorted } from "../encoding/StateEncoding.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import { initialBytesMax } from "../Limits.ts"
+import { latestEncodings } from "../state/LevelRules.ts"
 import {
-  comparedForm,
   hasIrregularTimes,
   hasPreciseValues,
   isJsonText,
@@ -47,13 +48,15 @@ const initialOf = <S, C, R>(
 ): NonNullable<Format["initial"]> => ({
   encoded: () => {
     try {
-      const precise = held.form === "Lenient" ? content.encode(held.state, "Audited") : undefined
+      const { initial } = held.rules.encodings
+      if (initial.isWhole) return content.encode(held.state)
+      const precise = initial.isPrecise && content.encode(held.state, initial)
       if (precise && hasPreciseValues(precise) && precise.length <= initialBytesMax) return precise
-      const ordered = held.hasLevel ? content.encode(held.state, "Ordered") : undefined
+      const tree = content.encode(held.state, ordered)
       // Servers before 0.5.0 could not read that in the log.
-      if (ordered !== undefined && hasIrregularTimes(ordered)) return undefined
-      // The start has checked only the size of the other form.
-      return ordered !== undefined && ordered.length <= initialBytesMax ? ordered : content.encode(held.state)
+      if (hasIrregularTimes(tree)) return undefined
+      // The start has checked only the size of the whole encoding.
+      return tree.length <= initialBytesMax ? tree : content.encode(held.state)
     } catch {
       return undefined
     }
@@ -72,7 +75,7 @@ const sortedTimers = <C>(
   if (isPlain) return { name: timers.name, capture: () => timers.captureAs(unorderedJson) }
   if (!hasOptionalParts(schema)) return timers
   const { encode } = makeContent(schema)
-  return { name: timers.name, capture: () => timers.captureAs((command) => encode(command, "Sorted")) }
+  return { name: timers.name, capture: () => timers.captureAs((command) => encode(command, sorted)) }
 }
 
 /**
@@ -93,7 +96,7 @@ const hashingOf = <S, C, R, Q, A>(
     held.results && {
       results: held.results,
       resultLayout: JSON.stringify([describe(schemas.result), usesTime]),
-      capture: Effect.sync(() => content.writeSortedCopy(held.state, held.form)),
+      capture: Effect.sync(() => content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy)),
       stateLayout: JSON.stringify([
         describe(schemas.state),
         usesTime,
@@ -101,12 +104,12 @@ const hashingOf = <S, C, R, Q, A>(
       ])
     },
   capture: Effect.sync(() =>
-    ReducerContent.write([timers], content.write(held.state, comparedForm(held.form), held.onTree))
+    ReducerContent.write([timers], content.write(held.state, held.rules.encodings.comparison, held.onTree))
   ),
   captureSorted: Effect.sync(() =>
     ReducerContent.write(
       [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],
-      content.writeSortedCopy(held.state, held.form)
+      content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy)
     )
   )
 })
@@ -131,7 +134,10 @@ export const make = (definition: Definition, history: EventHistory): Version => 
         { isFullFor: TypedGrowth.overBytes("isFullFor", codecs.command, (one) => isFullFor(one, held.state)) })
     },
     audit: (report, observe, cluster = {}) => {
-      const state = { encode: (value: unknown) => content.encode(value, "Audited"), decode: content.decode }
+      const state = {
+        encode: (value: unknown) => content.encode(value, latestEncodings.initial),
+        decode: content.decode
+      }
       held.audit = new Audit({ state, result: codecs.result }, report, KnownOutcomes.of(cluster, reducer.apply))
       held.state = held.audit.copyOf(held.state)
       held.observe = observe

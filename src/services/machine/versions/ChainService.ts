@@ -2,7 +2,6 @@
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
-import { firstLevel } from "../../../support/Features.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
@@ -14,6 +13,7 @@ import type { StateHashing } from "../interface/StateHashing.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
 import { initialBytesMax } from "../Limits.ts"
 import { acceptsAll } from "../requests/LayoutCheck.ts"
+import { rulesAt } from "../state/LevelRules.ts"
 import { isJsonText } from "../state/StateContent.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { type Chain, versionSchemasOf } from "../typed/Definition.ts"
@@ -66,7 +66,7 @@ const hashingOf = (running: RunningVersion): StateHashing => ({
   get version() {
     return running.current.hashing.version
   },
-  isReady: () => running.current.held.hasLevel,
+  isReady: () => running.current.held.rules.comparesStates,
   replay: () => running.current.hashing.replay(),
   capture: Effect.suspend(() => running.current.hashing.capture),
   captureSorted: Effect.suspend(() => running.current.hashing.captureSorted)
@@ -111,14 +111,12 @@ export const make = (chain: Chain): Service => {
     nodeHooks: {
       unfitStates: () => Arr.fromNullishOr(running.current.held.unfit.latest),
       onTitanLevel: (level, index) => {
-        running.hasLevel = level >= firstLevel.machineVersions
+        const rules = rulesAt(level)
         for (const { held } of all) {
-          held.hasLevel = level >= firstLevel.ownMachines
-          if (held.hasLevel) held.form = level >= firstLevel.exactStates ? "Exact" : "Ordered"
-          if (level >= firstLevel.preciseValues) held.form = "Lenient"
-          if (level >= firstLevel.checkedReplays) held.results ??= new ResultSum()
+          held.rules = rules
+          if (rules.checksReplays) held.results ??= new ResultSum()
         }
-        if (running.current.held.hasLevel) history.advance(index)
+        if (rules.hasTimersAndEvents) history.advance(index)
         history.publish()
       },
       clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],

@@ -8,12 +8,12 @@ import { refused } from "../compatibility/StateRestoring.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
+import type { ConversionEncodings } from "../encoding/StateEncoding.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Service } from "../interface/Machine.ts"
 import type { Committed } from "../interface/Requests.ts"
 import type { Trial } from "../interface/UpgradeHooks.ts"
-import { snapshotForm } from "../state/StateContent.ts"
 import { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { Chain } from "../typed/Definition.ts"
 import * as ReducerMachine from "../typed/ReducerMachine.ts"
@@ -35,15 +35,13 @@ export class RunningVersion {
   /** The oldest version stands in while `number` is 1 and the program lacks that version. */
   current: Version
   number = 1
-  /** True from `firstLevel.machineVersions` on. */
-  hasLevel = false
   isSwitching = false
   hasCommands = false
   #tried: {
     readonly from: Version
     readonly before: unknown
     readonly after: unknown
-    readonly forms: VersionConversion.Forms
+    readonly encodings: ConversionEncodings
   } | undefined
 
   constructor(chain: Chain) {
@@ -57,8 +55,8 @@ export class RunningVersion {
     return this.number !== this.current.definition.version
   }
 
-  get #forms(): VersionConversion.Forms {
-    return VersionConversion.formsFor(this.current.held.form)
+  get #encodings(): ConversionEncodings {
+    return this.current.held.rules.encodings.conversion
   }
 
   find(version: number): Version | undefined {
@@ -101,7 +99,7 @@ export class RunningVersion {
   readonly tryNext: Effect.Effect<Trial> = Effect.gen({ self: this }, function*() {
     const from = this.current
     const before = from.held.state
-    const forms = this.#forms
+    const encodings = this.#encodings
     const next = this.find(this.number + 1)?.definition
     if (next === undefined || this.#isMissing) {
       return yield* Effect.fail(`this program has no upgrade from version ${this.number}`)
@@ -109,9 +107,9 @@ export class RunningVersion {
     this.discard()
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
     yield* VersionConversion.tryEvents(next, this.history)
-    const after = yield* VersionConversion.state(from.definition, next, before, forms)
-    const hash = yield* VersionConversion.hashOf(from.definition, next, after, timers, forms)
-    this.#tried = { from, before, after, forms }
+    const after = yield* VersionConversion.state(from.definition, next, before, encodings)
+    const hash = yield* VersionConversion.hashOf(from.definition, next, after, timers, encodings)
+    this.#tried = { from, before, after, encodings }
     return hash
   }).pipe(Effect.match({
     onFailure: (problem): Trial => ({ _tag: "Failed", problem }),
@@ -119,7 +117,7 @@ export class RunningVersion {
   }))
 
   #discardOutdated(): void {
-    if (this.#tried?.forms !== this.#forms) this.discard()
+    if (this.#tried?.encodings !== this.#encodings) this.discard()
     if (this.#tried?.from !== this.current || !Object.is(this.#tried.before, this.current.held.state)) this.discard()
   }
 
@@ -130,7 +128,7 @@ export class RunningVersion {
     }
     this.#discardOutdated()
     return this.#tried === undefined
-      ? VersionConversion.state(this.current.definition, definition, this.current.held.state, this.#forms)
+      ? VersionConversion.state(this.current.definition, definition, this.current.held.state, this.#encodings)
       : Effect.succeed(this.#tried.after)
   }
 
@@ -191,7 +189,7 @@ export class RunningVersion {
 
   readonly apply: Service["apply"] = (commands) =>
     Effect.suspend(() => {
-      const place = this.hasLevel ? commands.findIndex(isSwitch) : -1
+      const place = this.current.held.rules.hasVersions ? commands.findIndex(isSwitch) : -1
       if (place < 0) return this.#applyToCurrent(commands)
       const { command, index } = Arr.getUnsafe(commands, place)
       return Effect.gen({ self: this }, function*() {
@@ -207,8 +205,8 @@ export class RunningVersion {
     const { definition: { content }, held, timers } = this.current
     const parts = [timers, this.history]
     if (this.#isMissing) return ReducerContent.write(parts, Stream.empty, notBegun)
-    const state = content.write(held.state, snapshotForm(held.form), held.onTree)
-    return held.hasLevel || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state
+    const state = content.write(held.state, held.rules.encodings.snapshot, held.onTree)
+    return held.rules.hasTimersAndEvents || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state
   })
 
   readonly restore: Service["restore"] = (bytes) =>

@@ -4,6 +4,7 @@ import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
+import { type ConversionEncodings, type Encoding, sorted } from "../encoding/StateEncoding.ts"
 import { timerBytesMax } from "../Limits.ts"
 import * as StateContent from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
@@ -32,18 +33,9 @@ export function* calling<A>(convert: (old: A) => unknown, old: A): Generator<voi
   }
 }
 
-export type Forms = Readonly<Record<"old" | "next" | "hash", StateContent.Form>>
-
-const encodedForms: Forms = { old: "Exact", next: "Ordered", hash: "Sorted" }
-
-export const preciseForms: Forms = { old: "Precise", next: "Audited", hash: "SortedLenient" }
-
-/** A machine's form follows the feature level in the log, so all servers choose the same. */
-export const formsFor = (form: StateContent.Form): Forms => form === "Lenient" ? preciseForms : encodedForms
-
-const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown, forms: Forms) =>
+const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown, encoding: Encoding) =>
   Effect.flatMap(
-    explained("the old state cannot be copied", content.read(content.write(old, forms.old))),
+    explained("the old state cannot be copied", content.read(content.write(old, encoding))),
     (copy) => explained("the function state failed", SlicedWork.run(calling(convert, copy)))
   )
 
@@ -60,7 +52,7 @@ export const state = (
   previous: Definition,
   next: Definition,
   old: unknown,
-  forms: Forms
+  encodings: ConversionEncodings
 ): Effect.Effect<unknown, string> => {
   if (keepsState(previous, next)) return Effect.succeed(old)
   const { content, conversions, version } = next
@@ -69,8 +61,8 @@ export const state = (
     ? `the upgrade has no function state, and the state does not fit version ${version}`
     : `the result of the function state does not fit version ${version}`
   return Effect.flatMap(
-    convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old, forms),
-    (value) => explained(unfit, content.read(content.write(value, forms.next)))
+    convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old, encodings.old),
+    (value) => explained(unfit, content.read(content.write(value, encodings.next)))
   )
 }
 
@@ -101,24 +93,24 @@ export const timers = (
 export const tryEvents = ({ conversions, schemas }: Definition, history: EventHistory): Effect.Effect<void, string> =>
   explained("the function event failed", SlicedWork.run(history.tryConvert(schemas.event, conversions?.event)))
 
-/** Uses the sorted form, because healthy servers may differ in order and in `undefined` fields. */
+/** Sorts the state, because healthy servers may differ in order and in `undefined` fields. */
 export const hashOf = (
   previous: Definition,
   next: Definition,
   converted: unknown,
   all: ReadonlyArray<Timer>,
-  forms: Forms
+  encodings: ConversionEncodings
 ): Effect.Effect<string, string> =>
   explained(
     "the results cannot be compared",
     Effect.gen(function*() {
       const hash = process.getBuiltinModule("node:crypto").createHash("sha256")
-      const content = keepsState(previous, next) ? Stream.empty : next.content.write(converted, forms.hash)
+      const content = keepsState(previous, next) ? Stream.empty : next.content.write(converted, encodings.hash)
       yield* Stream.runForEach(content, (bytes) => Effect.sync(() => hash.update(bytes)))
       const { encode } = StateContent.make(next.schemas.command)
       const pace = new SlicedWork.Pace()
       for (const { command } of all) {
-        hash.update(encode(next.codecs.command.decode(command), "Sorted"))
+        hash.update(encode(next.codecs.command.decode(command), sorted))
         if (pace.isDue(10 + command.length / 100)) yield* Effect.yieldNow
       }
       return hash.digest("base64url")

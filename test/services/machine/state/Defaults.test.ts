@@ -5,6 +5,8 @@ import * as Schema from "effect/Schema"
 import * as Path from "node:path"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import { LostPart } from "../../../../src/services/machine/compatibility/StateRestoring.ts"
+import * as StateEncoding from "../../../../src/services/machine/encoding/StateEncoding.ts"
+import { beforePreciseValues } from "../../../../src/services/machine/legacy/EarlierEncodings.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { Account, Freezable } from "../../../fixtures/defaults.ts"
@@ -22,7 +24,7 @@ const defaulting = (schema: AnySchema, encoded: unknown): AnySchema =>
 
 /** Returns the state that a program with the schema `to` reads, or the text of its refusal. */
 const reread = (from: AnySchema, state: unknown, to: AnySchema): Effect.Effect<unknown> =>
-  StateContent.make(to).read(StateContent.make(from).write(state, "Marked")).pipe(
+  StateContent.make(to).read(StateContent.make(from).write(state, beforePreciseValues.snapshot)).pipe(
     Effect.provideService(LostPart, "a part"),
     Effect.catchDefect((defect) => Effect.succeed(String(defect)))
   )
@@ -69,7 +71,7 @@ describe.each(Object.entries(places))("a new field of %s", (_, place) => {
 
   it("has one sorted hash, whether it is absent or undefined", () => {
     const [schema, make] = place({ a: Int, b: Schema.optional(Schema.NullOr(Int)) })
-    const sorted = (more: object) => StateContent.make(schema).encode(make({ a: 1, ...more }), "Sorted")
+    const sorted = (more: object) => StateContent.make(schema).encode(make({ a: 1, ...more }), StateEncoding.sorted)
     assert.deepStrictEqual(sorted({ b: undefined }), sorted({}))
     assert.notDeepEqual(sorted({ b: null }), sorted({}))
   })

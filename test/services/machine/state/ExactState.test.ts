@@ -3,21 +3,23 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import { Buffer } from "node:buffer"
+import * as StateEncoding from "../../../../src/services/machine/encoding/StateEncoding.ts"
+import { beforePreciseValues } from "../../../../src/services/machine/legacy/EarlierEncodings.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import { type AnySchema, generate, observed } from "../generatedStates.ts"
 
 const { Int, String: Text, Struct } = Schema
 
-const textOf = (schema: AnySchema, state: unknown, form: StateContent.Form): string =>
+const textOf = (schema: AnySchema, state: unknown, form: StateEncoding.Encoding): string =>
   Buffer.from(StateContent.make(schema).encode(state, form)).toString("latin1")
 
 const copyOf = (schema: AnySchema, state: unknown, reading = schema): unknown =>
-  StateContent.make(reading).decode(StateContent.make(schema).encode(state, "Exact"))
+  StateContent.make(reading).decode(StateContent.make(schema).encode(state, beforePreciseValues.comparison))
 
 const assertKept = (schema: AnySchema, state: unknown): void => {
   const copy = copyOf(schema, state)
   assert.deepStrictEqual(observed(copy), observed(state))
-  for (const form of ["Exact", "Sorted"] as const) {
+  for (const form of [beforePreciseValues.comparison, StateEncoding.sorted] as const) {
     assert.strictEqual(textOf(schema, copy, form), textOf(schema, state, form))
   }
 }
@@ -55,7 +57,7 @@ const unfit: ReadonlyArray<[string, AnySchema, unknown]> = [
 describe("the exact form", () => {
   it.each(unfit)("keeps %s", (_, schema, state) => {
     assertKept(schema, state)
-    assert.match(textOf(schema, state, "Exact"), /^.tree 2/)
+    assert.match(textOf(schema, state, beforePreciseValues.comparison), /^.tree 2/)
   })
 
   it("keeps a map in the place of a record", () => assertKept(Schema.Record(Text, Int), new Map([["a", 1]])))
@@ -64,7 +66,10 @@ describe("the exact form", () => {
     for (let i = 0; i < 100; i++) {
       const { schema, value } = generate(i % 4)
       const state = value()
-      assert.strictEqual(textOf(schema, state, "Exact"), textOf(schema, state, "Ordered"))
+      assert.strictEqual(
+        textOf(schema, state, beforePreciseValues.comparison),
+        textOf(schema, state, StateEncoding.ordered)
+      )
     }
   })
 
@@ -114,7 +119,7 @@ describe("the exact form", () => {
   })
 
   it("has sorted bytes that tell unfit numbers apart, also in a class", () => {
-    const sorted = (cents: number) => textOf(Account, new Account({ cents }, unchecked), "Sorted")
+    const sorted = (cents: number) => textOf(Account, new Account({ cents }, unchecked), StateEncoding.sorted)
     assert.notStrictEqual(sorted(0.5), sorted(1.5))
   })
 })

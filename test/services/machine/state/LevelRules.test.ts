@@ -9,7 +9,10 @@ const recorded = readFileSync(new URL("../../../fixtures/levelBytes.txt", import
 
 const levels = Array.from({ length: Math.max(...Object.values(firstLevel)) + 1 }, (_, level) => level)
 
-it.effect.each(levels)("a machine at level %i stores and compares the bytes that were released", (level) =>
-  Effect.gen(function*() {
-    assert.deepStrictEqual(yield* quietly(linesAt(level)), recorded.filter((line) => line.startsWith(`${level} `)))
-  }))
+it.effect.each(levels)(
+  "a machine at level %i stores and compares the bytes that were released",
+  (level) =>
+    Effect.gen(function*() {
+      assert.deepStrictEqual(yield* quietly(linesAt(level)), recorded.filter((line) => line.startsWith(`${level} `)))
+    })
+)

@@ -5,16 +5,18 @@ import * as HashMap from "effect/HashMap"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import * as StateEncoding from "../../../../src/services/machine/encoding/StateEncoding.ts"
+import { latestEncodings } from "../../../../src/services/machine/state/LevelRules.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import { type AnySchema, generate } from "../generatedStates.ts"
 
 const checksummed = (schema: AnySchema, state: unknown) =>
-  Stream.mkUint8Array(StateContent.make(schema).writeSortedCopy(state, "Lenient"))
+  Stream.mkUint8Array(StateContent.make(schema).writeSortedCopy(state, latestEncodings.hashedCopy))
 
 const isAsCopy = Effect.fnUntraced(function*(schema: AnySchema, state: unknown) {
   const { decode, encode } = StateContent.make(schema)
   assert.deepStrictEqual([...yield* checksummed(schema, state)], [
-    ...encode(decode(encode(state, "Lenient")), "Unordered")
+    ...encode(decode(encode(state, latestEncodings.hashedCopy)), StateEncoding.unordered)
   ])
 })
 

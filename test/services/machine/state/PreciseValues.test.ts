@@ -13,8 +13,11 @@ import * as SchemaGetter from "effect/SchemaGetter"
 import * as Stream from "effect/Stream"
 import * as Path from "node:path"
 import type { LogIndex, Term } from "../../../../src/domain/Entry.ts"
+import * as StateEncoding from "../../../../src/services/machine/encoding/StateEncoding.ts"
 import { codec } from "../../../../src/services/machine/encoding/ValueCodec.ts"
 import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
+import { beforePreciseValues } from "../../../../src/services/machine/legacy/EarlierEncodings.ts"
+import { latestEncodings } from "../../../../src/services/machine/state/LevelRules.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { Times, withTimes } from "../../../fixtures/precise.ts"
@@ -40,7 +43,7 @@ const { Unknown } = Schema
 const map = new Map([[1, 2]])
 
 const reread = (from: AnySchema, to: AnySchema, value: unknown): unknown =>
-  StateContent.make(to).decode(StateContent.make(from).encode(value, "Precise"))
+  StateContent.make(to).decode(StateContent.make(from).encode(value, latestEncodings.snapshot))
 
 const point = Schema.Struct({ x: Schema.Int })
 
@@ -94,7 +97,7 @@ const warningsOf = Effect.fnUntraced(function*(schema: AnySchema, states: Readon
   const lines: Array<string> = []
   const logger = Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])
   const { write } = StateContent.make(schema)
-  for (const state of states) yield* Effect.provide(Stream.runDrain(write(state, "Precise")), logger)
+  for (const state of states) yield* Effect.provide(Stream.runDrain(write(state, latestEncodings.snapshot)), logger)
   return lines
 })
 
@@ -117,7 +120,10 @@ describe("a snapshot", () => {
 
   it("lacks a secret that a replacer omits", () => {
     const schema = Schema.fromJsonString(Unknown, { replacer: (key, value) => key === "pw" ? undefined : value })
-    assert.notInclude(Buffer.from(StateContent.make(schema).encode({ pw: "SECRET" }, "Precise")).toString(), "SECRET")
+    assert.notInclude(
+      Buffer.from(StateContent.make(schema).encode({ pw: "SECRET" }, latestEncodings.snapshot)).toString(),
+      "SECRET"
+    )
   })
 
   it.effect("names each problem once, up to a limit", () =>
@@ -128,12 +134,14 @@ describe("a snapshot", () => {
       assert.deepStrictEqual(lines.map((line) => line.match(/key\d+/g)?.join()), keys.slice(0, 32))
     }))
 
-  it.effect.each(["Precise", "Compared"] as const)(
-    "decodes a value once in the form %s",
-    (form) =>
+  it.effect.each(["snapshot", "comparison"] as const)(
+    "decodes a value once for a %s",
+    (purpose) =>
       Effect.gen(function*() {
         let count = 0
-        yield* Stream.runDrain(StateContent.make(storedAsZero(Hidden, () => count++)).write(new Hidden(0), form))
+        yield* Stream.runDrain(
+          StateContent.make(storedAsZero(Hidden, () => count++)).write(new Hidden(0), latestEncodings[purpose])
+        )
         assert.strictEqual(count, 1)
       })
   )
@@ -187,13 +195,13 @@ describe("untyped instances", () => {
 
   it("are kept one by one", () => {
     assert.deepStrictEqual(reread(Unknown, Unknown, [map, new WeakSet()]), [map, {}])
-    assert.isBelow(StateContent.make(Unknown).encode([map, "a".repeat(1000)], "Precise").length, 1500)
+    assert.isBelow(StateContent.make(Unknown).encode([map, "a".repeat(1000)], latestEncodings.snapshot).length, 1500)
   })
 
   it.effect.each(losses)("cause one warning with %s", ([, schema, value]) =>
     Effect.gen(function*() {
       let count = 0
-      const snapshot = Stream.runDrain(StateContent.make(schema).write(value, "Precise"))
+      const snapshot = Stream.runDrain(StateContent.make(schema).write(value, latestEncodings.snapshot))
       yield* Effect.provide(Effect.andThen(snapshot, snapshot), Logger.layer([Logger.make(() => count++)]))
       assert.strictEqual(count, 1)
     }))
@@ -259,17 +267,17 @@ describe("precise values", () => {
     Effect.gen(function*() {
       const { read, write } = StateContent.make(schema)
       const fits: StateContent.Observer = (found) => Effect.sync(() => assert.isUndefined(found))
-      for (const form of ["Precise", "Audited"] as const) {
+      for (const form of [latestEncodings.snapshot, latestEncodings.conversion.next] as const) {
         assert.isTrue(Equal.equals(yield* read(write(value, form, fits), fits), value))
       }
-      yield* read(write(value, "Lenient", fits))
+      yield* read(write(value, latestEncodings.hashedCopy, fits))
     }))
 
   it("change neither hashes nor the bytes of other values", () => {
-    const rounded = decode(encode(at, "Marked"))
+    const rounded = decode(encode(at, beforePreciseValues.snapshot))
     assert.strictEqual(rounded.epochMilliseconds, 1000)
-    assert.deepStrictEqual(encode(at, "Lenient"), encode(rounded, "Exact"))
-    assert.deepStrictEqual(encode(rounded, "Precise"), encode(rounded, "Marked"))
+    assert.deepStrictEqual(encode(at, latestEncodings.hashedCopy), encode(rounded, beforePreciseValues.comparison))
+    assert.deepStrictEqual(encode(rounded, latestEncodings.snapshot), encode(rounded, beforePreciseValues.snapshot))
   })
 
   it.effect("differ from rounded ones like another order, so that a follower takes the leader's", () =>
@@ -290,12 +298,12 @@ describe("precise values", () => {
     Effect.gen(function*() {
       const { format, nodeHooks } = yield* StateMachine.StateMachine
       nodeHooks?.onTitanLevel?.(7, 1 as LogIndex)
-      assert.deepStrictEqual(format?.initial?.encoded(), StateContent.make(Unknown).encode({}, "Ordered"))
+      assert.deepStrictEqual(format?.initial?.encoded(), StateContent.make(Unknown).encode({}, StateEncoding.ordered))
     }).pipe(Effect.provide(holding(new Set(["a".repeat(2 << 20)])).layer)))
 
   it.each([0n, 100n, -100n, 10n ** 15n])("are not needed for the whole decimal %s", (value) => {
     const content = StateContent.make(Schema.BigDecimalFromString)
-    const bytes = content.encode(BigDecimal.fromBigInt(value), "Precise")
+    const bytes = content.encode(BigDecimal.fromBigInt(value), latestEncodings.snapshot)
     assert.isFalse(StateContent.hasPreciseValues(bytes))
     assert.include(content.decode(bytes), { value, scale: 0 })
   })
@@ -305,19 +313,23 @@ describe("precise values", () => {
       readonly owner = "a"
     }
     const untyped = StateContent.make(Schema.Unknown)
-    assert.deepStrictEqual(untyped.decode(untyped.encode(new Tags(), "Precise")), { owner: "a" })
+    assert.deepStrictEqual(untyped.decode(untyped.encode(new Tags(), latestEncodings.snapshot)), { owner: "a" })
   })
 
   it("give another schema the encoded form", () => {
-    assert.strictEqual(StateContent.make(Schema.String).decode(encode(at, "Precise")), "Thu, 01 Jan 1970 00:00:01 GMT")
+    assert.strictEqual(
+      StateContent.make(Schema.String).decode(encode(at, latestEncodings.snapshot)),
+      "Thu, 01 Jan 1970 00:00:01 GMT"
+    )
   })
 
   it.effect("warn of a class that no snapshot keeps", () =>
     Effect.gen(function*() {
       const lines: Array<string> = []
-      yield* Stream.runDrain(StateContent.make(Schema.Unknown).write(new TypeError("a"), "Precise")).pipe(
-        Effect.provide(Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))]))
-      )
+      yield* Stream.runDrain(StateContent.make(Schema.Unknown).write(new TypeError("a"), latestEncodings.snapshot))
+        .pipe(
+          Effect.provide(Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))]))
+        )
       assert.include(lines.join(), "class TypeError")
     }))
 

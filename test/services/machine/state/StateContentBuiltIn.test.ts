@@ -5,6 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Graph from "effect/Graph"
 import * as Headers from "effect/http/Headers"
 import * as Schema from "effect/Schema"
+import * as StateEncoding from "../../../../src/services/machine/encoding/StateEncoding.ts"
+import { beforePreciseValues } from "../../../../src/services/machine/legacy/EarlierEncodings.ts"
+import { latestEncodings } from "../../../../src/services/machine/state/LevelRules.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { type AnySchema, observed } from "../generatedStates.ts"
@@ -25,14 +28,14 @@ const contentOf = (value: unknown): unknown => {
 /** Returns each value with its copy from a snapshot. Servers also hash such a copy. */
 const restored = (
   schema: AnySchema,
-  form: StateContent.Form = "Marked"
+  form: StateEncoding.Encoding = beforePreciseValues.snapshot
 ): ReadonlyArray<readonly [unknown, unknown]> => {
   const { decode, encode } = StateContent.make(schema)
   const values = valuesOf(schema, seed)
   assert.isNotEmpty(values)
   return values.map((value) => {
     const copy = decode(encode(value, form))
-    assert.isNotEmpty(encode(copy, "Unordered"))
+    assert.isNotEmpty(encode(copy, StateEncoding.unordered))
     return [value, copy]
   })
 }
@@ -61,7 +64,7 @@ describe("Effect's built-in schemas", () => {
   it.each([...exact, ...lossy, ...Object.keys(constructed)].filter((name) => !inexact.has(name)))(
     "keep %s precisely",
     (name) => {
-      for (const [value, copy] of restored(schemaOf(name), "Precise")) {
+      for (const [value, copy] of restored(schemaOf(name), latestEncodings.snapshot)) {
         if (value instanceof Error) continue
         expect(contentOf(copy)).toStrictEqual(contentOf(value))
       }
@@ -76,7 +79,7 @@ describe("Effect's built-in schemas", () => {
     Effect.gen(function*() {
       const key = yield* Mac.key(Mac.hmacSha256, new Uint8Array(32))
       assert.throws(
-        () => StateContent.make(Schema.MacKey(Mac.hmacSha256)).encode(key, "Marked"),
+        () => StateContent.make(Schema.MacKey(Mac.hmacSha256)).encode(key, beforePreciseValues.snapshot),
         "no snapshot can hold"
       )
     }))
@@ -104,7 +107,13 @@ describe("Effect's built-in schemas", () => {
     const file = new File(["a"], "a")
     const form = new FormData()
     form.append("a", file)
-    assert.throws(() => StateContent.make(Schema.File).encode(file, "Marked"), "this object of the class File")
-    assert.throws(() => StateContent.make(Schema.FormData).encode(form, "Marked"), "this object of the class FormData")
+    assert.throws(
+      () => StateContent.make(Schema.File).encode(file, beforePreciseValues.snapshot),
+      "this object of the class File"
+    )
+    assert.throws(
+      () => StateContent.make(Schema.FormData).encode(form, beforePreciseValues.snapshot),
+      "this object of the class FormData"
+    )
   })
 })

@@ -8,6 +8,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { LostPart } from "../../../../src/services/machine/compatibility/StateRestoring.ts"
+import * as StateEncoding from "../../../../src/services/machine/encoding/StateEncoding.ts"
 import { depthOf } from "../../../../src/services/machine/json/DeepJson.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import { type AnySchema, generate, observed } from "../generatedStates.ts"
@@ -20,7 +21,7 @@ const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin
 
 const copyOf = (schema: AnySchema, state: unknown): unknown => {
   const { decode, encode } = StateContent.make(schema)
-  return decode(encode(state, "Ordered"))
+  return decode(encode(state, StateEncoding.ordered))
 }
 
 describe("a state of a generated schema", () => {
@@ -29,9 +30,9 @@ describe("a state of a generated schema", () => {
       const { schema, value } = generate(i % 4)
       const { decode, encode } = StateContent.make(schema)
       const state = value()
-      const bytes = encode(state, "Ordered")
+      const bytes = encode(state, StateEncoding.ordered)
       assert.deepStrictEqual(observed(decode(bytes)), observed(state))
-      assert.strictEqual(textOf(encode(decode(bytes), "Ordered")), textOf(bytes))
+      assert.strictEqual(textOf(encode(decode(bytes), StateEncoding.ordered)), textOf(bytes))
     }
   })
 
@@ -44,7 +45,7 @@ describe("a state of a generated schema", () => {
       // The earlier format refuses some states, and damages the text of others.
       const copy = Option.liftThrowable(() => decode(encode(state)))()
       if (Option.isNone(copy) || Buffer.from(encode(state)).includes("\ufffd")) continue
-      assert.strictEqual(textOf(encode(copy.value, "Sorted")), textOf(encode(state, "Sorted")))
+      assert.strictEqual(textOf(encode(copy.value, StateEncoding.sorted)), textOf(encode(state, StateEncoding.sorted)))
       compared++
     }
     assert.isAbove(compared, 350)
@@ -57,10 +58,10 @@ describe("the ordered format", () => {
   it("has fixed bytes, which tell orders apart", () => {
     const { encode } = StateContent.make(Schema.Record(Text, Int))
     assert.strictEqual(
-      textOf(encode({ z: 1, a: 2 }, "Ordered")),
+      textOf(encode({ z: 1, a: 2 }, StateEncoding.ordered)),
       `\0tree 1\0\0\0\x1b[2,13,"z",5,1,13,"a",5,2,0]\0\0\0\0`
     )
-    assert.strictEqual(textOf(encode({ z: 1, a: 2 }, "Sorted")), `\0\0\0\x15[2,"a",5,2,"z",5,1,0]\0\0\0\0`)
+    assert.strictEqual(textOf(encode({ z: 1, a: 2 }, StateEncoding.sorted)), `\0\0\0\x15[2,"a",5,2,"z",5,1,0]\0\0\0\0`)
   })
 
   it("keeps any depth, and refuses a cycle", () => {
@@ -75,19 +76,19 @@ describe("the ordered format", () => {
 
   it("omits a local symbol in an untyped part, as the earlier format does, and refuses one that the schema needs", () => {
     assert.deepStrictEqual(copyOf(Schema.Unknown, { a: 1, b: Symbol("b") }), { a: 1, b: undefined })
-    assert.throws(() => StateContent.make(Schema.Symbol).encode(Symbol("b"), "Ordered"), "Symbol.for")
+    assert.throws(() => StateContent.make(Schema.Symbol).encode(Symbol("b"), StateEncoding.ordered), "Symbol.for")
   })
 
   it("names the part of a state that its schema refuses", () => {
     const { encode } = StateContent.make(Struct({ a: Schema.Array(Int) }))
-    assert.throws(() => encode({ a: [1, 0.5] }, "Ordered"), /integer.*at \["a"\]\[1\]/s)
+    assert.throws(() => encode({ a: [1, 0.5] }, StateEncoding.ordered), /integer.*at \["a"\]\[1\]/s)
   })
 
   it.effect("divides long text and bytes, and refuses content that ends early", () =>
     Effect.gen(function*() {
       const { read, write } = StateContent.make(Struct({ text: Text, bytes: Schema.Uint8Array }))
       const state = { text: `a${"👍".repeat(200_000)}`, bytes: new Uint8Array(400_000).map((_, i) => i % 251) }
-      const pieces = yield* Stream.runCollect(write(state, "Ordered"))
+      const pieces = yield* Stream.runCollect(write(state, StateEncoding.ordered))
       assert.isBelow(Math.max(...pieces.map(({ length }) => length)), 200_000)
       const copy = yield* read(Stream.fromArray(pieces))
       assert.isTrue(copy.text === state.text && Buffer.compare(copy.bytes, state.bytes) === 0)
@@ -119,8 +120,8 @@ describe("the ordered format", () => {
       })
       visits = 0
       yield* Effect.forkChild(Effect.forever(count))
-      yield* read(write(state, "Ordered"))
-      yield* Stream.runDrain(write(state, "Sorted"))
+      yield* read(write(state, StateEncoding.ordered))
+      yield* Stream.runDrain(write(state, StateEncoding.sorted))
       yield* count
       assert.isBelow(most, 10_000)
     }))
@@ -165,12 +166,12 @@ describe("both formats", () => {
   for (const [name, [before, state, after, read]] of Object.entries(changes)) {
     it.effect(`${read === refused ? "refuse" : "tolerate"} ${name}`, () =>
       Effect.gen(function*() {
-        for (const form of ["Whole", "Ordered"] as const) {
+        for (const form of [StateEncoding.whole, StateEncoding.ordered] as const) {
           const exit = yield* StateContent.make(after).read(StateContent.make(before).write(state, form)).pipe(
             Effect.provideService(LostPart, "a part"),
             Effect.exit
           )
-          assert.deepStrictEqual(Exit.isSuccess(exit) ? exit.value : refused, read, form)
+          assert.deepStrictEqual(Exit.isSuccess(exit) ? exit.value : refused, read, JSON.stringify(form))
         }
       }))
   }
@@ -200,8 +201,8 @@ it("a refused entry of a map is named by its position and its side", () => {
   const { decode, encode } = StateContent.make(
     Schema.ReadonlyMap(Int, Struct({ n: Schema.Number.check(Schema.isInt32()) }))
   )
-  assert.throws(() => encode(new Map([[0.5, { n: 1 }]]), "Ordered"), "at [0][0]")
-  assert.throws(() => encode(new Map([[1, { n: 2 ** 40 }]]), "Ordered"), "at [0][1][\"n\"]")
-  const triples = StateContent.make(Schema.Unknown).encode([[1, { n: 1 }, 1]], "Ordered")
+  assert.throws(() => encode(new Map([[0.5, { n: 1 }]]), StateEncoding.ordered), "at [0][0]")
+  assert.throws(() => encode(new Map([[1, { n: 2 ** 40 }]]), StateEncoding.ordered), "at [0][1][\"n\"]")
+  const triples = StateContent.make(Schema.Unknown).encode([[1, { n: 1 }, 1]], StateEncoding.ordered)
   assert.throws(() => decode(triples), "at [0][2]")
 })

@@ -4,6 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"
 import * as Path from "node:path"
+import * as StateEncoding from "../../../../src/services/machine/encoding/StateEncoding.ts"
+import { beforePreciseValues } from "../../../../src/services/machine/legacy/EarlierEncodings.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import { Times, withTimes } from "../../../fixtures/times.ts"
 import { clientOf, start } from "../../../layers/soleServer.ts"
@@ -22,7 +24,7 @@ describe("irregular times", () => {
     ]] as const
     for (const [make, edge] of edges) {
       for (const [ms, mark] of [[edge, "tree 1"], [edge + Math.sign(edge), "tree 4"]] as const) {
-        const bytes = encode(make(ms), "Marked")
+        const bytes = encode(make(ms), beforePreciseValues.snapshot)
         assert.strictEqual(Buffer.from(bytes).toString("latin1", 1, 7), mark)
         assert.strictEqual(decode(bytes).epochMilliseconds, ms)
       }
@@ -30,7 +32,7 @@ describe("irregular times", () => {
   })
 
   it("have sorted bytes that tell fractions apart", () => {
-    assert.notDeepEqual(encode(timeAt(0.25), "Sorted"), encode(timeAt(0.5), "Sorted"))
+    assert.notDeepEqual(encode(timeAt(0.25), StateEncoding.sorted), encode(timeAt(0.5), StateEncoding.sorted))
   })
 
   it.live("are read from times-4", () =>

@@ -1,0 +1,28 @@
+/** The earlier rows of the table in `state/LevelRules.ts`. They never change. */
+import { type ConversionEncodings, type Encodings, ordered, sorted, whole } from "../encoding/StateEncoding.ts"
+
+const conversion: ConversionEncodings = { old: { keepsUnfit: true }, next: ordered, hash: sorted }
+
+export const beforePreciseValues: Encodings = {
+  snapshot: { keepsUnfit: true, marksDefaults: true },
+  comparison: { keepsUnfit: true },
+  hashedCopy: { keepsUnfit: true },
+  initial: ordered,
+  conversion
+}
+
+export const beforeExactStates: Encodings = {
+  snapshot: ordered,
+  comparison: ordered,
+  hashedCopy: ordered,
+  initial: ordered,
+  conversion
+}
+
+export const beforeOwnMachines: Encodings = {
+  snapshot: whole,
+  comparison: whole,
+  hashedCopy: whole,
+  initial: whole,
+  conversion
+}

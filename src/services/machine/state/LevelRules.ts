@@ -1,0 +1,43 @@
+/**
+ * Gives the rules of a machine of `make` at each feature level. The level is in the log, so all
+ * servers follow the same rules. A change needs a new level, and the old row moves to `legacy/`.
+ */
+import { firstLevel } from "../../../support/Features.ts"
+import type { Encodings } from "../encoding/StateEncoding.ts"
+import { beforeExactStates, beforeOwnMachines, beforePreciseValues } from "../legacy/EarlierEncodings.ts"
+
+export interface Rules {
+  /** Time entries count, and snapshots have timers and events. */
+  readonly hasTimersAndEvents: boolean
+  readonly comparesStates: boolean
+  /** Version entries count. Otherwise they are ordinary commands. */
+  readonly hasVersions: boolean
+  readonly checksReplays: boolean
+  readonly encodings: Encodings
+}
+
+export const latestEncodings: Encodings = {
+  snapshot: { isLenient: true, isPrecise: true, keepsUnfit: true, marksDefaults: true, notesLosses: true },
+  comparison: { isLenient: true, isPrecise: true, keepsUnfit: true },
+  hashedCopy: { isLenient: true, keepsUnfit: true },
+  initial: { isLenient: true, isPrecise: true },
+  conversion: {
+    old: { isLenient: true, isPrecise: true, keepsUnfit: true, marksDefaults: true, notesLosses: true },
+    next: { isLenient: true, isPrecise: true, notesLosses: true },
+    hash: { isLenient: true, sorts: "ExceptJsonText" }
+  }
+}
+
+const encodingsAt = (level: number): Encodings => {
+  if (level >= firstLevel.preciseValues) return latestEncodings
+  if (level >= firstLevel.exactStates) return beforePreciseValues
+  return level >= firstLevel.ownMachines ? beforeExactStates : beforeOwnMachines
+}
+
+export const rulesAt = (level: number): Rules => ({
+  hasTimersAndEvents: level >= firstLevel.ownMachines,
+  comparesStates: level >= firstLevel.ownMachines,
+  hasVersions: level >= firstLevel.machineVersions,
+  checksReplays: level >= firstLevel.checkedReplays,
+  encodings: encodingsAt(level)
+})
