@@ -1,18 +1,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
 import * as Schema from "effect/Schema"
+import { begin } from "../../../../src/services/machine/state/Conversion.ts"
 import { skipping } from "../../../../src/services/machine/state/OwnTrees.ts"
-import { KeyLists } from "../../../../src/services/machine/state/Tree.ts"
-import { Pace } from "../../../../src/services/scheduling/SlicedWork.ts"
 
 const skips = ({ ast }: Schema.Constraint, value: unknown): boolean =>
-  skipping(ast, () => "converted")(value, {
-    pace: new Pace(),
-    lists: new KeyLists(),
-    dropped: 0,
-    lost: 0,
-    unfit: 0
-  }) ===
+  skipping(ast, () => "converted")(value, begin()) ===
     value
 
 const Account = Schema.Struct({ cents: Schema.Int, note: Schema.optional(Schema.String) })
