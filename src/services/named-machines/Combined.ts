@@ -25,10 +25,10 @@ import * as Eager from "../scheduling/Eager.ts"
 import type { Limit } from "../status/Limit.ts"
 import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
+import { hosting } from "./NamedHosting.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
-import { memoryOf } from "./NamedMemory.ts"
 import { permitting } from "./NamedRights.ts"
-import { hashingOf, hooksBeside } from "./NamedWork.ts"
+import { earlyWorkOf, hashingOf, unfitStatesOf } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine> & { readonly wordsFor: WordsFor }
@@ -157,60 +157,50 @@ const restore = <E>(store: Machine, parts: Parts, content: Stream.Stream<Uint8Ar
   })
 
 /** Describes the machines to the node. */
-const describe = (parts: Parts): NamedMachines => {
-  const partFor = (command: Uint8Array) => {
-    if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
-    const { name, request } = NamedRequests.decode(command)
-    return { name, request, part: parts.get(name) }
-  }
-  return {
-    supported: Object.fromEntries([...parts].map(([name, { supported }]) => [name, supported])),
-    neededFor: (command) => {
-      if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
-      const name = NamedRequests.nameIn(command)
-      const part = parts.get(name)
-      const level = part?.machine.levels?.neededFor(NamedRequests.requestIn(command)) ?? 0
-      return { name, level, isReady: part?.isReadyFor(level) ?? false, isInForce: level <= (part?.opened?.level ?? -1) }
-    },
-    refusalOf: (command) => {
-      if (NamedRequests.isOpening(command)) return Reply.unreadable
-      const asked = partFor(command)
-      return asked?.part?.refusalOf(asked.request)
-    },
-    opening: (members, demanded) => {
-      for (const [name, part] of parts) {
-        const opening = part.due(
-          () => members().map((supported) => NamedRequests.levelIn(supported, name)),
-          demanded?.get(name)
-        )
-        if (opening !== undefined) return NamedRequests.encodeOpening(opening)
+const describe = (parts: Parts): NamedMachines => ({
+  supported: Object.fromEntries([...parts].map(([name, { supported }]) => [name, supported])),
+  neededFor: (command) => {
+    if (!NamedRequests.isRequest(command)) return undefined
+    const name = NamedRequests.nameIn(command)
+    const part = parts.get(name)
+    const level = part?.machine.levels?.neededFor(NamedRequests.requestIn(command)) ?? 0
+    return { name, level, isReady: part?.isReadyFor(level) ?? false, isInForce: level <= (part?.opened?.level ?? -1) }
+  },
+  refusalOf: (command) => {
+    if (NamedRequests.isOpening(command)) return Reply.unreadable
+    return NamedRequests.find(parts, command)?.refusalOf(NamedRequests.requestIn(command))
+  },
+  opening: (members, demanded) => {
+    for (const [name, part] of parts) {
+      const opening = part.due(
+        () => members().map((supported) => NamedRequests.levelIn(supported, name)),
+        demanded?.get(name)
+      )
+      if (opening !== undefined) return NamedRequests.encodeOpening(opening)
+    }
+    return undefined
+  },
+  problemWith: (commands) => {
+    const opened = new Map<string, Opened | undefined>([...parts].map(([name, part]) => [name, part.opened]))
+    for (const { command, index } of commands) {
+      if (NamedRequests.isOpening(command)) {
+        const opening = NamedRequests.decodeOpening(command)
+        requireOpening(parts, opening, index)
+        opened.set(opening.name, openedBy(opened.get(opening.name), opening, index))
       }
-      return undefined
-    },
-    problemWith: (commands) => {
-      const opened = new Map<string, Opened | undefined>([...parts].map(([name, part]) => [name, part.opened]))
-      for (const { command, index } of commands) {
-        if (NamedRequests.isOpening(command)) {
-          const opening = NamedRequests.decodeOpening(command)
-          requireOpening(parts, opening, index)
-          opened.set(opening.name, openedBy(opened.get(opening.name), opening, index))
-        }
-        const asked = partFor(command)
-        const present = asked === undefined ? undefined : opened.get(asked.name)
-        const problem = present === undefined ? undefined : asked?.part?.problem(asked.request, present)
-        if (problem !== undefined) {
-          return `the command of entry ${index} for the state machine ${asked?.name} ${problem}`
-        }
-      }
-      return undefined
-    },
-    rehearse: (commands) =>
-      Effect.map(Effect.forEach(parts.values(), (part) => part.rehearse(commands)), (found) => found.find(Boolean)),
-    mayMisread: () => [...parts.values()].some((part) => part.mayMisread),
-    statuses: () =>
-      [...parts].flatMap(([name, { machine }]) => machine.status ? Object.assign({ name }, machine.status()) : [])
-  }
-}
+      const part = NamedRequests.find(parts, command)
+      const present = part && opened.get(part.name)
+      const problem = present && part?.problem(NamedRequests.requestIn(command), present)
+      if (problem !== undefined) return `the command of entry ${index} for the state machine ${part?.name} ${problem}`
+    }
+    return undefined
+  },
+  rehearse: (commands) =>
+    Effect.map(Effect.forEach(parts.values(), (part) => part.rehearse(commands)), (found) => found.find(Boolean)),
+  mayMisread: () => [...parts.values()].some((part) => part.mayMisread),
+  statuses: () =>
+    [...parts].flatMap(([name, { machine }]) => machine.status ? Object.assign({ name }, machine.status()) : [])
+})
 
 const noMachine = ({ builtIn, kind, name }: Words): string => {
   const problem = `this server has no ${kind} ${JSON.stringify(name)}`
@@ -233,10 +223,8 @@ const limitsOf = (store: Machine, parts: Parts): ReadonlyArray<Limit> => [
 ]
 
 /** Returns the command of the store within a command of another machine. */
-const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefined => {
-  if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
-  return parts.get(NamedRequests.nameIn(command))?.machine.storeCommandOf?.(NamedRequests.requestIn(command))
-}
+const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefined =>
+  NamedRequests.find(parts, command)?.machine.storeCommandOf?.(NamedRequests.requestIn(command))
 
 /** Returns the levels of the store, which also tell the other machines when the level rises. */
 const tellingAll = (levels: Levels, parts: Parts): Levels => ({
@@ -262,9 +250,8 @@ const router = (store: Machine, parts: Parts) =>
   otherwise: (name: string) => A
 ): A => {
   if (!NamedRequests.isNamed(bytes)) return ask(store, bytes)
-  const { name, request } = NamedRequests.decode(bytes)
-  const part = NamedRequests.isOpening(bytes) ? undefined : parts.get(name)
-  return part === undefined ? otherwise(name) : ask(part.machine, request)
+  const part = NamedRequests.find(parts, bytes)
+  return part === undefined ? otherwise(NamedRequests.nameIn(bytes)) : ask(part.machine, NamedRequests.requestIn(bytes))
 }
 
 /** Returns the members for machines with files of their own. */
@@ -304,11 +291,12 @@ const limitedBy = (store: Machine) => (machine: Machine, request: Uint8Array): b
 
 const hooksOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): NodeHooks => ({
   ...store.nodeHooks,
-  ...hooksBeside(parts),
+  ...earlyWorkOf(parts),
   ...reserving(store.nodeHooks?.reserveRoom, parts),
   hasFixedRules: all.every(({ nodeHooks }) => nodeHooks?.hasFixedRules === true),
   disk: diskUseOf(store, parts, all),
-  statesInHeap: memoryOf(store, parts),
+  hosted: hosting(store, parts),
+  unfitStates: () => unfitStatesOf(parts),
   permit: permitting(store, parts)
 })
 

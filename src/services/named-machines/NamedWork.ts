@@ -1,12 +1,10 @@
-/** Connects the machines that use time, or run commands before the log, to their node. */
+/** Combines the early work, the hashes and the unfit states of the machines beside the store. */
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
-import type { MachineClock } from "../machine/encoding/TimeEntries.ts"
 import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import type { StateHashing } from "../machine/interface/StateHashing.ts"
-import type { Versioned } from "../machine/interface/UpgradeTargets.ts"
 import type { UnfitState } from "../status/UnfitState.ts"
 import * as NamedContent from "./NamedContent.ts"
 import type { NamedMachine } from "./NamedMachine.ts"
@@ -26,69 +24,30 @@ const accessFor = (name: string, node: NodeAccess): NodeAccess => ({
     ),
   commandAt: (index) => {
     const entry = node.commandAt(index)
-    if (entry === undefined || !NamedRequests.isNamed(entry.command)) return undefined
-    const named = NamedRequests.decode(entry.command)
-    return named.name === name ? { term: entry.term, command: named.request } : undefined
+    const command = entry && NamedRequests.requestFor(name, entry.command)
+    return entry && command && { term: entry.term, command }
   }
 })
 
-const addressing = (name: string): Pick<MachineClock, "addressed" | "commandIn"> => ({
-  addressed: (command) => NamedRequests.encode(name, command),
-  commandIn: (bytes) => {
-    if (!NamedRequests.isNamed(bytes) || NamedRequests.isOpening(bytes)) return undefined
-    return NamedRequests.nameIn(bytes) === name ? NamedRequests.requestIn(bytes) : undefined
-  }
-})
-
-const clockFor = (name: string, clock: MachineClock): MachineClock => ({ ...clock, ...addressing(name) })
-
-const versionedOf = (part: NamedMachine): ReadonlyArray<Versioned> => {
-  const { machine, name } = part
-  const versions = machine.nodeHooks?.versions
-  if (versions === undefined) return []
-  const isOpen = (): boolean => part.opened !== undefined
-  return [{ name, versions, isOpen, isUndeclared: () => isOpen() && !part.isReadyFor(0), ...addressing(name) }]
-}
-
-const clocksOf = (machines: ReadonlyMap<string, { readonly machine: Machine }>): ReadonlyArray<MachineClock> =>
-  [...machines].flatMap(([name, { machine }]) =>
-    (machine.nodeHooks?.clocks ?? []).map((clock) => clockFor(name, clock))
-  )
-
-const earlyWorkOf = (machines: ReadonlyMap<string, NamedMachine>): NodeHooks => {
+export const earlyWorkOf = (machines: ReadonlyMap<string, NamedMachine>): NodeHooks => {
   const all = [...machines.values()].map(({ machine }) => machine.nodeHooks ?? {})
   if (all.every(({ early }) => early === undefined)) return {}
-  const find = (command: Uint8Array): readonly [EarlyWork | undefined, NamedRequests.Request] => {
-    const named = NamedRequests.decode(command)
-    return [machines.get(named.name)?.machine.nodeHooks?.early, named]
-  }
+  const workFor = (command: Uint8Array): EarlyWork | undefined =>
+    NamedRequests.find(machines, command)?.machine.nodeHooks?.early
   return {
     early: {
-      levelFor: (command) => {
-        if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
-        const work = machines.get(NamedRequests.nameIn(command))?.machine.nodeHooks?.early
-        return work?.levelFor(NamedRequests.requestIn(command))
-      },
+      levelFor: (command) => workFor(command)?.levelFor(NamedRequests.requestIn(command)),
       voided: (command) => {
-        const [work, { name, request }] = find(command)
-        return NamedRequests.encode(name, work?.voided(request) ?? request)
+        const { name, request } = NamedRequests.decode(command)
+        return NamedRequests.encode(name, workFor(command)?.voided(request) ?? request)
       },
-      tooNew: (command, reply) => {
-        const [work, { request }] = find(command)
-        return work?.tooNew?.(request, reply) ?? reply
-      },
-      sizesOf: (command) => {
-        const [work, { request }] = find(command)
-        return work?.sizesOf?.(request)
-      },
-      isContinuation: (command) => {
-        const [work, { request }] = find(command)
-        return work?.isContinuation?.(request) === true
-      },
+      tooNew: (command, reply) => workFor(command)?.tooNew?.(NamedRequests.requestIn(command), reply) ?? reply,
+      sizesOf: (command) => workFor(command)?.sizesOf?.(NamedRequests.requestIn(command)),
+      isContinuation: (command) => workFor(command)?.isContinuation?.(NamedRequests.requestIn(command)) === true,
       run: (given) => {
-        const [work, { name, request }] = find(given.command)
+        const { name, request } = NamedRequests.decode(given.command)
         const append: typeof given.append = (entry, onEnd) => given.append(NamedRequests.encode(name, entry), onEnd)
-        work?.run({ ...given, command: request, append })
+        machines.get(name)?.machine.nodeHooks?.early?.run({ ...given, command: request, append })
       },
       beforeTransfer: () => together(all.map(({ early }) => early?.beforeTransfer())),
       drain: () => together(all.map(({ early }) => early?.drain())),
@@ -117,7 +76,7 @@ export const hashingOf = (
   return stateHashing === undefined ? {} : { stateHashing: { ...stateHashing, others } }
 }
 
-const unfitStatesOf = (parts: ReadonlyMap<string, NamedMachine>): ReadonlyArray<UnfitState> =>
+export const unfitStatesOf = (parts: ReadonlyMap<string, NamedMachine>): ReadonlyArray<UnfitState> =>
   [...parts].flatMap(([name, { machine }]) =>
     (machine.nodeHooks?.unfitStates?.() ?? []).map(({ isStorable, problem }) => ({
       machine: name,
@@ -125,13 +84,3 @@ const unfitStatesOf = (parts: ReadonlyMap<string, NamedMachine>): ReadonlyArray<
       isStorable
     }))
   )
-
-/** Returns the hooks that only concern the machines beside the store. */
-export const hooksBeside = (parts: ReadonlyMap<string, NamedMachine>): NodeHooks => ({
-  ...earlyWorkOf(parts),
-  beside: new Map(Array.from(parts, ([name, { machine }]) => [name, machine])),
-  clocks: clocksOf(parts),
-  versionedMachines: [...parts.values()].flatMap(versionedOf),
-  ownMachines: () => [...parts.values()].flatMap(({ report }) => report ?? []),
-  unfitStates: () => unfitStatesOf(parts)
-})

@@ -5,6 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
+import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { LogProgress } from "../status/LogProgress.ts"
 import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
@@ -21,6 +22,7 @@ import { MemoryKeeper } from "./memory/MemoryKeeper.ts"
 import type { NodePart } from "./NodePart.ts"
 import type * as Observers from "./Observers.ts"
 import { BatchClock } from "./own-entries/BatchTimes.ts"
+import { refusingForgeries } from "./own-entries/Forgeries.ts"
 import { MachineClocks } from "./own-entries/MachineClocks.ts"
 import { MachineOpenings } from "./own-entries/MachineOpenings.ts"
 import { OwnEntries } from "./own-entries/OwnEntries.ts"
@@ -120,7 +122,8 @@ export const make = Effect.fnUntraced(function*(
     admit: (entry, due) => !upgrades.isFrozen(entry) && (memory?.admitTimers(entry, due) ?? true)
   })
   const openings = new MachineOpenings({ machine, transport, hold })
-  const sources = [SchemaDeclarations.make(schemas), timelines, openings, clocks, ...upgrades.sources]
+  const forgeries = refusingForgeries(hostedBy(machine))
+  const sources = [SchemaDeclarations.make(schemas), timelines, openings, clocks, forgeries, ...upgrades.sources]
 
   const monitors = { leaderless, progress, diskMonitor }
   const copying = { snapshots, compactor, disk, memory, comparisons, checksums, upgrades }

@@ -1,12 +1,11 @@
 /** Collects the status and the measurements of a node from its parts. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { NodeState } from "../../domain/NodeState.ts"
 import * as Settings from "../../domain/Settings.ts"
+import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import type { Measures } from "../observation/Measures.ts"
 import * as NodeLimits from "../status/NodeLimits.ts"
 import { describeNode, type Status } from "../status/NodeStatus.ts"
-import { type OwnMachine, ownMachine } from "../status/OwnMachine.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ReadRequests from "./requests/ReadRequests.ts"
 
@@ -18,12 +17,6 @@ export interface Reports {
 const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks"> => {
   const others = peers.flatMap(({ diskId }) => diskId ?? [])
   return others.length === 0 ? {} : { diskMarks: [own, ...others].map((id) => id.slice(-12)) }
-}
-
-const ownMachines = (state: NodeState, { nodeHooks = {} }: NodeParts["machine"]): ReadonlyArray<OwnMachine> => {
-  if (nodeHooks.hasFixedRules === true) return []
-  return nodeHooks.ownMachines?.()
-    ?? [ownMachine(nodeHooks.versions?.running(), state.snapshot.sizeBytes, state.lastApplied)]
 }
 
 const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Status => {
@@ -42,7 +35,7 @@ const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Stat
     timeMs,
     isStopped: node.isStopped(),
     machines: machine.machines?.statuses?.(),
-    ownMachines: ownMachines(state, machine),
+    ownMachines: hostedBy(machine).all.flatMap(({ report }) => report(state) ?? []),
     unfitStates: machine.nodeHooks?.unfitStates?.(),
     limits: NodeLimits.of(state, node.options, node)
   }

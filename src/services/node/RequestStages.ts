@@ -13,6 +13,7 @@
 import type { Proposal } from "../../domain/Event.ts"
 import * as ByteArena from "../../support/ByteArena.ts"
 import * as Envelope from "../machine/encoding/Envelope.ts"
+import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import { currentOrigin } from "./Fairness.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ChangeRequests from "./requests/ChangeRequests.ts"
@@ -83,7 +84,7 @@ const forPrograms = (inner: InnerRequests, { machine }: Parts): NodeRequests => 
   const propose: NodeRequests["propose"] = (command) => inner.propose(command)
   const read: NodeRequests["read"] = (query, options) => inner.read(query, options)
   // The store must see the envelope of a request that lacks a machine's name, to refuse it.
-  if (machine.nodeHooks?.beside === undefined) {
+  if (hostedBy(machine).store === undefined) {
     Envelope.takeApart(propose, (head, command) => inner.propose(command, head))
     Envelope.takeApart(read, (head, query, options) => inner.read(query, options, head))
   }

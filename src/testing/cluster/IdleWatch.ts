@@ -74,8 +74,7 @@ export const withUnskippedTime = (
       return PromptQueries.isComplete(begun) ? begun : Effect.provideService(begun, CurrentRead, read)
     })
     passingLike(given.query, query)
-    const clocks = Array.from(machine.nodeHooks?.clocks ?? [], (one) => ({ ...one, source: clock }))
-    const nodeHooks = { ...machine.nodeHooks, clocks }
+    const nodeHooks = { ...machine.nodeHooks, timeSource: clock }
     if (whileLeading === undefined) return { ...machine, nodeHooks, query }
     return {
       ...machine,

@@ -3,6 +3,7 @@
  * all nodes forward to the earliest timer. A run without timers takes no further step.
  */
 import * as Effect from "effect/Effect"
+import { hostedBy } from "../../services/machine/interface/HostedMachines.ts"
 import type { Violation } from "../rules/Violation.ts"
 import { becomeWhole, type Running } from "./LivenessCheck.ts"
 
@@ -32,7 +33,8 @@ export class TimeJumps {
     const { figure3, machine, processes, running } = this.#running.cluster
     const leader = figure3.leaders.get(Math.max(...figure3.leaders.keys()))
     if (leader === undefined || !running().includes(leader)) return undefined
-    const dueMs = Math.min(...(machine(leader).nodeHooks?.clocks ?? []).map((clock) => clock.dueMs()))
+    const clocks = hostedBy(machine(leader)).all.flatMap((one) => one.machine.nodeHooks?.clocks ?? [])
+    const dueMs = Math.min(...clocks.map((clock) => clock.dueMs()))
     const leftMs = Math.ceil(dueMs - (processes.get(leader)?.wallMs ?? 0))
     return leftMs <= jumpMsMax ? leftMs : undefined
   }

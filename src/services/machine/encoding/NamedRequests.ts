@@ -42,6 +42,8 @@ export interface Request {
 /** Returns true if the store must not see this request. */
 export const isNamed = (bytes: Uint8Array): boolean => bytes[0] === requestKind || bytes[0] === openingKind
 
+export const isRequest = (bytes: Uint8Array): boolean => bytes[0] === requestKind
+
 export const isOpening = (bytes: Uint8Array): boolean => bytes[0] === openingKind
 
 const encoder = new TextEncoder()
@@ -78,6 +80,14 @@ export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
 
 /** Allocates more memory than a short command has, so call it only when needed. */
 export const requestIn = (bytes: Uint8Array): Uint8Array => ShortBytes.from(bytes, nameEnd(bytes))
+
+/** Returns the machine of a request, or `undefined` for the store, an opening or an unknown name. */
+export const find = <M>(machines: ReadonlyMap<string, M>, bytes: Uint8Array): M | undefined =>
+  isRequest(bytes) ? machines.get(nameIn(bytes)) : undefined
+
+/** Returns the machine's own request, if it is addressed to `name`. */
+export const requestFor = (name: string, bytes: Uint8Array): Uint8Array | undefined =>
+  isRequest(bytes) && nameIn(bytes) === name ? requestIn(bytes) : undefined
 
 /** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
 export const decode = (bytes: Uint8Array): Request => ({ name: nameIn(bytes), request: requestIn(bytes) })

@@ -7,7 +7,6 @@
  * entry = "\0titan time " · milliseconds since 1970 f64 (big-endian)
  * ```
  */
-import type * as Clock from "effect/Clock"
 import { startsWith } from "../../../support/Bytes.ts"
 
 const mark = new TextEncoder().encode("\0titan time ")
@@ -35,8 +34,6 @@ export const decode = (command: Uint8Array): number | undefined => {
 export interface MachineClock {
   /** Is false for a machine that only has events. */
   readonly usesTime: boolean
-  /** Replaces the node's clock, which stands still while a test cluster skips idle time. */
-  readonly source?: Clock.Clock
   /** Returns the time of the applied state. */
   readonly timeMs: () => number
   /** Returns the time of the earliest timer, or `Infinity`. */

@@ -21,22 +21,6 @@ export interface MemoryUser {
   readonly release?: (historyBytes: number) => Effect.Effect<void>
 }
 
-/** A command, as the state that it changes reads it. */
-export interface Claim {
-  readonly user: MemoryUser
-  readonly command: Uint8Array
-  readonly shrinks: ((command: Uint8Array) => boolean) | undefined
-}
-
-/** The states of the machines that share a log. */
-export interface MemoryUse {
-  /** The states with their names, such as `store` or `machine:orders`. */
-  readonly users: ReadonlyMap<MemoryUser, string>
-  /** The states whose machines have `shrinks`. */
-  readonly withShrinks: ReadonlySet<MemoryUser>
-  readonly claimOf: (command: Uint8Array) => Claim | undefined
-}
-
 interface Machine {
   readonly nodeHooks?: { readonly stateInHeap?: Partial<MemoryUser> }
   readonly isFullFor?: unknown

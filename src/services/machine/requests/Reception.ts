@@ -1,15 +1,14 @@
 /** Takes the envelopes off all requests that reach a node, and finds the translator of each. */
 import * as Effect from "effect/Effect"
 import * as ByteArena from "../../../support/ByteArena.ts"
-import * as ShortBytes from "../../../support/ShortBytes.ts"
 import * as Envelope from "../encoding/Envelope.ts"
-import * as NamedRequests from "../encoding/NamedRequests.ts"
 import { voided } from "../encoding/TimeEntries.ts"
+import { hostedBy } from "../interface/HostedMachines.ts"
 import type { Service } from "../interface/Machine.ts"
+import type { Hosted } from "../interface/NodeHooks.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { RequestKind } from "../interface/Requests.ts"
 import { higher, namedRole } from "../interface/RequiredRoles.ts"
-import type { Addressee } from "./Layouts.ts"
 import { type Translated, Translator } from "./Translator.ts"
 
 export interface Received extends Translated {
@@ -26,21 +25,9 @@ export interface Reception {
   readonly ask: PromptQueries.ReceivedQuery
 }
 
-/** Puts the name of a machine before its requests. */
-interface Address {
-  readonly addressed: (request: Uint8Array) => Uint8Array
+interface Route extends Pick<Hosted, "addressed"> {
   /** Uses shared memory, because the admission takes views on a command (see `ShortBytes.ts`). */
   readonly addressedCommand: (command: Uint8Array) => Uint8Array
-}
-
-const unnamed: Address = { addressed: (request) => request, addressedCommand: (command) => command }
-
-const addressOf = (name: string): Address => ({
-  addressed: (request) => NamedRequests.encode(name, request),
-  addressedCommand: ByteArena.make(NamedRequests.encode(name, new Uint8Array(0)))
-})
-
-interface Route extends Address {
   readonly translator: Pick<Translator, "command" | "laterRoles" | "query" | "subscribe">
   readonly request: Uint8Array
   /** Asks this machine a query that has no name. */
@@ -57,7 +44,8 @@ const withoutSchemas: Route["translator"] = {
 
 type Router = (bytes: Uint8Array, head?: Uint8Array) => Route | undefined
 
-const routerTo = (machine: Addressee, askAny: Route["ask"], { addressed, addressedCommand }: Address): Router => {
+const routerTo = ({ addressed, machine, name }: Hosted, askAny: Route["ask"]): Router => {
+  const addressedCommand = name === "" ? addressed : ByteArena.make(addressed(new Uint8Array(0)))
   const versionSchemas = machine.nodeHooks?.versionSchemas
   const translator = versionSchemas === undefined ? withoutSchemas : new Translator(versionSchemas, machine)
   const hasVersions = versionSchemas !== undefined && versionSchemas.all.length > 1
@@ -69,21 +57,19 @@ const routerTo = (machine: Addressee, askAny: Route["ask"], { addressed, address
 }
 
 const routerOf = (machine: Service, ask: Route["ask"]): Router => {
-  if (machine.nodeHooks?.beside === undefined) return routerTo(machine, ask, unnamed)
-  const routers = new Map<string, Router>()
-  for (const [name, one] of machine.nodeHooks.beside) routers.set(name, routerTo(one, ask, addressOf(name)))
-  return (bytes) => {
-    if (!NamedRequests.isNamed(bytes) || NamedRequests.isOpening(bytes)) return undefined
-    return routers.get(NamedRequests.nameIn(bytes))?.(ShortBytes.from(bytes, NamedRequests.nameEnd(bytes)))
-  }
+  const { all, find, requestIn, store } = hostedBy(machine)
+  const routers = new Map<Hosted | undefined, Router>()
+  // The store must see an envelope, to refuse it.
+  for (const one of all) if (one !== store) routers.set(one, routerTo(one, ask))
+  return (bytes, head) => routers.get(find(bytes))?.(requestIn(bytes), head)
 }
 
-const hasLaterVersion = ({ nodeHooks }: Addressee): boolean =>
+const hasLaterVersion = ({ machine: { nodeHooks } }: Hosted): boolean =>
   nodeHooks?.versionSchemas?.all.some(({ version }) => version > 1) === true
 
 /** Lets clients query a machine without a node. From version 2 on, they always send envelopes. */
 export const queriedDirectly = (machine: Service): Service => {
-  if (![machine, ...machine.nodeHooks?.beside?.values() ?? []].some(hasLaterVersion)) return machine
+  if (!hostedBy(machine).all.some(hasLaterVersion)) return machine
   const query: Service["query"] = (bytes) =>
     Envelope.stripAddressed(bytes) === bytes
       ? machine.query(bytes)

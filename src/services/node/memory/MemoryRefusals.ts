@@ -1,14 +1,18 @@
 /** Words refusals for lack of memory. A limited caller doesn't learn the names of others' data. */
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"
-import type { Service } from "../../machine/interface/Machine.ts"
 import { describeAs, type Limit, statesAdvice, statesWords, withParts } from "../../status/Limit.ts"
 import type { Origin } from "../Fairness.ts"
+import type { NodeBase } from "../NodePart.ts"
+import { heapStatesOf } from "./HeapStates.ts"
 
 /** Returns the error of a command that `isFullFor` refuses. */
-export const ofMachine = ({ nodeHooks = {} }: Service, command: Uint8Array, origin: Origin): DiskFull => {
-  const { stateInHeap, statesInHeap } = nodeHooks
-  const user = statesInHeap === undefined ? stateInHeap : statesInHeap.claimOf(command)?.user
+export const ofMachine = (
+  { machine, state }: Pick<NodeBase, "machine" | "state">,
+  command: Uint8Array,
+  origin: Origin
+): DiskFull => {
+  const user = heapStatesOf(machine, state).claimOf(command)?.user
   const parts = origin === undefined ? user?.parts?.() ?? [] : []
   if (parts.length === 0) return new DiskFull({ isStoreFull: true })
   return new DiskFull({ isStoreFull: true, detail: withParts(storeFullText, parts) })

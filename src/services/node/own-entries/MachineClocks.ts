@@ -4,9 +4,10 @@ import * as Effect from "effect/Effect"
 import type { Proposal } from "../../../domain/Event.ts"
 import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
-import * as Reply from "../../machine/encoding/Reply.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
+import { hostedBy } from "../../machine/interface/HostedMachines.ts"
 import type { Service } from "../../machine/interface/Machine.ts"
+import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import * as Timer from "../../time/Timer.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
@@ -42,13 +43,15 @@ interface Parts {
 
 /** The time of one machine, as this server would write it. */
 class LeaderTime {
+  readonly hosted: Hosted
   readonly machine: TimeEntries.MachineClock
   readonly #parts: Parts
   /** The time of the machine at the monotonic time `atMs`. */
   #anchor: { readonly timeMs: number; readonly atMs: number } | undefined
   #heldUntilMs = -Infinity
 
-  constructor(machine: TimeEntries.MachineClock, parts: Parts) {
+  constructor(hosted: Hosted, machine: TimeEntries.MachineClock, parts: Parts) {
+    this.hosted = hosted
     this.machine = machine
     this.#parts = parts
   }
@@ -84,11 +87,11 @@ class LeaderTime {
   }
 
   entry(): OwnEntry {
-    return { bytes: this.machine.addressed(TimeEntries.encode(Math.floor(this.read().timeMs))), isPrefix: true }
+    return { bytes: this.hosted.addressed(TimeEntries.encode(Math.floor(this.read().timeMs))), isPrefix: true }
   }
 
   isFor(bytes: Uint8Array): boolean {
-    const command = this.machine.commandIn(bytes)
+    const command = this.hosted.commandIn(bytes)
     return command !== undefined && !TimeEntries.isMarked(command)
   }
 }
@@ -102,10 +105,12 @@ export class MachineClocks implements Source {
   #onDue: (() => void) | undefined
 
   constructor(given: Omit<Parts, "now">) {
-    const clock = given.machine.nodeHooks?.clocks?.[0]?.source ?? given.clock
+    const clock = given.machine.nodeHooks?.timeSource ?? given.clock
     const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
     this.#parts = parts
-    this.#times = (parts.machine.nodeHooks?.clocks ?? []).map((machine) => new LeaderTime(machine, parts))
+    this.#times = hostedBy(parts.machine).all.flatMap((one) =>
+      (one.machine.nodeHooks?.clocks ?? []).map((own) => new LeaderTime(one, own, parts))
+    )
     this.#timer = Timer.make(parts.now, () => this.#onDue?.())
   }
 
@@ -144,15 +149,6 @@ export class MachineClocks implements Source {
     if (hasAsked) this.#pausedUntilMs = this.#parts.now() + firingPauseMs
   }
 
-  /** Returns the reply to a client that sends a time. */
-  refusalOf(bytes: Uint8Array): Uint8Array | undefined {
-    for (const { machine } of this.#times) {
-      const command = machine.commandIn(bytes)
-      if (command !== undefined && TimeEntries.isMarked(command)) return Reply.unreadable
-    }
-    return undefined
-  }
-
   /** Does what `FeatureLevels.refusalOf` does, for a command that needs the time. */
   tooNew(state: LeaderState, command: Uint8Array): TooNew {
     if (this.#times.length === 0) return undefined
@@ -166,6 +162,6 @@ export class MachineClocks implements Source {
   }
 
   voided(command: Uint8Array): Uint8Array {
-    return this.#times.find((time) => time.isFor(command))?.machine.addressed(TimeEntries.voided) ?? command
+    return this.#times.find((time) => time.isFor(command))?.hosted.addressed(TimeEntries.voided) ?? command
   }
 }

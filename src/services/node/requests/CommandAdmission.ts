@@ -41,14 +41,14 @@ const isRetry = ({ applier }: Parts, state: NodeState.NodeState, sequenced: Sequ
  * Refuses a command for which the state has no room, or that would take the disk space of deletes.
  */
 const refusalOfGrowth = (
-  { disk, machine, memory }: Parts,
+  { disk, machine, memory, turns }: Parts,
   state: NodeState.NodeState,
   command: Uint8Array,
   origin: Origin,
   full: (fits: boolean) => DiskFull | undefined
 ): DiskFull | Overloaded | undefined => {
   if (isSettled(state) && machine.isFullFor?.(command) === true) {
-    return MemoryRefusals.ofMachine(machine, command, origin)
+    return MemoryRefusals.ofMachine({ machine, state: turns.state }, command, origin)
   }
   if (memory !== undefined) {
     const inHeap = memory.admit(command)

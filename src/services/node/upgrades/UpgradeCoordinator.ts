@@ -115,7 +115,7 @@ export class UpgradeCoordinator implements Source {
   /** Returns true while new commands wait. */
   holdsCommands(state: NodeState): boolean {
     return isLeader(state)
-      && (this.isFrozen(state) || this.machine.isUndeclared?.() === true ||
+      && (this.isFrozen(state) || this.machine.isUndeclared() ||
         SwitchStep.holdsCommands(this.#round.phase) || this.holdsReads(state))
   }
 

@@ -3,8 +3,6 @@ import * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import type { Note } from "../../adapters/NodeTransport.ts"
-import * as Reply from "../../machine/encoding/Reply.ts"
-import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
 import { type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { Topics } from "../cluster/PeerNotes.ts"
@@ -25,14 +23,6 @@ interface Gate extends Pick<Versioned, "commandIn"> {
   readonly waiters: StateWaiters
 }
 
-const refusingForgeries = ({ commandIn }: Versioned): Source => ({
-  entriesDue: () => [],
-  refusalOf: (bytes) => {
-    const command = commandIn(bytes)
-    return command !== undefined && VersionEntries.isMarked(command) ? Reply.unreadable : undefined
-  }
-})
-
 export class Upgrades implements NodePart {
   readonly topics: Topics = { [topic.name]: (from, note) => this.#receive(from, note) }
   readonly #parts: Parts
@@ -46,9 +36,8 @@ export class Upgrades implements NodePart {
     const { fork, state, stored, transport } = parts
     const send = (to: NodeId, note: TrialNote): void =>
       to === state().id ? this.#deliver(to, note) : void fork(transport.sendNote(to, topic.encode(note)))
-    const machines = versionedIn(parts.machine)
     this.#parts = parts
-    this.#coordinators = machines
+    this.#coordinators = versionedIn(parts.machine)
       .filter(({ versions }) => versions.newest > 1)
       .map((machine) => new UpgradeCoordinator(machine, stored.get(machine.name) ?? 1, { ...parts, send }))
     const gates = (mustWait: (one: UpgradeCoordinator, state: NodeState) => boolean): ReadonlyArray<Gate> =>
@@ -58,7 +47,7 @@ export class Upgrades implements NodePart {
       }))
     this.#commandGates = gates((one, latest) => one.holdsCommands(latest))
     this.#readGates = gates((one, latest) => one.holdsReads(latest))
-    this.sources = [...machines.map(refusingForgeries), ...this.#coordinators]
+    this.sources = this.#coordinators
   }
 
   #deliver(from: NodeId, note: TrialNote): void {
