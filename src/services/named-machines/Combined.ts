@@ -14,9 +14,10 @@ import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import * as Reply from "../machine/encoding/Reply.ts"
 import type { DiskUse } from "../machine/interface/DiskUse.ts"
 import type { Inspection, Leader, Levels, NamedMachines } from "../machine/interface/Extensions.ts"
+import { alone } from "../machine/interface/HostedMachines.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import { plainWords, type Words, type WordsFor } from "../machine/interface/MachineNames.ts"
-import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
+import type { Hosted, HostedMachines, NodeHooks } from "../machine/interface/NodeHooks.ts"
 import * as PromptQueries from "../machine/interface/PromptQueries.ts"
 import type { ApplyToStore, Committed, RequestKind } from "../machine/interface/Requests.ts"
 import { namedRole } from "../machine/interface/RequiredRoles.ts"
@@ -25,7 +26,6 @@ import * as Eager from "../scheduling/Eager.ts"
 import type { Limit } from "../status/Limit.ts"
 import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
-import { hosting } from "./NamedHosting.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
 import { permitting } from "./NamedRights.ts"
 import { earlyWorkOf, hashingOf, unfitStatesOf } from "./NamedWork.ts"
@@ -287,6 +287,16 @@ const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): D
 const limitedBy = (store: Machine) => (machine: Machine, request: Uint8Array): boolean => {
   const part = machine.storeCommandOf?.(request)
   return machine.isFullFor?.(request) === true || (part !== undefined && store.isFullFor?.(part) === true)
+}
+
+const hosting = (machine: Machine, parts: Parts): HostedMachines => {
+  const store: Hosted = { ...alone(machine), commandIn: (bytes) => NamedRequests.isNamed(bytes) ? undefined : bytes }
+  return {
+    all: [store, ...parts.values()],
+    store,
+    find: (bytes) => NamedRequests.isNamed(bytes) ? NamedRequests.find(parts, bytes) : store,
+    requestIn: (bytes) => NamedRequests.isNamed(bytes) ? NamedRequests.requestIn(bytes) : bytes
+  }
 }
 
 const hooksOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): NodeHooks => ({

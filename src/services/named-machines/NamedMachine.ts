@@ -21,6 +21,7 @@ import type { Check, Stored } from "../machine/interface/CommandChecks.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/Machine.ts"
 import { type MemoryUser, userOf } from "../machine/interface/MemoryUse.ts"
+import type { Hosted } from "../machine/interface/NodeHooks.ts"
 import type { ApplyToStore, Committed } from "../machine/interface/Requests.ts"
 import { type OwnMachine, ownMachine } from "../status/OwnMachine.ts"
 import type { Head } from "./NamedContent.ts"
@@ -73,10 +74,10 @@ const storedFor = (
   return [...stored, ...waiting.map((committed) => ({ committed, writers: [] }))]
 }
 
-export class NamedMachine {
+export class NamedMachine implements Hosted {
   readonly name: string
   readonly machine: StateMachine["Service"]
-  readonly memory: MemoryUser | undefined
+  readonly #memory: MemoryUser | undefined
   /** Opens with the machine. */
   readonly ready = Latch.makeUnsafe()
   readonly #format: Format | undefined
@@ -99,7 +100,7 @@ export class NamedMachine {
     const plain = adopted(machine)
     this.#format = findFormat(plain)
     this.machine = this.#format === undefined ? owning(plain) : plain
-    this.memory = userOf(this.machine, () => this.#snapshotBytes, () => this.#hasChanged)
+    this.#memory = userOf(this.machine, () => this.#snapshotBytes, () => this.#hasChanged)
     const reader = this.#format && new CommandGuard.Reader(this.#format, this.machine, name)
     this.#reader = reader
     this.#assumedIndex = reader?.checks.seesClientBytes ? Infinity : 0
@@ -118,8 +119,13 @@ export class NamedMachine {
     return this.#opened
   }
 
-  /** Is `undefined` for Titan's own machines, such as databases. */
-  get report(): OwnMachine | undefined {
+  readonly isOpen = (): boolean => this.#opened !== undefined
+  readonly isUndeclared = (): boolean => this.isOpen() && !this.isReadyFor(0)
+  readonly addressed = (request: Uint8Array): Uint8Array => NamedRequests.encode(this.name, request)
+  readonly commandIn = (bytes: Uint8Array): Uint8Array | undefined => NamedRequests.requestFor(this.name, bytes)
+  readonly memory = (): MemoryUser | undefined => this.#memory
+
+  readonly report = (): OwnMachine | undefined => {
     const { hasFixedRules, versions } = this.machine.nodeHooks ?? {}
     if (hasFixedRules === true) return undefined
     return { machine: this.name, ...ownMachine(versions?.running(), this.#snapshotBytes, this.#entries) }
@@ -258,7 +264,7 @@ export class NamedMachine {
 
   /** Notes the size of a snapshot. */
   #counted<E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> {
-    if (this.memory === undefined) return content
+    if (this.#memory === undefined) return content
     this.#hasChanged = false
     return Stream.suspend(() => {
       let bytes = 0

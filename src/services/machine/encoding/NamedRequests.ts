@@ -81,7 +81,7 @@ export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
 /** Allocates more memory than a short command has, so call it only when needed. */
 export const requestIn = (bytes: Uint8Array): Uint8Array => ShortBytes.from(bytes, nameEnd(bytes))
 
-/** Returns the machine of a request, or `undefined` for the store, an opening or an unknown name. */
+/** Returns a request's machine, or `undefined` for the store, an opening or an unknown name. */
 export const find = <M>(machines: ReadonlyMap<string, M>, bytes: Uint8Array): M | undefined =>
   isRequest(bytes) ? machines.get(nameIn(bytes)) : undefined
 
