@@ -40,8 +40,4 @@ export interface MachineClock {
   readonly dueMs: () => number
   /** Returns the commands of a few due timers. Repeated calls go through all of them. */
   readonly sampleDue: (timeMs: number) => ReadonlyArray<Uint8Array>
-  /** Returns a command of the machine as the log has it. */
-  readonly addressed: (command: Uint8Array) => Uint8Array
-  /** Does the reverse. Returns `undefined` for a command of another machine. */
-  readonly commandIn: (bytes: Uint8Array) => Uint8Array | undefined
 }

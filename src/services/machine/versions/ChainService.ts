@@ -1,7 +1,6 @@
 /** Assembles the service of a machine of `make`, whose members follow the running version. */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
-import { identity } from "effect/Function"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
@@ -27,9 +26,7 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
   usesTime,
   timeMs: () => running.current.timers.timeMs ?? 0,
   dueMs: () => running.current.timers.dueMs,
-  sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs),
-  addressed: identity,
-  commandIn: identity
+  sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs)
 })
 
 const versionsOf = (running: RunningVersion): UpgradeHooks => ({
