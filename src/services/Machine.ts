@@ -4,17 +4,21 @@
  *
  * @since 0.5.0
  */
+import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Rpc from "effect/rpc/Rpc"
-import * as RpcGroup from "effect/rpc/RpcGroup"
-import * as Schema from "effect/Schema"
+import type * as RpcGroup from "effect/rpc/RpcGroup"
+import type * as Schema from "effect/Schema"
 import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
+import * as Contracts from "./machine/typed/Contract.ts"
+import { chainOf, type ConversionsArgument } from "./machine/typed/Definition.ts"
+import { accessTo } from "./machine/typed/TypedAccess.ts"
 import * as KnownOptions from "./options/KnownOptions.ts"
 import * as Clients from "./procedures/Client.ts"
-import { type AnyOptions, type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
-import { MachineError } from "./procedures/MachineError.ts"
+import { type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
+import type { MachineError } from "./procedures/MachineError.ts"
 import * as Procedures from "./procedures/Procedures.ts"
 import type { AnyReply, AnyRequest, Procedure, Reply, Request } from "./procedures/Procedures.ts"
 import { RaftClient } from "./RaftClient.ts"
@@ -63,7 +67,9 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
   ) => (handlers: Handlers<S, C, Q, E, UsesTime>) => Implementation<Id, S, C, Q, E>
   /** Holds the schemas of all versions for later ones. Programs don't use it. */
   readonly "~versions": {
+    /** Carries the type of the commands. A definition of Titan 0.5 has its versions here. */
     readonly chain: Previous<Request<C>>
+    readonly options: UntypedOptions
     readonly conversions: object | undefined
   }
 }
@@ -88,7 +94,7 @@ export interface Implementation<Id, S, C extends Procedure, Q extends Procedure,
  */
 export interface Previous<C> {
   readonly name?: string
-  readonly "~versions"?: { readonly chain: Previous<C> }
+  readonly "~versions"?: { readonly chain: Previous<C>; readonly options?: UntypedOptions }
   readonly reducer?: { readonly apply: (state: never, command: C, at: never) => unknown }
 }
 
@@ -116,12 +122,8 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
   readonly isKnown?: (command: Request<NoInfer<C>>) => boolean
 }
 
-type Untyped = StateMachine.Machine<unknown, AnyRequest, AnyReply, AnyRequest, AnyReply>
+type Untyped = Machine<unknown, Procedure, Procedure, unknown>
 type UntypedOptions = Options<number, Procedure, Procedure, unknown, unknown>
-
-/** The signatures of this module have checked the types. */
-const makeUntyped = StateMachine.make as unknown as (options: object) => Untyped
-const upgradeUntyped = StateMachine.upgrade as unknown as <M>(previous: object, next: M, conversions: object) => M
 
 const optionNames: KnownOptions.Names<UntypedOptions> = {
   version: true,
@@ -141,57 +143,70 @@ const problemOf = (name: string, { commands, previous, queries, version = 1 }: U
   return Procedures.problem(commands, queries)
 }
 
-const serving = (procedures: ReadonlyArray<Procedure>, client: Effect.Effect<object, never, unknown>): object => {
-  const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
-  const protocol = RpcGroup.make(...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError]))))
-  // `RpcServer` passes a second argument, which a query would take for its options.
-  const handlers = Effect.map(
-    client,
-    (methods) =>
-      Object.fromEntries(rpcs.map(({ _tag }) => [_tag, (payload: unknown) => Reflect.get(methods, _tag)(payload)]))
-  )
-  return { protocol, layerRpc: protocol.toLayer(handlers) }
-}
+type Shared = Omit<Untyped, "implement" | "layerClient">
 
-const define = (name: string, options: UntypedOptions): object => {
+const conversionsOf = ({ convert, isKnown }: UntypedOptions): object => ({ command: convert, isKnown })
+
+/** Returns the members that need neither the codecs of the log nor a server. */
+const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly convertedAt: number | undefined } => {
   KnownOptions.check(options, optionNames, "a machine")
   const problem = problemOf(name, options)
   if (problem !== undefined) throw new TypeError(`the machine ${JSON.stringify(name)}: ${problem}`)
-  const { commands, convert, event, isKnown, levels, previous, queries, version = 1 } = options
+  const { commands, convert, previous, queries, version = 1 } = options
   const convertedAt: number | undefined = convert === undefined ? Object(previous).convertedAt : version
-  const procedures = [...commands, ...queries]
-  const schemas = {
-    command: Procedures.requests(commands),
-    result: Procedures.replies(commands),
-    query: Procedures.requests(queries),
-    answer: Procedures.replies(queries),
-    event,
-    levels,
-    version
-  }
-  // Clients need the schemas and conversions of all versions, but no state or rules.
-  const own = makeUntyped({ ...schemas, state: Schema.Void })
-  const conversions = previous && { command: convert, isKnown }
-  const chain = previous === undefined
-    ? own
-    : upgradeUntyped(previous["~versions"]?.chain ?? previous, own, { ...conversions, state: () => undefined })
-  const client = Context.Service<unknown, object>(`titan/Machine/${name}/${version}`)
-  const definition: object = {
+  const client: Untyped["client"] = Context.Service(`titan/Machine/${name}/${version}`)
+  return {
     name,
     version,
     client,
-    layerClient: (given: { readonly alone?: boolean } = {}) => {
+    convertedAt,
+    ...Clients.overRpc([...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
+    "~versions": {
+      chain: {},
+      // A program may extend the same lists for its next version.
+      options: { ...options, commands: [...commands], queries: [...queries], levels: [...options.levels ?? []] },
+      conversions: previous && conversionsOf(options)
+    }
+  }
+}
+
+type Schemas = Contracts.Options<AnyRequest, AnyReply, AnyRequest, AnyReply>
+
+const schemasOf = ({ commands, event, levels = [], queries, version = 1 }: UntypedOptions): Schemas => ({
+  command: Procedures.requests(commands),
+  result: Procedures.replies(commands),
+  query: Procedures.requests(queries),
+  answer: Procedures.replies(queries),
+  event,
+  levels,
+  version
+})
+
+const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(options)): Contracts.Versions => {
+  const { previous } = options
+  const own = Contracts.make(schemas) as Contracts.Contract
+  if (previous === undefined) return [own]
+  const before = previous["~versions"]
+  const earlier = before?.options === undefined ? chainOf(before?.chain ?? previous) : versionsOf(before.options)
+  return [...earlier, Contracts.following(Arr.lastNonEmpty(earlier), own, conversionsOf(options))]
+}
+
+const define = (shared: Shared): Untyped => {
+  const { client, name, "~versions": { options } } = shared
+  const { commands, queries } = options
+  const schemas = schemasOf(options)
+  const on = accessTo<AnyRequest, AnyReply, AnyRequest, AnyReply, unknown>(versionsOf(options, schemas))
+  const definition: Untyped = {
+    ...shared,
+    layerClient: (given = {}) => {
       KnownOptions.check(given, { alone: true }, "layerClient")
-      const access = Effect.map(RaftClient, (raft) => chain.on(raft, given.alone === true ? undefined : name))
+      const access = Effect.map(RaftClient, (raft) => on(raft, given.alone === true ? undefined : name))
       return Layer.effect(client, Effect.map(access, (untyped) => Clients.make(commands, queries, untyped)))
     },
-    convertedAt,
-    ...serving([...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
-    implement: (given: AnyOptions) => (handlers: object) => ({
-      ...makeUntyped({ ...schemas, ...rulesOf(procedures, given, handlers) }),
+    implement: (given) => (handlers) => ({
+      ...StateMachine.make({ ...schemas, ...rulesOf([...commands, ...queries], given, handlers) }),
       definition
-    }),
-    "~versions": { chain, conversions }
+    })
   }
   return definition
 }
@@ -241,7 +256,7 @@ export const make: <
   // Keeps the tag that `convert` returns a literal.
   Tag extends string = string
 >(name: Name, options: Options<Version, C, Q, E, Old, Tag>) => Machine<Service<Name, Version>, C, Q, E> =
-  define as never
+  ((name: string, options: UntypedOptions): Untyped => define(sharedOf(name, options))) as never
 
 /**
  * Joins the handlers of two versions, by the rules of `StateMachine.upgrade`. The definition of
@@ -287,7 +302,8 @@ export const upgrade = <S1, C1, R1, Q1, A1, E1, Id, S, C extends Procedure, Q ex
       `the clients of ${definition.name} would fail until the switch; give Machine.make the options version and previous`
     )
   }
-  return { ...upgradeUntyped(previous, next, { ...given, ...conversions }), definition }
+  const all = [{ ...given, ...conversions }] as ConversionsArgument<S1, S, C1, Request<C>, E1, E>
+  return { ...StateMachine.upgrade(previous, next, ...all), definition }
 }
 
 /**

@@ -10,6 +10,7 @@ import * as DeepJson from "../machine/json/DeepJson.ts"
 import { guard } from "../machine/json/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/json/JsonDraft.ts"
 import { asJsonText } from "../machine/state/StateContent.ts"
+import * as Contract from "../machine/typed/Contract.ts"
 import * as Definition from "../machine/typed/Definition.ts"
 import * as TypedGrowth from "../machine/typed/TypedGrowth.ts"
 import { calling } from "../machine/versions/VersionConversion.ts"
@@ -133,7 +134,7 @@ export const problem = (given: object): string | undefined => {
   if (typeof initial !== "object" || initial === null) return "initial must be an object or an array, such as {}"
   try {
     JsonDraft.finish(initial, "initial")
-    return TypedGrowth.problem({ isFullFor, shrinks }) ?? Definition.versionProblem(version)
+    return TypedGrowth.problem({ isFullFor, shrinks }) ?? Contract.versionProblem(version)
   } catch (error) {
     return String(error instanceof JsonDraft.NoJson ? error.message : error)
   }
@@ -190,13 +191,13 @@ interface Origin {
   readonly previous: PlainMachine
   /** The number that the program has stated for the next version. */
   readonly version: number | undefined
-  readonly conversions: Definition.Conversions
+  readonly conversions: Contract.Conversions
 }
 
 /** Refuses results that JSON would change. */
 const inJson = (
-  { command, event, isKnown, state }: Definition.Conversions
-): Definition.Conversions<object, object> => ({
+  { command, event, isKnown, state }: Contract.Conversions
+): Contract.Conversions<object, object> => ({
   isKnown,
   command: command && ((old) => JsonDraft.finish(command(old), "command")),
   event: event && ((old) => JsonDraft.finish(event(old), "event")),
@@ -262,7 +263,7 @@ export const upgrade = <P extends PlainMachine, N extends PlainMachine>(
     const found = problem(machine)
     if (found !== undefined) throw new TypeError(`the ${name} version: ${found}`)
   }
-  const conversions = (given ?? {}) as Definition.Conversions
+  const conversions = (given ?? {}) as Contract.Conversions
   const chain = Definition.joined(reducerOf(previous), reducerOf(next), conversions)
   return {
     ...next,

@@ -1,11 +1,14 @@
 /** Gives typed access to a machine one method for each procedure. */
 import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
+import type * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { anywhere } from "../client/NearbyReads.ts"
 import type { Access, Emitted, EventOptions, Positioned, ReadOptions, Subscriptions } from "../StateMachine.ts"
-import { type MachineError, type Original, wrap } from "./MachineError.ts"
+import { MachineError, type Original, wrap } from "./MachineError.ts"
 import type { AnyReply, AnyRequest, Procedure } from "./Procedures.ts"
 import { withFrames } from "./ShortTraces.ts"
 
@@ -91,3 +94,24 @@ export const make = <C extends Procedure, Q extends Procedure, E>(
     events: (options?: EventOptions) => Stream.mapError(events(options), wrap),
     position: Effect.mapError(position, wrap)
   }) as Client<C, Q, E>
+
+interface OverRpc<R> {
+  readonly protocol: RpcGroup.RpcGroup<Rpc.AddError<Procedure, typeof MachineError>>
+  readonly layerRpc: Layer.Layer<never, never, R>
+}
+
+/** Returns the procedures as a group, with handlers that pass each call to `client`. */
+export const overRpc = <R>(
+  procedures: ReadonlyArray<Procedure>,
+  client: Effect.Effect<object, never, R>
+): OverRpc<R> => {
+  // `Procedure` leaves out the methods of an `Rpc`, which `Procedures.problem` has checked for.
+  const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
+  const group = RpcGroup.make(...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError]))))
+  // `RpcServer` passes a second argument, which a query would take for its options.
+  const handlers = Effect.map(
+    client,
+    (own) => Object.fromEntries(rpcs.map(({ _tag }) => [_tag, (payload: unknown) => Reflect.get(own, _tag)(payload)]))
+  )
+  return { protocol: group as never, layerRpc: group.toLayer(handlers) as Layer.Layer<never, never, R> }
+}

@@ -70,7 +70,7 @@ export interface ImplementOptions<S, C extends Procedure, Q extends Procedure, U
   readonly isFullFor?: (command: Request<C>, state: NoInfer<S>) => boolean
 }
 
-export type AnyOptions = ImplementOptions<unknown, Procedure, Procedure, boolean>
+type AnyOptions<S> = ImplementOptions<S, Procedure, Procedure, boolean>
 
 type Handler = (state: unknown, payload: object, at?: object) => Result.Result<unknown, unknown>
 type Call = (state: unknown, request: AnyRequest, at?: object) => Result.Result<unknown, AnyReply>
@@ -96,7 +96,7 @@ const optionNames = byTag(["state", "initial", "usesTime", "roles", "shrinks", "
 const fields: ReadonlySet<string> = new Set(["state", "result", "events", "timers"])
 
 /** TypeScript allows further fields in a result, so a misspelt timer would never fire. */
-const checkFields = (tag: string, next: { readonly timers?: unknown }, { usesTime }: AnyOptions): void => {
+const checkFields = <S>(tag: string, next: { readonly timers?: unknown }, { usesTime }: AnyOptions<S>): void => {
   for (const name in next) {
     if (!fields.has(name)) {
       throw new TypeError(`the handler ${tag} returns ${name}; use state, result, events and timers`)
@@ -107,16 +107,20 @@ const checkFields = (tag: string, next: { readonly timers?: unknown }, { usesTim
   }
 }
 
-interface Rules
+interface Rules<S>
   extends
-    Reducer<unknown, AnyRequest, AnyReply, AnyRequest, AnyReply>,
+    Reducer<S, AnyRequest, AnyReply, AnyRequest, AnyReply>,
     NeededRoles<AnyRequest, AnyRequest>,
-    Pick<AnyOptions, "isFullFor" | "state" | "usesTime">
+    Pick<AnyOptions<S>, "isFullFor" | "state" | "usesTime">
 {
   readonly shrinks: ((command: AnyRequest) => boolean) | undefined
 }
 
-export const rulesOf = (procedures: ReadonlyArray<Procedure>, options: AnyOptions, handlers: object): Rules => {
+export const rulesOf = <S>(
+  procedures: ReadonlyArray<Procedure>,
+  options: AnyOptions<S>,
+  handlers: object
+): Rules<S> => {
   KnownOptions.check<object>(options, optionNames, "implement")
   const { roles, shrinks, ...others } = options
   // A misspelt name would leave its procedure without protection.
@@ -135,7 +139,7 @@ export const rulesOf = (procedures: ReadonlyArray<Procedure>, options: AnyOption
       const outcome = call(state, command, at)
       if (Result.isFailure(outcome)) return { state, result: outcome.failure }
       const { _tag } = command
-      const next: Applied<unknown, AnyRequest, unknown> = Object(outcome.success)
+      const next: Applied<S, AnyRequest, unknown> = Object(outcome.success)
       if (!("state" in next)) throw new TypeError(`the handler ${_tag} must succeed with { state, result }`)
       checkFields(_tag, next, options)
       return { state: next.state, result: { _tag, value: next.result }, events: next.events, timers: next.timers }

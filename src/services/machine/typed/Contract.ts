@@ -1,0 +1,126 @@
+/** Describes a version of a machine as its clients know it: without the state and the rules. */
+import * as Arr from "effect/Array"
+import type * as Schema from "effect/Schema"
+import * as KnownOptions from "../../options/KnownOptions.ts"
+import * as CommandLevels from "../compatibility/CommandLevels.ts"
+import { rewriter } from "../encoding/ReducerContent.ts"
+import { describe } from "../encoding/SchemaLayout.ts"
+import type { AddedCommands, Codecs } from "../encoding/TypedForms.ts"
+import { codec, overBytes, replyCodec } from "../encoding/ValueCodec.ts"
+import type { VersionSchemas } from "../requests/Layouts.ts"
+
+/**
+ * The functions that carry the values of one version of a state machine into the next. They must
+ * depend only on their argument.
+ *
+ * @category options
+ * @since 0.4.0
+ */
+export interface Conversions<S1 = unknown, S2 = unknown, C1 = unknown, C2 = unknown, E1 = unknown, E2 = unknown> {
+  /** Gets a copy of the state. A generator lets the server do other work at each `yield`. */
+  readonly state?: ((old: S1) => S2 | Generator<void, S2, void>) | undefined
+  /** Converts the commands of waiting timers and of older clients. */
+  readonly command?: ((old: C1) => C2) | undefined
+  /** Converts the events that the servers keep for subscribers. */
+  readonly event?: ((old: E1) => E2) | undefined
+  /**
+   * Returns true for the commands of new clients that the previous version may apply before the
+   * switch. By default its schema decides, and a plain object knows none.
+   */
+  readonly isKnown?: ((command: C2) => boolean) | undefined
+}
+
+export interface Numbered {
+  /**
+   * The number of this version: 1 for the first, and one more for each `upgrade`. State it from
+   * version 2 on, because it must stay when the earlier versions leave the program.
+   */
+  readonly version?: number | undefined
+}
+
+export interface Options<C, R, Q, A> extends AddedCommands<C>, Numbered {
+  readonly command: Schema.Codec<C, unknown>
+  readonly result: Schema.Codec<R, unknown>
+  readonly query: Schema.Codec<Q, unknown>
+  readonly answer: Schema.Codec<A, unknown>
+  readonly event?: Schema.Codec<unknown, unknown> | undefined
+}
+
+export interface Contract<C = unknown, R = unknown, Q = unknown, A = unknown> {
+  readonly version: number
+  readonly schemas: Options<C, R, Q, A>
+  readonly codecs: Codecs<C, R, Q, A>
+  /** Leads from the version before to this one. */
+  readonly conversions?: Conversions
+  /** True if the number follows only from the place in the chain. */
+  readonly isUnnumbered?: boolean
+}
+
+/** Consecutive versions, the oldest first. */
+export type Versions = Arr.NonEmptyReadonlyArray<Contract>
+
+const versionMax = 0xffff
+
+export const versionProblem = (version: unknown = 1): string | undefined =>
+  typeof version === "number" && Number.isInteger(version) && version >= 1 && version <= versionMax
+    ? undefined
+    : `version must be a whole number from 1 to ${versionMax}`
+
+export const make = <C, R, Q, A>(schemas: Options<C, R, Q, A>): Contract<C, R, Q, A> => {
+  const problem = versionProblem(schemas.version)
+  if (problem !== undefined) throw new TypeError(problem)
+  const codecs = {
+    command: CommandLevels.marking(codec(schemas.command), schemas),
+    result: replyCodec(schemas.result),
+    query: codec(schemas.query),
+    answer: replyCodec(schemas.answer)
+  }
+  return { version: schemas.version ?? 1, schemas, codecs }
+}
+
+const levelsOf = ({ schemas }: Contract): number => schemas.levels?.length ?? 0
+
+/** Returns `next` as the version after `previous`, or throws a `TypeError`. */
+export const following = <V extends Contract>(previous: Contract, next: V, conversions: Conversions): V => {
+  KnownOptions.check(conversions, { state: true, command: true, event: true, isKnown: true }, "upgrade")
+  for (const [name, convert] of Object.entries(conversions)) {
+    if (convert === undefined || typeof convert === "function") continue
+    const result = name === "isKnown" ? "true for a command of the previous version" : `the new ${name} for an old one`
+    throw new TypeError(`${name} must be a function that returns ${result}`)
+  }
+  const version = previous.version + 1
+  if (next.version !== 1 && next.version !== version) {
+    throw new TypeError(`version ${next.version} cannot follow version ${previous.version}; the next one is ${version}`)
+  }
+  if (levelsOf(next) < levelsOf(previous)) {
+    throw new TypeError(
+      `version ${version} has fewer levels than version ${previous.version}, but a cluster's level never falls. `
+        + "Keep an entry for each, such as () => false"
+    )
+  }
+  return { ...next, version, conversions, isUnnumbered: next.version !== version }
+}
+
+/** Returns a function that converts an encoded command to the next version, or throws. */
+export const commandConverter = (previous: Contract, next: Contract): (old: Uint8Array) => Uint8Array => {
+  const convert = next.conversions?.command
+  if (convert !== undefined) return overBytes(previous.codecs.command, next.codecs.command, convert)
+  const what = `the upgrade to version ${next.version} has no function command, and the command`
+  return rewriter(describe(previous.schemas.command), describe(next.schemas.command), next.codecs.command, what)
+}
+
+export const versionSchemasOf = (chain: Versions): VersionSchemas => {
+  const steps = Arr.zipWith(chain, chain.slice(1), commandConverter)
+  const oldest = chain[0].version
+  return {
+    all: chain,
+    convert: (bytes, from, to) => {
+      if (from < oldest) throw new Error(`this program lacks version ${from}`)
+      return steps.slice(from - oldest, to - oldest).reduce((old, step) => step(old), bytes)
+    }
+  }
+}
+
+/** Converts one encoded command to a later version, or throws the reason. */
+export const commandFor = (chain: Versions, bytes: Uint8Array, from: number, to: number): Uint8Array =>
+  versionSchemasOf(chain).convert(bytes, from, to)
