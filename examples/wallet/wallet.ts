@@ -1,7 +1,7 @@
 /** The wallet's procedures. Clients import only this file. */
 import { Schema } from "effect"
 import { Rpc } from "effect/rpc"
-import { Machine } from "titan-raft"
+import * as Machine from "titan-raft/Machine"
 
 export const balanceMax = 1_000_000_000_000
 
