@@ -2,16 +2,136 @@
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
-import type { StaleAnswer } from "../../options/Reads.ts"
-import type { Access, LiveProtocol, Stale, StaleAccess, StaleTarget, Target } from "../../StateMachine.ts"
+import type * as Stream from "effect/Stream"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import type { Consistency, StaleAnswer } from "../../options/Reads.ts"
 import { Malformed } from "../encoding/Reply.ts"
 import * as Reply from "../encoding/Reply.ts"
-import type { Codecs } from "../encoding/TypedForms.ts"
+import type { Codecs, Typed } from "../encoding/TypedForms.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
+import type { StateMachine } from "../interface/Machine.ts"
 import * as CheckedTarget from "../requests/CheckedTarget.ts"
 import * as TypedSubscriptions from "../subscriptions/TypedSubscriptions.ts"
 import * as Contract from "./Contract.ts"
 import * as MachineSpans from "./MachineSpans.ts"
+
+/**
+ * Takes commands and queries as bytes: `RaftNode` in this process, `RaftClient` from another one.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Target<ProposeError, ReadError> {
+  readonly propose: (command: Uint8Array) => Effect.Effect<Uint8Array, ProposeError>
+  readonly read: (query: Uint8Array, options?: ReadOptions) => Effect.Effect<Uint8Array, ReadError>
+  readonly subscribe?:
+    | ((request: Uint8Array) => Stream.Stream<Uint8Array, SubscriptionFailed | NoInfer<ReadError>>)
+    | undefined
+}
+
+/**
+ * Options of a read. By default, the leader confirms it by a round of heartbeats.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface ReadOptions {
+  readonly consistency?: Consistency
+}
+
+/**
+ * Answers queries that need not be linearizable.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface StaleTarget<StaleError> {
+  readonly readStale: (query: Uint8Array, options?: StaleOptions) => Effect.Effect<StaleAnswer, StaleError>
+}
+
+/**
+ * The index that the server must have applied before it answers, such as the index of the caller's
+ * last write.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface StaleOptions {
+  readonly minIndex?: LogIndex
+}
+
+/**
+ * Typed access to one state machine through a node or a client.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Access<C, R, Q, A, ProposeError, ReadError> {
+  /** Resolves with the result once the command is committed and applied. */
+  readonly propose: (command: C) => Effect.Effect<R, ProposeError | Malformed>
+  readonly read: (query: Q, options?: ReadOptions) => Effect.Effect<A, ReadError | Malformed>
+}
+
+/**
+ * Typed queries whose answers may be stale.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface StaleAccess<Q, A, StaleError> {
+  readonly readStale: (query: Q, options?: StaleOptions) => Effect.Effect<Stale<A>, StaleError | Malformed>
+}
+
+/**
+ * A typed answer that may be stale.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Stale<A> extends Omit<StaleAnswer, "answer"> {
+  readonly answer: A
+}
+
+/**
+ * The encoding that callers and servers of one state machine share.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Protocol<C, R, Q, A> {
+  /**
+   * Returns typed access to a node or client, with stale reads if the target supports them. A
+   * machine beside the key-value store also needs its name there.
+   */
+  readonly on: {
+    <E1, E2, E3>(
+      target: Target<E1, E2> & StaleTarget<E3>,
+      machine?: string
+    ): Access<C, R, Q, A, E1, E2> & StaleAccess<Q, A, E3>
+    <E1, E2>(target: Target<E1, E2>, machine?: string): Access<C, R, Q, A, E1, E2>
+  }
+  readonly serve: (machine: Typed<C, R, Q, A>) => StateMachine["Service"]
+}
+
+/**
+ * A protocol whose callers can also subscribe, if the servers have a machine of `make`.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface LiveProtocol<C, R, Q, A, E = unknown> extends Protocol<C, R, Q, A> {
+  readonly on: {
+    <E1, E2, E3>(
+      target: Target<E1, E2> & StaleTarget<E3>,
+      machine?: string
+    ): Access<C, R, Q, A, E1, E2> & StaleAccess<Q, A, E3> & TypedSubscriptions.Subscriptions<Q, A, E, E2>
+    <E1, E2>(
+      target: Target<E1, E2>,
+      machine?: string
+    ): Access<C, R, Q, A, E1, E2> & TypedSubscriptions.Subscriptions<Q, A, E, E2>
+  }
+}
 
 const unencodable = (problem: string): Malformed =>
   new Malformed({ message: `not applied: not a value of this state machine: ${problem}`, reason: "Unencodable" })
