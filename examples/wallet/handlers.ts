@@ -6,7 +6,7 @@ import { balanceMax, Frozen, Insufficient, NoAccount, OverLimit, Wallet, WalletV
 const find = <A>(accounts: HashMap.HashMap<string, A>, account: string) =>
   Result.fromOption(HashMap.get(accounts, account), () => new NoAccount({ account }))
 
-export const V1 = WalletV1.implement({
+export const V1 = Machine.fromContract(WalletV1).implement({
   state: Schema.HashMap(Schema.String, Schema.Int),
   initial: HashMap.empty()
 })({
@@ -25,7 +25,7 @@ export const V1 = WalletV1.implement({
   Count: (accounts) => Result.succeed(HashMap.size(accounts))
 })
 
-const V2 = Wallet.implement({
+const V2 = Machine.fromContract(Wallet).implement({
   state: Schema.HashMap(Schema.String, Schema.Struct({ balance: Schema.Int, isFrozen: Schema.Boolean })),
   initial: HashMap.empty(),
   roles: { Freeze: "admin" },

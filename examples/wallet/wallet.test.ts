@@ -28,7 +28,7 @@ it.effect("money is paid out once, through a partition and a crash", () =>
 it.effect("the new client works during the deployment, and can freeze an account after it", () =>
   Effect.gen(function*() {
     const cluster = yield* TestCluster.TestCluster
-    const wallet = yield* Effect.provide(Wallet.client, Wallet.layerClient())
+    const wallet = yield* Effect.provide(Wallet.client, Machine.fromContract(Wallet).layerClient())
     const freeze = wallet.Freeze({ account, isFrozen: true })
     for (const id of cluster.ids) {
       yield* wallet.Deposit({ account, cents: 10 })

@@ -28,11 +28,11 @@ const Withdraw = Rpc.make("Withdraw", {
 const Balance = Rpc.make("Balance", { payload: Account, success: Schema.Int, error: NoAccount })
 const Count = Rpc.make("Count", { success: Schema.Int })
 
-export const WalletV1 = Machine.make("wallet", { commands: [Deposit, Withdraw], queries: [Balance, Count] })
+export const WalletV1 = Machine.contract("wallet", { commands: [Deposit, Withdraw], queries: [Balance, Count] })
 
 const Freeze = Rpc.make("Freeze", { payload: { account, isFrozen: Schema.Boolean }, error: NoAccount })
 
-export const Wallet = Machine.make("wallet", {
+export const Wallet = Machine.contract("wallet", {
   version: 2,
   previous: WalletV1,
   commands: [Deposit, Withdraw.setError(Schema.Union([NoAccount, Insufficient, Frozen])), Freeze],

@@ -75,6 +75,16 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
 }
 
 /**
+ * The part of a definition that a browser needs.
+ *
+ * @category models
+ * @since 0.6.0
+ */
+export interface Contract<Id, C extends Procedure, Q extends Procedure, E = never>
+  extends Omit<Machine<Id, C, Q, E>, "implement" | "layerClient">
+{}
+
+/**
  * A machine with its handlers. It works wherever a result of `StateMachine.make` does.
  *
  * @category models
@@ -87,7 +97,7 @@ export interface Implementation<Id, S, C extends Procedure, Q extends Procedure,
 }
 
 /**
- * An earlier version with the commands `C`: a result of `Machine.make` or of `StateMachine.make`.
+ * An earlier version with the commands `C`: a result of `make`, `contract` or `StateMachine.make`.
  *
  * @category models
  * @since 0.5.0
@@ -143,7 +153,7 @@ const problemOf = (name: string, { commands, previous, queries, version = 1 }: U
   return Procedures.problem(commands, queries)
 }
 
-type Shared = Omit<Untyped, "implement" | "layerClient">
+type Shared = Contract<unknown, Procedure, Procedure, unknown>
 
 const conversionsOf = ({ convert, isKnown }: UntypedOptions): object => ({ command: convert, isKnown })
 
@@ -257,6 +267,55 @@ export const make: <
   Tag extends string = string
 >(name: Name, options: Options<Version, C, Q, E, Old, Tag>) => Machine<Service<Name, Version>, C, Q, E> =
   ((name: string, options: UntypedOptions): Untyped => define(sharedOf(name, options))) as never
+
+/**
+ * Defines a machine like {@link make}, but without `implement` and `layerClient`, so that a
+ * browser's bundle has no code of servers. {@link fromContract} adds both.
+ *
+ * **Example** (The protocol for a browser)
+ *
+ * ```ts
+ * import { Rpc, RpcClient } from "effect/rpc"
+ * import * as Machine from "titan-raft/Machine"
+ *
+ * const Bell = Machine.contract("bell", { commands: [Rpc.make("Ring")], queries: [Rpc.make("Check")] })
+ * const client = RpcClient.make(Bell.protocol)
+ * ```
+ *
+ * @category constructors
+ * @since 0.6.0
+ */
+export const contract: <
+  const Name extends string,
+  C extends Procedure,
+  Q extends Procedure,
+  const Version extends number = 1,
+  E = never,
+  Old = never,
+  // Keeps the tag that `convert` returns a literal.
+  Tag extends string = string
+>(name: Name, options: Options<Version, C, Q, E, Old, Tag>) => Contract<Service<Name, Version>, C, Q, E> =
+  sharedOf as never
+
+/**
+ * Returns the whole definition of a {@link contract}, after a check of its versions and schemas.
+ *
+ * **Example** (A client that talks to the cluster itself)
+ *
+ * ```ts
+ * import { Rpc } from "effect/rpc"
+ * import { Machine } from "titan-raft"
+ *
+ * const Bell = Machine.contract("bell", { commands: [Rpc.make("Ring")], queries: [Rpc.make("Check")] })
+ * const BellClient = Machine.fromContract(Bell).layerClient()
+ * ```
+ *
+ * @category constructors
+ * @since 0.6.0
+ */
+export const fromContract: <Id, C extends Procedure, Q extends Procedure, E>(
+  contract: Contract<Id, C, Q, E>
+) => Machine<Id, C, Q, E> = define as never
 
 /**
  * Joins the handlers of two versions, by the rules of `StateMachine.upgrade`. The definition of

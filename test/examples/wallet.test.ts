@@ -10,7 +10,7 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { spawn } from "node:child_process"
 import { join } from "node:path"
-import { RaftClientHttp } from "titan-raft"
+import { Machine, RaftClientHttp } from "titan-raft"
 import { Wallet } from "../../examples/wallet/wallet.ts"
 import * as LocalCluster from "../processes/LocalCluster.ts"
 import { temporaryDirectory } from "../processes/withCluster.ts"
@@ -54,7 +54,10 @@ it.live("the wallet keeps 100,000 accounts when its leader is killed", () =>
       Effect.retry(polling)
     )
     yield* awaitLeader
-    const remote = Layer.provide(Wallet.layerClient(), RaftClientHttp.layer({ endpoints, deadlineMs: 30_000 }))
+    const remote = Layer.provide(
+      Machine.fromContract(Wallet).layerClient(),
+      RaftClientHttp.layer({ endpoints, deadlineMs: 30_000 })
+    )
     const wallet = yield* Effect.provide(Wallet.client, yield* Layer.build(remote))
     const open = (i: number) => wallet.Deposit({ account: `a${i}`, cents: i })
     yield* Effect.forEach(Arr.range(1, accounts), open, { concurrency: 1000, discard: true })
