@@ -12,7 +12,8 @@ import * as SchemaCompiler from "./SchemaCompiler.ts"
 import * as Times from "./Times.ts"
 import { Box, type Properties } from "./Tree.ts"
 
-const { Unknown } = Schema
+// Destructuring would make bundlers keep all of `Schema`.
+const Unknown = Schema.Unknown
 
 const items = Schema.Array(Unknown).ast
 const properties = Schema.Record(Schema.String, Unknown).ast
