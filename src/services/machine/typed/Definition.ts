@@ -59,5 +59,3 @@ export const joined = (first: object, second: object, conversions: Conversions):
   }
   return [...earlier, next]
 }
-
-export { commandConverter, versionSchemasOf } from "./Contract.ts"

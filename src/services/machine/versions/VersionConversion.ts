@@ -8,7 +8,8 @@ import { type ConversionEncodings, type Encoding, sorted } from "../encoding/Sta
 import { timerBytesMax } from "../Limits.ts"
 import * as StateContent from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
-import { commandConverter, type Definition } from "../typed/Definition.ts"
+import { commandConverter } from "../typed/Contract.ts"
+import type { Definition } from "../typed/Definition.ts"
 import { bytesOf, type Timer } from "../typed/Timers.ts"
 
 /** Turns an exception into the text of a problem. */
