@@ -1,6 +1,6 @@
 /** The option `stateMachine` of servers and test clusters. */
 import * as Layer from "effect/Layer"
-import type { StateMachine } from "../machine/interface/Machine.ts"
+import type { StateMachine } from "../machine/interface/MachineService.ts"
 
 type MachineLayer = Layer.Layer<StateMachine>
 

@@ -1,7 +1,7 @@
 /** Decides about requests of limited tokens to the store and the state machines beside it. */
 import { Forbidden } from "../errors/RaftErrors.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
-import type { StateMachine } from "../machine/interface/Machine.ts"
+import type { StateMachine } from "../machine/interface/MachineService.ts"
 import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import * as Rights from "../machine/interface/Rights.ts"
 

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"
-import type { StateMachine } from "../machine/interface/Machine.ts"
+import type { StateMachine } from "../machine/interface/MachineService.ts"
 import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import type { StateHashing } from "../machine/interface/StateHashing.ts"
 import type { UnfitState } from "../status/UnfitState.ts"

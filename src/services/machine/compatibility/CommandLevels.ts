@@ -16,7 +16,7 @@
 import { ofMachine, type Raised } from "../../../domain/Levels.ts"
 import type { AddedCommands } from "../encoding/TypedForms.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
-import type { StateMachine } from "../interface/Machine.ts"
+import type { StateMachine } from "../interface/MachineService.ts"
 
 const markBytes = 4
 

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { StorageError } from "../../Storage.ts"
 import * as Reply from "../encoding/Reply.ts"
 import type { Format } from "../interface/Extensions.ts"
-import type { StateMachine } from "../interface/Machine.ts"
+import type { StateMachine } from "../interface/MachineService.ts"
 
 /**
  * Names a part of the stored schema that the present one lacks. `StateContent.read` then refuses a

@@ -4,7 +4,7 @@ import * as Layer from "effect/Layer"
 import type * as Stream from "effect/Stream"
 import * as Marks from "../../composition/Marks.ts"
 import * as KnownOptions from "../../options/KnownOptions.ts"
-import { type Service, StateMachine } from "../interface/Machine.ts"
+import { type Service, StateMachine } from "../interface/MachineService.ts"
 import type { Committed } from "../interface/Requests.ts"
 import { completed } from "./InnerMachine.ts"
 

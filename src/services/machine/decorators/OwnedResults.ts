@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { attached, bound } from "../../composition/BoundService.ts"
 import * as Marks from "../../composition/Marks.ts"
 import { copy } from "../../options/Reads.ts"
-import type { StateMachine } from "../interface/Machine.ts"
+import type { StateMachine } from "../interface/MachineService.ts"
 
 /** Returns the same machine, whose results share no memory with anything else. */
 export const owning = (given: StateMachine["Service"]): StateMachine["Service"] => {

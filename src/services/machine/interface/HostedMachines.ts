@@ -1,7 +1,7 @@
 /** Lists the machines of a node. A machine that runs alone is a list of one. */
 import { constFalse, constTrue, identity } from "effect/Function"
 import { ownMachine } from "../../status/OwnMachine.ts"
-import type { Service } from "./Machine.ts"
+import type { Service } from "./MachineService.ts"
 import { userOf } from "./MemoryUse.ts"
 import type { Hosted, HostedMachines } from "./NodeHooks.ts"
 

@@ -8,7 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Marks from "../../composition/Marks.ts"
-import type { StateMachine } from "./Machine.ts"
+import type { StateMachine } from "./MachineService.ts"
 import { CurrentRead, type ReadContext } from "./Requests.ts"
 
 /** Returns an `Exit` if the answer is complete, and otherwise the rest of the work. */

@@ -1,7 +1,7 @@
 /** Decides which role a client's token needs for a request to the state machine. */
 import { type Role, roles } from "../../errors/RaftErrors.ts"
 import { requestIn } from "../encoding/SubscriptionMessages.ts"
-import type { StateMachine } from "./Machine.ts"
+import type { StateMachine } from "./MachineService.ts"
 import type { NodeHooks } from "./NodeHooks.ts"
 import type { RequestKind } from "./Requests.ts"
 

@@ -1,6 +1,6 @@
 /** Lists the machines of a node that have versions. */
 import { hostedBy } from "./HostedMachines.ts"
-import type { Service } from "./Machine.ts"
+import type { Service } from "./MachineService.ts"
 import type { Hosted } from "./NodeHooks.ts"
 import type { UpgradeHooks } from "./UpgradeHooks.ts"
 

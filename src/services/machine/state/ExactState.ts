@@ -27,7 +27,7 @@ import {
   type Work
 } from "./Conversion.ts"
 import { copyOf } from "./Copies.ts"
-import { isCollection, isContainer, typeOf } from "./Declarations.ts"
+import { isCollection, isContainer, typeOf } from "./DeclaredTypes.ts"
 import * as PreciseValues from "./PreciseValues.ts"
 import * as RawValues from "./RawValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"

@@ -4,7 +4,7 @@
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { allParts } from "../encoding/SchemaLayout.ts"
-import { isContainer, typeOf } from "./Declarations.ts"
+import { isContainer, typeOf } from "./DeclaredTypes.ts"
 import { isOwnKey } from "./OwnTrees.ts"
 
 const primitives = new Set<string>(["String", "Number", "Boolean", "BigInt", "Literal", "Null", "Undefined"])

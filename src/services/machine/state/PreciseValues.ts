@@ -32,7 +32,7 @@ import {
   type Work
 } from "./Conversion.ts"
 import { copyOf, isExact } from "./Copies.ts"
-import { typeOf } from "./Declarations.ts"
+import { typeOf } from "./DeclaredTypes.ts"
 import * as RawValues from "./RawValues.ts"
 import { replacing } from "./Replacing.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"

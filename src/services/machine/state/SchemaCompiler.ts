@@ -16,7 +16,7 @@ import {
   type Run,
   Task
 } from "./Conversion.ts"
-import { boxing, builtIn, typeOf } from "./Declarations.ts"
+import { boxing, builtIn, typeOf } from "./DeclaredTypes.ts"
 import * as OwnTrees from "./OwnTrees.ts"
 import { struct } from "./Structs.ts"
 import { Box, jsonType } from "./Tree.ts"

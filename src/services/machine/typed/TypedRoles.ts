@@ -2,7 +2,7 @@
 import type { Role } from "../../errors/RaftErrors.ts"
 import type { Codecs } from "../encoding/TypedForms.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
-import type { StateMachine } from "../interface/Machine.ts"
+import type { StateMachine } from "../interface/MachineService.ts"
 
 /**
  * Declares which requests need a higher role than usual, on servers whose clients have tokens.

@@ -8,7 +8,7 @@ import { mustMove } from "../../../domain/NodeState.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import type { StorageError } from "../../Storage.ts"
 import { StateHashes, stopped } from "../comparisons/StateHashes.ts"
-import type { CopyWork } from "../CopyWork.ts"
+import type { CopyWork } from "../memory/CopyWork.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 import * as Checksums from "./Checksums.ts"
 

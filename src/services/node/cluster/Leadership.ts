@@ -7,7 +7,7 @@ import type { Term } from "../../../domain/Entry.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import { refusing } from "../../machine/compatibility/StartupCheck.ts"
 import type { Leader } from "../../machine/interface/Extensions.ts"
-import type { StateMachine } from "../../machine/interface/Machine.ts"
+import type { StateMachine } from "../../machine/interface/MachineService.ts"
 import type { StorageError } from "../../Storage.ts"
 
 /**

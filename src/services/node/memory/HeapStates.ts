@@ -1,7 +1,7 @@
 /** Lists the states that a node has in its heap, and finds the one that a command changes. */
 import type { NodeState } from "../../../domain/NodeState.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
-import type { Service } from "../../machine/interface/Machine.ts"
+import type { Service } from "../../machine/interface/MachineService.ts"
 import type { MemoryUser } from "../../machine/interface/MemoryUse.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 

@@ -16,7 +16,7 @@ import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import { describe } from "../../machine/encoding/Reply.ts"
 import type { SubscriptionContext } from "../../machine/interface/Extensions.ts"
-import type { StateMachine } from "../../machine/interface/Machine.ts"
+import type { StateMachine } from "../../machine/interface/MachineService.ts"
 import { inSlices } from "../../scheduling/Slices.ts"
 import { CurrentOrigin, Holdings, type Origin } from "../Fairness.ts"
 

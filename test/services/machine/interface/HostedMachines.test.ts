@@ -2,7 +2,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../../../../src/services/machine/encoding/NamedRequests.ts"
 import { hostedBy } from "../../../../src/services/machine/interface/HostedMachines.ts"
-import type { Service } from "../../../../src/services/machine/interface/Machine.ts"
+import type { Service } from "../../../../src/services/machine/interface/MachineService.ts"
 import { combine } from "../../../../src/services/named-machines/Combined.ts"
 
 const unused = Effect.die("unused")

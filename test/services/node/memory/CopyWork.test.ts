@@ -1,10 +1,10 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
-import { describe, isNear } from "../../../src/server/health/LimitAdvice.ts"
-import { CopyWork } from "../../../src/services/node/CopyWork.ts"
-import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
-import { FakeHeap } from "./memory/fakeHeap.ts"
+import { describe, isNear } from "../../../../src/server/health/LimitAdvice.ts"
+import { CopyWork } from "../../../../src/services/node/memory/CopyWork.ts"
+import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
+import { FakeHeap } from "./fakeHeap.ts"
 
 it.effect("work that runs short of memory stops, and is reported until it succeeds", () => {
   const lines: Array<string> = []

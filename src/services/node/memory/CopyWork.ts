@@ -1,7 +1,7 @@
 /** Runs work that copies a state and may give up, and stops it if memory runs short. */
 import * as Effect from "effect/Effect"
-import type { Heap, Usage } from "./memory/Heap.ts"
-import { reserveShare } from "./memory/MemoryPlan.ts"
+import type { Heap, Usage } from "./Heap.ts"
+import { reserveShare } from "./MemoryPlan.ts"
 
 /** V8 ends a process after a few collections in a row that leave more of its heap in use. */
 const heapShareMax = 0.8
