@@ -65,7 +65,7 @@ const run = (title: string): void => {
     for (const server of servers) handle(server, { _tag: "Ticked" })
   }
   const totals = servers.map(({ state, total }) => state === undefined ? "down" : total)
-  console.log(`${title}: ${leader()?.id} leads, and the totals are ${totals.join(", ")}`)
+  process.stdout.write(`${title}: ${leader()?.id} leads, and the totals are ${totals.join(", ")}\n`)
 }
 
 servers.forEach(start)
