@@ -39,7 +39,7 @@ const handle = (server: Server | undefined, event: Step.Event): void => {
       const { entries, hardState } = command.write
       disk.hardState = hardState ?? disk.hardState
       if (entries[0] !== undefined) disk.entries.splice(entries[0].index - 1, Infinity, ...entries)
-      // These messages promise that the write is durable.
+      // These messages promise that the write is durable. Some go to this server itself.
       for (const send of command.then) network.push({ from: id, ...send })
     } else if (command._tag === "Apply") {
       for (const { payload } of Step.entries(state, command)) {

@@ -106,8 +106,10 @@ export type Event =
    * beside the present one.
    */
   | { readonly _tag: "SnapshotReceived"; readonly from: NodeId; readonly term: Term; readonly snapshot: Snapshot }
+  /** Leads to `Refuse` or `Accept`. An accepted entry can still be replaced until its `Apply`. */
   | { readonly _tag: "Propose"; readonly proposals: ReadonlyArray<Proposal> }
   | { readonly _tag: "OpenSession"; readonly requestId: RequestId; readonly owner?: string }
+  /** Requests linearizable reads. Leads to `Refuse` or `ServeRead`. */
   | { readonly _tag: "Read"; readonly requestIds: ReadonlyArray<RequestId>; readonly by: ReadBy }
   /** Requests a configuration change. All of `changes` take effect together. */
   | { readonly _tag: "Reconfigure"; readonly requestId: RequestId; readonly changes: ReadonlyArray<Change> }

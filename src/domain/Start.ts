@@ -37,6 +37,9 @@ const checkLog = (prev: EntryId, { entries, hardState }: Stored): void => {
           + "Pass the log after the snapshot, and let each write replace the log from its first entry on"
       )
     }
+    if ("bytes" in entry.payload && !ArrayBuffer.isView(entry.payload.bytes)) {
+      throw new RangeError(`the bytes of entry ${entry.index} are no Uint8Array. JSON does not keep that type`)
+    }
     last = entry
   }
   if (last.term > hardState.term) {
@@ -95,7 +98,8 @@ export const restart = (options: Options & Stored): NodeState => {
     id,
     settings: made.settings,
     configuration,
-    hardState,
+    // Databases return `null`, which would count as a vote.
+    hardState: { term: hardState.term, votedFor: hardState.votedFor ?? undefined },
     snapshot,
     prev: last,
     entries,

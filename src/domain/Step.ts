@@ -109,12 +109,14 @@ export const nextDeadlineMs = (state: NodeState): number =>
  *
  * **When to use**
  *
- * Use it to observe or change every step of a node, through `RaftNode.Core`.
+ * Use it in your own driver, as `examples/pure-core.ts` does, or to observe or change every step of
+ * a node, through `RaftNode.Core`.
  *
  * **Gotchas**
  *
  * The driver must carry out the commands in order. Messages in the `then` of a `Persist` may leave
- * only after that write and all earlier writes are durable.
+ * only after that write and all earlier writes are durable. Deliver those that a server sends to
+ * itself too, because they count its own vote and its own copy.
  *
  * **Example** (Print every change of role)
  *

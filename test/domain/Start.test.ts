@@ -57,3 +57,12 @@ it("a restart refuses a log with a gap, a repeated entry, or a term that was not
   assert.throws(restart(noop(1), noop(2, 1)), /can't follow entry 1/)
   assert.throws(restart(noop(1, 3)), /Store every hardState/)
 })
+
+it("a restart takes null for no vote, and refuses bytes that went through JSON", () => {
+  const stored = JSON.parse(JSON.stringify({
+    hardState: { term: 2, votedFor: null },
+    entries: [{ ...noop(1), payload: { _tag: "Command", bytes: Uint8Array.of(1) } }]
+  }))
+  assert.isUndefined(Step.restart({ ...options, ...stored, entries: [] }).votedFor)
+  assert.throws(() => Step.restart({ ...options, ...stored }), /entry 1 are no Uint8Array/)
+})
