@@ -28,7 +28,7 @@ import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
 import { permitting } from "./NamedRights.ts"
-import { earlyWorkOf, hashingOf, unfitStatesOf } from "./NamedWork.ts"
+import { earlyWorkOf, hashingOf } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine> & { readonly wordsFor: WordsFor }
@@ -306,7 +306,6 @@ const hooksOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): Nod
   hasFixedRules: all.every(({ nodeHooks }) => nodeHooks?.hasFixedRules === true),
   disk: diskUseOf(store, parts, all),
   hosted: hosting(store, parts),
-  unfitStates: () => unfitStatesOf(parts),
   permit: permitting(store, parts)
 })
 

@@ -1,11 +1,10 @@
-/** Combines the early work, the hashes and the unfit states of the machines beside the store. */
+/** Combines the early work and the hashes of the machines beside the store. */
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"
 import type { StateMachine } from "../machine/interface/MachineService.ts"
 import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import type { StateHashing } from "../machine/interface/StateHashing.ts"
-import type { UnfitState } from "../status/UnfitState.ts"
 import * as NamedContent from "./NamedContent.ts"
 import type { NamedMachine } from "./NamedMachine.ts"
 
@@ -75,12 +74,3 @@ export const hashingOf = (
     )
   return stateHashing === undefined ? {} : { stateHashing: { ...stateHashing, others } }
 }
-
-export const unfitStatesOf = (parts: ReadonlyMap<string, NamedMachine>): ReadonlyArray<UnfitState> =>
-  [...parts].flatMap(([name, { machine }]) =>
-    (machine.nodeHooks?.unfitStates?.() ?? []).map(({ isStorable, problem }) => ({
-      machine: name,
-      problem,
-      isStorable
-    }))
-  )

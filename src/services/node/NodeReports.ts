@@ -19,6 +19,11 @@ const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks
   return others.length === 0 ? {} : { diskMarks: [own, ...others].map((id) => id.slice(-12)) }
 }
 
+const unfitStatesOf = (machine: NodeParts["machine"]): Status["unfitStates"] =>
+  machine.nodeHooks?.hosted?.all.flatMap(({ machine: { nodeHooks }, name }) =>
+    (nodeHooks?.unfitStates?.() ?? []).map((state) => Object.assign({ machine: name }, state))
+  ) ?? machine.nodeHooks?.unfitStates?.()
+
 const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Status => {
   const { machine } = node
   const state = node.state()
@@ -36,7 +41,7 @@ const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Stat
     isStopped: node.isStopped(),
     machines: machine.machines?.statuses?.(),
     ownMachines: hostedBy(machine).all.flatMap(({ report }) => report(state) ?? []),
-    unfitStates: machine.nodeHooks?.unfitStates?.(),
+    unfitStates: unfitStatesOf(machine),
     limits: NodeLimits.of(state, node.options, node)
   }
   for (const part of node.partList) Object.assign(status, part.report?.(state, nowMs))
