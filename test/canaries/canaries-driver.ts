@@ -68,8 +68,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "D3",
     bug: "a node's messages to itself are sent to the network",
     file: "src/services/node/loops/Interpreter.ts",
-    find: "if (command.to !== parts.id) return send(parts, command)\n",
-    replace: "if (command.to !== undefined) return send(parts, command)\n",
+    find: "if (command.to !== parts.id) return parts.transport.sendNow(command.to, command.message)\n",
+    replace: "if (command.to !== undefined) return parts.transport.sendNow(command.to, command.message)\n",
     caughtBy: "simulation",
     property: /^Liveness/
   },

@@ -15,7 +15,7 @@ import * as Reply from "../machine/encoding/Reply.ts"
 import type { DiskUse } from "../machine/interface/DiskUse.ts"
 import type { Inspection, Leader, Levels, NamedMachines } from "../machine/interface/Extensions.ts"
 import { alone } from "../machine/interface/HostedMachines.ts"
-import { plainWords, type Words, type WordsFor } from "../machine/interface/MachineNames.ts"
+import { plainWords, type WordsFor } from "../machine/interface/MachineNames.ts"
 import type { StateMachine } from "../machine/interface/MachineService.ts"
 import type { Hosted, HostedMachines, NodeHooks } from "../machine/interface/NodeHooks.ts"
 import * as PromptQueries from "../machine/interface/PromptQueries.ts"
@@ -202,7 +202,8 @@ const describe = (parts: Parts): NamedMachines => ({
     [...parts].flatMap(([name, { machine }]) => machine.status ? Object.assign({ name }, machine.status()) : [])
 })
 
-const noMachine = ({ builtIn, kind, name }: Words): string => {
+const noMachine = ({ wordsFor }: Parts, request: Uint8Array): string => {
+  const { builtIn, kind, name } = wordsFor(NamedRequests.nameIn(request))
   const problem = `this server has no ${kind} ${JSON.stringify(name)}`
   return builtIn === undefined ? problem : `${problem}. Check the name, or start every server with ${builtIn.setting}`
 }
@@ -222,16 +223,18 @@ const limitsOf = (store: Machine, parts: Parts): ReadonlyArray<Limit> => [
   ...[...parts.values()].flatMap(({ machine, name }) => (machine.limits?.() ?? []).map((limit) => named(limit, name)))
 ]
 
-/** Returns the command of the store within a command of another machine. */
+/** Returns what the store gets of a command: all of it, or a part of another machine's command. */
 const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefined =>
-  NamedRequests.find(parts, command)?.machine.storeCommandOf?.(NamedRequests.requestIn(command))
+  NamedRequests.isNamed(command)
+    ? NamedRequests.find(parts, command)?.machine.storeCommandOf?.(NamedRequests.requestIn(command))
+    : command
 
 /** Returns the levels of the store, which also tell the other machines when the level rises. */
 const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   ...levels,
   neededFor: (command) => {
     const part = storeCommandIn(parts, command)
-    return Math.max(levels.neededFor(command), part === undefined ? 0 : levels.neededFor(part))
+    return Math.max(levels.neededFor(command), part === undefined || part === command ? 0 : levels.neededFor(part))
   },
   onLevel: (level, index) => {
     levels.onLevel?.(level, index)
@@ -241,18 +244,6 @@ const tellingAll = (levels: Levels, parts: Parts): Levels => ({
     }
   }
 })
-
-/** Returns a function that asks the machine to which a request belongs. */
-const router = (store: Machine, parts: Parts) =>
-<A>(
-  bytes: Uint8Array,
-  ask: (machine: Machine, request: Uint8Array) => A,
-  otherwise: (name: string) => A
-): A => {
-  if (!NamedRequests.isNamed(bytes)) return ask(store, bytes)
-  const part = NamedRequests.find(parts, bytes)
-  return part === undefined ? otherwise(NamedRequests.nameIn(bytes)) : ask(part.machine, NamedRequests.requestIn(bytes))
-}
 
 /** Returns the members for machines with files of their own. */
 const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnapshotFailed" | "halted"> => ({
@@ -269,7 +260,7 @@ const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnaps
 const reserving = (reserve: NodeHooks["reserveRoom"], parts: Parts): NodeHooks =>
   reserve === undefined ? {} : {
     reserveRoom: (command) => {
-      const ofStore = NamedRequests.isNamed(command) ? storeCommandIn(parts, command) : command
+      const ofStore = storeCommandIn(parts, command)
       return ofStore === undefined ? undefined : reserve(ofStore)
     }
   }
@@ -278,13 +269,18 @@ const reserving = (reserve: NodeHooks["reserveRoom"], parts: Parts): NodeHooks =
 const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): DiskUse => ({
   users: all.flatMap(({ nodeHooks }) => nodeHooks?.disk?.users ?? []),
   demandOf: (command) => {
-    const ofStore = NamedRequests.isNamed(command) ? storeCommandIn(parts, command) : command
+    const ofStore = storeCommandIn(parts, command)
     return (ofStore && store.nodeHooks?.disk?.demandOf(ofStore)) ?? "None"
   }
 })
 
+const requestIn = (bytes: Uint8Array): Uint8Array =>
+  NamedRequests.isNamed(bytes) ? NamedRequests.requestIn(bytes) : bytes
+
 /** A command needs room in its machine, and in the store if it changes that too. */
-const limitedBy = (store: Machine) => (machine: Machine, request: Uint8Array): boolean => {
+const isFullFor = (store: Machine, machine: Machine | undefined, command: Uint8Array): boolean => {
+  if (machine === undefined) return false
+  const request = requestIn(command)
   const part = machine.storeCommandOf?.(request)
   return machine.isFullFor?.(request) === true || (part !== undefined && store.isFullFor?.(part) === true)
 }
@@ -295,7 +291,7 @@ const hosting = (machine: Machine, parts: Parts): HostedMachines => {
     all: [store, ...parts.values()],
     store,
     find: (bytes) => NamedRequests.isNamed(bytes) ? NamedRequests.find(parts, bytes) : store,
-    requestIn: (bytes) => NamedRequests.isNamed(bytes) ? NamedRequests.requestIn(bytes) : bytes
+    requestIn
   }
 }
 
@@ -320,8 +316,8 @@ export const combine = (
   const byName = new Map(sorted.map(([name, machine]) => [name, new NamedMachine(name, machine)]))
   const all = [store, ...[...byName.values()].map(({ machine }) => machine)]
   const parts: Parts = Object.assign(byName, { wordsFor })
-  const route = router(store, parts)
-  const isFullFor = limitedBy(store)
+  const machineFor = (bytes: Uint8Array): Machine | undefined =>
+    NamedRequests.isNamed(bytes) ? NamedRequests.find(parts, bytes)?.machine : store
   return {
     ...store,
     apply: Eager.lazy((commands: ReadonlyArray<Committed>) =>
@@ -329,13 +325,11 @@ export const combine = (
         ? applyMixed(store, parts, commands)
         : Eager.of(store, "apply")(commands)
     ),
-    query: PromptQueries.make((query, read) =>
-      route(
-        query,
-        (machine, request) => PromptQueries.of(machine)(request, read),
-        (name) => Effect.succeed(Reply.tooNew({ message: noMachine(wordsFor(name)), servers: [] }))
-      )
-    ),
+    query: PromptQueries.make((query, read) => {
+      const machine = machineFor(query)
+      if (machine === undefined) return Effect.succeed(Reply.tooNew({ message: noMachine(parts, query), servers: [] }))
+      return PromptQueries.of(machine)(requestIn(query), read)
+    }),
     snapshot: snapshotOf(store, parts),
     restore: (content) => restore(store, parts, content),
     renumber: (renumbering) =>
@@ -343,14 +337,12 @@ export const combine = (
         store.renumber?.(renumbering) ?? Effect.void,
         Effect.forEach(parts.values(), (part) => part.renumber(renumbering), { discard: true })
       ),
-    subscribe: (request, context) =>
-      route(
-        request,
-        (machine, request) =>
-          machine.subscribe?.(request, { ...context, query: machine.query }) ??
-            refuse("this state machine has no subscriptions"),
-        (name) => refuse(noMachine(wordsFor(name)))
-      ),
+    subscribe: (request, context) => {
+      const machine = machineFor(request)
+      if (machine === undefined) return refuse(noMachine(parts, request))
+      return machine.subscribe?.(requestIn(request), { ...context, query: machine.query })
+        ?? refuse("this state machine has no subscriptions")
+    },
     whileLeading: (leader) =>
       Effect.all(
         [
@@ -359,14 +351,16 @@ export const combine = (
         ],
         { concurrency: "unbounded", discard: true }
       ).pipe(Effect.andThen(Effect.never)),
-    isFullFor: (command) => route(command, isFullFor, () => false),
+    isFullFor: (command) => isFullFor(store, machineFor(command), command),
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     ...filesOf(all),
     ...hashingOf(store, parts),
     nodeHooks: hooksOf(store, parts, all),
     limits: () => limitsOf(store, parts),
-    roleFor: (kind: RequestKind, bytes) =>
-      route(bytes, (machine, request) => namedRole(machine, kind, request), () => undefined),
+    roleFor: (kind: RequestKind, bytes) => {
+      const machine = machineFor(bytes)
+      return machine && namedRole(machine, kind, requestIn(bytes))
+    },
     audit: (report, _, cluster) => {
       for (const machine of all) machine.audit?.(report, undefined, cluster)
     },

@@ -62,11 +62,9 @@ const storedFor = (
     if (NamedRequests.isOpening(entry.command)) {
       const opening = NamedRequests.decodeOpening(entry.command)
       if (opening.name === name) writers = writersOf(opening.command, opening.version)
-    } else if (writers !== undefined && NamedRequests.isNamed(entry.command)) {
-      const asked = NamedRequests.decode(entry.command)
-      if (asked.name === name && !VersionEntries.isMarked(asked.request)) {
-        waiting.push({ ...entry, command: asked.request })
-      }
+    } else if (writers !== undefined) {
+      const command = NamedRequests.requestFor(name, entry.command)
+      if (command !== undefined && !VersionEntries.isMarked(command)) waiting.push({ ...entry, command })
     }
     if (writers === undefined || writers.length === 0) continue
     for (const committed of waiting.splice(0)) stored.push({ committed, writers })

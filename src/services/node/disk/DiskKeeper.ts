@@ -5,18 +5,16 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import type { NodeId } from "../../../domain/NodeId.ts"
 import type { Budget, DiskAccess, DiskUse, DiskUser, Footprint } from "../../machine/interface/DiskUse.ts"
 import type { PageStorage } from "../../snapshot-content/SharedPages.ts"
 import type { Space } from "../../Storage.ts"
+import type { NodeBase } from "../NodePart.ts"
 import * as DiskPlan from "./DiskPlan.ts"
 import * as DiskStep from "./DiskStep.ts"
 
-export interface Parts {
-  readonly id: NodeId
+export interface Parts extends Pick<NodeBase, "id" | "now"> {
   readonly space: Effect.Effect<Space | undefined>
   readonly use: DiskUse | undefined
-  readonly now: () => number
   readonly lastApplied: () => number
   /** The size of the latest snapshot. */
   readonly latestBytes: () => number

@@ -1,32 +1,21 @@
 /** Executes the commands of the core. Both functions are eager (`Eager.ts`). */
 import * as Effect from "effect/Effect"
-import { type Command, emptyWrite, type Send } from "../../../domain/Command.ts"
+import { type Command, emptyWrite } from "../../../domain/Command.ts"
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { Event } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { NodeTransport } from "../../adapters/NodeTransport.ts"
 import type { LeaderlessClock } from "../../status/LeaderlessClock.ts"
 import { forgottenEntriesText } from "../../text/ForgottenEntries.ts"
-import type { Applier } from "../apply/Applier.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { Compactor } from "../snapshots/Compactor.ts"
 import type { SnapshotSender } from "../snapshots/SnapshotSender.ts"
-import type { PendingRequests } from "../waiting/PendingRequests.ts"
 import type { Persister, Released } from "./Persister.ts"
 
-export interface Parts {
-  readonly id: NodeId
-  readonly transport: NodeTransport
-  readonly requests: PendingRequests
-  readonly applier: Applier
+export interface Parts extends Pick<NodeBase, "applier" | "id" | "offer" | "requests" | "transport"> {
   readonly compactor: Compactor
   readonly sender: SnapshotSender
   readonly leaderless: LeaderlessClock
-  readonly offer: (event: Event) => void
 }
-
-const send = ({ transport }: Pick<Parts, "transport">, { message, to }: Send): Effect.Effect<void> =>
-  transport.sendNow(to, message)
 
 /**
  * Executes a command that waited for a durable write. Messages that the node sends to itself return
@@ -36,7 +25,7 @@ export const release =
   (parts: Pick<Parts, "id" | "transport" | "applier" | "offer">) => (command: Released): Effect.Effect<void> => {
     switch (command._tag) {
       case "Send":
-        if (command.to !== parts.id) return send(parts, command)
+        if (command.to !== parts.id) return parts.transport.sendNow(command.to, command.message)
         parts.offer({ _tag: "Received", from: parts.id, message: command.message })
         return Effect.void
       case "Apply":
@@ -53,7 +42,7 @@ export const interpreter = (parts: Parts, persister: Persister) => (command: Com
     case "Persist":
       return persister.submit(command.write, command.then)
     case "Send":
-      return send(parts, command)
+      return parts.transport.sendNow(command.to, command.message)
     case "Apply":
     case "Restore":
       return persister.submit(emptyWrite, [command])

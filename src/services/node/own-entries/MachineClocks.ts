@@ -6,11 +6,11 @@ import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
-import type { Service } from "../../machine/interface/MachineService.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import * as Timer from "../../time/Timer.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
 /** The shortest time between two entries for timers, which limits the cost of one that loops. */
@@ -31,12 +31,8 @@ const sleepMsMax = 86_400_000
  */
 const rateWhileAhead = 0.95
 
-interface Parts {
-  readonly machine: Service
+interface Parts extends Pick<NodeBase, "clock" | "machine" | "now"> {
   readonly levels: FeatureLevels
-  readonly clock: Clock.Clock
-  /** Monotonic milliseconds. */
-  readonly now: () => number
   /** Returns false while timers must wait for memory, or for a switch of versions. */
   readonly admit: (entry: Uint8Array, due: () => ReadonlyArray<Uint8Array>) => boolean
 }

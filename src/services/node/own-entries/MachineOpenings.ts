@@ -10,16 +10,13 @@ import { levelIn } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { NamedMachines } from "../../machine/interface/Extensions.ts"
 import { plainWords } from "../../machine/interface/MachineNames.ts"
-import type { StateMachine } from "../../machine/interface/MachineService.ts"
 import { listToUpgrade } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
-import type { Announcing } from "../cluster/LevelExchange.ts"
 import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
-interface Parts {
-  readonly machine: StateMachine["Service"]
-  readonly transport: Announcing
+interface Parts extends Pick<NodeBase, "machine" | "transport"> {
   readonly hold: UpgradeHold
 }
 

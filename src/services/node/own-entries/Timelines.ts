@@ -7,7 +7,6 @@
  * Subscriptions wait for as long as a member is missing.
  * Once the level is high enough, the log gets no command of a client before the timeline begins.
  */
-import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as Stream from "effect/Stream"
@@ -17,9 +16,9 @@ import * as Levels from "../../../domain/Levels.ts"
 import { isLeader, knownLeader, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
-import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import type { NodeBase } from "../NodePart.ts"
 import { type Parts as WaitingParts, StateWaiters } from "../waiting/StateWaiters.ts"
 import { type OwnEntry, retryMs, type Source } from "./OwnEntries.ts"
 
@@ -39,15 +38,10 @@ export const newId: Effect.Effect<string> = Effect.map(
   (halves) => halves.map((half) => half.toString(16).padStart(8, "0")).join("")
 )
 
-export interface Parts extends WaitingParts {
-  readonly machine: StateMachine["Service"]
-  readonly clusterId: string
+export interface Parts extends WaitingParts, Pick<NodeBase, "clock" | "clusterId" | "machine" | "now"> {
   /** The id of a timeline that this server begins. */
   readonly id: string
   readonly levels: FeatureLevels
-  /** Monotonic milliseconds. */
-  readonly now: () => number
-  readonly clock: Clock.Clock
 }
 
 const knowsLeader = (state: NodeState): boolean => isLeader(state) || knownLeader(state) !== undefined

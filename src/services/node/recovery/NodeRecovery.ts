@@ -14,20 +14,16 @@ import * as Applier from "../apply/Applier.ts"
 import * as FeatureLevels from "../cluster/FeatureLevels.ts"
 import * as NewServer from "../cluster/NewServer.ts"
 import type { OwnVerdict } from "../comparisons/OwnVerdict.ts"
-import type * as NodeOptions from "../NodeOptions.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
 import * as CheckedReplay from "./CheckedReplay.ts"
 import * as HeldWrites from "./HeldWrites.ts"
 import { newNumbering } from "./NewNumbering.ts"
 import * as Replay from "./Replay.ts"
 
-interface Parts {
-  readonly options: NodeOptions.Checked
-  readonly storage: Storage["Service"]
+interface Parts extends Pick<NodeBase, "applyMonitor" | "now" | "options" | "storage"> {
   readonly machine: StateMachine["Service"]
-  readonly applyMonitor: ApplyMonitor
   readonly verdict: OwnVerdict
-  readonly now: () => number
 }
 
 export interface Recovered {

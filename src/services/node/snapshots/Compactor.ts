@@ -13,7 +13,6 @@ import * as Bootstrap from "../../../domain/Bootstrap.ts"
 import type { Command } from "../../../domain/Command.ts"
 import * as Compaction from "../../../domain/Compaction.ts"
 import type { EntryId } from "../../../domain/Entry.ts"
-import type { Event } from "../../../domain/Event.ts"
 import * as Log from "../../../domain/Log.ts"
 import { configurationAt, isRecovering, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import type { Snapshot } from "../../../domain/Snapshot.ts"
@@ -25,6 +24,7 @@ import * as Histogram from "../../observation/Histogram.ts"
 import type { Counts } from "../../observation/Measures.ts"
 import type { Storage, StorageError } from "../../Storage.ts"
 import type { Applier } from "../apply/Applier.ts"
+import type { NodeBase } from "../NodePart.ts"
 
 type Waiting = Deferred.Deferred<Snapshot, SnapshotFailed>
 
@@ -78,11 +78,9 @@ export interface Compactor {
   readonly run: Effect.Effect<never, StorageError>
 }
 
-interface Parts {
+interface Parts extends Pick<NodeBase, "offer" | "state"> {
   readonly storage: Storage["Service"]
   readonly applier: Pick<Applier, "capture" | "lastApplied" | "onSnapshotFailed" | "renumber">
-  readonly state: () => NodeState
-  readonly offer: (event: Event) => void
   readonly counts: Counts
   /** Called when the state is copied. Its result gets the size of the snapshot. */
   readonly onCapture?: () => (sizeBytes: number) => void

@@ -7,10 +7,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Log from "../../../domain/Log.ts"
 import { hasDiverged, mustMove, type NodeState } from "../../../domain/NodeState.ts"
-import type { StateMachine } from "../../StateMachine.ts"
-import type { Storage } from "../../Storage.ts"
-import type { Applier } from "../apply/Applier.ts"
 import type { ChecksumKeeper } from "../checksums/ChecksumKeeper.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { Compactor } from "./Compactor.ts"
 
 /** False where closing the scope of a node stands for a crash. */
@@ -32,13 +30,9 @@ export const compactsAtStart = ({ log, settings, snapshot }: NodeState, isLogCop
   snapshot.last.index > log.prev.index
   && (!isLogCopied || 2 * Log.length(log) >= settings.logEntriesMax || 2 * log.bytes >= settings.logBytesMax)
 
-interface Parts {
-  readonly machine: StateMachine["Service"]
-  readonly storage: Storage["Service"]
-  readonly applier: Pick<Applier, "finish">
+interface Parts extends Pick<NodeBase, "applier" | "machine" | "state" | "storage"> {
   readonly compactor: Pick<Compactor, "take">
   readonly checksums: Pick<ChecksumKeeper, "note"> | undefined
-  readonly state: () => NodeState
 }
 
 const warning = Effect.logWarning("stops without a snapshot, so the next start applies the latest commands again")

@@ -11,17 +11,17 @@ import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
 import type { Term } from "../../../domain/Entry.ts"
-import type { Event } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { needsSnapshot, type NodeState } from "../../../domain/NodeState.ts"
+import { needsSnapshot } from "../../../domain/NodeState.ts"
 import { isBelievable } from "../../../domain/Step.ts"
-import type { Incoming, NodeStorage } from "../../adapters/NodeStorage.ts"
+import type { Incoming } from "../../adapters/NodeStorage.ts"
 import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
 import type { Counts } from "../../observation/Measures.ts"
 import type { Receiving } from "../../status/NodeStatus.ts"
 import type { StorageError } from "../../Storage.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import type { InstallSnapshot, InstallSnapshotResult } from "../../Transport.ts"
+import type { NodeBase } from "../NodePart.ts"
 import * as PageQuestions from "./PageQuestions.ts"
 
 export interface SnapshotReceiver {
@@ -31,11 +31,8 @@ export interface SnapshotReceiver {
   readonly run: Effect.Effect<never, StorageError>
 }
 
-interface Parts {
-  readonly storage: NodeStorage
+interface Parts extends Pick<NodeBase, "offer" | "state" | "storage"> {
   readonly transport: NodeTransport
-  readonly state: () => NodeState
-  readonly offer: (event: Event) => void
   readonly counts: Counts
   /** See `DiskKeeper.makeRoomFor`. */
   readonly makeRoomFor?: (sizeBytes: number, until: Effect.Effect<void>) => Effect.Effect<void>

@@ -14,19 +14,19 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { isSnapshotWanted } from "../../../domain/Compaction.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { Event } from "../../../domain/Event.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { hasDiverged, type NodeState } from "../../../domain/NodeState.ts"
 import type { Settings } from "../../../domain/Settings.ts"
 import type { Snapshot } from "../../../domain/Snapshot.ts"
-import type { NodeStorage, Outgoing } from "../../adapters/NodeStorage.ts"
+import type { Outgoing } from "../../adapters/NodeStorage.ts"
 import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
 import type { Counts } from "../../observation/Measures.ts"
 import type { Sending } from "../../status/NodeStatus.ts"
 import type { SnapshotReader, StorageError } from "../../Storage.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import type { InstallSnapshotResponse, InstallSnapshotResult } from "../../Transport.ts"
+import type { NodeBase } from "../NodePart.ts"
 import * as PageQuestions from "./PageQuestions.ts"
 import { silentTimeouts } from "./SnapshotReceiver.ts"
 import { SnapshotWindow } from "./SnapshotWindow.ts"
@@ -43,11 +43,8 @@ export interface SnapshotSender {
   readonly run: Effect.Effect<never, StorageError>
 }
 
-interface Parts {
-  readonly storage: NodeStorage
+interface Parts extends Pick<NodeBase, "offer" | "state" | "storage"> {
   readonly transport: NodeTransport
-  readonly state: () => NodeState
-  readonly offer: (event: Event) => void
   /** Writes the snapshot again, because its file is damaged. */
   readonly renew: Effect.Effect<unknown>
   readonly counts: Counts

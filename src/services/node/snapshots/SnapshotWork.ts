@@ -45,9 +45,8 @@ const trimLog = Effect.fnUntraced(function*(
 
 export const make = Effect.fnUntraced(
   function*(base: NodeBase): Effect.fn.Return<SnapshotWork, never, Scope.Scope> {
-    const { applier, hasRoom, machine, now, offer, requests, state, storage, transport } = base
+    const { applier, hasRoom, machine, now, requests, state, storage } = base
     const use = machine.nodeHooks?.disk
-    const shared = { offer, state, storage, transport }
     const { counts } = requests
     const { checkSnapshot, identity: { nodeId }, pages, space } = storage
     const disk: DiskKeeper = new DiskKeeper({
@@ -59,17 +58,16 @@ export const make = Effect.fnUntraced(
       latestBytes: () => state().snapshot.sizeBytes,
       pages,
       waitingBytes: () => requests.bytes,
-      trimLog: (tailBytesMax) => trimLog(compactor, shared, tailBytesMax)
+      trimLog: (tailBytesMax) => trimLog(compactor, base, tailBytesMax)
     })
     const compactor: Compactor.Compactor = yield* Compactor.make({
-      ...shared,
-      applier,
+      ...base,
       counts,
       onCapture: disk.onCapture,
       users: use?.users ?? []
     })
-    const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
-    const receiver = yield* SnapshotReceiver.make({ ...shared, counts, makeRoomFor: disk.makeRoomFor })
+    const sender = yield* SnapshotSender.make({ ...base, counts, renew: Effect.ignore(compactor.renew) })
+    const receiver = yield* SnapshotReceiver.make({ ...base, counts, makeRoomFor: disk.makeRoomFor })
     const failedCommands = FailedCommands.make(compactor, () => state().snapshot.last.index)
     const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
     if (space !== undefined) loops.push(disk.run)
