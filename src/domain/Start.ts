@@ -22,7 +22,7 @@ interface Stored {
   readonly hardState: HardState
   /** The log after the snapshot, or all of it. */
   readonly entries: ReadonlyArray<Entry>
-  /** The snapshot that the state machine has restored. */
+  /** The snapshot that the state machine has restored, with its `level` if it had one. */
   readonly snapshot?: Snapshot | undefined
   /** The log time of the snapshot, which only sessions need. Default: 0. */
   readonly logTimeMs?: number | undefined

@@ -58,16 +58,5 @@ export const secondsBounds: ReadonlyArray<number> = [
 /** Bounds in seconds, for operations that may take minutes. */
 export const longSecondsBounds: ReadonlyArray<number> = [0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 1800]
 
-/** Bounds in bytes, from one small command to the largest write. */
-export const bytesBounds: ReadonlyArray<number> = [
-  256,
-  1 << 10,
-  4 << 10,
-  16 << 10,
-  64 << 10,
-  256 << 10,
-  1 << 20,
-  4 << 20,
-  16 << 20,
-  64 << 20
-]
+/** Bounds in bytes, from one small command (256) to the largest write (64 MiB). */
+export const bytesBounds: ReadonlyArray<number> = Array.from({ length: 10 }, (_, i) => 256 * 4 ** i)

@@ -14,10 +14,8 @@ export const makeLogGate = (): (key: string, text: string, nowMs: number) => boo
     if (before !== undefined && before.text === text && nowMs - before.atMs < repeatAfterMs) return false
     last.delete(key)
     last.set(key, { text, atMs: nowMs })
-    for (const oldest of last.keys()) {
-      if (last.size <= gateKeysMax) break
-      last.delete(oldest)
-    }
+    const [oldest = key] = last.keys()
+    if (last.size > gateKeysMax) last.delete(oldest)
     return true
   }
 }

@@ -8,6 +8,7 @@
 import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import { constVoid } from "effect/Function"
 import * as Random from "effect/Random"
 import type * as Scope from "effect/Scope"
 
@@ -58,8 +59,6 @@ export interface TestHooks {
   readonly leading: (suspend: SuspendLease) => () => void
 }
 
-const nothing = (): void => {}
-
 let serial = 0
 
 export const none: TestHooks = {
@@ -68,9 +67,9 @@ export const none: TestHooks = {
   serial: () => serial++,
   pause: (ms) => Effect.sleep(ms),
   pausePolling: (ms) => Effect.sleep(ms),
-  setRenewed: nothing,
+  setRenewed: constVoid,
   suspendedMs: () => 0,
-  leading: () => nothing
+  leading: () => constVoid
 }
 
 export const Current = Context.Reference<TestHooks>("titan/TestHooks", { defaultValue: () => none })

@@ -10,7 +10,7 @@ import * as CommandLevels from "../../services/machine/compatibility/CommandLeve
 import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
 import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
 import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
-import { commandFor } from "../../services/machine/typed/Contract.ts"
+import { versionSchemasOf } from "../../services/machine/typed/Contract.ts"
 import type { Chain, Definition } from "../../services/machine/typed/Definition.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import type { Committed } from "../../services/StateMachine.ts"
@@ -115,7 +115,9 @@ class Fold {
     if (entry !== undefined) return { state: this.#switched(before, entry), result: undefined }
     const { declared, version } = before.definition
     const { version: from = version } = command
-    const bytes = from === version ? command.bytes : commandFor(this.#programs.next, command.bytes, from, version)
+    const bytes = from === version
+      ? command.bytes
+      : versionSchemasOf(this.#programs.next).convert(command.bytes, from, version)
     // After a declared command, the previous program never runs again.
     const isNew = CommandLevels.read(bytes).level > (declared().levels?.supported ?? 0)
     const held = isNew ? this.#inNextProgram(before) : before

@@ -2,6 +2,7 @@
  * Remembers the states that a function has returned on the servers of one test cluster. This finds
  * impure functions whatever they read, such as a variable of their module or `node:crypto`.
  */
+import { memoize } from "effect/Function"
 
 const callsMax = 2000
 
@@ -16,17 +17,13 @@ export const wrapping = <F extends object>(origin: object, apply: F): F => {
 export const digest = (bytes: Uint8Array): string =>
   process.getBuiltinModule("node:crypto").hash("sha256", bytes, "base64")
 
-const ofClusters = new WeakMap<object, WeakMap<object, KnownOutcomes>>()
+const ofCluster = memoize((_cluster: object) => memoize((_origin: object) => new KnownOutcomes()))
 
 export class KnownOutcomes {
   readonly #byCall = new Map<string, string>()
 
   static of(cluster: object, apply: object): KnownOutcomes {
-    const origin = origins.get(apply) ?? apply
-    const all = ofClusters.get(cluster) ?? new WeakMap<object, KnownOutcomes>()
-    const known = all.get(origin) ?? new KnownOutcomes()
-    ofClusters.set(cluster, all.set(origin, known))
-    return known
+    return ofCluster(cluster)(origins.get(apply) ?? apply)
   }
 
   /** Returns false if the same call has had another outcome. */

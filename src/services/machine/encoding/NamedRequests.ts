@@ -10,6 +10,7 @@
  * earlier versions refuse them.
  */
 import * as Schema from "effect/Schema"
+import { concat } from "../../../support/Bytes.ts"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
 import { SchemaLayout } from "./SchemaLayout.ts"
 import { jsonBytes, Version } from "./SchemaNotes.ts"
@@ -92,13 +93,8 @@ export const requestFor = (name: string, bytes: Uint8Array): Uint8Array | undefi
 /** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
 export const decode = (bytes: Uint8Array): Request => ({ name: nameIn(bytes), request: requestIn(bytes) })
 
-export const encodeOpening = (opening: Opening): Uint8Array => {
-  const json = openings.encode(opening)
-  const bytes = new Uint8Array(1 + json.length)
-  bytes[0] = openingKind
-  bytes.set(json, 1)
-  return bytes
-}
+export const encodeOpening = (opening: Opening): Uint8Array =>
+  concat([Uint8Array.of(openingKind), openings.encode(opening)])
 
 export const decodeOpening = (bytes: Uint8Array): Opening => openings.decode(bytes.subarray(1))
 

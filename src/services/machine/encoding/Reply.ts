@@ -12,7 +12,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { startsWith } from "../../../support/Bytes.ts"
+import { concat, startsWith } from "../../../support/Bytes.ts"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
 import * as ErrorIdentity from "../../errors/ErrorIdentity.ts"
 import * as ErrorResponse from "../../errors/ErrorResponse.ts"
@@ -140,13 +140,8 @@ const encodeTooNew = Schema.encodeSync(TooNew)
 const decodeTooNew = Schema.decodeUnknownSync(TooNew)
 
 /** Returns the leader's reply to a command that some members don't support yet. */
-export const tooNew = (problem: typeof TooNew.Type): Uint8Array => {
-  const json = new TextEncoder().encode(encodeTooNew(problem))
-  const bytes = new Uint8Array(tooNewMark.length + json.length)
-  bytes.set(tooNewMark)
-  bytes.set(json, tooNewMark.length)
-  return bytes
-}
+export const tooNew = (problem: typeof TooNew.Type): Uint8Array =>
+  concat([tooNewMark, new TextEncoder().encode(encodeTooNew(problem))])
 
 export const isTooNew = (reply: Uint8Array): boolean =>
   reply.length > tooNewMark.length && startsWith(reply, tooNewMark)

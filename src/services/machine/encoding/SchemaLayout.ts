@@ -54,19 +54,20 @@ export const findRepresentation = (annotated: { readonly annotations?: unknown }
   return annotations?.representation
 }
 
+/** FNV-1a with 32 bits. */
+export const hashOf = (bytes: ReadonlyArray<number>): number =>
+  bytes.reduce((hash, byte) => Math.imul(hash ^ byte, 0x0100_0193), 0x811c_9dc5) >>> 0
+
 /**
  * Returns SchemaBinary's id of a field: the one that the schema sets, or the FNV-1a hash of the
  * name.
  */
 export const findFieldId = (name: string, type: SchemaAST.AST): number => {
   const explicit: unknown = type.context?.annotations?.["~effect/encoding/SchemaBinary/fieldId"]
-  if (typeof explicit === "number") return explicit
-  let hash = 0x811c9dc5
-  for (const byte of new TextEncoder().encode(name)) hash = Math.imul(hash ^ byte, 0x01000193)
-  return hash >>> 0
+  return typeof explicit === "number" ? explicit : hashOf([...new TextEncoder().encode(name)])
 }
 
-const resolved = (given: SchemaAST.AST): SchemaAST.AST => {
+export const resolved = (given: SchemaAST.AST): SchemaAST.AST => {
   let ast = given
   while (ast._tag === "Suspend") ast = ast.thunk()
   return ast
@@ -80,8 +81,6 @@ const unionMembers = (union: SchemaAST.AST, found: Set<SchemaAST.AST> = new Set(
   return found
 }
 
-const isOptional = (ast: SchemaAST.AST): boolean => ast.context?.isOptional === true
-
 const literalText = (literal: unknown): string => `${typeof literal} ${String(literal)}`
 
 /**
@@ -94,7 +93,7 @@ const listTags = (ast: SchemaAST.AST): ReadonlyArray<string> => {
     ? ast.elements.map((type, i) => [i, type] as const)
     : []
   return parts.flatMap(([key, type]) => {
-    if (isOptional(type)) return []
+    if (SchemaAST.isOptional(type)) return []
     if (type._tag === "Literal") return [`${String(key)}: ${String(type.literal)} (${typeof type.literal})`]
     return type._tag === "UniqueSymbol" ? [`${String(key)}: ${String(type.symbol)}`] : []
   }).toSorted()
@@ -141,7 +140,7 @@ class Describer {
           fields: ast.propertySignatures.map(({ name, type }) => ({
             id: findFieldId(String(name), type),
             name: String(name),
-            isOptional: isOptional(type),
+            isOptional: SchemaAST.isOptional(type),
             node: this.place(type)
           })),
           rest: ast.indexSignatures.map(({ parameter, type }) => ({ key: parameter._tag, node: this.place(type) }))
@@ -149,7 +148,7 @@ class Describer {
       case "Arrays":
         return {
           _tag: "Array",
-          elements: ast.elements.map((type) => ({ isOptional: isOptional(type), node: this.place(type) })),
+          elements: ast.elements.map((type) => ({ isOptional: SchemaAST.isOptional(type), node: this.place(type) })),
           rest: ast.rest.map((type) => this.place(type))
         }
       case "Union":
@@ -230,8 +229,6 @@ const leafTypes: Readonly<Record<string, string>> = {
   ObjectKeyword: "JSON"
 }
 
-const literalTypes: Readonly<Record<string, string>> = { string: "text" }
-
 /** Returns the name of a node's type for messages. */
 export const describeType = (node: Node): string => {
   switch (node._tag) {
@@ -239,13 +236,9 @@ export const describeType = (node: Node): string => {
     case "Generic":
       return node.type
     case "Literals":
-      return literalTypes[node.type] ?? node.type
-    case "Struct":
-      return "struct"
-    case "Array":
-      return "array"
-    case "Union":
-      return "union"
+      return node.type === "string" ? "text" : node.type
+    default:
+      return node._tag.toLowerCase()
   }
 }
 
@@ -266,6 +259,13 @@ const listChecks = (ast: SchemaAST.AST): ReadonlyArray<string> =>
   (ast.checks ?? []).flatMap((check) => checkText(check as SchemaAST.Check<never>))
     .flatMap((check) => check.startsWith("isInt") ? [check, check.replace("isInt", "isFinite")] : [check])
 
+export const partsOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+  if (ast._tag === "Objects") return [...ast.propertySignatures, ...ast.indexSignatures].map(({ type }) => type)
+  if (ast._tag === "Arrays") return [...ast.elements, ...ast.rest]
+  if (ast._tag === "Union") return ast.types
+  return ast._tag === "Declaration" ? ast.typeParameters : []
+}
+
 /** Returns every part of a schema, on both sides of its transformations. */
 export const allParts = (root: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   const seen = new Set<SchemaAST.AST>()
@@ -276,11 +276,7 @@ export const allParts = (root: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
     seen.add(next).add(ast)
     if (isKnown) continue
     for (const { to } of ast.encoding ?? []) waiting.push(to)
-    if (ast._tag === "Objects") {
-      waiting.push(...ast.propertySignatures.map(({ type }) => type), ...ast.indexSignatures.map(({ type }) => type))
-    } else if (ast._tag === "Arrays") waiting.push(...ast.elements, ...ast.rest)
-    else if (ast._tag === "Union") waiting.push(...ast.types)
-    else if (ast._tag === "Declaration") waiting.push(...ast.typeParameters)
+    waiting.push(...partsOf(ast))
   }
   return [...seen]
 }
@@ -294,7 +290,7 @@ const allChecks = (root: SchemaAST.AST): ReadonlyArray<string> =>
 export const isRecursive = (schema: Schema.Constraint): boolean =>
   allParts(schema.ast).some(({ _tag }) => _tag === "Suspend")
 
-export const hasOptionalParts = (schema: Schema.Constraint): boolean => allParts(schema.ast).some(isOptional)
+export const hasOptionalParts = (schema: Schema.Constraint): boolean => allParts(schema.ast).some(SchemaAST.isOptional)
 
 export const hasTransformation = (ast: SchemaAST.AST): boolean =>
   allParts(ast).some(({ encoding }) => encoding !== undefined)

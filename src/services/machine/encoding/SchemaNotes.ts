@@ -9,7 +9,7 @@
  */
 import * as Schema from "effect/Schema"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
-import { startsWith } from "../../../support/Bytes.ts"
+import { concat, startsWith } from "../../../support/Bytes.ts"
 import * as SchemaLayout from "./SchemaLayout.ts"
 
 /** The version of the machine to which a schema belongs. It is absent for version 1. */
@@ -73,13 +73,8 @@ const mark = new TextEncoder().encode("\0titan declares ")
 
 const isMarked = (command: Uint8Array): boolean => command.length > mark.length && startsWith(command, mark)
 
-export const declare = (command: SchemaLayout.SchemaLayout, version = 1): Uint8Array => {
-  const content = declarations.encode({ command, ...ofVersion(version) })
-  const bytes = new Uint8Array(mark.length + content.length)
-  bytes.set(mark)
-  bytes.set(content, mark.length)
-  return bytes
-}
+export const declare = (command: SchemaLayout.SchemaLayout, version = 1): Uint8Array =>
+  concat([mark, declarations.encode({ command, ...ofVersion(version) })])
 
 /** Returns the declared schema if a command is a declaration that this version can decode. */
 export const declared = (command: Uint8Array): Pick<Writer, "form" | "version"> | undefined => {

@@ -1,4 +1,5 @@
 /** The requests and messages of the subscriptions to a machine of `make`. */
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { areSame } from "./SchemaNotes.ts"
 import { type Codec, codec, isFramed } from "./ValueCodec.ts"
@@ -41,14 +42,8 @@ export type Request = typeof Request.Type
 export const requests: Codec<Request> = lazy(Request)
 
 /** Returns `undefined` for other bytes. */
-export const requestIn = (bytes: Uint8Array): Request | undefined => {
-  if (!isFramed(bytes)) return undefined
-  try {
-    return requests.decode(bytes)
-  } catch {
-    return undefined
-  }
-}
+export const requestIn = (bytes: Uint8Array): Request | undefined =>
+  isFramed(bytes) ? Result.getOrUndefined(Result.try(() => requests.decode(bytes))) : undefined
 
 const Message = Schema.Union([
   Schema.TaggedStruct("Opened", {}),

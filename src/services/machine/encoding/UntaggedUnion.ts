@@ -1,22 +1,6 @@
 /** Explains why SchemaBinary refuses a union, because its own error names no place and no cure. */
 import * as SchemaAST from "effect/SchemaAST"
-
-const partsOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
-  switch (ast._tag) {
-    case "Objects":
-      return [...ast.propertySignatures, ...ast.indexSignatures].map(({ type }) => type)
-    case "Arrays":
-      return [...ast.elements, ...ast.rest]
-    case "Union":
-      return ast.types
-    case "Declaration":
-      return ast.typeParameters
-    case "Suspend":
-      return [ast.thunk()]
-    default:
-      return []
-  }
-}
+import { partsOf } from "./SchemaLayout.ts"
 
 const isUntagged = ({ propertySignatures }: SchemaAST.Objects): boolean =>
   !propertySignatures.some(({ type }) => type._tag === "Literal" && !SchemaAST.isOptional(type))
@@ -30,7 +14,7 @@ const findStructs = (root: SchemaAST.AST): string | undefined => {
   for (const ast of all) {
     const structs = ast._tag === "Union" ? ast.types.filter(SchemaAST.isObjects).filter(isUntagged) : []
     if (structs.length > 1) return `${structs.map(shown).join(" and ")} have no tag`
-    for (const part of partsOf(ast)) all.add(part)
+    for (const part of ast._tag === "Suspend" ? [ast.thunk()] : partsOf(ast)) all.add(part)
   }
   return undefined
 }

@@ -14,14 +14,13 @@
  * no server could start from it.
  */
 import * as Schema from "effect/Schema"
+import { concat, startsWith } from "../../../support/Bytes.ts"
 import { isRecursive } from "../encoding/SchemaLayout.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import * as DeepJson from "../json/DeepJson.ts"
 
 /** No value in SchemaBinary begins with the byte 0. */
 const mark = new TextEncoder().encode("\0json ")
-
-const hasMark = (bytes: Uint8Array): boolean => mark.every((byte, i) => bytes[i] === byte)
 
 /**
  * The most levels of a state whose schema contains itself. Decoding uses the stack, which must also
@@ -65,16 +64,8 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): Codec<S> => {
     return text
   }
   const fromJson = (text: string): S => Schema.decodeUnknownSync(Schema.toCodecJson(schema))(JSON.parse(text))
-  const encode = (state: S): Uint8Array => {
-    const bytes = toBinary(state)
-    if (bytes !== undefined) return bytes
-    const text = new TextEncoder().encode(toJson(state))
-    const marked = new Uint8Array(mark.length + text.length)
-    marked.set(mark)
-    marked.set(text, mark.length)
-    return marked
-  }
+  const encode = (state: S): Uint8Array => toBinary(state) ?? concat([mark, new TextEncoder().encode(toJson(state))])
   const decode = (bytes: Uint8Array): S =>
-    hasMark(bytes) ? fromJson(new TextDecoder().decode(bytes.subarray(mark.length))) : binary.decode(bytes)
+    startsWith(bytes, mark) ? fromJson(new TextDecoder().decode(bytes.subarray(mark.length))) : binary.decode(bytes)
   return { encode, decode }
 }

@@ -199,7 +199,7 @@ export function* attempt(convert: Convert, value: unknown, run: Run): Generator<
 }
 
 /** Returns the converted value. Throws if the schema refuses it. */
-export function* complete(convert: Convert, value: unknown, run: Run): SlicedWork.Steps<unknown> {
+export function* complete(convert: Convert, value: unknown, run: Run): Generator<undefined, unknown, unknown> {
   const result = yield* attempt(convert, value, run)
   if (result instanceof Refusal) throw new Error(result.describe())
   return result

@@ -23,6 +23,7 @@ import {
   attempt,
   begin,
   type Compiler,
+  complete,
   type Convert,
   inSlices,
   noteLoss,
@@ -120,12 +121,6 @@ const aside = ({ pace }: Run): Run => begin(new KeyLists(), pace)
 
 const bytesOf = (tree: unknown): Uint8Array => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), false, true))
 
-function* orThrow(convert: Convert, value: unknown, run: Run): Work {
-  const result = yield* attempt(convert, value, run)
-  if (result instanceof Refusal) throw new Error(result.describe())
-  return result
-}
-
 /** A program's classes are left out, because a later program may rename or change them. */
 const rawWriter = (): Convert => RawValues.writer(Schema.TimeZoneNamed.ast, SchemaAST.unknown, strict.Ordered.of, true)
 
@@ -177,7 +172,7 @@ const isKept = (name: string, value: unknown): boolean => {
 
 /** Returns the raw form of a value, or `absent` if its tree needs no box. */
 function* lostValue(ast: SchemaAST.AST, raw: Convert, value: unknown, tree: unknown, run: Run): Work {
-  const precise = yield* orThrow(raw, value, run)
+  const precise = yield* complete(raw, value, run)
   if (isUntyped(ast) && ast.encoding === undefined) return Object.is(precise, value) ? absent : precise
   const copy = yield* attempt(strict.Reading.of(ast), yield* copyOf(tree, true), run)
   // `ExactState.ts` keeps a value whose tree is unreadable.
@@ -201,8 +196,8 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
       const precise = yield* lostValue(ast, raw ??= rawWriter(), value, tree, aside(run))
       if (precise === absent) return tree
       // Servers compare the encoded form, which may have more than a kind keeps of a subclass.
-      const copy = yield* orThrow(read ??= rawReader(), yield* copyOf(precise), aside(run))
-      const again = yield* orThrow(encode, copy, aside(run))
+      const copy = yield* complete(read ??= rawReader(), yield* copyOf(precise), aside(run))
+      const again = yield* complete(encode, copy, aside(run))
       if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
       if (!(yield* isExact(value, copy, run))) noteLoss(run, `${name}: an instance loses its class or a field`)
       return boxed([name, tree, precise], run)

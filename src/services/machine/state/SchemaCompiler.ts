@@ -1,4 +1,5 @@
 /** Derives from a schema the conversions between a state and its tree, on first use. */
+import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { findLink, generics, hasTransformation } from "../encoding/SchemaLayout.ts"
@@ -199,7 +200,6 @@ const unchanged: Around = (_, convert) => convert
 type Purpose = "Ordered" | "Exact" | "Sorted" | "Reading"
 
 export const make = (purpose: Purpose, around = unchanged, isStored = true): Compiler => {
-  const made = new WeakMap<SchemaAST.AST, Convert>()
   const inner = isStored ? make(purpose, unchanged, false) : undefined
   const skipping = isStored ? OwnTrees.skipping : unchanged
   const compiler: Compiler = {
@@ -208,11 +208,7 @@ export const make = (purpose: Purpose, around = unchanged, isStored = true): Com
     refusesKeys: purpose === "Exact",
     isStored,
     inner: () => inner ?? compiler,
-    of: (ast) => {
-      const convert = made.get(ast) ?? skipping(ast, around(ast, lazily(compiler, ast)))
-      made.set(ast, convert)
-      return convert
-    }
+    of: memoize((ast: SchemaAST.AST) => skipping(ast, around(ast, lazily(compiler, ast))))
   }
   return compiler
 }

@@ -15,6 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import { startsWith } from "../../../support/Bytes.ts"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { Incoming, unreadable } from "../../snapshot-content/ContentFrames.ts"
 import type { UnfitState } from "../../status/UnfitState.ts"
@@ -63,9 +64,9 @@ const timesMark = new TextEncoder().encode("\0tree 4")
 
 const preciseMark = new TextEncoder().encode("\0tree 5")
 
-export const hasIrregularTimes = (bytes: Uint8Array): boolean => timesMark.every((byte, i) => bytes[i] === byte)
+export const hasIrregularTimes = (bytes: Uint8Array): boolean => startsWith(bytes, timesMark)
 
-export const hasPreciseValues = (bytes: Uint8Array): boolean => preciseMark.every((byte, i) => bytes[i] === byte)
+export const hasPreciseValues = (bytes: Uint8Array): boolean => startsWith(bytes, preciseMark)
 
 const markFor = (run: Run): Uint8Array => {
   if (run.hasPreciseValues) return preciseMark
@@ -74,7 +75,7 @@ const markFor = (run: Run): Uint8Array => {
 }
 
 const hasMark = (bytes: Uint8Array): boolean =>
-  [mark, unfitMark, defaultsMark, timesMark, preciseMark].some((one) => one.every((byte, i) => bytes[i] === byte))
+  [mark, unfitMark, defaultsMark, timesMark, preciseMark].some((one) => startsWith(bytes, one))
 
 const pieceBytes = 64 << 10
 

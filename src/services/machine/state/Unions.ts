@@ -4,7 +4,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { findRepresentation } from "../encoding/SchemaLayout.ts"
+import { findRepresentation, resolved } from "../encoding/SchemaLayout.ts"
 import { absent, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
 import { unmarked } from "./Defaults.ts"
 import { isOmitted } from "./Structs.ts"
@@ -18,8 +18,7 @@ export const isJson = (ast: SchemaAST.Declaration): boolean =>
 
 /** Returns a quick test for values whose tags belong to another member of a union. */
 const exclusion = ({ isWriting }: Compiler, member: SchemaAST.AST): (value: Properties) => boolean => {
-  let ast = isWriting ? SchemaAST.toType(member) : SchemaAST.toEncoded(member)
-  while (ast._tag === "Suspend") ast = ast.thunk()
+  const ast = resolved(isWriting ? SchemaAST.toType(member) : SchemaAST.toEncoded(member))
   const tags = (ast._tag === "Objects" ? ast.propertySignatures : []).flatMap(({ name, type }) =>
     type._tag === "Literal" ? [{ key: String(name), literal: type.literal }] : []
   )

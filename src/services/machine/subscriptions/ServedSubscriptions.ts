@@ -6,7 +6,6 @@ import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import { type Message, messages, type Request, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { SubscriptionContext } from "../interface/Extensions.ts"
@@ -14,6 +13,7 @@ import type { Service } from "../interface/MachineService.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import { EventCursor } from "./EventCursor.ts"
 import type { EventHistory } from "./EventHistory.ts"
+import { unsupported } from "./TypedSubscriptions.ts"
 import * as WatchSweeps from "./WatchSweeps.ts"
 
 /** The most subscriptions that work in one turn of the event loop. */
@@ -75,9 +75,6 @@ const answers = (
   }))
 }
 
-const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
-  Stream.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
-
 export const make = (history: EventHistory, query: Service["query"]): NonNullable<Service["subscribe"]> => {
   const turns = Semaphore.makeUnsafe(workingMax)
   const parts: Parts = {
@@ -89,9 +86,9 @@ export const make = (history: EventHistory, query: Service["query"]): NonNullabl
   return (bytes, context) =>
     Stream.suspend(() => {
       const request = requestIn(bytes)
-      if (request === undefined) return refuse("this state machine has no subscriptions but watch and events")
+      if (request === undefined) return unsupported("this state machine has no subscriptions but watch and events")
       if (request._tag === "Events" && !history.hasEvents) {
-        return refuse(
+        return unsupported(
           "this server's state machine has no events; give it the schema event, or usesEvents, on all servers"
         )
       }

@@ -91,7 +91,7 @@ export interface Parts<Q, A, E, ReadError> {
 /** These take about five seconds, in which a new cluster raises its level. */
 const levelRetries = 7
 
-const unsupported = (message: string): Stream.Stream<never, SubscriptionFailed> =>
+export const unsupported = (message: string): Stream.Stream<never, SubscriptionFailed> =>
   Stream.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
 
 const tooNew = (): Reply.Malformed =>

@@ -6,6 +6,7 @@ import * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { memoize } from "effect/Function"
 import * as Scheduler from "effect/Scheduler"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { LinkedSet } from "../../../support/LinkedMap.ts"
@@ -130,11 +131,6 @@ export type Changed = (watch: Watch) => Effect.Effect<Begun>
 
 /** Each scheduler has its own sweeps, because a test can pause the process of one subscriber. */
 export const make = (history: EventHistory): Changed => {
-  const all = new WeakMap<Scheduler.Scheduler, Sweeps>()
-  return (watch) =>
-    Effect.flatMap(Scheduler.Scheduler, (scheduler) => {
-      const sweeps = all.get(scheduler) ?? new Sweeps(history)
-      all.set(scheduler, sweeps)
-      return sweeps.changed(watch)
-    })
+  const sweepsOf = memoize((_scheduler: Scheduler.Scheduler) => new Sweeps(history))
+  return (watch) => Effect.flatMap(Scheduler.Scheduler, (scheduler) => sweepsOf(scheduler).changed(watch))
 }

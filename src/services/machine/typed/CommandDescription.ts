@@ -1,4 +1,5 @@
 /** Describes the commands of a typed machine for the checks of schemas. */
+import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
@@ -19,11 +20,5 @@ export const makeFormat = <C>(
       return false
     }
   },
-  reread: (bytes) => {
-    try {
-      return command.encode(command.decode(bytes))
-    } catch {
-      return undefined
-    }
-  }
+  reread: (bytes) => Result.getOrUndefined(Result.try(() => command.encode(command.decode(bytes))))
 })

@@ -38,11 +38,21 @@ export interface Numbered {
   readonly version?: number | undefined
 }
 
-export interface Options<C, R, Q, A> extends AddedCommands<C>, Numbered {
+/**
+ * The schemas of a state machine's commands, results, queries and answers. None of them may require
+ * a service.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Schemas<C, R, Q, A> {
   readonly command: Schema.Codec<C, unknown>
   readonly result: Schema.Codec<R, unknown>
   readonly query: Schema.Codec<Q, unknown>
   readonly answer: Schema.Codec<A, unknown>
+}
+
+export interface Options<C, R, Q, A> extends Schemas<C, R, Q, A>, AddedCommands<C>, Numbered {
   readonly event?: Schema.Codec<unknown, unknown> | undefined
 }
 
@@ -120,7 +130,3 @@ export const versionSchemasOf = (chain: Versions): VersionSchemas => {
     }
   }
 }
-
-/** Converts one encoded command to a later version, or throws the reason. */
-export const commandFor = (chain: Versions, bytes: Uint8Array, from: number, to: number): Uint8Array =>
-  versionSchemasOf(chain).convert(bytes, from, to)

@@ -72,10 +72,10 @@ const sortedTimers = <C>(
   schema: Schema.Codec<C, unknown>,
   isPlain: boolean
 ): Pick<Timers<C>, "name" | "capture"> => {
-  if (isPlain) return { name: timers.name, capture: () => timers.captureAs(unorderedJson) }
+  if (isPlain) return { name: timers.name, capture: () => timers.capture(unorderedJson) }
   if (!hasOptionalParts(schema)) return timers
   const { encode } = makeContent(schema)
-  return { name: timers.name, capture: () => timers.captureAs((command) => encode(command, sorted)) }
+  return { name: timers.name, capture: () => timers.capture((command) => encode(command, sorted)) }
 }
 
 /**
@@ -143,7 +143,7 @@ export const make = (definition: Definition, history: EventHistory): Version => 
       held.observe = observe
     },
     hashing: hashingOf(definition, held, timers),
-    inspect: StateInspection.make(schemas, codecs, held),
+    inspect: StateInspection.make(definition, held),
     format: {
       ...makeFormat(held.apply, schemas, codecs),
       state: describe(schemas.state),

@@ -2,7 +2,7 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 
 /** Services import no module of Node, so that bundles for other platforms can contain them. */
-const crc32 = (bytes: Uint8Array, seed: number): number => process.getBuiltinModule("node:zlib").crc32(bytes, seed)
+const crc32 = (bytes: Uint8Array): number => process.getBuiltinModule("node:zlib").crc32(bytes)
 
 /** Below this length, a call of native code costs more than a loop. */
 const shortBytes = 256
@@ -18,7 +18,7 @@ export class ResultSum {
 
   add(index: LogIndex, reply: Uint8Array): void {
     let hash = mix(index, reply.length)
-    if (reply.length >= shortBytes) hash = mix(hash, crc32(reply, 0))
+    if (reply.length >= shortBytes) hash = mix(hash, crc32(reply))
     else for (let at = 0; at < reply.length; at++) hash = mix(hash, reply[at] as number)
     this.value = (this.value + hash) | 0
   }

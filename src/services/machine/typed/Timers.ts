@@ -173,15 +173,10 @@ export class Timers<C> implements Part {
     }
   }
 
-  capture(): Iterable<Uint8Array> {
+  /** For a hash, `encode` gives each command other bytes. */
+  capture(encode?: (command: C) => Uint8Array): Iterable<Uint8Array> {
     const { timeMs } = this
-    return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, this.all())
-  }
-
-  /** Captures for a hash, with the bytes that `encode` gives to each command. */
-  captureAs(encode: (command: C) => Uint8Array): Iterable<Uint8Array> {
-    const { timeMs } = this
-    const timers = recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes)))
+    const timers = encode ? recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes))) : this.all()
     return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, timers)
   }
 

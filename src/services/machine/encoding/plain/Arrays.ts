@@ -9,6 +9,7 @@
  * cell    = 2 × length · value | 2 × index of an earlier text of this field + 1
  * ```
  */
+import { isObject } from "effect/Predicate"
 import { bytesMax, fromSigned, type Reader, toSigned, type Writer } from "./Cursor.ts"
 import * as Parts from "./Parts.ts"
 import { absent, type Check, type Coder, declined, type Part } from "./Parts.ts"
@@ -151,7 +152,7 @@ export const row = (fields: ReadonlyArray<Parts.Field<RowCoder>>, keys: Readonly
       for (const { part } of fields) part.reset()
     },
     write: (writer, value) => {
-      if (!Parts.isObject(value)) return false
+      if (!isObject(value)) return false
       let set = 0
       for (let i = 0; i < fields.length; i++) {
         const { isOptional, name } = fields[i] as Parts.Field<RowCoder>

@@ -12,6 +12,7 @@
  */
 import * as DateTime from "effect/DateTime"
 import * as Option from "effect/Option"
+import { isObject } from "effect/Predicate"
 import type { Reader, Writer } from "./Cursor.ts"
 
 /** The result for a value, or for bytes, that only Effect's codec can judge. */
@@ -200,9 +201,6 @@ export interface Tag {
   readonly name: string
   readonly literal: string | number | boolean
 }
-
-export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === "object" && value !== null && !Array.isArray(value)
 
 const writeFields = (writer: Writer, fields: ReadonlyArray<Field>, value: unknown): boolean => {
   if (!isObject(value)) return false

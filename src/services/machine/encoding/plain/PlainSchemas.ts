@@ -2,7 +2,7 @@
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { findRepresentation } from "../SchemaLayout.ts"
+import { findRepresentation, hashOf, partsOf } from "../SchemaLayout.ts"
 import * as Arrays from "./Arrays.ts"
 import { classOf, instance } from "./Classes.ts"
 import * as Parts from "./Parts.ts"
@@ -10,10 +10,6 @@ import * as Parts from "./Parts.ts"
 type AST = SchemaAST.AST
 
 const encoder = new TextEncoder()
-
-/** FNV-1a with 32 bits. */
-const hashOf = (bytes: ReadonlyArray<number>): number =>
-  bytes.reduce((hash, byte) => Math.imul(hash ^ byte, 0x0100_0193), 0x811c_9dc5) >>> 0
 
 const varint = (number: number): ReadonlyArray<number> =>
   number < 0x80 ? [number] : [number & 0x7f | 0x80, ...varint(Math.floor(number / 0x80))]
@@ -38,17 +34,10 @@ const declarations = new Map<string | undefined, (...parameters: ReadonlyArray<P
   ["effect/schema/Option", Parts.option]
 ])
 
-const childrenOf = (ast: AST): ReadonlyArray<AST> => {
-  if (ast._tag === "Declaration") return ast.typeParameters
-  if (ast._tag === "Objects") return [...ast.propertySignatures, ...ast.indexSignatures].map(({ type }) => type)
-  if (ast._tag === "Arrays") return [...ast.elements, ...ast.rest]
-  return ast._tag === "Union" ? ast.types : []
-}
-
 const allWithin = (root: AST): ReadonlyArray<AST> => {
   const all = new Set([root])
   for (const ast of all) {
-    for (const child of childrenOf(ast)) all.add(child)
+    for (const child of partsOf(ast)) all.add(child)
     for (const { to } of ast.encoding ?? []) all.add(to)
   }
   return [...all]
@@ -246,7 +235,7 @@ const newPart = (ast: AST, compiler: Compiler): Parts.Part => {
   if (findStruct(ast) !== undefined) return structOf(ast, compiler)
   if (ast._tag === "Literal" || ast._tag === "Union") return unionOf(membersOf(ast), compiler)
   if (ast._tag === "Arrays") return arrayOf(ast, compiler)
-  const parameters = childrenOf(ast).map((child) => partOf(child, compiler))
+  const parameters = partsOf(ast).map((child) => partOf(child, compiler))
   return declarations.get(findRepresentation(ast)?.id)?.(...parameters) ?? Parts.declining
 }
 
