@@ -170,8 +170,11 @@ describe("a read of a follower (R2)", () => {
     heartbeat(990, 991)
     step("n3", 1000, asked, [send("n1", question)])
     step("n1", 1001, received("n3", question))
+    // A voter's question is its confirmation, but n4 has no vote.
+    assert.strictEqual(step("n1", 1002, { _tag: "Ticked" }, [send("n3", answer)]), "nothing")
+    step("n1", 1003, received("n4", question))
     assert.strictEqual(
-      step("n1", 1004, { _tag: "Ticked" }, [send("n3", answer)]),
+      step("n1", 1004, { _tag: "Ticked" }, [send("n4", answer)]),
       "a read is confirmed by a majority that was asked after it came (R2)"
     )
   })
