@@ -153,6 +153,7 @@ const fenced = (code: string): string => `\`\`\`ts\n${code}\n\`\`\``
 /** The declarations that hold further fields of an export, and have no section of their own. */
 const inherited = [
   { use: /extends CoreStatus\b/, file: "src/services/status/NodeStatus.ts", start: "interface CoreStatus " },
+  { use: /\b[sS]haredFields\b/, file: "src/services/status/SharedFields.ts", start: "const requiredFields " },
   { use: /\b[sS]haredFields\b/, file: "src/services/status/SharedFields.ts", start: "const sharedFields " }
 ]
 

@@ -1,31 +1,21 @@
 /** The status of a node, as programs see it. */
 import * as Configuration from "../../domain/Configuration.ts"
 import * as DiskWaits from "../../domain/DiskWaits.ts"
-import type { LogIndex, Term } from "../../domain/Entry.ts"
+import type { LogIndex } from "../../domain/Entry.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as NodeState from "../../domain/NodeState.ts"
 import { hasForgotten, type Progress } from "../../domain/Progress.ts"
-import type { Role } from "../../domain/Role.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import type { Contact } from "../Transport.ts"
 import type { Gap } from "./LeaderlessClock.ts"
-import type { SharedFields } from "./SharedFields.ts"
+import type { Receiving, SharedFields } from "./SharedFields.ts"
 
-export type { Archiving, Backups } from "./SharedFields.ts"
+export type { Archiving, Backups, Receiving, Sending } from "./SharedFields.ts"
 
 /** The fields that follow from the state of the core. */
 interface CoreStatus {
-  readonly id: NodeId
-  readonly clusterId: string
-  readonly role: Role["_tag"]
-  readonly term: Term
   readonly leaderId: NodeId | undefined
-  readonly commitIndex: LogIndex
-  readonly lastApplied: LogIndex
-  /** The last entry before the log. The snapshot covers it and all earlier ones. */
-  readonly prevLogIndex: LogIndex
-  readonly lastLogIndex: LogIndex
   /**
    * True after `titan recover`, until the server has saved the recovered state. It takes no
    * requests before that.
@@ -35,11 +25,7 @@ interface CoreStatus {
   readonly snapshot: Snapshot
   /** The configuration in force, whether it is committed or not. */
   readonly configuration: Configuration.Configuration
-  /** The log index of the configuration; 0 for the one that the cluster began with. */
-  readonly configurationIndex: LogIndex
   readonly isConfigurationCommitted: boolean
-  /** The feature level in force, whether it is committed or not. */
-  readonly level?: number
   /** On a leader: the progress of every other member, including one that is being removed. */
   readonly followers: ReadonlyArray<FollowerStatus>
   /** On a leader: the target of a leadership transfer. */
@@ -47,8 +33,6 @@ interface CoreStatus {
   /** The range of the election timeout, in milliseconds. */
   readonly electionTimeoutMsMin: number
   readonly electionTimeoutMsMax: number
-  /** The milliseconds that the server adds to it at present, because it has observed delays. */
-  readonly electionGraceMs?: number
 }
 
 /**
@@ -70,11 +54,6 @@ export interface Status extends CoreStatus, SharedFields {
   readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
   /** The milliseconds for which a write to this server's log has hung, if one does. */
   readonly diskHungMs?: number | undefined
-  /**
-   * If "full", a leader refuses writes that add data. Without `hasDiskReserve` it refuses all
-   * writes, and any server stops storing entries once its current log file is full.
-   */
-  readonly disk: "ok" | "full"
   /** Present while a full disk still has room for the log, so that deletes work. */
   readonly hasDiskReserve?: true
   /**
@@ -87,12 +66,7 @@ export interface Status extends CoreStatus, SharedFields {
    * counts those that it knows to be left.
    */
   readonly catchingUp?: { readonly entries: number }
-  /**
-   * The number of sessions that this server has refused since it started, because all were in use.
-   */
-  readonly sessionsRefused?: number
-  /** Snapshots that are being sent to followers, and the one that is being received. */
-  readonly sending: ReadonlyArray<Sending>
+  /** The snapshot that is being received. */
   readonly receiving: Receiving | undefined
   /** This server's connections to the other members. */
   readonly peers: ReadonlyArray<Contact>
@@ -158,7 +132,7 @@ export const describeNode = (
   state: NodeState.NodeState,
   clusterId: string,
   nowMs: number
-): CoreStatus & SharedFields => ({
+): CoreStatus & Omit<SharedFields, "disk" | "sending"> => ({
   id: state.id,
   clusterId,
   role: state.role._tag,
@@ -202,21 +176,4 @@ export interface Stall {
   readonly to: LogIndex
   /** The duration of the work so far, in milliseconds. */
   readonly ms: number
-}
-
-/** The progress of an incoming snapshot. */
-export interface Receiving {
-  readonly from: NodeId
-  readonly index: LogIndex
-  readonly offset: number
-  readonly sizeBytes: number
-}
-
-/** The progress of an outgoing snapshot. */
-export interface Sending {
-  readonly to: NodeId
-  readonly index: LogIndex
-  /** The number of bytes that the follower has. */
-  readonly offset: number
-  readonly sizeBytes: number
 }

@@ -3,12 +3,13 @@
  * and `titan status`.
  */
 import * as Schema from "effect/Schema"
+import * as Struct from "effect/Struct"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { majority } from "../../domain/Quorum.ts"
 import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
-import { pickShared, sharedFields } from "./SharedFields.ts"
+import { pickRequired, pickShared, Receiving, requiredFields, sharedFields } from "./SharedFields.ts"
 
 /** The version of this package. A test compares it with package.json. */
 export const version = "0.6.0"
@@ -21,12 +22,6 @@ export const version = "0.6.0"
  * @since 0.1.0
  */
 export type UrlOf = (id: NodeId) => string | undefined
-
-/**
- * A snapshot in transfer: the last index that it covers, and how many of its `sizeBytes` have
- * arrived.
- */
-const transfer = { index: Schema.Int, offset: Schema.Int, sizeBytes: Schema.Int }
 
 /** A member of the configuration in force. `url` is null if this server doesn't know it. */
 export const Member = Schema.Struct({
@@ -72,8 +67,6 @@ const addedFields = {
   peers: Schema.optionalKey(Schema.Array(Peer)),
   electionTimeoutMsMin: Schema.optionalKey(Schema.Int),
   electionTimeoutMsMax: Schema.optionalKey(Schema.Int),
-  /** The milliseconds that it adds to its election timeout, because it has observed delays. */
-  electionGraceMs: Schema.optionalKey(Schema.Int),
   /** The wall clock of its machine, in milliseconds since 1970. */
   timeMs: Schema.optionalKey(Schema.Int),
   /**
@@ -83,10 +76,6 @@ const addedFields = {
   stalled: Schema.optionalKey(
     Schema.NullOr(Schema.Struct({ work: Schema.String, from: Schema.Int, to: Schema.Int, ms: Schema.Int }))
   ),
-  /** The number of sessions that it has refused since it started, because all were in use. */
-  sessionsRefused: Schema.optionalKey(Schema.Int),
-  /** The feature level in force. */
-  level: Schema.optionalKey(Schema.Int),
   /** The feature levels that this server and the members it is connected to support. */
   supportedLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
   /** Like `supportedLevels`, for `titanLevel`. */
@@ -102,33 +91,21 @@ const addedFields = {
  * @since 0.1.0
  */
 export const ServerStatus = Schema.Struct({
-  id: Schema.String,
-  clusterId: Schema.String,
-  role: Schema.Literals(["Follower", "PreCandidate", "Candidate", "Leader"]),
-  term: Schema.Int,
+  ...requiredFields,
   /** The leader that this server knows; `url` is null if the server doesn't know its URL. */
   leader: Schema.NullOr(Schema.Struct({ id: Schema.String, url: Schema.NullOr(Schema.String) })),
-  commitIndex: Schema.Int,
-  lastApplied: Schema.Int,
-  lastLogIndex: Schema.Int,
-  /** The index of the last entry before the log. The snapshot covers it and all earlier ones. */
-  prevLogIndex: Schema.Int,
   /**
    * The last index that the latest snapshot covers, or 0 without a snapshot, and its whole size.
    */
   snapshotIndex: Schema.Int,
   snapshotBytes: Schema.Int,
-  /**
-   * The configuration in force, whether it is committed or not. `configurationIndex` is its log
-   * index, or 0 for the one that the cluster began with.
-   */
+  /** The configuration in force, whether it is committed or not. */
   configuration: Schema.Struct({
     voters: Schema.Array(Schema.String),
     learners: Schema.Array(Schema.String),
     joining: Schema.Array(Schema.String),
     outgoing: Schema.Array(Schema.String)
   }),
-  configurationIndex: Schema.Int,
   members: Schema.Array(Member),
   /**
    * On a leader: the progress of every other member, and the milliseconds since it last answered;
@@ -143,15 +120,8 @@ export const ServerStatus = Schema.Struct({
   })),
   /** On a leader: the target of a leadership transfer. */
   transferringTo: Schema.NullOr(Schema.String),
-  /**
-   * If full, the server accepts no more data while it leads, and stops storing entries
-   * once its current log file is full.
-   */
-  disk: Schema.Literals(["ok", "full"]),
-  /** Snapshots that are being sent to followers, and how much of each has arrived. */
-  sending: Schema.Array(Schema.Struct({ to: Schema.String, ...transfer })),
   /** The snapshot that is being received from the leader. */
-  receiving: Schema.NullOr(Schema.Struct({ from: Schema.String, ...transfer })),
+  receiving: Schema.NullOr(Receiving),
   version: Schema.String,
   ...addedFields,
   ...sharedFields
@@ -199,7 +169,7 @@ const readiness = (status: Status): Pick<ServerStatus, "failedCheck" | "notReady
   return failed === undefined ? { notReady: null } : { notReady: failed.text, failedCheck: failed.name }
 }
 
-const convertAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedFields> => ({
+const convertAddedFields = (status: Status): Partial<ServerStatus> => ({
   ...readiness(status),
   leaderlessMs: rounded(status.leaderless?.forMs),
   peers: status.peers.map(({ ageMs, copy, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
@@ -230,29 +200,14 @@ const convertAddedFields = (status: Status): Pick<ServerStatus, keyof typeof add
 export const report = (status: Status, urlOf: UrlOf): ServerStatus => {
   const { configuration } = status
   return {
-    id: status.id,
-    clusterId: status.clusterId,
-    role: status.role,
-    term: status.term,
+    ...pickRequired(status),
     leader: status.leaderId === undefined ? null : { id: status.leaderId, url: urlOf(status.leaderId) ?? null },
-    commitIndex: status.commitIndex,
-    lastApplied: status.lastApplied,
-    lastLogIndex: status.lastLogIndex,
-    prevLogIndex: status.prevLogIndex,
     snapshotIndex: status.snapshot.last.index,
     snapshotBytes: status.snapshot.sizeBytes,
-    configuration: {
-      voters: configuration.voters,
-      learners: configuration.learners,
-      joining: configuration.joining,
-      outgoing: configuration.outgoing
-    },
-    configurationIndex: status.configurationIndex,
+    configuration: Struct.pick(configuration, ["voters", "learners", "joining", "outgoing"]),
     members: listMembers(configuration, urlOf),
     followers: status.followers.map(({ contactAgeMs, ...known }) => ({ ...known, contactAgeMs: contactAgeMs ?? null })),
     transferringTo: status.transferringTo ?? null,
-    disk: status.disk,
-    sending: status.sending,
     receiving: status.receiving ?? null,
     version,
     ...convertAddedFields(status),

@@ -1,8 +1,9 @@
 /**
- * The optional fields that a node's `Status` and the `ServerStatus` have in the same form. A new
+ * The fields that a node's `Status` and the `ServerStatus` have in the same form. A new
  * field needs a line in `sharedFields`, and a part that reports it (`NodePart.report`).
  */
 import * as Schema from "effect/Schema"
+import * as Struct from "effect/Struct"
 import { MachineStatus } from "./MachineStatus.ts"
 import { OwnMachine } from "./OwnMachine.ts"
 import { StateComparison } from "./StateComparison.ts"
@@ -79,7 +80,41 @@ const Archiving = Schema.Struct({
 })
 export type Archiving = typeof Archiving.Type & { readonly location: string }
 
+/** A snapshot in transfer: its last index, and how many of its `sizeBytes` have arrived. */
+const transfer = { index: Schema.Int, offset: Schema.Int, sizeBytes: Schema.Int }
+export const Receiving = Schema.Struct({ from: Schema.String, ...transfer })
+export type Receiving = typeof Receiving.Type
+export type Sending = Always["sending"][number]
+
+/** Servers of every version send these fields. */
+export const requiredFields = {
+  id: Schema.String,
+  clusterId: Schema.String,
+  role: Schema.Literals(["Follower", "PreCandidate", "Candidate", "Leader"]),
+  term: Schema.Int,
+  commitIndex: Schema.Int,
+  lastApplied: Schema.Int,
+  lastLogIndex: Schema.Int,
+  /** The last entry before the log. The snapshot covers it and all earlier ones. */
+  prevLogIndex: Schema.Int,
+  /** The log index of the configuration; 0 for the one that the cluster began with. */
+  configurationIndex: Schema.Int,
+  /**
+   * If "full", a leader refuses writes that add data. Without `hasDiskReserve` it refuses all
+   * writes, and any server stops storing entries once its current log file is full.
+   */
+  disk: Schema.Literals(["ok", "full"]),
+  /** The snapshots that are being sent to followers. */
+  sending: Schema.Array(Schema.Struct({ to: Schema.String, ...transfer }))
+}
+
 export const sharedFields = {
+  /** The feature level in force, whether it is committed or not. */
+  level: Schema.optionalKey(Schema.Int),
+  /** The milliseconds that it adds to its election timeout, because it has observed delays. */
+  electionGraceMs: Schema.optionalKey(Schema.Int),
+  /** The number of sessions that it has refused since it started, because all were in use. */
+  sessionsRefused: Schema.optionalKey(Schema.Int),
   /** The bytes that the next snapshot is expected to share with the latest, if there are any. */
   sharedBytes: Schema.optionalKey(Schema.Int),
   /**
@@ -149,19 +184,22 @@ export const sharedFields = {
   machines: Schema.optionalKey(Schema.Array(MachineStatus))
 }
 
+type Always = Schema.Struct.Type<typeof requiredFields>
 type Sent = Schema.Struct.Type<typeof sharedFields>
 type OrUndefined<Fields> = { [Name in keyof Fields]: Fields[Name] | undefined }
 
 /** The released `Status` allows an explicit `undefined` in these fields. */
 type Loose = "comparison" | "machines" | "timeline" | "unfitStates"
 
-export interface SharedFields extends Omit<Sent, Loose>, OrUndefined<Pick<Sent, Loose>> {}
+export interface SharedFields extends Always, Omit<Sent, Loose>, OrUndefined<Pick<Sent, Loose>> {}
+
+export const pickRequired = (status: Always): Always => Struct.pick(status, Struct.keys(requiredFields))
 
 const names = Object.keys(sharedFields) as ReadonlyArray<keyof Sent>
 const omittedIfEmpty = new Set<keyof Sent>(["machines", "machineVersions", "ownMachines", "unfitStates"])
 
 /** Returns the shared fields that have a value. */
-export const pickShared = (status: SharedFields): Sent =>
+export const pickShared = (status: Partial<SharedFields>): Sent =>
   Object.fromEntries(names.flatMap((name) => {
     const value = status[name]
     const isEmpty = omittedIfEmpty.has(name) && Array.isArray(value) && value.length === 0

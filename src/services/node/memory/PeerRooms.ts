@@ -2,10 +2,11 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { isLeader, listPeers, type NodeState } from "../../../domain/NodeState.ts"
+import { isLeader, listPeers } from "../../../domain/NodeState.ts"
 import { reachedByQuorum } from "../../../domain/Quorum.ts"
 import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
+import type { NodeBase } from "../NodePart.ts"
 import { fullShare } from "./MemoryPlan.ts"
 
 /** The bytes that a server needs of its scarcer kind of memory. */
@@ -26,10 +27,8 @@ export const shareOf = ({ max, used }: Room): number => used / max
 const repeatMs = 2000
 const validMs = 5 * repeatMs
 
-export interface Parts {
+export interface Parts extends Pick<NodeBase, "now" | "state"> {
   readonly transport: Pick<NodeTransport, "sendNote">
-  readonly state: () => NodeState
-  readonly now: () => number
 }
 
 const unknown: Room = { used: 0, max: 1, isHeap: true }
