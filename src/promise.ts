@@ -86,6 +86,7 @@ export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts
 // ---- For servers in a program, and their state machines
 
 export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"
+export { dropEvents } from "./services/machine/subscriptions/DroppedEvents.ts"
 export type { CommandContext } from "./services/named-machines/PlainContext.ts"
 export { type PlainMachine, upgrade } from "./services/named-machines/PlainMachine.ts"
 

@@ -24,6 +24,7 @@ import type { AnyReply, AnyRequest, Procedure, Reply, Request } from "./procedur
 import { RaftClient } from "./RaftClient.ts"
 import * as StateMachine from "./StateMachine.ts"
 
+export { dropEvents } from "./machine/subscriptions/DroppedEvents.ts"
 export type { Client } from "./procedures/Client.ts"
 export type { Handlers, ImplementOptions, Transition } from "./procedures/Handlers.ts"
 export { MachineError } from "./procedures/MachineError.ts"

@@ -11,7 +11,7 @@ import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
 import { type Codec, codec } from "../../services/machine/encoding/ValueCodec.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { isJsonText, unorderedJson } from "../../services/machine/state/StateContent.ts"
-import { encodingOf, eventConverter } from "../../services/machine/subscriptions/EventHistory.ts"
+import { encodingOf, lossCheck } from "../../services/machine/subscriptions/EventHistory.ts"
 import { commandConverter } from "../../services/machine/typed/Contract.ts"
 import type { Definition } from "../../services/machine/typed/Definition.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
@@ -190,19 +190,14 @@ export const checkCommandConversion = (
 export const checkEvents = (from: Definition, to: Definition, events: ReadonlyArray<unknown>): void => {
   const old = events.length === 0 ? undefined : encodingOf(from.schemas.event)
   if (old === undefined) return
-  const convert = eventConverter(old, encodingOf(to.schemas.event), to.conversions?.event)
-  demand(
-    convert !== undefined,
-    properties.events,
-    () => `version ${to.version} has no events; keep event or usesEvents`
-  )
+  const convert = lossCheck(old, encodingOf(to.schemas.event), to.conversions?.event)
   for (const event of events) {
     const bytes = old.codec.encode(event)
     attempted(() => convert?.(bytes), (error) => {
       throw new Violation(
         properties.events,
         `the event ${lineOf(event)} cannot be converted to version ${to.version}: ${describe(error)}\n`
-          + "Give upgrade a function event that converts every event of the previous version"
+          + "Give upgrade a function event that converts every event of the previous version, or event: dropEvents"
       )
     })
   }

@@ -14,6 +14,7 @@ import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import { type Emitted, emitted } from "../encoding/SubscriptionMessages.ts"
 import { type Codec, codec, overBytes, textProblem } from "../encoding/ValueCodec.ts"
 import { commandEventBytesMax, eventOverheadBytes, historyBytesMax } from "../Limits.ts"
+import { isDrop } from "./DroppedEvents.ts"
 
 const Head = Schema.Struct({
   index: Schema.Int,
@@ -46,13 +47,28 @@ export const encodingOf = (event: EventSchema): Encoding => event && { codec: co
 type Convert = ((old: unknown) => unknown) | undefined
 
 /** Returns a function that gives an event the encoding of the next version, or throws. */
-export const eventConverter = (
+const eventConverter = (
   from: Encoding,
   to: Encoding,
   convert: Convert
 ): ((old: Uint8Array) => Uint8Array) | undefined =>
   from && to &&
   (convert ? overBytes(from.codec, to.codec, convert) : rewriter(from.layout, to.layout, to.codec, "an event"))
+
+/** Returns a function that throws for an event that is neither converted nor dropped on purpose. */
+export const lossCheck = (from: Encoding, to: Encoding, convert: Convert): (old: Uint8Array) => void => {
+  const rewrite = eventConverter(from, to, convert) ?? ((old: Uint8Array): never => {
+    convert?.(from?.codec.decode(old))
+    throw new Error("the next version has no events; keep event or usesEvents")
+  })
+  return (old) => {
+    try {
+      rewrite(old)
+    } catch (thrown) {
+      if (!isDrop(thrown)) throw thrown
+    }
+  }
+}
 
 export class EventHistory implements Part {
   readonly name = "events"
@@ -188,12 +204,11 @@ export class EventHistory implements Part {
     this.generation++
   }
 
-  /** Throws if the program's function fails for an event. Changes nothing. */
+  /** Throws if the switch would drop an event without `dropEvents`. Changes nothing. */
   *tryConvert(schema: EventSchema, convert: Convert): Steps<void> {
-    const rewrite = convert && eventConverter(this.#event, encodingOf(schema), convert)
-    if (rewrite === undefined) return
+    const check = lossCheck(this.#event, encodingOf(schema), convert)
     for (const group of inGroups([...this.#all], sizeOf)) {
-      for (const { events } of group) events.forEach(rewrite)
+      for (const { events } of group) events.forEach(check)
       yield
     }
   }

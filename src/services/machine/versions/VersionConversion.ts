@@ -91,8 +91,16 @@ export const timers = (
 ): Effect.Effect<ReadonlyArray<Timer>, string> =>
   explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
 
+/** Precedes the cause, because the status cuts a long problem short. */
+const unconvertedEvents = "the switch would drop events (give upgrade a function event that converts them, "
+  + "or drop them with event: dropEvents, from Machine, StateMachine or titan-raft/promise)"
+
+/** Only the trial protects events, so that a switch in the log always replays. */
 export const tryEvents = ({ conversions, schemas }: Definition, history: EventHistory): Effect.Effect<void, string> =>
-  explained("the function event failed", SlicedWork.run(history.tryConvert(schemas.event, conversions?.event)))
+  explained(
+    conversions?.event === undefined ? unconvertedEvents : "the function event failed",
+    SlicedWork.run(history.tryConvert(schemas.event, conversions?.event))
+  )
 
 /** Sorts the state, because healthy servers may differ in order and in `undefined` fields. */
 export const hashOf = (

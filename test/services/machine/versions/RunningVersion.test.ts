@@ -8,6 +8,7 @@ import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { messages, requests } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
 import * as TimeEntries from "../../../../src/services/machine/encoding/TimeEntries.ts"
 import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
+import { chainOf as chainOfMachine } from "../../../../src/services/machine/typed/Definition.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { StorageError } from "../../../../src/services/Storage.ts"
@@ -184,6 +185,37 @@ it.effect.each([spoiling, () => 0.5])(
       assert.include(JSON.stringify(yield* versions.tryNext), "the function event failed")
     })
 )
+
+it.effect.each([Schema.String, undefined])(
+  "a trial lets only dropEvents lose events: case %#",
+  (event) =>
+    Effect.gen(function*() {
+      const waiting = yield* built(upgraded({}, { event }))
+      assert.strictEqual((yield* waiting.versions.tryNext)._tag, "Converted")
+      yield* waiting.apply(add(1, 5))
+      assert.match(JSON.stringify(yield* waiting.versions.tryNext), /Failed.*function event.*event: dropEvents/)
+      const dropping = yield* built(upgraded({ event: StateMachine.dropEvents }, { event }))
+      yield* dropping.apply(add(1, 5))
+      assert.strictEqual((yield* dropping.versions.tryNext)._tag, "Converted")
+      for (const { apply } of [waiting, dropping]) yield* apply(switchTo(2))
+      assert.deepStrictEqual(yield* dropping.snapshot, yield* waiting.snapshot)
+    })
+)
+
+it.effect("a plain object can drop its events", () =>
+  Effect.gen(function*() {
+    const first = {
+      initial: {},
+      usesEvents: true as const,
+      apply: (_: object, one: number, at: { index: number; emit?: (event: number) => void }) => at.emit?.(one)
+    }
+    for (const [event, outcome] of [[undefined, "Failed"], [StateMachine.dropEvents, "Converted"]] as const) {
+      const machine = PlainMachine.reducerOf(PlainMachine.upgrade(first, { initial: {}, apply: () => 0 }, { event }))
+      const { apply, versions } = yield* built(machine)
+      yield* apply(chainOfMachine(machine)[0].codecs.command.encode(1))
+      assert.strictEqual((yield* versions.tryNext)._tag, outcome)
+    }
+  }))
 
 it.effect("the hashes of trials differ only for an impure conversion", () =>
   Effect.gen(function*() {

@@ -1,0 +1,26 @@
+/** Lets a program state that a switch may drop events. */
+
+/** Registered, because a program may load two copies of this module. */
+const key = Symbol.for("titan/DroppedEvents")
+
+/**
+ * Drops the events that the servers keep, as the function `event` of an upgrade. Subscribers that
+ * have not read them fail with `Compacted`. Your own function may call it to drop one event, with
+ * those of the same entry and all earlier ones.
+ *
+ * **Example** (The third argument of `upgrade`)
+ *
+ * ```ts
+ * import { StateMachine } from "titan-raft"
+ *
+ * const conversions = { event: StateMachine.dropEvents }
+ * ```
+ *
+ * @category converting
+ * @since 0.6.0
+ */
+export const dropEvents = (): never => {
+  throw Object.assign(new Error("dropEvents works only in an upgrade; write event: dropEvents"), { [key]: true })
+}
+
+export const isDrop = (thrown: unknown): boolean => key in Object(thrown)
