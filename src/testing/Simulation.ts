@@ -26,6 +26,7 @@ import { optionsText } from "./simulation/ReplayText.ts"
 import * as Run from "./simulation/Run.ts"
 import { shrunk } from "./simulation/Shrinking.ts"
 import * as Swarm from "./simulation/Swarm.ts"
+import { UntestedCommands } from "./simulation/UntestedCommands.ts"
 import type { Workload } from "./simulation/Workload.ts"
 import { properties } from "./versions/VersionRules.ts"
 
@@ -394,7 +395,7 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
  *
  * The expected answers come from your own `apply`. To find a wrong `apply`, state your rules in the
  * workload's `invariant`. For a `Machine`, `command` and `query` default to random values of its
- * schemas. Other machines need both.
+ * schemas, and a warning names the commands that never succeeded. Other machines need both.
  *
  * **Example** (A counter under faults of network and disk)
  *
@@ -452,7 +453,8 @@ export const check = <
     const replayOf = (changed: CheckOptions) =>
       `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed }, previous && ["previous"])})`
     const workload = DerivedRequests.complete(machine, given) as WorkloadOptions<C, R, Q, A, S>
-    const made = workloadOf(machine, workload)
+    const untested = new UntestedCommands(machine)
+    const made = workloadOf(machine, untested.observing(workload))
     const deployment = previous === undefined ? undefined : DeploymentWorkload.workloadOf(
       DerivedRequests.complete(previous?.machine, previous) as Previous,
       { ...workload, machine } as DeploymentWorkload.Changed
@@ -475,6 +477,7 @@ export const check = <
       // Yield between runs, so that a test that times out can be interrupted.
       yield* Effect.yieldNow
     }
+    if (seeds > 0) untested.warn()
     if (picture !== undefined && seeds > 0) {
       const seed = firstSeed + seeds - 1
       const report = Run.run(Swarm.plan(seed, deployment ? deploying : overrides), deployment ?? made, { record: true })

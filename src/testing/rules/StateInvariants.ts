@@ -23,7 +23,7 @@ type Rule<S, C, R> = (state: S, change: Change<S, C, R>) => boolean
  */
 export type Invariant<S, C, R> = Rule<S, C, R> | { readonly [name: string]: Rule<S, C, R> }
 
-const rulesOf = <S, C, R>(invariant: Invariant<S, C, R>): ReadonlyArray<readonly [string, Rule<S, C, R>]> => {
+export const rulesOf = <S, C, R>(invariant: Invariant<S, C, R>): ReadonlyArray<readonly [string, Rule<S, C, R>]> => {
   if (typeof invariant === "function") return [["the invariant of the state machine", invariant]]
   const rules = Object.entries(invariant ?? {})
   if (rules.length > 0 && rules.every(([, rule]) => typeof rule === "function")) return rules
