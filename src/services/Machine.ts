@@ -163,7 +163,8 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
   KnownOptions.check(options, optionNames, "a machine")
   const problem = problemOf(name, options)
   if (problem !== undefined) throw new TypeError(`the machine ${JSON.stringify(name)}: ${problem}`)
-  const { commands, convert, previous, queries, version = 1 } = options
+  // A spread would lose inherited options.
+  const { commands, convert, event, isKnown, levels, previous, queries, version = 1 } = options
   const convertedAt: number | undefined = convert === undefined ? Object(previous).convertedAt : version
   const client: Untyped["client"] = Context.Service(`titan/Machine/${name}/${version}`)
   return {
@@ -171,11 +172,20 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
     version,
     client,
     convertedAt,
-    ...Clients.overRpc([...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
+    ...Clients.overRpc(name, [...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
     "~versions": {
       chain: {},
       // A program may extend the same lists for its next version.
-      options: { ...options, commands: [...commands], queries: [...queries], levels: [...options.levels ?? []] },
+      options: {
+        commands: [...commands],
+        queries: [...queries],
+        levels: [...levels ?? []],
+        convert,
+        event,
+        isKnown,
+        previous,
+        version
+      } satisfies Record<keyof UntypedOptions, unknown> as UntypedOptions,
       conversions: previous && conversionsOf(options)
     }
   }
@@ -203,6 +213,11 @@ const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(option
 }
 
 const define = (shared: Shared): Untyped => {
+  if (Object(shared)["~versions"]?.options === undefined) {
+    throw new TypeError(
+      "fromContract needs a result of Machine.contract; for a machine with handlers, use its field definition"
+    )
+  }
   const { client, name, "~versions": { options } } = shared
   const { commands, queries } = options
   const schemas = schemasOf(options)
@@ -318,6 +333,12 @@ export const fromContract: <Id, C extends Procedure, Q extends Procedure, E>(
   contract: Contract<Id, C, Q, E>
 ) => Machine<Id, C, Q, E> = define as never
 
+const withoutHandlers = (caller: string): TypeError =>
+  new TypeError(
+    `${caller} needs machines with their handlers, such as Stock.implement(options)(handlers). `
+      + "For a contract, write Machine.fromContract(Stock).implement(options)(handlers)"
+  )
+
 /**
  * Joins the handlers of two versions, by the rules of `StateMachine.upgrade`. The definition of
  * `next` must name its `previous`, which may also be a result of `StateMachine.make`.
@@ -355,6 +376,7 @@ export const upgrade = <S1, C1, R1, Q1, A1, E1, Id, S, C extends Procedure, Q ex
     : [conversions: NoInfer<Conversions<S1, S, E1, E>> & { readonly state: {} }]
 ): Implementation<Id, S, C, Q, E> => {
   KnownOptions.check<object>(given ?? {}, { state: true, event: true }, "Machine.upgrade")
+  if ("~versions" in Object(previous) || !("definition" in Object(next))) throw withoutHandlers("upgrade")
   const { definition } = next
   const { conversions } = definition["~versions"]
   if (conversions === undefined) {
@@ -407,9 +429,7 @@ export const serve = <M extends AnyImplementation, A, E, R>(
   implementations: ReadonlyArray<M>,
   host: (machines: Readonly<Record<string, AnyImplementation>>) => Layer.Layer<A | RaftClient, E, R>
 ): Layer.Layer<A | RaftClient | Layer.Success<ReturnType<M["definition"]["layerClient"]>>, E, R> => {
-  if (!implementations.every((one) => "definition" in one)) {
-    throw new TypeError("serve needs machines with their handlers, such as Stock.implement(options)(handlers)")
-  }
+  if (!implementations.every((one) => "definition" in Object(one))) throw withoutHandlers("serve")
   const machines = Object.fromEntries(implementations.map((one) => [one.definition.name, one]))
   const hidden = implementations.find((one) => machines[one.definition.name] !== one)
   if (hidden !== undefined) {

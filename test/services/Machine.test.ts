@@ -8,6 +8,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Machine from "../../src/services/Machine.ts"
+import { chainOf } from "../../src/services/machine/typed/Definition.ts"
 import { requests } from "../../src/services/procedures/Procedures.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
@@ -39,6 +40,21 @@ describe("Machine", () => {
     Effect.gen(function*() {
       assert.include((yield* Effect.flip((yield* Seat.client).Release())).message, "returns timres")
     }).pipe(served(Seat.implement(named)({ ...handlers, Release: () => Result.succeed({ state: "", timres: {} }) }))))
+
+  it("reads inherited options", () => {
+    const options = { commands: [Hold], queries: [Holder], version: 2, event: Schema.String }
+    const [{ schemas }] = chainOf(
+      Machine.make("seat", Object.create(options) as typeof options).implement(named)(handlers)
+    )
+    assert.deepStrictEqual<unknown>([schemas.version, schemas.event], [2, Schema.String])
+  })
+
+  it("explains a contract in the place of handlers, and the reverse", () => {
+    const contract = Machine.contract("seat", { commands: [Hold], queries: [Holder] }) as never
+    assert.throws(() => Machine.upgrade(contract, contract), "fromContract")
+    assert.throws(() => served(contract), "fromContract")
+    assert.throws(() => Machine.fromContract(SeatLive as never), "needs a result of Machine.contract")
+  })
 
   it("refuses a procedure with middleware, which its client would skip", () => {
     class Auth extends RpcMiddleware.Service<Auth>()("Auth") {}

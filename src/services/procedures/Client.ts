@@ -1,6 +1,7 @@
 /** Gives typed access to a machine one method for each procedure. */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Layer from "effect/Layer"
+import * as Layer from "effect/Layer"
 import type * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -9,6 +10,7 @@ import type { LogIndex } from "../../domain/Entry.ts"
 import { anywhere } from "../client/NearbyReads.ts"
 import type { Access, Emitted, EventOptions, Positioned, ReadOptions, Subscriptions } from "../StateMachine.ts"
 import { MachineError, type Original, wrap } from "./MachineError.ts"
+import { constructorOf } from "./Payloads.ts"
 import type { AnyReply, AnyRequest, Procedure } from "./Procedures.ts"
 import { withFrames } from "./ShortTraces.ts"
 
@@ -21,12 +23,12 @@ import { withFrames } from "./ShortTraces.ts"
 export type Client<C extends Procedure, Q extends Procedure, E = never> =
   & {
     readonly [P in C as P["_tag"]]: (
-      payload: P["payloadSchema"]["Type"]
+      payload: P["payloadSchema"]["~type.make.in"]
     ) => Effect.Effect<P["successSchema"]["Type"], P["errorSchema"]["Type"] | MachineError>
   }
   & {
     readonly [P in Q as P["_tag"]]: (
-      payload: P["payloadSchema"]["Type"],
+      payload: P["payloadSchema"]["~type.make.in"],
       options?: ReadOptions
     ) => Effect.Effect<P["successSchema"]["Type"], P["errorSchema"]["Type"] | MachineError>
   }
@@ -34,13 +36,13 @@ export type Client<C extends Procedure, Q extends Procedure, E = never> =
     /** Emits the present answer of a query, and then changed ones. Its first error ends it. */
     readonly watch: {
       readonly [P in Q as P["_tag"]]: (
-        payload: P["payloadSchema"]["Type"]
+        payload: P["payloadSchema"]["~type.make.in"]
       ) => Stream.Stream<P["successSchema"]["Type"], P["errorSchema"]["Type"] | MachineError>
     }
     /** Returns an answer with its position. As `after`, that gives the events that follow. */
     readonly withPosition: {
       readonly [P in Q as P["_tag"]]: (
-        payload: P["payloadSchema"]["Type"]
+        payload: P["payloadSchema"]["~type.make.in"]
       ) => Effect.Effect<Positioned<P["successSchema"]["Type"]>, P["errorSchema"]["Type"] | MachineError>
     }
     /** Emits events in the order of the log. Fails with the reason `Compacted` rather than skip. */
@@ -66,16 +68,27 @@ const outcomesOf = ({ errorSchema }: Procedure): Outcomes => {
   }
 }
 
-const methods = (
+/** Marks a payload from `RpcServer`. Its sender has constructed it, so it gets no more defaults. */
+const received = Symbol.for("titan/Machine/received")
+
+const methods = <A>(
   procedures: ReadonlyArray<Procedure>,
-  send: (request: AnyRequest, outcomes: Outcomes, options?: ReadOptions) => unknown
+  unwrap: (call: Effect.Effect<A, MachineError>) => A,
+  send: (request: AnyRequest, outcomes: Outcomes, options?: ReadOptions) => A
 ): object =>
   Object.fromEntries(procedures.map((procedure) => {
     const { _tag } = procedure
     const outcomes = outcomesOf(procedure)
+    const construct = constructorOf(procedure)
     // The tag comes last, so that no payload can choose another procedure.
-    return [_tag, (payload?: object, options?: ReadOptions) => send({ ...payload, _tag }, outcomes, options)]
+    const call = (payload: object | void, options?: ReadOptions): A => send({ ...payload, _tag }, outcomes, options)
+    if (construct === undefined) return [_tag, call]
+    const constructing = (payload?: object, options?: ReadOptions, origin?: symbol): A =>
+      origin === received ? call(payload) : unwrap(Effect.map(construct(payload), (made) => call(made, options)))
+    return [_tag, constructing]
   }))
+
+type Call = Effect.Effect<unknown, unknown>
 
 export const make = <C extends Procedure, Q extends Procedure, E>(
   commands: ReadonlyArray<C>,
@@ -83,15 +96,19 @@ export const make = <C extends Procedure, Q extends Procedure, E>(
   { events, position, propose, read, readWithPosition, watch }: Untyped
 ): Client<C, Q, E> =>
   ({
-    ...methods(commands, (command, outcomes) => Effect.matchEffect(propose(command), outcomes)),
-    ...methods(queries, (query, outcomes, options = anywhere) => Effect.matchEffect(read(query, options), outcomes)),
-    watch: methods(queries, (query, { onSuccess }) => Stream.mapEffect(Stream.mapError(watch(query), wrap), onSuccess)),
-    withPosition: methods(queries, (query, { onFailure, onSuccess }) =>
+    ...methods<Call>(commands, Effect.flatten, (command, outcomes) => Effect.matchEffect(propose(command), outcomes)),
+    ...methods<Call>(queries, Effect.flatten, (query, outcomes, options = anywhere) =>
+      Effect.matchEffect(read(query, options), outcomes)),
+    watch: methods<Stream.Stream<unknown, unknown>>(queries, Stream.unwrap, (query, { onSuccess }) =>
+      Stream.mapEffect(Stream.mapError(watch(query), wrap), onSuccess)),
+    withPosition: methods<Call>(queries, Effect.flatten, (query, { onFailure, onSuccess }) =>
       Effect.matchEffect(readWithPosition(query), {
         onFailure,
-        onSuccess: (found) => Effect.map(onSuccess(found.answer), (answer) => ({ ...found, answer }))
+        onSuccess: (found) =>
+          Effect.map(onSuccess(found.answer), (answer) => ({ ...found, answer }))
       })),
-    events: (options?: EventOptions) => Stream.mapError(events(options), wrap),
+    events: (options?: EventOptions) =>
+      Stream.mapError(events(options), wrap),
     position: Effect.mapError(position, wrap)
   }) as Client<C, Q, E>
 
@@ -100,18 +117,47 @@ interface OverRpc<R> {
   readonly layerRpc: Layer.Layer<never, never, R>
 }
 
+interface Owner {
+  readonly name: string
+  /** The client that the machine's `layerRpc` was given. */
+  readonly served: Context.Key<never, object>
+}
+
+/**
+ * Annotates a procedure with its machine. Effect finds a handler by the tag alone, so one handler
+ * gets the calls of all machines that share the tag.
+ */
+const Owner = Context.Service<Owner>("titan/MachineOfRpc")
+
+const handlerOf =
+  (tag: string, self: Owner, own: object) => (payload: unknown, options?: { readonly rpc?: Rpc.Any }): Call => {
+    const call = (client: object): Call => Reflect.get(client, tag)(payload, undefined, received)
+    const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
+    if (owner === undefined || owner === self) return call(own)
+    return Effect.contextWith((context: Context.Context<never>) => {
+      // The handlers of one version may serve the protocol of another.
+      const client = Context.getOrUndefined(context, owner.served) ?? (owner.name === self.name ? own : undefined)
+      if (client !== undefined) return call(client)
+      const problem = `${tag} of the machine ${owner.name} has reached the handlers of ${self.name}`
+      return Effect.die(new Error(`not applied: ${problem}; give its RpcServer the layerRpc of ${owner.name}`))
+    })
+  }
+
 /** Returns the procedures as a group, with handlers that pass each call to `client`. */
 export const overRpc = <R>(
+  name: string,
   procedures: ReadonlyArray<Procedure>,
-  client: Effect.Effect<object, never, R>
+  client: Effect.Effect<object, never, R> & { readonly key: string }
 ): OverRpc<R> => {
+  const self: Owner = { name, served: Context.Service<never, object>(`${client.key}/served`) }
   // `Procedure` leaves out the methods of an `Rpc`, which `Procedures.problem` has checked for.
   const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
-  const group = RpcGroup.make(...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError]))))
-  // `RpcServer` passes a second argument, which a query would take for its options.
-  const handlers = Effect.map(
-    client,
-    (own) => Object.fromEntries(rpcs.map(({ _tag }) => [_tag, (payload: unknown) => Reflect.get(own, _tag)(payload)]))
+  const group = RpcGroup.make(
+    ...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError])).annotate(Owner, self))
   )
-  return { protocol: group as never, layerRpc: group.toLayer(handlers) as Layer.Layer<never, never, R> }
+  const services = Effect.flatMap(client, (own) => {
+    const handlers = Object.fromEntries(rpcs.map(({ _tag }) => [_tag, handlerOf(_tag, self, own)]))
+    return Effect.map(group.toHandlers(handlers as never), Context.add(self.served, own))
+  })
+  return { protocol: group as never, layerRpc: Layer.effectContext(services) as Layer.Layer<never, never, R> }
 }

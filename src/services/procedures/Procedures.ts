@@ -12,6 +12,7 @@
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcSchema from "effect/rpc/RpcSchema"
 import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
 
 /**
@@ -94,6 +95,21 @@ export const marked = (procedure: Procedure, version: number | undefined): Proce
   return (procedure as unknown as Rpc.Rpc<string>).setPayload(pair)
 }
 
+const keyChecks = /^effect\/schema\/is(MaxProperties|BetweenProperties|PropertyNames)$/
+
+/**
+ * True if one of Effect's checks refuses a valid payload because of its tag. Servers can't check
+ * without the tag, because they would then read a log differently from earlier releases.
+ */
+const refusesTag = (check: SchemaAST.Check<object>, payload: Schema.Struct<{}>): boolean => {
+  if (check._tag === "FilterGroup") return check.checks.some((one) => refusesTag(one, payload))
+  if (!keyChecks.test(Object(check.annotations?.representation).id)) return false
+  const passes = (keys: ReadonlyArray<string>): boolean =>
+    check.run(Object.fromEntries(keys.map((key) => [key, true])), payload.ast, {}) === undefined
+  const names = Object.keys(payload.fields)
+  return names.map((_, i) => names.slice(i)).some((keys) => passes(keys) && !passes([...keys, "_tag"]))
+}
+
 const clientMembers = new Set(["events", "position", "watch", "withPosition"])
 
 const problemOf = (procedure: Procedure, all: ReadonlyArray<Procedure>): string | undefined => {
@@ -105,6 +121,10 @@ const problemOf = (procedure: Procedure, all: ReadonlyArray<Procedure>): string 
     return `${_tag} has middleware, which the machine's client would skip; add it to the machine's protocol, or use roles`
   }
   if (payloadSchema.ast._tag === "Void") return undefined
+  if (isStruct(payloadSchema) && payloadSchema.ast.checks?.some((check) => refusesTag(check, payloadSchema))) {
+    return `a check of the payload of ${_tag} would also count the field _tag, which the log adds; `
+      + "replace it with a Schema.makeFilter that names the fields"
+  }
   return isStruct(payloadSchema) && !("_tag" in payloadSchema.fields)
     ? undefined
     : `the payload of ${_tag} must be plain fields without _tag or primaryKey, such as payload: { order: Order }`
