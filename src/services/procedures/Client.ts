@@ -1,7 +1,7 @@
 /** Gives typed access to a machine one method for each procedure. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
+import type * as Layer from "effect/Layer"
 import type * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -119,8 +119,7 @@ interface OverRpc<R> {
 
 interface Owner {
   readonly name: string
-  /** The client that the machine's `layerRpc` was given. */
-  readonly served: Context.Key<never, object>
+  readonly client: Context.Key<unknown, object>
 }
 
 /**
@@ -133,13 +132,13 @@ const handlerOf =
   (tag: string, self: Owner, own: object) => (payload: unknown, options?: { readonly rpc?: Rpc.Any }): Call => {
     const call = (client: object): Call => Reflect.get(client, tag)(payload, undefined, received)
     const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
-    if (owner === undefined || owner === self) return call(own)
+    if (owner === undefined || owner.client.key === self.client.key) return call(own)
     return Effect.contextWith((context: Context.Context<never>) => {
       // The handlers of one version may serve the protocol of another.
-      const client = Context.getOrUndefined(context, owner.served) ?? (owner.name === self.name ? own : undefined)
+      const client = Context.getOrUndefined(context, owner.client) ?? (owner.name === self.name ? own : undefined)
       if (client !== undefined) return call(client)
       const problem = `${tag} of the machine ${owner.name} has reached the handlers of ${self.name}`
-      return Effect.die(new Error(`not applied: ${problem}; give its RpcServer the layerRpc of ${owner.name}`))
+      return Effect.die(new Error(`not applied: ${problem}; give its RpcServer only the layerRpc of ${owner.name}`))
     })
   }
 
@@ -147,17 +146,17 @@ const handlerOf =
 export const overRpc = <R>(
   name: string,
   procedures: ReadonlyArray<Procedure>,
-  client: Effect.Effect<object, never, R> & { readonly key: string }
+  client: Context.Key<R, object>
 ): OverRpc<R> => {
-  const self: Owner = { name, served: Context.Service<never, object>(`${client.key}/served`) }
+  const self: Owner = { name, client }
   // `Procedure` leaves out the methods of an `Rpc`, which `Procedures.problem` has checked for.
   const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
   const group = RpcGroup.make(
     ...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError])).annotate(Owner, self))
   )
-  const services = Effect.flatMap(client, (own) => {
-    const handlers = Object.fromEntries(rpcs.map(({ _tag }) => [_tag, handlerOf(_tag, self, own)]))
-    return Effect.map(group.toHandlers(handlers as never), Context.add(self.served, own))
-  })
-  return { protocol: group as never, layerRpc: Layer.effectContext(services) as Layer.Layer<never, never, R> }
+  const handlers = Effect.map(
+    client,
+    (own) => Object.fromEntries(rpcs.map(({ _tag }) => [_tag, handlerOf(_tag, self, own)]))
+  )
+  return { protocol: group as never, layerRpc: group.toLayer(handlers as never) as Layer.Layer<never, never, R> }
 }

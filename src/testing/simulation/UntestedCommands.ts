@@ -1,4 +1,4 @@
-/** Warns of the commands of a `Machine` that never succeed, because no rule has then seen their effect. */
+/** Warns of the commands of a `Machine` that never succeed, because no rule sees their effect. */
 import type { Procedure } from "../../services/procedures/Procedures.ts"
 import type { Change } from "../../services/StateMachine.ts"
 import { rulesOf } from "../rules/StateInvariants.ts"

@@ -37,12 +37,12 @@ it.effect("a call by RPC reaches its own machine, although another has the same 
     assert.deepStrictEqual(yield* totals, [1, 20])
   }).pipe(Effect.provide(Layer.merge(Points.layerRpc, Money.layerRpc)), both))
 
-it.effect("the handlers of another machine refuse a call", () =>
+it.effect("the handlers of another machine refuse a call for which they have no client", () =>
   Effect.gen(function*() {
     const call = (yield* RpcTest.makeClient(Points.protocol)).Add({ n: 1 })
     assert.include(String(yield* Effect.catchDefect(call, Effect.succeed)), "the layerRpc of points")
-    assert.deepStrictEqual(yield* totals, [0, 0])
-  }).pipe(Effect.provide(Money.layerRpc), both))
+    assert.strictEqual(yield* (yield* Money.client).Total(), 0)
+  }).pipe(Effect.provide(Money.layerRpc), served(money)))
 
 it.effect("a caller may omit a field with a default", () =>
   Effect.gen(function*() {
