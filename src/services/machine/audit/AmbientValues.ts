@@ -1,6 +1,7 @@
 /**
  * Notices a function that reads a clock or random numbers, and can give it those of another server.
- * Only tests use it. The globals are replaced for the time of one synchronous call.
+ * The globals are replaced for the time of one synchronous call. So only tests use it, and a start
+ * that has met an unreadable command.
  */
 
 /** The clocks and the luck of another server. */

@@ -12,7 +12,9 @@ import { areSame } from "../encoding/SchemaNotes.ts"
 import type { Applied } from "../encoding/TypedForms.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import { AmbientValues, type Elsewhere, type Reading } from "./AmbientValues.ts"
+import * as ImpureSchemas from "./ImpureSchemas.ts"
 import { digest, type KnownOutcomes } from "./KnownOutcomes.ts"
+import { isNarrowed } from "./NarrowedResults.ts"
 
 /** Returns `undefined` if a value is too deep for a recursive function. */
 const withinStack = <A>(recursive: () => A): A | undefined => {
@@ -39,11 +41,15 @@ const shown = (value: unknown): string => {
 }
 
 /** Returns the difference between a value and its decoded copy, if there is one. */
-export const encodingProblem = <T>(value: T, { decode, encode }: Codec<T>): string | undefined => {
+export const encodingProblem = <T>(
+  value: T,
+  { decode, encode }: Codec<T>,
+  isKept: (value: T, copy: T) => boolean = Equal.equals
+): string | undefined => {
   try {
     const bytes = encode(value)
     const copy = decode(bytes)
-    if (withinStack(() => Equal.equals(copy, value)) === true) return undefined
+    if (withinStack(() => isKept(value, copy)) === true) return undefined
     // Some values, such as URLs, are equal only to themselves.
     const before = formatted(value)
     const after = formatted(copy)
@@ -54,6 +60,9 @@ export const encodingProblem = <T>(value: T, { decode, encode }: Codec<T>): stri
     return `its schema refuses it (${Reply.describe(cause)}): ${shown(value)}`
   }
 }
+
+export const resultProblem = <T>(value: T, codec: Codec<T>): string | undefined =>
+  encodingProblem(value, codec, isNarrowed)
 
 /** The name of the property that these checks guard. */
 export const purity = "the functions of a state machine are pure and match its schemas"
@@ -100,6 +109,8 @@ interface Call<S, R> {
   readonly state: S
   readonly bytes: Uint8Array
   readonly command: unknown
+  readonly decode: () => unknown
+  readonly encodeEvents: (events: ReadonlyArray<unknown>) => ReadonlyArray<Uint8Array>
   readonly again: () => Applied<S, unknown, R>
 }
 
@@ -110,15 +121,17 @@ export class Audit<S, R> {
   readonly #report: (problem: string) => void
   readonly #budgets = { commands: new Budget(), repetitions: new Budget(), queries: new Budget() }
   readonly #known: KnownOutcomes
+  readonly #hasOwnCode: boolean
   #repetitions = 0
   #problem: string | undefined
 
   constructor(
-    codecs: { readonly state: Codec<S>; readonly result: Codec<R> },
+    codecs: { readonly state: Codec<S>; readonly result: Codec<R>; readonly hasOwnCode: boolean },
     report: (problem: string) => void,
     known: KnownOutcomes
   ) {
     this.#known = known
+    this.#hasOwnCode = codecs.hasOwnCode
     this.#state = codecs.state
     this.#result = codecs.result
     this.#report = report
@@ -139,11 +152,17 @@ export class Audit<S, R> {
     const outcome = ambient.during(() => Result.try(apply))
     const problem = this.#hasChanged(state, before)
       ? `apply modified its state argument at entry ${index}. Return a new state instead, because a snapshot may still read the old one, and it stays in force if apply throws`
-      : this.#ambientProblem(ambient, outcome, call)
+      : (isChecked && this.#hasOwnCode ? this.#impureSchema(outcome, call) : undefined)
+        ?? this.#ambientProblem(ambient, outcome, call)
         ?? (isChecked ? this.#schemaProblem(outcome, index) : undefined)
         ?? (before && this.#disagreement(before, outcome, call))
     if (problem !== undefined) this.#problem = `${problem}\ncommand: ${shown(call.command)}`
     return Result.getOrThrow(outcome)
+  }
+
+  /** Notes a problem of the definition, which the first command reports. */
+  note(problem: string): void {
+    this.#problem = problem
   }
 
   /** Reports the finding of `applying`. It may throw, which must not count as a failed command. */
@@ -164,10 +183,18 @@ export class Audit<S, R> {
     return answer
   }
 
+  #impureSchema(outcome: Outcome<S, R>, { at, decode, encodeEvents }: Call<S, R>): string | undefined {
+    const events = Result.getOrUndefined(outcome)?.events ?? []
+    const calls = ImpureSchemas.findDependence(() =>
+      [formatted(decode()), this.#schemaProblem(outcome, at.index), encodeEvents(events).map(digest)].join()
+    )
+    return calls && `a schema calls ${calls}, which decides the outcome of entry ${at.index}. ${ImpureSchemas.cure}`
+  }
+
   #schemaProblem(outcome: Outcome<S, R>, index: LogIndex): string | undefined {
     const next = Result.getOrUndefined(outcome)
     if (next === undefined || next === null) return undefined
-    const result = encodingProblem(next.result, this.#result)
+    const result = resultProblem(next.result, this.#result)
     if (result !== undefined) return `the result of entry ${index} does not reach its caller unchanged: ${result}`
     const state = encodingProblem(next.state, this.#state)
     return state && `the state after entry ${index} does not survive a snapshot: ${state}`

@@ -11,6 +11,8 @@ export interface ReplayHashing {
   /** Copies the state as a snapshot keeps it, without order and timers. */
   readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
   readonly stateLayout: string
+  /** A reason why the same program may compute other checksums in another process. */
+  readonly instability?: string | undefined
 }
 
 /**

@@ -32,6 +32,7 @@ import {
 import * as Times from "./Times.ts"
 import { Box, KeyLists } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
+import * as UnstableKeys from "./UnstableKeys.ts"
 
 /** Builds a collection. Adding the items of another one must repeat their order. */
 interface Builder {
@@ -143,6 +144,8 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
   const from = compiler.isStored && !compiler.isWriting ? list : kind
   const to = compiler.isStored && compiler.isWriting ? list : kind
   const keyOf = compiler.isStored && compiler.isSorted ? kind.keyOf : undefined
+  // Keys without a stable hash count as one collision, so that all of them are sorted.
+  const hashOf: (key: unknown) => number = keyOf && UnstableKeys.ofCollection(ast).length > 0 ? () => 0 : Hash.hash
   return inSlices(function*(value, run) {
     if (!from.is(value)) return expected(type)
     const builder = to.begin()
@@ -164,7 +167,7 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
       if (result instanceof Task) result = yield result
       if (result instanceof Refusal) return result.at(i)
       builder.add(result)
-      if (keyOf !== undefined) order?.add(Hash.hash(keyOf(item)) | 0, i, run)
+      if (keyOf !== undefined) order?.add(hashOf(keyOf(item)) | 0, i, run)
       i++
       if (run.pace.isDue()) yield
     }

@@ -5,9 +5,11 @@
 import * as Effect from "effect/Effect"
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import type { Audit } from "../audit/StateAudit.ts"
+import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
+import { isFramed } from "../encoding/ValueCodec.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
@@ -52,6 +54,15 @@ const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void>
     }
   )
 
+const reportUnreadable = (indices: ReadonlyArray<LogIndex>): Effect.Effect<void> =>
+  Effect.annotateLogs(
+    Effect.logWarning(
+      "the schema refuses a committed command, so this server skips it. If it was acknowledged, it is lost here: "
+        + "check that the schema is pure, and reads no clock (docs/operations/recover.md#diverged)"
+    ),
+    { index: indices[0], commands: indices.length }
+  )
+
 const done = Reply.success(new Uint8Array())
 
 /** Released programs may return fields of these names for themselves, so they are no errors. */
@@ -70,6 +81,7 @@ interface Parts<S, C, R> extends Pick<Reducer<S, C, R, never, never>, "initial" 
 export class CommandRunner<S, C, R> {
   readonly #parts: Parts<S, C, R>
   readonly #warnings = new Set<string>()
+  readonly #unreadable: Array<LogIndex> = []
   #loggedWarnings = 0
   state: S
   rules: Rules = rulesAt(0)
@@ -93,17 +105,23 @@ export class CommandRunner<S, C, R> {
 
   /** Is apart from `#execute`, where these closures would cost memory for every command. */
   #audited(audit: Audit<S, R>, command: C, bytes: Uint8Array, at: EntryId): Applied<S, C, R> {
-    const { apply, codecs } = this.#parts
+    const { apply, codecs, history } = this.#parts
     const { state } = this
-    const again = (): Applied<S, C, R> => apply(state, codecs.command.decode(bytes), at)
-    return audit.applying(() => apply(state, command, at), { at, state, bytes, command, again })
+    const decode = (): C => codecs.command.decode(bytes)
+    const encodeEvents: EventHistory["encode"] = (events) => history.encode(events)
+    const again = (): Applied<S, C, R> => apply(state, decode(), at)
+    return audit.applying(again, { at, state, bytes, command, decode, encodeEvents, again })
   }
 
   #execute(bytes: Uint8Array, at: EntryId, failures: Array<Failure>): Uint8Array {
     const { apply, codecs, history, timers, usesTime } = this.#parts
     const { index, term } = at
     const command = decoded(codecs.command, bytes, at)
-    if (command === undefined) return Reply.unreadable
+    if (command === undefined) {
+      // Other bytes are the node's own entries, or no encoded value at all.
+      if (isFramed(CommandLevels.read(bytes).content)) this.#unreadable.push(index)
+      return Reply.unreadable
+    }
     const before = this.state
     const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
     try {
@@ -152,7 +170,8 @@ export class CommandRunner<S, C, R> {
       const failures: Array<Failure> = []
       const results = commands.map((committed) => this.#applyOne(committed, failures))
       this.#parts.history.publish()
-      const applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
+      let applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
+      if (this.#unreadable.length > 0) applied = Effect.andThen(reportUnreadable(this.#unreadable.splice(0)), applied)
       if (this.#loggedWarnings === this.#warnings.size) return applied
       const lines = [...this.#warnings].slice(this.#loggedWarnings)
       this.#loggedWarnings = this.#warnings.size

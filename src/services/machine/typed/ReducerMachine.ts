@@ -1,6 +1,7 @@
 /** Assembles one version of a machine of `make`. */
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
+import * as ImpureSchemas from "../audit/ImpureSchemas.ts"
 import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
@@ -19,6 +20,7 @@ import {
   type StateContent,
   unorderedJson
 } from "../state/StateContent.ts"
+import * as UnstableKeys from "../state/UnstableKeys.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { makeFormat } from "./CommandDescription.ts"
 import { CommandRunner } from "./CommandRunner.ts"
@@ -38,6 +40,7 @@ export interface Version {
   readonly hashing: Required<Pick<StateHashing, "version" | "capture" | "captureSorted" | "replay">>
   readonly inspect: Inspection
   readonly format: Format
+  readonly unstableKey: UnstableKeys.UnstableKey | undefined
   /** Frees the state and the timers when another version takes over. */
   readonly release: () => void
 }
@@ -73,7 +76,7 @@ const sortedTimers = <C>(
   isPlain: boolean
 ): Pick<Timers<C>, "name" | "capture"> => {
   if (isPlain) return { name: timers.name, capture: () => timers.capture(unorderedJson) }
-  if (!hasOptionalParts(schema)) return timers
+  if (!hasOptionalParts(schema) && !UnstableKeys.areIn(schema)) return timers
   const { encode } = makeContent(schema)
   return { name: timers.name, capture: () => timers.capture((command) => encode(command, sorted)) }
 }
@@ -114,12 +117,30 @@ const hashingOf = <S, C, R, Q, A>(
   )
 })
 
+/** Compares no order, and nothing with the hashes of 0.5.0, which had the order of one process. */
+const withoutOrder = (
+  hashing: Version["hashing"],
+  { isCertain, text }: UnstableKeys.UnstableKey
+): Version["hashing"] => ({
+  ...hashing,
+  version: `${hashing.version} sorted keys`,
+  capture: hashing.captureSorted,
+  replay: () => {
+    const replay = hashing.replay()
+    const instability = isCertain ? text : undefined
+    return replay && { ...replay, stateLayout: `${replay.stateLayout} sorted keys`, instability }
+  }
+})
+
 export const make = (definition: Definition, history: EventHistory): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
   const held = new CommandRunner({ ...reducer, codecs, usesTime, timers, history })
+  const unstableKey = UnstableKeys.find(schemas)
+  const hashing = hashingOf(definition, held, timers)
   return {
     definition,
+    unstableKey,
     held,
     timers,
     answer: responding(codecs, (query) => {
@@ -138,11 +159,17 @@ export const make = (definition: Definition, history: EventHistory): Version => 
         encode: (value: unknown) => content.encode(value, latestEncodings.initial),
         decode: content.decode
       }
-      held.audit = new Audit({ state, result: codecs.result }, report, KnownOutcomes.of(cluster, reducer.apply))
+      const hasOwnCode = !isJsonText(schemas.state)
+        && [schemas.command, schemas.result, schemas.state, schemas.event].some(ImpureSchemas.hasOwnCode)
+      held.audit = new Audit(
+        { state, result: codecs.result, hasOwnCode },
+        report,
+        KnownOutcomes.of(cluster, reducer.apply)
+      )
       held.state = held.audit.copyOf(held.state)
       held.observe = observe
     },
-    hashing: hashingOf(definition, held, timers),
+    hashing: unstableKey === undefined ? hashing : withoutOrder(hashing, unstableKey),
     inspect: StateInspection.make(definition, held),
     format: {
       ...makeFormat(held.apply, schemas, codecs),

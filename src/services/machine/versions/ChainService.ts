@@ -1,12 +1,14 @@
 /** Assembles the service of a machine of `make`, whose members follow the running version. */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
+import { findRefusingClock, hasOwnCode } from "../audit/ImpureSchemas.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Admission, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
+import type { NodeHooks } from "../interface/NodeHooks.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
@@ -14,6 +16,7 @@ import { initialBytesMax } from "../Limits.ts"
 import { acceptsAll } from "../requests/LayoutCheck.ts"
 import { rulesAt } from "../state/LevelRules.ts"
 import { isJsonText } from "../state/StateContent.ts"
+import * as UnstableKeys from "../state/UnstableKeys.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { versionSchemasOf } from "../typed/Contract.ts"
 import type { Chain } from "../typed/Definition.ts"
@@ -30,6 +33,31 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
   sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs)
 })
 
+const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => {
+  const mayBeImpure = running.all.some(({ definition: { schemas } }) =>
+    !isJsonText(schemas.state) && hasOwnCode(schemas.command)
+  )
+  return {
+    // An upgrade may be the cure for earlier versions.
+    unstableKey: Arr.lastNonEmpty(running.all).unstableKey,
+    ...(mayBeImpure && {
+      findRefusingClock: (command, version) => {
+        const codec = running.find(version)?.definition.codecs.command
+        return codec && findRefusingClock(codec, command)
+      }
+    })
+  }
+}
+
+/** Keeps a sound machine from switching to a version that a new machine could not start with. */
+const tryNextOf = (running: RunningVersion): UpgradeHooks["tryNext"] =>
+  Effect.suspend(() => {
+    const key = running.find(running.number + 1)?.unstableKey
+    return key?.isCertain && !running.current.unstableKey && Arr.lastNonEmpty(running.all).unstableKey
+      ? Effect.succeed({ _tag: "Failed", problem: `${key.text}. ${UnstableKeys.cure}` })
+      : running.tryNext
+  })
+
 const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   oldest: running.all[0].definition.version,
   newest: Arr.lastNonEmpty(running.all).definition.version,
@@ -42,7 +70,7 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   formatOf: (version) => running.find(version)?.format,
   hasCommands: () => running.hasCommands,
   trialBytes: running.trialBytes,
-  tryNext: running.tryNext,
+  tryNext: tryNextOf(running),
   discard: running.discard,
   beginning: (version) => {
     const initial = running.find(version)?.format.initial?.encoded()
@@ -102,6 +130,8 @@ export const make = (chain: Chain): Service => {
     audit: (report, observe, cluster) => {
       // An invariant has the types of the newest version.
       for (const one of all) one.audit(report, one === all.at(-1) ? observe : undefined, cluster)
+      const { held, unstableKey: key } = Arr.lastNonEmpty(all)
+      if (key?.isCertain) held.audit?.note(`${key.text}. ${UnstableKeys.cure}`)
     },
     patienceMs: () => running.isSwitching ? switchPatienceMs : 0,
     stateHashing: hashingOf(running),
@@ -124,6 +154,7 @@ export const make = (chain: Chain): Service => {
           isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
         drop: () => running.current.release()
       },
+      purity: purityOf(running),
       versions: versionsOf(running),
       versionSchemas: { ...versionSchemasOf(chain), running: () => running.number }
     },

@@ -7,6 +7,7 @@ import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { mustMove } from "../../../domain/NodeState.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import type { StorageError } from "../../Storage.ts"
+import * as Runtime from "../comparisons/Runtime.ts"
 import { StateHashes, stopped } from "../comparisons/StateHashes.ts"
 import type { CopyWork } from "../memory/CopyWork.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
@@ -87,20 +88,24 @@ export class ChecksumKeeper implements NodePart {
       checksums: Checksums.resultsSince(hashing, reading)
     }))
     const content = { format: 1, engine: Checksums.engine(), results, states: this.#states } as const
+    const runtime = Runtime.current()
     // Commands of the store alone cause no writes.
     if (Equal.equals(content, this.#written)) return Effect.void
-    return Effect.matchEffect(Effect.suspend(() => notes.write(Checksums.notes.encode({ ...content, last }))), {
-      onSuccess: () =>
-        Effect.sync(() => {
-          this.#written = content
-          this.#isFailing = false
-        }),
-      onFailure: ({ message }) => {
-        if (this.#isFailing) return Effect.void
-        this.#isFailing = true
-        return Effect.logWarning(`cannot note the checksums of the state machines, and tries again later: ${message}`)
+    return Effect.matchEffect(
+      Effect.suspend(() => notes.write(Checksums.notes.encode({ ...content, last, runtime }))),
+      {
+        onSuccess: () =>
+          Effect.sync(() => {
+            this.#written = content
+            this.#isFailing = false
+          }),
+        onFailure: ({ message }) => {
+          if (this.#isFailing) return Effect.void
+          this.#isFailing = true
+          return Effect.logWarning(`cannot note the checksums of the state machines, and tries again later: ${message}`)
+        }
       }
-    })
+    )
   }
 
   /** Hashes the states if a command may have changed them. Returns the cost in milliseconds. */

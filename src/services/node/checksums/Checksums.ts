@@ -13,6 +13,8 @@ const Note = Schema.Struct({
   /** Raise it when equal results or states get other checksums. Other formats are ignored. */
   format: Schema.Literal(1),
   engine: Schema.String,
+  /** The versions of Effect and Node, for messages. Notes of 0.5.0 lack them. */
+  runtime: Schema.optionalKey(Schema.String),
   /** An entry that this server has applied, and so a committed one. */
   last: Schema.Struct({ index: Schema.Int, term: Schema.Int }),
   /** The results up to `last`, after each snapshot with which the next start may begin. */
@@ -59,8 +61,8 @@ export const copyStates = (hashing: StateHashing | undefined): Effect.Effect<Rea
 export const ofStates = ({ hashes }: Hashed): Checksums =>
   hashes.map(({ exact, machine, version }) => ({ machine, layout: version, value: exact }))
 
-/** Returns the name of a machine whose checksums are comparable and differ. */
-export const findDifferent = (noted: Checksums, found: Checksums): string | undefined =>
-  noted.find(({ layout, machine, value }) =>
+/** Returns the names of the machines whose checksums are comparable and differ. */
+export const findDifferent = (noted: Checksums, found: Checksums): ReadonlyArray<string> =>
+  noted.filter(({ layout, machine, value }) =>
     found.some((one) => one.machine === machine && one.layout === layout && one.value !== value)
-  )?.machine
+  ).map(({ machine }) => machine)

@@ -23,7 +23,9 @@ export const Report = Schema.Struct({
   /** The server's earlier findings. Each holds until the server agrees with a majority again. */
   diverged: Schema.Array(Difference),
   /** True if the server would take the leader's snapshot to get the same order. */
-  mayReplace: Schema.Boolean
+  mayReplace: Schema.Boolean,
+  /** The versions of Effect and Node. A server of 0.5.0 neither sends nor forwards them. */
+  runtime: Schema.optionalKey(Schema.String)
 })
 export type Report = typeof Report.Type
 

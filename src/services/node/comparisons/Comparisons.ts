@@ -10,6 +10,7 @@
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as FiberSet from "effect/FiberSet"
+import * as Struct from "effect/Struct"
 import { isReplacing } from "../../../domain/Divergence.ts"
 import type { Event } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -27,6 +28,7 @@ import { ComparisonRounds, Note, order, type Round } from "./ComparisonRounds.ts
 import { ComparisonSchedule, type Need } from "./ComparisonSchedule.ts"
 import { findReordered, judge, type Report } from "./ComparisonVerdict.ts"
 import type { OwnVerdict } from "./OwnVerdict.ts"
+import * as Runtime from "./Runtime.ts"
 import { type Hashed, StateHashes, stopped } from "./StateHashes.ts"
 
 /** Another hash function, or another meaning of the notes, needs another name. */
@@ -205,7 +207,7 @@ export class Comparisons implements NodePart {
     )
     const report: Report = { ...hashed, id: state.id, diverged, mayReplace }
     this.#phase = { _tag: "Reported", round, report, judged: 0 }
-    this.#send(leaderId, { _tag: "Hashed", round, report })
+    this.#send(leaderId, { _tag: "Hashed", round, report: { ...report, runtime: Runtime.current() } })
   }
 
   /** True if this server would take the leader's snapshot, but its last attempt has ended. */
@@ -220,15 +222,16 @@ export class Comparisons implements NodePart {
     const nowMs = this.#parts.now()
     const reported = lastReported(this.#phase)
     if (reported === undefined || order(round, reported.round) !== 0 || reports.length <= reported.judged) return
+    const isOwn = (report: Report): boolean => Equal.equals(Struct.omit(report, ["runtime"]), reported.report)
     // The round may have ended without this server, or with the report of its previous process.
-    if (reported.report.hashes.length === 0 || !reports.some((one) => Equal.equals(one, reported.report))) return
+    if (reported.report.hashes.length === 0 || !reports.some(isOwn)) return
     reported.judged = reports.length
     this.#schedule.onEnded(reports.map(({ costMs }) => costMs))
     const { index, term } = round
     const results = judge(state.configuration.latest, index, reports)
     const own = results.get(state.id)
     if (own !== undefined) {
-      const accept = this.#parts.verdict.accept(own)
+      const accept = this.#parts.verdict.accept(own, Runtime.describeMixed(state.id, reports))
       const givesUp = !this.#hasGivenUp && this.#staysReordered(leaderId, reports)
       this.#hasGivenUp ||= givesUp
       this.#running?.fork(givesUp ? Effect.andThen(accept, Effect.annotateLogs(keepsOrder, { index })) : accept)

@@ -42,15 +42,17 @@ const lines = {
 }
 
 /** Logs the changes of this server's result. */
-const announce = Effect.fnUntraced(function*(before: StateComparison | undefined, after: StateComparison | undefined) {
-  for (const kind of ["diverged", "disputed"] as const) {
-    for (const difference of after?.[kind] ?? []) {
-      if (before?.[kind].some(({ machine }) => machine === difference.machine)) continue
-      yield* Effect.annotateLogs(Effect.logError(lines[kind]), difference)
+const announce = Effect.fnUntraced(
+  function*(before: StateComparison | undefined, after: StateComparison | undefined, hint?: string) {
+    for (const kind of ["diverged", "disputed"] as const) {
+      for (const difference of after?.[kind] ?? []) {
+        if (before?.[kind].some(({ machine }) => machine === difference.machine)) continue
+        yield* Effect.annotateLogs(Effect.logError(hint ? `${lines[kind]}. ${hint}` : lines[kind]), difference)
+      }
     }
+    if (isClean(after) && !isClean(before)) yield* Effect.logInfo("this server's state no longer differs")
   }
-  if (isClean(after) && !isClean(before)) yield* Effect.logInfo("this server's state no longer differs")
-})
+)
 
 export class OwnVerdict {
   readonly #notes: Notes
@@ -92,10 +94,10 @@ export class OwnVerdict {
   }
 
   /** Takes the result at once, and returns the work that logs and stores it. */
-  accept(result: StateComparison): Effect.Effect<void> {
+  accept(result: StateComparison, hint?: string): Effect.Effect<void> {
     const before = this.result
     this.#standing = { _tag: "Compared", result }
-    return Effect.andThen(announce(before, result), this.#store())
+    return Effect.andThen(announce(before, result, hint), this.#store())
   }
 
   #read(): Effect.Effect<Differences | undefined> {

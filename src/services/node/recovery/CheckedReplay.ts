@@ -10,6 +10,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import { refusing } from "../../machine/compatibility/StartupCheck.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
 import { isFailure } from "../../machine/encoding/Reply.ts"
+import { comparable } from "../../machine/interface/StateHashing.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import { unnamed } from "../../status/StateComparison.ts"
 import type { Recovered, Storage, StorageError } from "../../Storage.ts"
@@ -18,6 +19,7 @@ import type { Restored } from "../apply/Applier.ts"
 import type { Beginning } from "../checksums/ChecksumKeeper.ts"
 import * as Checksums from "../checksums/Checksums.ts"
 import { readVerdict } from "../comparisons/OwnVerdict.ts"
+import * as Runtime from "../comparisons/Runtime.ts"
 import { StateHashes } from "../comparisons/StateHashes.ts"
 import { applyBlock } from "./Replay.ts"
 
@@ -50,15 +52,24 @@ export const findExpected = Effect.fnUntraced(function*(
 }, Effect.catch(() => Effect.as(unreadable, undefined)))
 
 const adviceFor = (path: string): string =>
-  "Either apply has changed, or it is not a pure function. Start the version of the program that ran here last, and "
+  "Either apply has changed, or it or a schema is not a pure function. Start the version of the program that ran here last, and "
   + "deploy a new rule with StateMachine.upgrade(previous, next), or upgrade of titan-raft/promise for plain objects. "
   + `To accept the difference, which may undo acknowledged commands, run this and start again: rm ${shellWord(path)}`
 
-/** `apply` may have kept the text of an error, so a difference under another V8 proves nothing. */
-const report = ({ engine, path }: Expected, problem: string): Effect.Effect<void, StorageError> =>
-  engine === Checksums.engine()
+const report = (
+  { engine, path, runtime }: Expected,
+  found: string,
+  instability: string | undefined
+): Effect.Effect<void, StorageError> => {
+  const problem = runtime === Runtime.current()
+    ? found
+    : `${found}. ${Runtime.mayBeCause}: it had ${runtime ?? "unknown versions"}, and has ${Runtime.current()}`
+  if (instability !== undefined) return Effect.logWarning(`${problem}. The machine starts, because ${instability}`)
+  // `apply` may have kept the text of an error, so a difference under another V8 proves nothing.
+  return engine === Checksums.engine()
     ? Effect.fail(refused(problem, adviceFor(path)))
     : Effect.logWarning(`${problem}. This server starts, because the cause may be its other version of Node`)
+}
 
 /** The entries between two yields. */
 const sliceEntries = 256
@@ -90,13 +101,13 @@ export const run = Effect.fnUntraced(function*(
       yield* Effect.yieldNow
     }
   })
-  const compare = (what: string, noted: Checksums.Checksums, found: Checksums.Checksums) => {
-    const name = Checksums.findDifferent(noted, found)
-    if (name === undefined) return Effect.void
-    const subject = name === unnamed ? "the state machine" : `the state machine ${name}`
-    const range = `entries ${base.index + 1} to ${at.index}`
-    return report(expected, `${subject} computes ${what} from ${range} than before this server stopped`)
-  }
+  const compare = (what: string, noted: Checksums.Checksums, found: Checksums.Checksums) =>
+    Effect.forEach(Checksums.findDifferent(noted, found), (name) => {
+      const instability = comparable(stateHashing).get(name)?.replay?.()?.instability
+      const subject = name === unnamed ? "the state machine" : `the state machine ${name}`
+      const range = `entries ${base.index + 1} to ${at.index}`
+      return report(expected, `${subject} computes ${what} from ${range} than before this server stopped`, instability)
+    })
   let states = Checksums.noStates
   if (expected.states.index > base.index) {
     yield* applyUpTo(expected.states.index)

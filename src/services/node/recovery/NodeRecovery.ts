@@ -16,10 +16,12 @@ import * as NewServer from "../cluster/NewServer.ts"
 import type { OwnVerdict } from "../comparisons/OwnVerdict.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
+import * as BinaryFormat from "./BinaryFormat.ts"
 import * as CheckedReplay from "./CheckedReplay.ts"
 import * as HeldWrites from "./HeldWrites.ts"
 import { newNumbering } from "./NewNumbering.ts"
 import * as Replay from "./Replay.ts"
+import * as SchemaPurity from "./SchemaPurity.ts"
 
 interface Parts extends Pick<NodeBase, "applyMonitor" | "now" | "options" | "storage"> {
   readonly machine: StateMachine["Service"]
@@ -49,6 +51,7 @@ export const recover = Effect.fnUntraced(function*(
   { machine: given, now, options, storage, verdict, applyMonitor }: Parts
 ): Effect.fn.Return<Recovered, StorageError> {
   const id = storage.identity.nodeId
+  yield* BinaryFormat.check()
   const stored = yield* storage.recover(options.configuration)
   const first = stored.configuration
   const restore = (stateMachine: StateMachine["Service"]): Effect.Effect<Applier.Restored, StorageError> =>
@@ -69,6 +72,7 @@ export const recover = Effect.fnUntraced(function*(
     NewServer.corrected(storage, stored, options.configuration),
     restore
   )
+  yield* SchemaPurity.check(machine, recovered)
   const adapted = NodeMachine.adapt(machine)
   const expected = restored.isInitial ? undefined : yield* CheckedReplay.findExpected(storage, recovered)
   const replayed = yield* CheckedReplay.run(adapted, restored, recovered, expected)

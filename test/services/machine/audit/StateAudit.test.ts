@@ -5,10 +5,11 @@
 import { assert, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { encodingProblem } from "../../../../src/services/machine/audit/StateAudit.ts"
+import { encodingProblem, resultProblem } from "../../../../src/services/machine/audit/StateAudit.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
@@ -24,7 +25,25 @@ type Names = typeof Names.Type
 
 const half = "👍".slice(0, 1)
 
+const Future = Schema.Int.check(Schema.makeFilter(() => Date.now() < Date.UTC(9999)))
+
+const dated = (place: "command" | "event" | "result" | "state") =>
+  StateMachine.make({
+    ...schemas,
+    result: Schema.Int,
+    state: Schema.Int,
+    event: Schema.Int,
+    ...Object.fromEntries([[place, Future]]),
+    initial: 0,
+    apply: (_, n) => ({ state: n, result: n, events: [n] }),
+    respond: () => undefined
+  })
+
 const machines = {
+  "a check of the clock in a command": dated("command"),
+  "a check of the clock in an event": dated("event"),
+  "a check of the clock in a result": dated("result"),
+  "a check of the clock in a state": dated("state"),
   "a plain object instead of an instance of a class": StateMachine.make({
     ...schemas,
     result: Schema.Void,
@@ -90,6 +109,14 @@ describe("a test cluster", () => {
         assert.strictEqual(violation?.property, "the functions of a state machine are pure and match its schemas")
       }))
   }
+})
+
+it("a result may have further fields at any depth, but must keep its own", () => {
+  const codec = StateMachine.codec(Schema.Array(Schema.Option(Schema.Struct({ owner: Schema.String }))))
+  const problemOf = (owner: string) => resultProblem([Option.some(new Account({ owner, balance: 1 }))], codec)
+  assert.isUndefined(problemOf("ada"))
+  assert.isString(problemOf(half))
+  assert.isString(resultProblem(new Map([[1, 2]]), StateMachine.codec(Schema.Unknown)))
 })
 
 it.effect("a test cluster finds a variable outside of the state", () =>

@@ -110,6 +110,16 @@ describe.each([undefined, "ledger"])("after a crash of a machine with the name %
   )
 
   it.effect(
+    "a refusal names the versions of Effect only if they differ",
+    simulated(function*() {
+      const { edit, restart } = yield* crashed([100])
+      assert.notInclude(yield* restart({ fee: 1 }), "Effect")
+      edit(() => ({ runtime: "Effect 4.0.0" }))
+      assert.include(yield* restart({ fee: 1 }), "it had Effect 4.0.0, and has Effect 4.")
+    })
+  )
+
+  it.effect(
     "wider schemas are no difference",
     simulated(function*() {
       const { restart } = yield* crashed([100, 30])

@@ -1,0 +1,44 @@
+/** Finds the checks and transformations of a schema that depend on a clock or random numbers. */
+import * as Result from "effect/Result"
+import type * as Schema from "effect/Schema"
+import { describe } from "../encoding/SchemaLayout.ts"
+import type { Codec } from "../encoding/ValueCodec.ts"
+import { AmbientValues, type Elsewhere, type Reading } from "./AmbientValues.ts"
+
+export const cure = "Schemas must be pure, because each server decodes a value again, also after a restart. "
+  + "Move the rule into the handler, which gets timeMs with usesTime: true"
+
+/** False if a schema has no transformation, and only Effect's checks, such as `isInt`. */
+export const hasOwnCode = (schema: Schema.Constraint | undefined): boolean =>
+  schema !== undefined && describe(schema).checks.some((check) => !check.startsWith("is"))
+
+/** Tests use dates such as the year 9999. */
+const farMs = Date.UTC(12_000, 4, 2, 8, 20, 20, 333)
+
+const extremes: ReadonlyArray<Elsewhere> = [
+  { aheadMs: farMs, firstRandom: 0 },
+  { aheadMs: -farMs, firstRandom: 1 - 2 ** -40 }
+]
+
+const callOf = ({ place, source }: Reading): string => `${source}()${place === undefined ? "" : ` at ${place}`}`
+
+/** Names the calls by which `work` would give another text on another server. Only for tests. */
+export const findDependence = (work: () => string): string | undefined => {
+  const under = (ambient: AmbientValues): string | undefined =>
+    Result.getOrUndefined(ambient.during(() => Result.try(work)))
+  const ambient = new AmbientValues()
+  const here = under(ambient)
+  if (ambient.readings.size === 0 || extremes.every((one) => under(new AmbientValues(one)) === here)) return undefined
+  return [...ambient.readings.values()].map(callOf).join(" and ")
+}
+
+/** Names the clock that a schema reads while it refuses these bytes, if it does both. */
+export const findRefusingClock = ({ decode }: Codec<unknown>, bytes: Uint8Array): string | undefined => {
+  // A transformation may change the bytes, which belong to the log.
+  const isRefused = (): boolean => Result.isFailure(Result.try(() => decode(new Uint8Array(bytes))))
+  if (!isRefused()) return undefined
+  const ambient = new AmbientValues()
+  ambient.during(isRefused)
+  const clock = [...ambient.readings.values()].find(({ kind }) => kind === "clock")
+  return clock && callOf(clock)
+}

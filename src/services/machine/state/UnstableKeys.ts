@@ -1,0 +1,82 @@
+/**
+ * Finds the hash collections that have another order in each process. Effect's hash of an instance
+ * includes those of its methods, which are random, unless the class has a hash of its own.
+ */
+import * as Data from "effect/Data"
+import { memoize } from "effect/Function"
+import * as Hash from "effect/Hash"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { allParts, findRepresentation, partsOf, resolved } from "../encoding/SchemaLayout.ts"
+
+export interface UnstableKey {
+  readonly text: string
+  /** False for a declared type whose schema doesn't show how its values are hashed. */
+  readonly isCertain: boolean
+}
+
+const withoutHash = /^effect\/schema\/(URL|URLSearchParams|Error|File|FormData)$/
+
+/** Effect's network types have hashes of their own, but their schemas have only a name. */
+const networkTypes =
+  /^((Ip|Ipv[46]|Inet|Mac|Socket|UnixPath)(Address|Interface|Network)(V[46])?|Dns\w+Record|HostPort)(FromString)?$/
+
+/** A schema shows its class only to `instanceof`, so the base classes listen during one test. */
+const findClass = (ast: SchemaAST.AST): Function | undefined => {
+  const is = Schema.is(Schema.make(SchemaAST.toType(ast)))
+  const asked: Array<Function> = []
+  function value(this: Function): boolean {
+    asked.push(this)
+    return false
+  }
+  const bases = [Data.Class, Error].filter((base) => !Object.hasOwn(base, Symbol.hasInstance))
+  for (const base of bases) Reflect.defineProperty(base, Symbol.hasInstance, { value, configurable: true })
+  const test = Result.try(() => is({}))
+  for (const base of bases) Reflect.deleteProperty(base, Symbol.hasInstance)
+  return Result.isSuccess(test) ? asked[0] : undefined
+}
+
+const typesIn = (given: SchemaAST.AST, seen: Set<SchemaAST.AST>): ReadonlyArray<UnstableKey> => {
+  const ast = resolved(given)
+  if (seen.has(ast)) return []
+  seen.add(ast)
+  const id = findRepresentation(ast)?.id ?? ""
+  const builtIn = withoutHash.exec(id)?.[1]
+  if (builtIn !== undefined) return [{ text: `the class ${builtIn}`, isCertain: true }]
+  if (ast._tag !== "Declaration" || id.startsWith("effect/")) return partsOf(ast).flatMap((part) => typesIn(part, seen))
+  const type = findClass(ast)
+  const name = String(ast.annotations?.identifier ?? type?.name)
+  if (type === undefined) return networkTypes.test(name) ? [] : [{ text: "a declared type", isCertain: false }]
+  return Hash.isHash(type.prototype) ? [] : [{ text: `the class ${name}`, isCertain: true }]
+}
+
+/** Lists the unstable types in the keys of a `HashMap` or `HashSet`, and none for other schemas. */
+export const ofCollection = memoize((ast: SchemaAST.AST): ReadonlyArray<UnstableKey> => {
+  const kind = /^effect\/schema\/(HashMap|HashSet)$/.exec(findRepresentation(ast)?.id ?? "")?.[1]
+  const [key] = partsOf(ast)
+  if (kind === undefined || key === undefined) return []
+  return typesIn(key, new Set()).map(({ isCertain, text }) => ({
+    isCertain,
+    text: `a ${kind} with ${text} in its keys`
+  }))
+})
+
+export const areIn = ({ ast }: Schema.Constraint): boolean => allParts(ast).some((one) => ofCollection(one).length > 0)
+
+/** The order in queries, answers and events reaches no state and no checksum. */
+const places = ["state", "command", "result"] as const
+
+/** Describes the worst such collection of a machine. */
+export const find = (schemas: Readonly<Record<typeof places[number], Schema.Constraint>>): UnstableKey | undefined => {
+  const all = places.flatMap((place) =>
+    allParts(schemas[place].ast).flatMap(ofCollection).map(({ isCertain, text }) => ({
+      isCertain,
+      text: `its ${place} has ${text}, whose order ${isCertain ? "differs" : "may differ"} between processes`
+    }))
+  )
+  return all.find(({ isCertain }) => isCertain) ?? all[0]
+}
+
+export const cure =
+  "Use text or a Schema.Struct as the key, or give the class a method [Hash.symbol] that hashes its text and numbers"

@@ -1,0 +1,15 @@
+/** Names the versions of Effect and Node, which may decode a time zone or a URL differently. */
+import * as Version from "effect/Version"
+import type { Report } from "./ComparisonVerdict.ts"
+
+export const current = (): string => `Effect ${Version.getCurrentVersion()} on Node ${process.versions.node}`
+
+export const mayBeCause = "Another version of Effect or Node may decode the same command differently"
+
+/** Returns a sentence on the servers' versions, unless they are known to be the same. */
+export const describeMixed = (ownId: string, given: ReadonlyArray<Report>): string | undefined => {
+  const reports = given.map(({ id, runtime }) => ({ id, runtime: id === ownId ? current() : runtime }))
+  if (new Set(reports.map(({ runtime }) => runtime)).size <= 1) return undefined
+  const all = reports.map(({ id, runtime = "unknown versions" }) => `${id} has ${runtime}`)
+  return `${mayBeCause}: ${all.toSorted().join(", ")}`
+}

@@ -1,0 +1,41 @@
+import { assert, it } from "@effect/vitest"
+import * as Hash from "effect/Hash"
+import * as HashSet from "effect/HashSet"
+import * as Schema from "effect/Schema"
+import { ordered, unordered } from "../../../../src/services/machine/encoding/StateEncoding.ts"
+import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
+import * as UnstableKeys from "../../../../src/services/machine/state/UnstableKeys.ts"
+
+class Seat extends Schema.Class<Seat>("Seat")({ n: Schema.Int }) {}
+class Taken extends Schema.TaggedError<Taken>()("Taken", {}) {}
+class Hashed extends Schema.Class<Hashed>("Hashed")({ n: Schema.Int }) {
+  [Hash.symbol](): number {
+    return this.n
+  }
+}
+
+const isCertain = (key: Schema.Top): boolean | undefined =>
+  UnstableKeys.find({ state: Schema.Array(Schema.HashMap(key, Seat)), command: Seat, result: Seat })?.isCertain
+
+it("a key is unstable if any part is an instance without a hash of its own", () => {
+  const nested = Schema.Struct({ seats: Schema.Array(Schema.Option(Schema.suspend(() => Seat))) })
+  for (const key of [Seat, Taken, nested, Schema.URLFromString]) assert.isTrue(isCertain(key))
+  for (const key of [Hashed, Schema.Struct(Seat.fields), Schema.DateTimeUtc, Schema.IpAddressFromString]) {
+    assert.isUndefined(isCertain(key))
+  }
+  assert.isFalse(isCertain(Schema.instanceOf(AbortController)))
+  assert.instanceOf(new Seat({ n: 1 }), Seat)
+})
+
+it("sorted bytes don't depend on the hashes of a process", () => {
+  const inNewProcess = () => {
+    class Key extends Schema.Class<Key>("Key")({ n: Schema.Int }) {}
+    const { encode } = StateContent.make(Schema.HashSet(Key))
+    const keys = HashSet.fromIterable(Array.from({ length: 30 }, (_, n) => new Key({ n })))
+    return { exact: encode(keys, ordered), sorted: encode(keys, unordered) }
+  }
+  const first = inNewProcess()
+  const second = inNewProcess()
+  assert.notDeepEqual(first.exact, second.exact)
+  assert.deepStrictEqual(first.sorted, second.sorted)
+})

@@ -1,0 +1,80 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as HashSet from "effect/HashSet"
+import * as Logger from "effect/Logger"
+import * as Schema from "effect/Schema"
+import { KeyValueStore, StateMachine, StorageMemory } from "../../../../src/index.ts"
+import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
+import { inCluster } from "../comparedCluster.ts"
+import { serving } from "../ledger.ts"
+
+class Seat extends Schema.Class<Seat>("Seat")({ n: Schema.Int }) {}
+const Plain = Schema.Struct(Seat.fields)
+
+const seats = (key: Schema.Codec<{ readonly n: number }>, command: Schema.Codec<number> = Schema.Int) =>
+  StateMachine.make({
+    command,
+    result: Schema.Int,
+    query: Schema.Void,
+    answer: Schema.Void,
+    state: Schema.HashSet(key),
+    initial: HashSet.empty(),
+    apply: (all, n) => ({ state: HashSet.add(all, key.make({ n })), result: HashSet.size(all) + 1 }),
+    respond: () => undefined
+  })
+
+const dated = (isOpen: boolean) => seats(Plain, Schema.Int.check(Schema.makeFilter(() => Date.now() > 0 && isOpen)))
+
+describe.each([undefined, "seats"])("a machine with the name %s", (name) => {
+  /** Each call starts on the same disk, books a seat and crashes. It gives the count or refusal. */
+  const server = () => {
+    const disk = StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" })
+    return (machine: ReturnType<typeof seats>, n: number) =>
+      serving(
+        StorageMemory.layer({ disk }),
+        name === undefined ? machine.layer : KeyValueStore.layerWithMachines({ [name]: machine }),
+        (client) => Effect.andThen(Effect.sleep(3000), Effect.map(machine.on(client, name).propose(n), String))
+      ).pipe(Effect.provideService(IsPlanned, false), Effect.catch(({ message }) => Effect.succeed(message)))
+  }
+
+  it.effect(
+    "is refused for classes as keys only while it is new",
+    inCluster({ size: 1 }, function*() {
+      const book = server()
+      for (const n of [1, 2]) assert.match(yield* book(seats(Seat), n), /HashSet with the class Seat .*Schema\.Struct/)
+      assert.strictEqual(yield* book(seats(Plain), 1), "1")
+      assert.strictEqual(yield* book(seats(Seat), 2), "2")
+    })
+  )
+
+  it.effect(
+    "does not switch to classes as keys",
+    inCluster({ size: 1 }, function*() {
+      const book = server()
+      const emptying = (next: ReturnType<typeof seats>) =>
+        StateMachine.upgrade(seats(Plain), next, { state: () => HashSet.empty() })
+      yield* book(seats(Plain), 1)
+      assert.strictEqual(yield* book(emptying(seats(Seat)), 2), "2")
+      assert.strictEqual(yield* book(emptying(seats(Plain)), 3), "1")
+    })
+  )
+
+  it.effect(
+    "keeps a command that a check of the clock refuses in a replay",
+    inCluster({ size: 1 }, function*() {
+      const book = server()
+      assert.strictEqual(yield* book(dated(true), 1), "1")
+      assert.match(yield* book(dated(false), 2), /would lose the command of entry \d+: its schema calls Date\.now/)
+      assert.strictEqual(yield* book(seats(Plain), 2), "2")
+    })
+  )
+})
+
+it.effect("a running machine warns of a committed command that its schema refuses", () => {
+  const lines: Array<unknown> = []
+  return Effect.gen(function*() {
+    const { apply } = yield* StateMachine.StateMachine
+    yield* apply([{ index: 1, term: 1, command: StateMachine.codec(Schema.Int).encode(1) }])
+    assert.include(lines.join(), "refuses a committed command")
+  }).pipe(Effect.provide([dated(false).layer, Logger.layer([Logger.make(({ message }) => lines.push(message))])]))
+})
