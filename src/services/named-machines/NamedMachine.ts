@@ -6,6 +6,7 @@ import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../domain/Numbering.ts"
 import { findFormat } from "../adapters/NodeMachine.ts"
+import { declarable } from "../machine/compatibility/Agreement.ts"
 import * as CommandGuard from "../machine/compatibility/CommandGuard.ts"
 import { isTooNew } from "../machine/compatibility/CommandLevels.ts"
 import { stateChangesSince } from "../machine/compatibility/StartupCheck.ts"
@@ -82,7 +83,7 @@ export class NamedMachine implements Hosted {
   readonly #reader: CommandGuard.Reader | undefined
   readonly #beforeApply: Check | undefined
   #opened: Opened | undefined
-  /** The version for which the latest opening has declared this program's schema, if it has. */
+  /** The version for which the latest opening has the schema that this program would declare. */
   #declaredVersion: number | undefined
   /**
    * Commands without a declared schema must decode up to here. If leaders can't check commands,
@@ -115,6 +116,16 @@ export class NamedMachine implements Hosted {
 
   get opened(): Opened | undefined {
     return this.#opened
+  }
+
+  get declared(): SchemaLayout | undefined {
+    const writer = this.#opened?.writers[0]
+    return (writer?.version ?? 1) === this.#version ? writer?.form : undefined
+  }
+
+  /** A format without schemas can't show the parts that a command uses. */
+  #declarable(own: SchemaLayout, declared: SchemaLayout | undefined): SchemaLayout {
+    return this.machine.nodeHooks?.versionSchemas === undefined ? own : declarable(own, declared)
   }
 
   readonly isOpen = (): boolean => this.#opened !== undefined
@@ -153,7 +164,7 @@ export class NamedMachine implements Hosted {
     const form = this.#reader?.formatOf(version)?.command
     const isSame = writer === undefined || form === undefined
       ? writer?.form === form
-      : SchemaNotes.isSame(writer.form, form)
+      : SchemaNotes.isSame(writer.form, this.#declarable(form, writer.form))
     this.#declaredVersion = isSame ? version : undefined
     this.ready.openUnsafe()
   }
@@ -183,7 +194,7 @@ export class NamedMachine implements Hosted {
     return {
       name: this.name,
       level,
-      ...(this.#running && { command: this.#running.command }),
+      ...(this.#running && { command: this.#declarable(this.#running.command, this.declared) }),
       ...SchemaNotes.ofVersion(this.#version),
       ...(initial === undefined ? {} : { initial })
     }

@@ -26,7 +26,7 @@ import { refusingForgeries } from "./own-entries/Forgeries.ts"
 import { MachineClocks } from "./own-entries/MachineClocks.ts"
 import { MachineOpenings } from "./own-entries/MachineOpenings.ts"
 import { OwnEntries } from "./own-entries/OwnEntries.ts"
-import * as SchemaDeclarations from "./own-entries/SchemaDeclarations.ts"
+import { SchemaDeclarations } from "./own-entries/SchemaDeclarations.ts"
 import { newId, Timelines } from "./own-entries/Timelines.ts"
 import { Subscriptions } from "./reads/Subscriptions.ts"
 import type { Recovered } from "./recovery/NodeRecovery.ts"
@@ -121,9 +121,10 @@ export const make = Effect.fnUntraced(function*(
     levels,
     admit: (entry, due) => !upgrades.isFrozen(entry) && (memory?.admitTimers(entry, due) ?? true)
   })
-  const openings = new MachineOpenings({ machine, transport, hold })
+  const declarations = new SchemaDeclarations({ ...base, hold, schemas })
+  const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
   const forgeries = refusingForgeries(hostedBy(machine))
-  const sources = [SchemaDeclarations.make(schemas), timelines, openings, clocks, forgeries, ...upgrades.sources]
+  const sources = [timelines, openings, declarations, clocks, forgeries, ...upgrades.sources]
 
   const monitors = { leaderless, progress, diskMonitor }
   const copying = { snapshots, compactor, disk, memory, comparisons, checksums, upgrades }

@@ -177,6 +177,8 @@ export class CommandGuard {
   #hasOtherWriters = false
   /** The version of the machine that the notes were last compared with. */
   version = 1
+  /** The layout of the latest declaration, or else of the first program that ran here. */
+  declared: SchemaNotes.Writer["form"] | undefined
 
   constructor(options: Options) {
     this.#options = options
@@ -200,11 +202,6 @@ export class CommandGuard {
     return Effect.andThen(save(notes), Effect.sync(() => void (this.#stored = notes)))
   })
 
-  /** A command that declares the schema of this program. */
-  get declaration(): Uint8Array {
-    return SchemaNotes.declare(this.#format.command, this.version)
-  }
-
   get #format(): Format {
     return this.#options.reader.formatOf(this.version) ?? this.#options.format
   }
@@ -223,6 +220,7 @@ export class CommandGuard {
     const { command } = this.#format
     const writers = SchemaNotes.writersAt(notes.writers, Infinity, this.version)
     this.#notes = notes
+    this.declared = writers[0]?.form
     this.#hasOtherWriters = !writers.every(({ form }) => SchemaNotes.isSame(form, command))
   }
 

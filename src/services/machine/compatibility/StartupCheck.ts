@@ -142,7 +142,7 @@ interface Opened<A> {
 /** The checks of schemas that go on while the node runs. */
 export interface Schemas {
   /** Is `undefined` for a machine without a schema. */
-  readonly guard: Pick<CommandGuard.CommandGuard, "declaration" | "isUnsure" | "version"> | undefined
+  readonly guard: Pick<CommandGuard.CommandGuard, "declared" | "isUnsure" | "version"> | undefined
   /** The version of each machine in the snapshot, by its name. */
   readonly storedVersions: ReadonlyMap<string, number>
   /** Must run before this new server takes part in an existing cluster. */

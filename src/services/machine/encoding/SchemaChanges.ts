@@ -27,6 +27,8 @@ class Comparison {
   refused: string | undefined
   /** A required field that the writer lacks, outside of any union. */
   missing: string | undefined
+  /** The same anywhere. */
+  missingAnywhere: string | undefined
   #unionDepth = 0
   readonly #from: SchemaLayout
   readonly #to: SchemaLayout
@@ -87,6 +89,7 @@ class Comparison {
     const required = added.find((field) => !field.isOptional)
     if (required !== undefined) this.refused ??= `${path}.${required.name} is new and required`
     if (required !== undefined && this.#unionDepth === 0) this.missing ??= `${path}.${required.name} is missing`
+    if (required !== undefined) this.missingAnywhere ??= `${path}.${required.name} is missing`
     if (added.length > 0 && written.rest.length > 0) {
       this.misread ??= `${path}.${added[0]?.name} is now a field and was a key of an index signature`
     }
@@ -158,6 +161,33 @@ export const obstacle = (from: SchemaLayout, to: SchemaLayout, name: string): st
   const comparison = new Comparison(from, to)
   comparison.compare(0, 0, name, false)
   return comparison.misread ?? comparison.missing
+}
+
+/** Returns the nodes for the results of a `Machine`, by procedure (`Procedures.ts`). */
+const resultsIn = ({ nodes }: SchemaLayout): ReadonlyMap<string, number> =>
+  new Map((nodes[0]?._tag === "Union" ? nodes[0].members : []).flatMap(({ key, node }) => {
+    const member = nodes[node]
+    const tag = /^_tag: (.*) \(string\)$/.exec(key)?.[1]
+    const value = member?._tag === "Struct" && member.fields.length === 2 ? member.fields[1] : undefined
+    return tag !== undefined && value?.name === "value" ? [[tag, value.node] as const] : []
+  }))
+
+/** Returns the procedures whose results lack a field that the reader requires, with that field. */
+export const obstaclesByProcedure = (from: SchemaLayout, to: SchemaLayout): ReadonlyMap<string, string> => {
+  const read = resultsIn(to)
+  return new Map([...resultsIn(from)].flatMap(([tag, node]) => {
+    const comparison = new Comparison(from, to)
+    comparison.compare(node, read.get(tag) ?? -1, "result", true)
+    return comparison.missingAnywhere === undefined ? [] : [[tag, comparison.missingAnywhere] as const]
+  }))
+}
+
+/** True if a node of the reader has every part of a node of the writer. Checks don't count. */
+export const covers = (reader: SchemaLayout, writer: SchemaLayout, read = 0, written = 0): boolean => {
+  const comparison = new Comparison(writer, reader)
+  // An inner node may be a field. The comparison of the whole layouts shows if it isn't.
+  comparison.compare(written, read, "", written > 0)
+  return areNone(comparison)
 }
 
 /** True if the reader decodes every value exactly as it was written. */

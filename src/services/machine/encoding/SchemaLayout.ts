@@ -81,7 +81,7 @@ const unionMembers = (union: SchemaAST.AST, found: Set<SchemaAST.AST> = new Set(
   return found
 }
 
-const literalText = (literal: unknown): string => `${typeof literal} ${String(literal)}`
+export const literalText = (literal: unknown): string => `${typeof literal} ${String(literal)}`
 
 /**
  * Returns the literals that distinguish a member of a union from the others, such as its `_tag`.
@@ -301,6 +301,18 @@ export const describe = (schema: Schema.Constraint): SchemaLayout => {
   return { nodes: describer.nodes, checks: allChecks(schema.ast) }
 }
 
+/** Returns false if a member of a union has a tag that an encoded value lacks. */
+export const hasTagsOf = (
+  nodes: ReadonlyArray<Node>,
+  member: Node | undefined,
+  value: Readonly<Record<string, unknown>>
+): boolean =>
+  member?._tag !== "Struct" || member.fields.every(({ isOptional, name, node }) => {
+    const field = nodes[node]
+    const isTag = !isOptional && field?._tag === "Literals" && field.values.length === 1
+    return !isTag || field.values[0] === literalText(value[name])
+  })
+
 /**
  * Narrows the top of a layout to the members of a union whose tags an encoded value has. If the
  * value `isComplete`, fields that it lacks are left out too. `root` is the narrowed node.
@@ -312,19 +324,13 @@ export const partFor = (
 ): { readonly layout: SchemaLayout; readonly root: number } => {
   const nodes = [...whole.nodes]
   const given: Readonly<Record<string, unknown>> = Object(value)
-  const mayBe = (member: Node | undefined): boolean =>
-    member?._tag !== "Struct" || member.fields.every(({ isOptional, name, node }) => {
-      const field = nodes[node]
-      const isTag = !isOptional && field?._tag === "Literals" && field.values.length === 1
-      return !isTag || field.values[0] === literalText(given[name])
-    })
   const narrow = (place: number): number => {
     const node = nodes[place]
     if (node?._tag === "Struct" && isComplete) {
       return nodes.push({ ...node, fields: node.fields.filter(({ name }) => name in given) }) - 1
     }
     if (node?._tag !== "Union") return place
-    const members = node.members.filter((one) => mayBe(nodes[one.node])).map(({ key, node }) => ({
+    const members = node.members.filter((one) => hasTagsOf(nodes, nodes[one.node], given)).map(({ key, node }) => ({
       key,
       node: narrow(node)
     }))

@@ -3,12 +3,14 @@
  * once. Only if they conflict is each value looked at, because it may not use the changed part.
  */
 import * as Equal from "effect/Equal"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
+import { UnknownParts } from "../encoding/UnknownParts.ts"
 import { codec } from "../encoding/ValueCodec.ts"
 import * as Layouts from "./Layouts.ts"
 
@@ -27,7 +29,7 @@ type Conflict = (changes: SchemaChanges.Changes) => string | undefined
 
 const misread: Conflict = (changes) => changes.misread
 
-/** Within one version, a server may ignore a new field. Across versions, that would be a guess. */
+/** Within one version, a server may ignore a new field of a query. Across versions, it may not. */
 const misreadOrLost: Conflict = (changes) => changes.misread ?? changes.lost
 
 interface Direction {
@@ -104,6 +106,26 @@ const meansTheSame = (
   }
 }
 
+/** A server would ignore a field that it lacks, while other servers or later programs count it. */
+const additionCheck = ({ from, schema, to }: Direction): Check | undefined => {
+  if (SchemaChanges.between(from, to, "command").lost === undefined) return undefined
+  const { decode } = codec(Schema.toEncoded(schema))
+  const parts = new UnknownParts(from, to)
+  return (bytes) => {
+    // The leader decides by the level, and names the members that lack it.
+    const part = CommandLevels.read(bytes).level > 0 ? undefined : parts.find(decode(bytes))
+    return part && `the leader does not know ${part}`
+  }
+}
+
+/** The result is not known before the command is applied, so each possible one counts. */
+const resultCheck = ({ codecs }: Layouts.VersionSchema, { from, name, to }: Direction): Check => {
+  const ofAll = SchemaChanges.obstacle(from, to, name)
+  const byProcedure = SchemaChanges.obstaclesByProcedure(from, to)
+  if (ofAll !== undefined || byProcedure.size === 0) return () => ofAll
+  return (bytes) => Result.getOrUndefined(Result.try(() => byProcedure.get(Object(codecs.command.decode(bytes))._tag)))
+}
+
 const requestCheck = (
   versionSchemas: Layouts.VersionSchemas,
   client: Layouts.VersionSchema,
@@ -115,13 +137,16 @@ const requestCheck = (
   const writer = isEarly ? Layouts.nearest(versionSchemas, version) : client
   const schema = Layouts.requestSchema(writer, kind)
   const conflict = version === client.version ? misread : misreadOrLost
-  const check = checkOf({ name: kind, from: describe(schema), to, schema }, conflict, true)
+  const requests: Direction = { name: kind, from: describe(schema), to, schema }
+  const check = checkOf(requests, conflict, true)
+  const ofAdditions = kind === "command" && version === client.version ? additionCheck(requests) : undefined
   return (bytes) => {
     if (isEarly && !meansTheSame(versionSchemas, client, version, bytes)) {
-      return "the server may not know this command (see the option isKnown of upgrade)"
+      return "the server may not know this command (see the option isKnown of Machine.make, or else of upgrade)"
     }
     const problem = check?.(bytes)
-    return problem && `the server would misread this ${kind} (from client to server, ${problem})`
+    if (problem === undefined) return ofAdditions?.(bytes)
+    return `the server would misread this ${kind} (from client to server, ${problem})`
   }
 }
 
@@ -144,13 +169,12 @@ export const make = (
     problem && `${problem}. ${adviceFor(client.version, layouts.version)}`
   const ofReply = (problem: string | undefined): string | undefined =>
     advised(problem && `the client cannot read the ${name} (from server to client, ${problem})`)
-  // The result is not known before the command is applied, so the whole schema counts.
-  const ofResults = kind === "command" ? ofReply(SchemaChanges.obstacle(replies.from, replies.to, name)) : undefined
+  const ofResults = kind === "command" ? resultCheck(client, replies) : undefined
   const request = requestCheck(versionSchemas, client, kind, layouts)
   const reply = replyCheck(replies)
   return {
     version: layouts.version,
-    request: (bytes) => ofResults ?? advised(request(bytes)),
+    request: (bytes) => ofReply(ofResults?.(bytes)) ?? advised(request(bytes)),
     reply: reply && ((bytes) => ofReply(reply(bytes)))
   }
 }

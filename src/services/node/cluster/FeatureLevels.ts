@@ -12,6 +12,7 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import { levelMax } from "../../../support/Features.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
+import * as AnnouncedLayouts from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import { announcedVersions } from "../../machine/interface/UpgradeTargets.ts"
 import type { StateMachine } from "../../StateMachine.ts"
@@ -124,6 +125,7 @@ export class FeatureLevels {
   readonly #offer: (event: Event) => void
   readonly hold: UpgradeHold
   #known: Levels.Levels | undefined
+  #layouts: AnnouncedLayouts.Announcement | undefined
   /** The highest level that a command has needed while nothing kept it from rising. */
   #demanded = 0
 
@@ -249,6 +251,7 @@ export class FeatureLevels {
       machines: {
         ...(this.#titanSupported === 0 ? this.#machine.machines?.supported : { [titanName]: this.#titanSupported }),
         ...announcedVersions(this.#machine),
+        ...(this.#layouts ??= AnnouncedLayouts.of(this.#machine)),
         ...this.hold.announcement
       }
     })

@@ -18,6 +18,7 @@ import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
 interface Parts extends Pick<NodeBase, "machine" | "transport"> {
   readonly hold: UpgradeHold
+  readonly isDeclaring: (state: NodeState) => boolean
 }
 
 type Needed = NonNullable<ReturnType<NamedMachines["neededFor"]>>
@@ -42,6 +43,7 @@ export class MachineOpenings implements Source {
   needsBatch(state: LeaderState): boolean {
     const { hold, machine: { levels, machines }, transport } = this.#parts
     if (machines === undefined || mustMove(state)) return false
+    if (this.#parts.isDeclaring(state)) return false
     // The format of an initial state depends on the level that the machine has applied.
     if ((state.levels.at(-1)?.index ?? 0) > state.lastApplied) return false
     const command = machines.opening(() => {
@@ -70,9 +72,11 @@ export class MachineOpenings implements Source {
   }
 
   #refusal(state: LeaderState, { isInForce, level, name }: Needed): TooNew {
+    // Only the leader's declaration is missing, which needs no other member.
+    if (isInForce === true) return "Soon"
     const announced = this.#announced(state)
     const lacking = [...state.role.progress.keys()].filter((id) => (levelIn(announced.get(id), name) ?? -1) < level)
-    const holders = isInForce === true ? [] : this.#parts.hold.holders(state)
+    const holders = this.#parts.hold.holders(state)
     if (lacking.length + holders.length === 0) {
       this.#demanded.set(name, Math.max(level, this.#demanded.get(name) ?? 0))
       return "Soon"

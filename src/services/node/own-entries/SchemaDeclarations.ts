@@ -1,22 +1,245 @@
 /**
- * Lets a new leader declare the schema of its commands before the first of them, if other servers
- * need that (`CommandGuard.ts`), and keeps commands that it can't read out of the log.
+ * Keeps commands out of the log that the leader or another member can't read (`Agreement.ts`), and
+ * declares the schema of the others before the first of them (`CommandGuard.ts`).
  */
+import type { Proposal } from "../../../domain/Event.ts"
+import * as Levels from "../../../domain/Levels.ts"
+import * as Log from "../../../domain/Log.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
+import { Agreement, declarable, type Member, type Verdict } from "../../machine/compatibility/Agreement.ts"
+import { layoutOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
-import type { Source } from "./OwnEntries.ts"
+import { encodeOpening } from "../../machine/encoding/NamedRequests.ts"
+import * as Reply from "../../machine/encoding/Reply.ts"
+import type { SchemaLayout } from "../../machine/encoding/SchemaLayout.ts"
+import * as SchemaNotes from "../../machine/encoding/SchemaNotes.ts"
+import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
+import { hostedBy } from "../../machine/interface/HostedMachines.ts"
+import type { Hosted, HostedMachines } from "../../machine/interface/NodeHooks.ts"
+import { nearest } from "../../machine/requests/Layouts.ts"
+import { listToUpgrade } from "../cluster/FeatureLevels.ts"
+import { isSettled } from "../cluster/Leadership.ts"
+import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
+import type { NodeBase } from "../NodePart.ts"
+import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
-export const make = ({ guard, refusalOf }: Schemas): Source => {
-  let declaredTerm = 0
-  let declaredVersion = guard?.version
-  return {
-    entriesDue: ({ term }) =>
-      (term !== declaredTerm || guard?.version !== declaredVersion) && guard?.isUnsure === true
-        ? [{ bytes: guard.declaration }]
-        : [],
-    onAppended: ({ term }) => {
-      declaredTerm = term
-      declaredVersion = guard?.version
-    },
-    refusalOf
+interface Parts extends Pick<NodeBase, "machine" | "now" | "state" | "transport"> {
+  readonly hold: UpgradeHold
+  readonly schemas: Schemas
+}
+
+/** A new leader lets clients try again for so long while members connect. */
+const absenceMsMax = 3000
+
+/** The leader's knowledge of one version of a machine, in one term. */
+interface Known {
+  readonly term: number
+  readonly version: number
+  /** The layout at the end of the log, if the machine may not have applied it yet. */
+  latest: SchemaLayout | undefined
+  hasDeclared: boolean
+  agreement?: Agreement
+}
+
+/** Returns the last declaration that a machine which runs alone has yet to apply. */
+const unapplied = ({ lastApplied, log }: NodeState, version: number): SchemaLayout | undefined => {
+  for (let index = log.lastIndex; index > lastApplied; index--) {
+    const entry = Log.entryAt(log, index)
+    const command = entry && SchemaNotes.commandIn(entry)
+    const declared = command && SchemaNotes.declared(command)
+    if (declared !== undefined && (declared.version ?? 1) === version) return declared.form
+  }
+  return undefined
+}
+
+const isAlone = ({ name }: Hosted): boolean => name === ""
+
+const levelOf = ({ levels }: NodeState, hosted: Hosted): number =>
+  isAlone(hosted) ? Levels.latest(levels) : hosted.opened?.level ?? 0
+
+export class SchemaDeclarations implements Source {
+  readonly refusalOf: Schemas["refusalOf"]
+  readonly #parts: Parts
+  readonly #hosted: HostedMachines
+  readonly #typed: ReadonlyArray<Hosted>
+  readonly #known = new Map<Hosted, Known>()
+  /** The level that each machine had before this server could raise it. */
+  readonly #firstLevels = new Map<Hosted, number>()
+  #members: ReadonlyArray<Member> = []
+  #term = 0
+  #patientUntilMs = 0
+  /** True once the commands of the next batch have had a look at the members. */
+  #isFresh = false
+  readonly #due = new Map<Known, SchemaLayout>()
+  #appendedIndex = 0
+  #refused: Uint8Array | undefined
+
+  constructor(parts: Parts) {
+    const { guard, refusalOf } = parts.schemas
+    this.refusalOf = refusalOf
+    this.#parts = parts
+    this.#hosted = hostedBy(parts.machine)
+    this.#typed = this.#hosted.all.filter((one) => (isAlone(one) ? guard : one.machine.format) !== undefined)
+    for (const one of this.#typed.filter(isAlone)) this.#firstLevels.set(one, levelOf(parts.state(), one))
+  }
+
+  /** Returns true while an opening would repeat an outdated layout. */
+  readonly isDeclaring = ({ lastApplied, term }: NodeState): boolean =>
+    term === this.#term && this.#appendedIndex > lastApplied
+
+  needsBatch(state: LeaderState): boolean {
+    for (const one of this.#typed) if (!this.#firstLevels.has(one)) this.#firstLevels.set(one, levelOf(state, one))
+    return false
+  }
+
+  /** Keeps the same list while nothing changes, so that layouts are compared only once. */
+  #lookAtMembers({ id: leader, role, term }: LeaderState): void {
+    if (term !== this.#term) {
+      this.#term = term
+      this.#members = []
+      this.#appendedIndex = 0
+      this.#patientUntilMs = this.#parts.now() + absenceMsMax
+    }
+    const announced = this.#parts.transport.supportedMachines()
+    const before = this.#members
+    const members: Array<Member> = []
+    for (const id of role.progress.keys()) {
+      if (id === leader) continue
+      const last = before.find((one) => one.id === id)
+      const isConnected = announced.has(id)
+      const announcement = announced.get(id) ?? last?.announcement
+      const isSame = last?.isConnected === isConnected && last.announcement === announcement
+      members.push(isSame ? last : { id, announcement, isConnected })
+    }
+    if (members.length !== before.length || members.some((one, i) => one !== before[i])) this.#members = members
+  }
+
+  #knownOf(state: LeaderState, hosted: Hosted): Known {
+    const { term } = state
+    const version =
+      (isAlone(hosted) ? this.#parts.schemas.guard?.version : hosted.machine.nodeHooks?.versions?.running())
+        ?? 1
+    let known = this.#known.get(hosted)
+    if (known?.term !== term || known.version !== version) {
+      known = { term, version, latest: isAlone(hosted) ? unapplied(state, version) : undefined, hasDeclared: false }
+      this.#known.set(hosted, known)
+    }
+    return known
+  }
+
+  #agreementOf({ id: leader }: LeaderState, hosted: Hosted, known: Known): Agreement | undefined {
+    const { agreement, version } = known
+    const members = this.#members
+    const declared = known.latest ?? (isAlone(hosted) ? this.#parts.schemas.guard : hosted)?.declared
+    if (agreement?.facts.members === members && agreement.facts.declared === declared) return agreement
+    const own = layoutOf(hosted, version)
+    const versionSchemas = hosted.machine.nodeHooks?.versionSchemas
+    if (own === undefined || declared === undefined || versionSchemas === undefined) return undefined
+    const schema = nearest(versionSchemas, version).schemas.command
+    return known.agreement = new Agreement({ hosted, version, schema, own, declared, leader, members })
+  }
+
+  #judge(state: LeaderState, agreement: Agreement, bytes: Uint8Array): Verdict {
+    const { hosted } = agreement.facts
+    const command = hosted.commandIn(bytes)
+    if (command === undefined || TimeEntries.isMarked(command)) return undefined
+    const { levels } = hosted.machine
+    const level = levels?.neededFor(command) ?? 0
+    // No server applies it.
+    if (level > levelOf(state, hosted)) return undefined
+    // An earlier level says nothing about the fields that its commands have gained since.
+    const usedLevel = levels?.risesOnDemand === true ? this.#firstLevels.get(hosted) ?? Infinity : 0
+    return agreement.judge(command, level > usedLevel)
+  }
+
+  tooNew(state: LeaderState, command: Uint8Array): TooNew {
+    if (this.#typed.length === 0) return undefined
+    const hosted = this.#hosted.find(command)
+    if (hosted === undefined || !this.#typed.includes(hosted)) return undefined
+    if (!this.#isFresh || state.term !== this.#term) this.#lookAtMembers(state)
+    const agreement = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))
+    this.#isFresh = agreement?.isComplete !== false
+    if (agreement?.isComplete !== false) return undefined
+    const verdict = this.#judge(state, agreement, command)
+    if (verdict?.part === undefined) return undefined
+    const refusal = this.#refusal(state, verdict.part, verdict._tag === "Refuse" ? verdict.servers : undefined)
+    if (refusal instanceof Uint8Array) this.#refused = command
+    return refusal
+  }
+
+  #refusal(state: LeaderState, part: string, lacking: ReadonlyArray<NodeId> = []): TooNew {
+    const { hold, now, transport } = this.#parts
+    const holders = hold.holders(state)
+    const servers = [...new Set([...lacking, ...holders])]
+    if (servers.length === 0) {
+      return transport.exchange?.confirm(state.role.progress.keys()) === false ? "Soon" : undefined
+    }
+    const connected = new Map(transport.supportedMachines()).set(state.id, {})
+    if (now() < this.#patientUntilMs && !servers.some((id) => connected.has(id))) return "Soon"
+    const advice = listToUpgrade(lacking, connected, transport, holders)
+    const message = `the cluster takes ${part} only while every member knows it: ${advice}. `
+      + "If your newest release no longer has it, upgrade the client instead"
+    return Reply.tooNew({ message, servers })
+  }
+
+  voided(command: Uint8Array): Uint8Array {
+    const hosted = command === this.#refused ? this.#hosted.find(command) : undefined
+    this.#refused = undefined
+    return hosted?.addressed(TimeEntries.voided) ?? command
+  }
+
+  /** Judges the commands again, because they may have arrived before this server began to lead. */
+  #layoutFor(
+    state: LeaderState,
+    hosted: Hosted,
+    known: Known,
+    commands: ReadonlyArray<Proposal>
+  ): SchemaLayout | "TooEarly" | undefined {
+    if (!isAlone(hosted) && !isSettled(state)) {
+      return commands.some(({ bytes }) => hosted.commandIn(bytes) !== undefined) ? "TooEarly" : undefined
+    }
+    const agreement = this.#agreementOf(state, hosted, known)
+    let layout: SchemaLayout | undefined
+    if (agreement?.isComplete === false) {
+      for (const { bytes } of commands) {
+        const verdict = this.#judge(state, agreement, bytes)
+        if (verdict === undefined) continue
+        if (verdict._tag === "Refuse" || (verdict.part && this.#refusal(state, verdict.part))) return "TooEarly"
+        if (layout !== agreement.facts.own) layout = verdict.layout
+      }
+    }
+    // Beside the store, `MachineOpenings.ts` writes the first declaration of a leader.
+    if (layout !== undefined || !isAlone(hosted) || known.hasDeclared) return layout
+    const isUnsure = this.#parts.schemas.guard?.isUnsure === true || known.latest !== undefined
+    const own = isUnsure ? layoutOf(hosted, known.version) : undefined
+    return own && declarable(own, agreement?.facts.declared)
+  }
+
+  entriesDue(state: LeaderState, commands: ReadonlyArray<Proposal>): ReadonlyArray<OwnEntry> | "TooEarly" {
+    const entries: Array<OwnEntry> = []
+    if (this.#typed.length === 0) return entries
+    this.#lookAtMembers(state)
+    this.#isFresh = false
+    if (this.#due.size > 0) this.#due.clear()
+    for (const hosted of this.#typed) {
+      const known = this.#knownOf(state, hosted)
+      const command = this.#layoutFor(state, hosted, known, commands)
+      if (command === "TooEarly") return command
+      if (command === undefined) continue
+      this.#due.set(known, command)
+      const { version } = known
+      const opening = { name: hosted.name, level: levelOf(state, hosted), command, ...SchemaNotes.ofVersion(version) }
+      entries.push({ bytes: isAlone(hosted) ? SchemaNotes.declare(command, version) : encodeOpening(opening) })
+    }
+    return entries
+  }
+
+  onAppended({ log }: NodeState): void {
+    this.#appendedIndex = log.lastIndex
+    for (const [known, layout] of this.#due) {
+      known.latest = layout
+      known.hasDeclared = true
+    }
   }
 }
