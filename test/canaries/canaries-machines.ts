@@ -80,6 +80,28 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /declared its own schema again/
   },
   {
+    id: "NM3a",
+    rule: "machines",
+    bug: "a leader takes a new field while a member is away",
+    file: "src/services/machine/compatibility/Agreement.ts",
+    find: "this.#unsure.push(id)",
+    replace: "void id",
+    caughtBy: "tests",
+    tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],
+    property: /waits for a member that is away/
+  },
+  {
+    id: "NM3b",
+    rule: "machines",
+    bug: "a command that the leader has refused for a new field stays in its session's entry",
+    file: "src/services/node/own-entries/SchemaDeclarations.ts",
+    find: "this.#refused = command",
+    replace: "void command",
+    caughtBy: "tests",
+    tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],
+    property: /until every member knows it/
+  },
+  {
     id: "NM4a",
     rule: "machines",
     bug: "a machine opens without the members that are down",

@@ -21,8 +21,8 @@ export interface Announced {
   readonly isWrapped: boolean
 }
 
-/** Keeps the greeting of a peer within its limit. A hash stands for each further layout. */
-const charactersMax = 32_000
+/** Keeps the greeting of a peer short. A hash stands for each further layout. */
+const charactersMax = 256_000
 const inflatedBytesMax = 4 << 20
 
 const json = jsonBytes(SchemaLayout)

@@ -79,9 +79,9 @@ export interface Typed<C, R, Q, A> {
  *
  * **When to use**
  *
- * Use this to upgrade a running cluster server by server. New commands, and commands with new
- * fields, then take effect only once all servers know them. Until then they fail with `Malformed`,
- * whose `servers` names the servers to upgrade.
+ * Use this for new commands that the types of a schema don't show, such as those that only a wider
+ * check accepts. They then take effect only once all servers know them. Until then they fail with
+ * `Malformed`, whose `servers` names the servers to upgrade.
  *
  * **Details**
  *

@@ -36,6 +36,12 @@ const primitives: Readonly<Record<string, string>> = {
   null: "null"
 }
 
+const natives: ReadonlyArray<readonly [type: string, is: (value: unknown) => boolean]> = [
+  ["Date", Predicate.isDate],
+  ["Uint8Array", Predicate.isUint8Array],
+  ["Option", Option.isOption]
+]
+
 /** Returns false only if the value is certainly of another member of the union. */
 const mayBe = ({ nodes }: SchemaLayout, member: Node, value: unknown): boolean => {
   const type = describeType(member)
@@ -43,8 +49,8 @@ const mayBe = ({ nodes }: SchemaLayout, member: Node, value: unknown): boolean =
   if (value === null || typeof value !== "object") return primitives[type] === (value === null ? "null" : typeof value)
   if (Array.isArray(value)) return member._tag === "Array"
   if (isPlain(value)) return member._tag === "Struct" && hasTagsOf(nodes, member, value)
-  // A class may be encoded as anything.
-  return true
+  // Any other class may be encoded as anything.
+  return (natives.find(([, is]) => is(value))?.[0] ?? type) === type
 }
 
 export class UnknownParts {

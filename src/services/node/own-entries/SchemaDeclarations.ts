@@ -2,6 +2,7 @@
  * Keeps commands out of the log that the leader or another member can't read (`Agreement.ts`), and
  * declares the schema of the others before the first of them (`CommandGuard.ts`).
  */
+import type { Configuration } from "../../../domain/Configuration.ts"
 import type { Proposal } from "../../../domain/Event.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import * as Log from "../../../domain/Log.ts"
@@ -73,6 +74,8 @@ export class SchemaDeclarations implements Source {
   #isFresh = false
   readonly #due = new Map<Known, SchemaLayout>()
   #appendedIndex = 0
+  #configuration: Configuration | undefined
+  #mustRepeat = false
   #refused: Uint8Array | undefined
 
   constructor(parts: Parts) {
@@ -90,7 +93,17 @@ export class SchemaDeclarations implements Source {
 
   needsBatch(state: LeaderState): boolean {
     for (const one of this.#typed) if (!this.#firstLevels.has(one)) this.#firstLevels.set(one, levelOf(state, one))
-    return false
+    const [hosted] = this.#typed
+    if (hosted === undefined || !isAlone(hosted)) return false
+    const { latest } = state.configuration
+    // The snapshots of a machine that runs alone have no layout, so a new member needs a declaration.
+    if (latest !== this.#configuration && this.#configuration !== undefined) {
+      this.#lookAtMembers(state)
+      this.#mustRepeat = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))?.isComplete === false
+        && hosted.machine.format?.checks?.takesDeclarations !== false
+    }
+    this.#configuration = latest
+    return this.#mustRepeat
   }
 
   /** Keeps the same list while nothing changes, so that layouts are compared only once. */
@@ -210,8 +223,8 @@ export class SchemaDeclarations implements Source {
       }
     }
     // Beside the store, `MachineOpenings.ts` writes the first declaration of a leader.
-    if (layout !== undefined || !isAlone(hosted) || known.hasDeclared) return layout
-    const isUnsure = this.#parts.schemas.guard?.isUnsure === true || known.latest !== undefined
+    if (layout !== undefined || !isAlone(hosted) || (known.hasDeclared && !this.#mustRepeat)) return layout
+    const isUnsure = this.#mustRepeat || this.#parts.schemas.guard?.isUnsure === true || known.latest !== undefined
     const own = isUnsure ? layoutOf(hosted, known.version) : undefined
     return own && declarable(own, agreement?.facts.declared)
   }
@@ -237,6 +250,7 @@ export class SchemaDeclarations implements Source {
 
   onAppended({ log }: NodeState): void {
     this.#appendedIndex = log.lastIndex
+    this.#mustRepeat = false
     for (const [known, layout] of this.#due) {
       known.latest = layout
       known.hasDeclared = true

@@ -52,6 +52,27 @@ describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine 
       })
   )
 
+  it.effect("is refused for a field that the server would ignore", () =>
+    Effect.gen(function*() {
+      const { client } = yield* serving(echo(Text), name)
+      const command = Schema.Struct({ name: Schema.String, age: Schema.optionalKey(Schema.Int) })
+      const { propose } = echo(Text, { command }).on(client, name)
+      assert.include((yield* refusalOf(propose({ ...ada, age: 36 }))).message, "does not know command.age")
+      assert.deepStrictEqual(yield* run(propose(ada)), ada)
+    }))
+
+  it.effect("is refused only for the procedure whose result lacks a field", () =>
+    Effect.gen(function*() {
+      const procedures = (value: AnySchema): AnySchema =>
+        Schema.Union([Schema.TaggedStruct("Pay", { value }), Schema.TaggedStruct("Greet", { value: Text })])
+      const old = procedures(Schema.NullOr(Text))
+      const result = procedures(Schema.NullOr(Schema.Struct({ name: Schema.String, invoice: Schema.Int })))
+      const { client } = yield* serving(echo(old), name)
+      const { propose } = echo(old, { result }).on(client, name)
+      assert.deepInclude(yield* refusalOf(propose({ _tag: "Pay", value: ada })), unreadable)
+      assert.deepStrictEqual(yield* run(propose({ _tag: "Greet", value: ada })), { _tag: "Greet", value: ada })
+    }))
+
   it.effect.each(["query", "answer"])("gets no answer once the %s would be misread", (part) =>
     Effect.gen(function*() {
       const { client, deploy } = yield* serving(echo(Text), name)

@@ -1,12 +1,13 @@
 /** Tests when a leader opens a machine beside the store, and which commands it takes before. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as NamedRequests from "../../../../src/services/machine/encoding/NamedRequests.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf } from "../../cluster.ts"
-import { clusterOf, Counter, counter, failureOf, named, onlyOrders } from "../../named-machines/deployments.ts"
+import { clusterOf, Counter, counter, failureOf, onlyOrders } from "../../named-machines/deployments.ts"
 
 describe("a machine that is added while a member is down", () => {
   it.effect("stays closed, so that the member can return with its old program", () =>
@@ -45,7 +46,8 @@ describe("a command right after an election between two versions of a machine", 
       })
       yield* whileTimePasses(orders.propose({ add: 1 }))
       yield* handOver("n3")
-      yield* restart(["n1"], KeyValueStore.layerWithMachines({ orders: counter(named) }))
+      const stricter = counter(Schema.Struct({ add: Schema.Int.check(Schema.isLessThan(100)) }))
+      yield* restart(["n1"], KeyValueStore.layerWithMachines({ orders: stricter }))
       // n1 declares its schema, and n2 leads before it has applied that entry.
       const slow = cluster.processes.get("n2") ?? assert.fail("no process")
       slow.applyMs = 250
@@ -60,7 +62,7 @@ describe("a command right after an election between two versions of a machine", 
       const requests = (cluster.disks.get("n2")?.durable().entries ?? []).flatMap(({ payload }) => {
         if (!("bytes" in payload) || !NamedRequests.isNamed(payload.bytes)) return []
         if (!NamedRequests.isOpening(payload.bytes)) return "command"
-        return JSON.stringify(NamedRequests.decodeOpening(payload.bytes).command).includes("\"by\"") ? "new" : "old"
+        return JSON.stringify(NamedRequests.decodeOpening(payload.bytes).command).includes("LessThan") ? "new" : "old"
       })
       assert.deepStrictEqual(requests, ["old", "command", "new", "old", "command"])
     }))

@@ -1,0 +1,127 @@
+/** Deploys additions without `levels`, and checks which commands a leader takes. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
+import { clusterOf, Counter, counter, named } from "../../named-machines/deployments.ts"
+
+type Release = typeof Counter
+type Program = Layer.Layer<StateMachine.StateMachine>
+
+const second = counter(named)
+const third = counter(Schema.Struct({ ...named.fields, note: Schema.optionalKey(Schema.String) }))
+const all = ["n1", "n2", "n3"]
+const by = { by: "Ann" }
+
+const wrapped = ({ layer }: Release): Program =>
+  Layer.effect(
+    StateMachine.StateMachine,
+    Effect.map(StateMachine.StateMachine, (machine): typeof machine => ({
+      ...machine,
+      apply: (commands) => machine.apply(commands)
+    }))
+  ).pipe(Layer.provide(layer))
+
+const places: ReadonlyArray<readonly [string, (release: Release) => Program, string?]> = [
+  ["alone", ({ layer }) => layer],
+  ["in a wrapper", wrapped],
+  ["beside the store", (orders) => KeyValueStore.layerWithMachines({ orders }), "orders"]
+]
+
+for (const [place, programOf, name] of places) {
+  const running = Effect.fnUntraced(function*(first: Release) {
+    const { cluster, restart } = yield* clusterOf(programOf(first))
+    const lead = (id: string) =>
+      Effect.andThen(whileTimePasses(cluster.client.transferLeadership(id)), TestClock.adjust(300))
+    const deploy = Effect.fnUntraced(function*(ids: ReadonlyArray<string>, release: Release, leader = "n1") {
+      assert.deepStrictEqual(yield* restart(ids, programOf(release)), ids.map(() => "it started"))
+      yield* lead(leader)
+    })
+    /** Adds 1, and returns the total or the refusal. */
+    const add = (more: object = {}, release = third) =>
+      whileTimePasses(Effect.match(release.on(cluster.client, name).propose({ add: 1, ...more }), {
+        onSuccess: String,
+        onFailure: ({ message }) => message
+      }))
+    assert.strictEqual(yield* add(), "1")
+    return { cluster, deploy, lead, add }
+  })
+
+  describe(`a new field of a machine ${place}`, () => {
+    it.effect("is refused until every member knows it, and then needs only a majority", () =>
+      Effect.gen(function*() {
+        const { add, cluster, deploy, lead } = yield* running(Counter)
+        yield* deploy(["n1"], second)
+        assert.match(yield* add(by), /^not applied: .*command\.by .*upgrade n2 n3\./)
+        assert.strictEqual(yield* add(), "2")
+        yield* lead("n2")
+        assert.match(yield* add(by), /^not applied: (the leader does not know command\.by|.*upgrade n2\.)/)
+        yield* deploy(["n2", "n3"], second)
+        assert.strictEqual(yield* add(by), "3")
+        yield* cluster.crash("n1")
+        assert.strictEqual(yield* add(by), "4")
+      }))
+
+    it.effect("waits for a member that is away, so that it can return with its old program", () =>
+      Effect.gen(function*() {
+        const { add, cluster, deploy } = yield* running(Counter)
+        yield* deploy(all, second)
+        assert.strictEqual(yield* add(), "2")
+        yield* whileTimePasses(cluster.client.takeSnapshots)
+        yield* deploy(["n1"], third)
+        yield* cluster.crash("n3")
+        assert.match(yield* add(by), /command\.by .*connect n3/)
+        yield* deploy(["n3"], Counter, "n3")
+        assert.strictEqual(yield* add(), "3")
+      }))
+
+    it.effect("does not bring the field of a third release with it", () =>
+      Effect.gen(function*() {
+        const { add, cluster, deploy } = yield* running(Counter)
+        yield* deploy(["n3"], second)
+        yield* deploy(["n1", "n2"], third)
+        assert.strictEqual(yield* add(by), "2")
+        yield* cluster.crash("n3")
+        yield* deploy([], third, "n2")
+        assert.match(yield* add({ note: "x" }), /command\.note .*connect n3/)
+        assert.strictEqual(yield* add(by), "3")
+      }))
+
+    it.effect("is refused again while a member lacks it", () =>
+      Effect.gen(function*() {
+        const { add, deploy } = yield* running(second)
+        yield* deploy(["n3"], Counter)
+        assert.match(yield* add(by), /command\.by .*upgrade n3\./)
+        assert.strictEqual(yield* add(), "2")
+      }))
+
+    it.effect("is refused by a leader that has joined with it", () =>
+      Effect.gen(function*() {
+        const { add, cluster, deploy, lead } = yield* running(Counter)
+        yield* whileTimePasses(cluster.client.takeSnapshots)
+        yield* deploy(["n1", "n4"], second)
+        yield* whileTimePasses(
+          cluster.client.reconfigure([{ _tag: "Add", id: "n4", address: undefined, becomes: "Voter" }])
+        )
+        yield* deploy(["n2"], second)
+        yield* cluster.crash("n3")
+        yield* lead("n4")
+        assert.match(yield* add(by), /command\.by .*connect n3/)
+        assert.strictEqual(yield* add(), "2")
+      }))
+
+    it.effect("is refused in a version that the cluster has switched to", () =>
+      Effect.gen(function*() {
+        const { add, deploy } = yield* running(Counter)
+        const next = StateMachine.upgrade(Counter, third)
+        yield* deploy(all, StateMachine.upgrade(Counter, second))
+        yield* deploy(["n1"], next)
+        assert.strictEqual(yield* add(by, next), "2")
+        assert.match(yield* add({ note: "x" }, next), /command\.note .*upgrade n2 n3\./)
+      }))
+  })
+}
