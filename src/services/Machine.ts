@@ -243,7 +243,7 @@ const define = (shared: Shared): Untyped => {
  * **Gotchas**
  *
  * The log stores the names of the machine, its procedures and their fields. A running cluster
- * needs {@link upgrade} for a changed handler, and `levels` or an upgrade for a new command.
+ * needs {@link upgrade} for a changed handler, and `levels` or an upgrade for a wider check.
  *
  * **Example** (A replicated counter)
  *

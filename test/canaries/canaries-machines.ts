@@ -72,12 +72,12 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "NM3",
     rule: "machines",
     bug: "a new leader takes commands before it knows the schema that its predecessor has declared",
-    file: "src/services/node/own-entries/MachineOpenings.ts",
-    find: "if (!isSettled(state)) return \"Soon\"",
-    replace: "",
+    file: "src/services/node/own-entries/SchemaDeclarations.ts",
+    find: "!isAlone(hosted) && !isSettled(state)",
+    replace: "false",
     caughtBy: "tests",
-    tests: ["test/services/node/own-entries/MachineOpenings.test.ts"],
-    property: /declared its own schema again/
+    tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],
+    property: /until earlier openings are applied/
   },
   {
     id: "NM3a",

@@ -45,19 +45,19 @@ const deploy = <S>(machine: StateMachine.Machine<S, typeof Book.Type, boolean, v
 const renaming = (total: (balance: number) => number) =>
   StateMachine.upgrade(Ledger, Renamed, { state: ({ balance }) => ({ total: total(balance) }) })
 
-const Close = Schema.TaggedStruct("Close", {})
+const Close = Schema.TaggedStruct("Close", { days: Schema.Int })
+const CloseSoon = Schema.TaggedStruct("Close", { days: Schema.Int.check(Schema.isLessThan(7)) })
 const Audit = Schema.TaggedStruct("Audit", {})
 
-const closing = (isNew: boolean, isDeclared: boolean) =>
+const closing = (...more: Array<typeof Close>) =>
   StateMachine.make({
     ...withBalance,
-    command: Schema.Union([Book, Audit, ...isNew ? [Close] : []]),
+    command: Schema.Union([Book, Audit, ...more]),
     apply: ({ balance }, command) => ({
       state: { balance: command._tag === "Book" ? balance + command.amount : 0 },
       result: true
     }),
-    respond: ({ balance }) => balance,
-    levels: isDeclared ? [({ _tag }) => _tag === "Close"] : []
+    respond: ({ balance }) => balance
   })
 
 /** Sends a reminder each day, once it has had a command. */
@@ -96,13 +96,13 @@ const mistakes: Record<string, Mistake> = {
     message: /both programs can read what is stored\n.*total.*upgrade/s,
     check: (isRight, options) => deploy(isRight ? renaming((balance) => balance) : Renamed, options)
   },
-  "an undeclared command": {
+  "a wider check, unlike a new command": {
     message: /a new command is declared\n.*Close.*levels/s,
     check: (isRight, options) =>
-      Simulation.check(closing(true, isRight), {
+      Simulation.check(closing(Close), {
         ...clients,
-        command: (draws) => draws.happens(0.2) ? Close.make({}) : clients.command(draws)
-      }, { ...options, previous: { ...clients, machine: closing(false, false) } })
+        command: (draws) => draws.happens(0.2) ? Close.make({ days: 30 }) : clients.command(draws)
+      }, { ...options, previous: { ...clients, machine: isRight ? closing() : closing(CloseSoon) } })
   },
   "an impure conversion": {
     message: /a conversion is pure\n.*new Date\(\) at .*SimulationDeployments.*only its argument/s,

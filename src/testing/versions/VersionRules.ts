@@ -2,12 +2,17 @@
 import * as Equal from "effect/Equal"
 import { identity } from "effect/Function"
 import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
 import type { EntryId } from "../../domain/Entry.ts"
 import { AmbientValues } from "../../services/machine/audit/AmbientValues.ts"
 import { elsewheres } from "../../services/machine/audit/StateAudit.ts"
+import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
+import * as SchemaChanges from "../../services/machine/encoding/SchemaChanges.ts"
+import * as SchemaLayout from "../../services/machine/encoding/SchemaLayout.ts"
 import { unordered } from "../../services/machine/encoding/StateEncoding.ts"
 import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
+import { UnknownParts } from "../../services/machine/encoding/UnknownParts.ts"
 import { type Codec, codec } from "../../services/machine/encoding/ValueCodec.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { isJsonText, unorderedJson } from "../../services/machine/state/StateContent.ts"
@@ -72,6 +77,16 @@ const readsAll = ({ codecs: reader }: Definition, { codecs: writer }: Definition
   const whole = attempted(() => hexadecimal(rewritten(writer.command, bytes)))
   const part = attempted(() => hexadecimal(rewritten(writer.command, rewritten(reader.command, bytes))))
   return whole === undefined || whole === part
+}
+
+/** Returns true for a command that a leader takes only once no member has the previous program. */
+export const isAddition = ({ next, previous }: Twins, bytes: Uint8Array): boolean => {
+  if (readsAll(previous, next, bytes) || !readsAll(next, previous, bytes)) return false
+  const own = SchemaLayout.describe(next.schemas.command)
+  const earlier = SchemaLayout.describe(previous.schemas.command)
+  if (SchemaChanges.between(own, earlier, "command").misread !== undefined) return false
+  const value = codec(Schema.toEncoded(next.schemas.command)).decode(CommandLevels.read(bytes).content)
+  return new UnknownParts(own, earlier).find(value) !== undefined
 }
 
 export const checkCommand = ({ next, previous }: Twins, bytes: Uint8Array): void => {

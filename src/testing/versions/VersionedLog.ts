@@ -118,15 +118,17 @@ class Fold {
     const bytes = from === version
       ? command.bytes
       : versionSchemasOf(this.#programs.next).convert(command.bytes, from, version)
-    // After a declared command, the previous program never runs again.
+    const isTimer = command.version !== undefined
+    const both = isTimer ? undefined : this.#twinsOf(before.definition)
+    // After a new command, the previous program never runs again.
     const isNew = CommandLevels.read(bytes).level > (declared().levels?.supported ?? 0)
+      || (both !== undefined && Rules.isAddition(both, bytes))
     const held = isNew ? this.#inNextProgram(before) : before
     const twins = this.#twinsOf(held.definition)
     if (twins !== undefined) {
       Rules.checkCommand(twins, bytes)
       Rules.checkSameRules(twins, held.state, bytes, at)
     }
-    const isTimer = command.version !== undefined
     const outcome = this.#executed(held, bytes, at, isTimer)
     const following = find(this.#programs.next, version + 1)
     if (following?.conversions?.isKnown !== undefined && !isTimer) {

@@ -127,7 +127,7 @@ export class Agreement {
       : { _tag: "Declare", part, layout: declarable(own, least) }
   }
 
-  /** A program that lacks a declared part applies only commands that it would write the same way. */
+  /** A program that lacks a declared part applies only commands that it would write alike. */
   #unguarded(command: Uint8Array): string | undefined {
     const { knowsAll, toOwn: { lost } } = this.#declared
     if (knowsAll || lost === undefined) return undefined

@@ -3,7 +3,7 @@
  * beside its log and in declarations that leaders write into the log.
  *
  * If the command schema has changed since the log began, a new leader writes a *declaration* before
- * its first command: its own schema, as far as all members know it. That is a command that starts with
+ * its first command: its own schema, as far as all members know it. This command starts with
  * the byte 0. No value in SchemaBinary does, so servers that don't know declarations can't decode
  * it, and it changes nothing there.
  */

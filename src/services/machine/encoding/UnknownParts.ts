@@ -64,7 +64,7 @@ export class UnknownParts {
     this.#to = to
   }
 
-  /** Takes the encoded side of a command. A changed part that can't be entered counts as unknown. */
+  /** Takes the encoded side of a command. A changed part that can't be entered is unknown. */
   find(command: unknown): string | undefined {
     return below("command", this.#walk(0, 0, command))
   }

@@ -4,9 +4,13 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
+import type { LeaderState } from "../../../../src/domain/NodeState.ts"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
+import { encode } from "../../../../src/services/machine/encoding/NamedRequests.ts"
+import { SchemaDeclarations } from "../../../../src/services/node/own-entries/SchemaDeclarations.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
+import { leading } from "../../../domain/Changes.ts"
 import { clusterOf, Counter, counter, named } from "../../named-machines/deployments.ts"
 
 type Release = typeof Counter
@@ -125,3 +129,33 @@ for (const [place, programOf, name] of places) {
       }))
   })
 }
+
+const dueFor = Effect.fnUntraced(function*(program: Program, bytes: Uint8Array) {
+  const { format } = yield* Effect.provide(StateMachine.StateMachine, Counter.layer)
+  const state = { ...leading().state("n1"), lastApplied: 0 } as LeaderState
+  const machine = yield* Effect.provide(StateMachine.StateMachine, program)
+  const parts = {
+    machine,
+    now: () => 0,
+    state: () => state,
+    transport: { supportedMachines: () => new Map() },
+    schemas: { guard: machine.format && { version: 1, declared: format?.command } }
+  }
+  return new SchemaDeclarations(parts as never).entriesDue(state, [{ requestId: 1, bytes, sequenced: undefined }])
+})
+
+describe("a command that has arrived just before its server began to lead", () => {
+  const commands = StateMachine.codec(named)
+
+  it.effect("is refused if it has a new field", () =>
+    Effect.gen(function*() {
+      assert.deepStrictEqual(yield* dueFor(second.layer, commands.encode({ add: 1 })), [])
+      assert.strictEqual(yield* dueFor(second.layer, commands.encode({ add: 1, ...by })), "TooEarly")
+    }))
+
+  it.effect("is refused beside the store until earlier openings are applied", () =>
+    Effect.gen(function*() {
+      const program = KeyValueStore.layerWithMachines({ orders: second })
+      assert.strictEqual(yield* dueFor(program, encode("orders", commands.encode({ add: 1 }))), "TooEarly")
+    }))
+})
