@@ -72,12 +72,34 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "NM3",
     rule: "machines",
     bug: "a new leader takes commands before it knows the schema that its predecessor has declared",
-    file: "src/services/node/own-entries/MachineOpenings.ts",
-    find: "if (!isSettled(state)) return \"Soon\"",
-    replace: "",
+    file: "src/services/node/own-entries/SchemaDeclarations.ts",
+    find: "!isAlone(hosted) && !isSettled(state)",
+    replace: "false",
     caughtBy: "tests",
-    tests: ["test/services/node/own-entries/MachineOpenings.test.ts"],
-    property: /declared its own schema again/
+    tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],
+    property: /until earlier openings are applied/
+  },
+  {
+    id: "NM3a",
+    rule: "machines",
+    bug: "a leader takes a new field while a member is away",
+    file: "src/services/machine/compatibility/Agreement.ts",
+    find: "this.#unsure.push(id)",
+    replace: "void id",
+    caughtBy: "tests",
+    tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],
+    property: /waits for a member that is away/
+  },
+  {
+    id: "NM3b",
+    rule: "machines",
+    bug: "a command that the leader has refused for a new field stays in its session's entry",
+    file: "src/services/node/own-entries/SchemaDeclarations.ts",
+    find: "this.#refused = command",
+    replace: "void command",
+    caughtBy: "tests",
+    tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],
+    property: /until every member knows it/
   },
   {
     id: "NM4a",
