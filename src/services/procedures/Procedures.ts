@@ -56,7 +56,7 @@ export const failedTag = ({ _tag }: Procedure): `${string}.Failed` => `${_tag}.F
 const isStruct = (schema: Schema.Top): schema is Schema.Struct<{}> =>
   schema.ast._tag === "Objects" && schema.ast.encoding === undefined && "mapFields" in schema
 
-const requestOf = ({ _tag, payloadSchema }: Procedure): Schema.Codec<AnyRequest, unknown> =>
+export const requestOf = ({ _tag, payloadSchema }: Procedure): Schema.Codec<AnyRequest, unknown> =>
   isStruct(payloadSchema)
     ? payloadSchema.mapFields((fields) => ({ _tag: Schema.tag(_tag), ...fields }), { unsafePreserveChecks: true })
     : Schema.TaggedStruct(_tag, {})
@@ -95,19 +95,25 @@ export const marked = (procedure: Procedure, version: number | undefined): Proce
   return (procedure as unknown as Rpc.Rpc<string>).setPayload(pair)
 }
 
-const keyChecks = /^effect\/schema\/is(MaxProperties|BetweenProperties|PropertyNames)$/
+/** Servers can't check without the tag, because they would read a log unlike earlier releases. */
+export const countedTag = (tag: string): string =>
+  `a check of the payload of ${tag} would also count the field _tag, which the log adds; `
+  + "replace it with a Schema.makeFilter that names the fields"
 
-/**
- * True if one of Effect's checks refuses a valid payload because of its tag. Servers can't check
- * without the tag, because they would then read a log differently from earlier releases.
- */
-const refusesTag = (check: SchemaAST.Check<object>, payload: Schema.Struct<{}>): boolean => {
-  if (check._tag === "FilterGroup") return check.checks.some((one) => refusesTag(one, payload))
-  if (!keyChecks.test(Object(check.annotations?.representation).id)) return false
+const keyChecksIn = (check: SchemaAST.Check<object>): ReadonlyArray<SchemaAST.Filter<object>> => {
+  if (check._tag === "FilterGroup") return check.checks.flatMap(keyChecksIn)
+  return /^effect\/schema\/is(\w+Properties|PropertyNames)$/.test(Object(check.annotations?.representation).id)
+    ? [check]
+    : []
+}
+
+/** True if Effect's checks of the keys refuse every valid payload because of its tag. */
+const refusesAll = ({ ast, fields }: Schema.Struct<{}>): boolean => {
+  const checks = ast.checks?.flatMap(keyChecksIn) ?? []
   const passes = (keys: ReadonlyArray<string>): boolean =>
-    check.run(Object.fromEntries(keys.map((key) => [key, true])), payload.ast, {}) === undefined
-  const names = Object.keys(payload.fields)
-  return names.map((_, i) => names.slice(i)).some((keys) => passes(keys) && !passes([...keys, "_tag"]))
+    checks.every((check) => check.run(Object.fromEntries(keys.map((key) => [key, true])), ast, {}) === undefined)
+  const valid = [[], ...Object.keys(fields).map((_, i, names) => names.slice(i))].filter(passes)
+  return valid.length > 0 && !valid.some((keys) => passes([...keys, "_tag"]))
 }
 
 const clientMembers = new Set(["events", "position", "watch", "withPosition"])
@@ -121,10 +127,7 @@ const problemOf = (procedure: Procedure, all: ReadonlyArray<Procedure>): string 
     return `${_tag} has middleware, which the machine's client would skip; add it to the machine's protocol, or use roles`
   }
   if (payloadSchema.ast._tag === "Void") return undefined
-  if (isStruct(payloadSchema) && payloadSchema.ast.checks?.some((check) => refusesTag(check, payloadSchema))) {
-    return `a check of the payload of ${_tag} would also count the field _tag, which the log adds; `
-      + "replace it with a Schema.makeFilter that names the fields"
-  }
+  if (isStruct(payloadSchema) && refusesAll(payloadSchema)) return countedTag(_tag)
   return isStruct(payloadSchema) && !("_tag" in payloadSchema.fields)
     ? undefined
     : `the payload of ${_tag} must be plain fields without _tag or primaryKey, such as payload: { order: Order }`

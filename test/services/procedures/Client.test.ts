@@ -95,9 +95,47 @@ it.effect.each<{ readonly payload: Schema.Codec<object, unknown>; readonly given
 
 it.each([
   Schema.isMinProperties(1).and(Schema.isMaxProperties(1)),
-  Schema.isBetweenProperties(1, 2),
+  Schema.isBetweenProperties(1, 1),
   Schema.isPropertyNames(Schema.Literals(["mail", "phone"]))
-])("no machine has a check that would refuse the tag: case %#", (check) => {
+])("no machine has a check that would refuse every call for its tag: case %#", (check) => {
   const commands = [Add.setPayload(Contact.check(check))]
   assert.throws(() => Machine.make("contacts", { commands, queries: [Total] }), "would also count the field _tag")
 })
+
+const echoing = (payload: Schema.Codec<object, unknown>) => {
+  const Put = Rpc.make("Put", { payload, success: Schema.String })
+  const Echo = Machine.make("echo", { commands: [Put], queries: [Total] })
+  const live = Echo.implement({ state: Schema.Int, initial: 0 })({
+    Put: (state, one) => Result.succeed({ state, result: JSON.stringify(one) }),
+    Total: (total) => Result.succeed(total)
+  })
+  return Layer.build(Machine.serve([live], (machines) => TestCluster.layer({ machines, size: 1 }))).pipe(
+    Effect.flatMap((context) => Effect.provide(Echo.client, context))
+  )
+}
+
+it.effect.each([
+  Schema.isBetweenProperties(1, 2),
+  Schema.makeFilter((one: object) => Object.keys(one).length <= 2)
+])("a check that counts the tag refuses only the affected call: case %#", (check) =>
+  Effect.gen(function*() {
+    const { Put } = yield* echoing(Contact.check(check))
+    assert.include(yield* Put({ mail: "a" }), "mail")
+    assert.include((yield* Effect.flip(Put({ mail: "a", phone: "1" }))).message, "would also count the field _tag")
+  }))
+
+it.effect("a repeated call keeps its defaults, so that a handler can recognize its id", () =>
+  Effect.gen(function*() {
+    let next = 0
+    const id = Schema.Int.pipe(Schema.withConstructorDefault(Effect.sync(() => next++)))
+    const call = (yield* echoing(Schema.Struct({ id }))).Put({})
+    assert.strictEqual(yield* call, yield* call)
+  }))
+
+it.effect("a check that throws gives a typed error, also beside a default", () =>
+  Effect.gen(function*() {
+    const url = Schema.String.check(Schema.makeFilter((text) => new URL(text).protocol === "https:"))
+    const { Put } = yield* echoing(Schema.Struct({ url, n: five }))
+    assert.strictEqual((yield* Effect.flip(Put({ url: "none", n: 1 }))).reason, "Malformed")
+    assert.match((yield* Effect.flip(Put({ url: "https://a", n: 0.5 }))).message, /integer[^]*"n"/)
+  }))
