@@ -19,6 +19,9 @@ const isNew = ({ isOpen, name }: Hosted, log: Recovered): boolean => {
   // A server that joins, or waits for a snapshot, doesn't know the cluster's machines.
   const lacksState = log.damage !== undefined || log.prev.index > log.snapshot.last.index
   if (lacksState || Configuration.isUnknown(log.configuration)) return false
+  // An empty disk may replace a lost one, with the same list of peers.
+  const isEmpty = log.entries.length === 0 && log.snapshot.last.index === 0
+  if (isEmpty && Configuration.members(log.configuration).length > 1) return false
   if (name === "") return isPristine(log)
   return !isOpen() && !log.entries.some((entry) => {
     const bytes = SchemaNotes.commandIn(entry)

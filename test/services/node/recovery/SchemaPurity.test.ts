@@ -3,8 +3,11 @@ import * as Effect from "effect/Effect"
 import * as HashSet from "effect/HashSet"
 import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
+import { ofVoters } from "../../../../src/domain/Configuration.ts"
 import { KeyValueStore, StateMachine, StorageMemory } from "../../../../src/index.ts"
+import * as SchemaPurity from "../../../../src/services/node/recovery/SchemaPurity.ts"
 import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
+import { Storage } from "../../../../src/services/Storage.ts"
 import { inCluster } from "../comparedCluster.ts"
 import { serving } from "../ledger.ts"
 
@@ -46,6 +49,15 @@ describe.each([undefined, "seats"])("a machine with the name %s", (name) => {
       assert.strictEqual(yield* book(seats(Seat), 2), "2")
     })
   )
+
+  it.effect("starts with classes as keys on an empty disk that may replace a lost one", () =>
+    Effect.gen(function*() {
+      const log = yield* (yield* Storage).recover(ofVoters(["n1", "n2", "n3"]))
+      assert.isTrue(yield* Effect.isSuccess(SchemaPurity.check(yield* StateMachine.StateMachine, log)))
+    }).pipe(Effect.provide([
+      StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" }) }),
+      name === undefined ? seats(Seat).layer : KeyValueStore.layerWithMachines({ [name]: seats(Seat) })
+    ])))
 
   it.effect(
     "does not switch to classes as keys",
