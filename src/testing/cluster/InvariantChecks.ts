@@ -14,6 +14,8 @@ import type { Saved } from "../../domain/Session.ts"
 import { step } from "../../domain/Step.ts"
 import { findFormat } from "../../services/adapters/NodeMachine.ts"
 import { purity } from "../../services/machine/audit/StateAudit.ts"
+import { hostedBy } from "../../services/machine/interface/HostedMachines.ts"
+import { nearest } from "../../services/machine/requests/Layouts.ts"
 import * as Eager from "../../services/scheduling/Eager.ts"
 import * as SessionContent from "../../services/snapshot-content/SessionContent.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
@@ -250,6 +252,7 @@ export class InvariantChecks {
   }
 
   #applying(id: NodeId, inner: StateMachine["Service"]): StateMachine["Service"]["apply"] {
+    const hosted = hostedBy(inner)
     return Eager.lazy((commands) => {
       this.#recorder?.saw({ _tag: "Applies", node: id, commands })
       this.guard(() => {
@@ -258,9 +261,11 @@ export class InvariantChecks {
       return Effect.mapEager(Eager.of(inner, "apply")(commands), (results) => {
         this.#recorder?.applied(id, commands)
         this.guard(() => {
-          for (const [i, { index }] of commands.entries()) {
+          for (const [i, { command, index }] of commands.entries()) {
             const result = results[i]
-            if (result !== undefined) this.figure3.sessions.sawResult(id, index, result)
+            const versions = hosted.find(command)?.machine.nodeHooks?.versionSchemas
+            const schema = versions && nearest(versions, versions.running()).schemas.result
+            if (result !== undefined) this.figure3.sessions.sawResult(id, index, result, schema)
           }
         }, id)
         return results

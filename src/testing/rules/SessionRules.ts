@@ -12,6 +12,7 @@ import { isTooNew, unreadable } from "../../services/machine/encoding/Reply.ts"
 import type { Inspection } from "../../services/machine/interface/Extensions.ts"
 import { hexadecimal } from "../Values.ts"
 import type { Observed } from "./Observed.ts"
+import { type Computed, differInForm } from "./ResultSchemas.ts"
 import { demand } from "./Violation.ts"
 
 type Command = Extract<Payload, { readonly _tag: "SessionCommand" }>
@@ -116,10 +117,8 @@ export class SessionRules {
   readonly #executed = new Map<string, LogIndex>()
   readonly #expired = new Set<string>()
   readonly #opened = new Set<LogIndex>()
-  /** The result of each entry on the first server that executed it. */
-  readonly #results = new Map<LogIndex, Uint8Array>()
-  /** The servers whose results `#results` has. */
-  readonly #firstServers = new Map<LogIndex, NodeId>()
+  /** The result of each entry on the first server that executed it, in each form. */
+  readonly #results = new Map<LogIndex, ReadonlyArray<Computed & { readonly id?: NodeId }>>()
   /**
    * By leader and term: when it began to lead by its own clock, the log's time at that moment, and
    * its latest timestamp.
@@ -171,26 +170,28 @@ export class SessionRules {
    * it in the same way, whether they hand it to their state machine or not.
    */
   refused(index: LogIndex): void {
-    this.#results.set(index, unreadable)
+    this.#results.set(index, [{ reply: unreadable }])
   }
 
   /** A server's state machine has computed the result of an entry. */
-  sawResult(id: NodeId, index: LogIndex, result: Uint8Array): void {
-    const known = this.#results.get(index)
-    if (known === undefined) {
-      this.#firstServers.set(index, id)
-      return void this.#results.set(index, result.slice())
-    }
+  sawResult(id: NodeId, index: LogIndex, result: Uint8Array, schema?: Computed["schema"]): void {
+    const all = this.#results.get(index) ?? []
+    const known = all.find((one) => sameBytes(one.reply, result) || !differInForm(one, { reply: result, schema }))
+    if (known === undefined) return void this.#results.set(index, [...all, { id, reply: result.slice(), schema }])
     demand(
-      sameBytes(known, result),
+      sameBytes(known.reply, result),
       "every server gets the same result from an entry",
       () => {
-        const [here, there] = describeBoth(result, known, this.inspection)
-        const first = this.#firstServers.get(index) ?? "another server"
+        const [here, there] = describeBoth(result, known.reply, this.inspection)
+        const first = known.id ?? "another server"
         return `entry ${index} has the result ${here} on ${id}, and ${there} on ${first}, which applied it first. `
           + "`apply` must depend only on its arguments, not on chance, clocks or anything outside the state machine"
       }
     )
+  }
+
+  #isResult(index: LogIndex | undefined, result: Uint8Array): boolean {
+    return this.#results.get(index ?? 0)?.some(({ reply }) => sameBytes(reply, result)) === true
   }
 
   /** A client has received the answer to its command. */
@@ -198,9 +199,8 @@ export class SessionRules {
     // The leader explains why a command is too new. Its state machine only refuses it.
     const result = isTooNew(answer) ? unreadable : answer
     const index = this.#executed.get(describeCommand(sequenced))
-    const first = index === undefined ? undefined : this.#results.get(index)
     demand(
-      first !== undefined && sameBytes(first, result),
+      this.#isResult(index, result),
       "a retry gets the first answer (R4)",
       () =>
         `${describeCommand(sequenced)}, ${
@@ -240,10 +240,7 @@ export class SessionRules {
   #isSaved({ executed, firstKept, id, lastUsedMs, owner }: Session, saved: SavedSession | undefined): boolean {
     return saved?.id === id && saved.owner === owner && saved.lastUsedMs === lastUsedMs && saved.firstKept === firstKept
       && saved.answers.length === executed.size
-      && saved.answers.every(({ result, sequence }) => {
-        const first = this.#results.get(executed.get(sequence) ?? 0)
-        return first !== undefined && sameBytes(first, result)
-      })
+      && saved.answers.every(({ result, sequence }) => this.#isResult(executed.get(sequence), result))
   }
 
   /**

@@ -1,0 +1,25 @@
+/** Tells a result that another release has given a new form from one that is not deterministic. */
+import * as Result from "effect/Result"
+import { understood } from "../../services/machine/encoding/Reply.ts"
+import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
+import { codec } from "../../services/machine/encoding/ValueCodec.ts"
+import type { AnySchema } from "../../services/machine/interface/VersionSchemas.ts"
+
+/** A reply, with the schema of results in the program that has computed it. */
+export interface Computed {
+  readonly reply: Uint8Array
+  readonly schema?: AnySchema | undefined
+}
+
+const canWrite = (schema: AnySchema, reply: Uint8Array): boolean => {
+  const { decode, encode } = codec(schema)
+  const value = reply.slice(1)
+  return Result.getOrElse(Result.try(() => areSame(encode(decode(value)), value)), () => false)
+}
+
+const exceeds = ({ reply, schema }: Computed, other: Computed): boolean =>
+  schema !== undefined && other.schema !== undefined && canWrite(schema, reply) && !canWrite(other.schema, reply)
+
+/** Returns true if one result has a part that the other program lacks. Real servers allow that. */
+export const differInForm = (a: Computed, b: Computed): boolean =>
+  a.reply[0] === understood && b.reply[0] === understood && (exceeds(a, b) || exceeds(b, a))
