@@ -98,10 +98,10 @@ const checkCall = (edit: Case, { convert, first, isAddition }: Releases, journal
     assert.strictEqual(outcome._tag, command.fails ? "Failure" : "Success", about)
     assert.strictEqual((outcome._tag === "Success" ? outcome.success : outcome.failure as Reply).id, command.id)
   } else {
-    assert.strictEqual(error.reason, "Malformed", about)
     assert.match(error.message, /schema|version|upgrade/)
     // Only the reply shows that a handler has chosen an error that the client lacks.
-    if (edit.part === "error" && command.fails) return
+    if (edit.part === "error" && command.fails && error.message.includes("cannot read the result")) return
+    assert.strictEqual(error.reason, "Malformed", about)
     assert.strictEqual(error.outcome, "not-applied", about)
     assert.isFalse(isAddition && release === first, `an addition has stopped an old client: ${about}`)
   }

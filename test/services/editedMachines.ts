@@ -67,13 +67,20 @@ export const drawCommand = (draws: Draws, shape: Shape, id: number): Command => 
 
 /** Returns a value as JSON, whatever the order of its fields. */
 export const textOf = (value: unknown): string =>
-  JSON.stringify(value, (_, one) => one.constructor === Object ? Object.fromEntries(Object.entries(one).toSorted()) : one)
+  JSON.stringify(
+    value,
+    (_, one) => one.constructor === Object ? Object.fromEntries(Object.entries(one).toSorted()) : one
+  )
 
 /** The state lists each command as its handler saw it, so that it shows every lost part. */
 const Journal = Schema.Array(Schema.Struct({ id: Schema.Int, version: Schema.Int, text: Schema.String }))
 export type Journal = typeof Journal.Type
 
 export type Program = Machine.Implementation<unknown, Journal, Machine.Procedure, Machine.Procedure, Fields>
+
+/** Chooses an error or event. An edit changes the choice only to or from the edited name. */
+const choose = (tags: Names, id: number): string | undefined =>
+  tags.find((tag) => tag.endsWith(id % 4 === 3 ? "new" : String(id % 4))) ?? tags[0]
 
 const programOf = (shape: Shape, version: number, relation: object = {}): Program => {
   const id = Schema.Int
@@ -93,7 +100,7 @@ const programOf = (shape: Shape, version: number, relation: object = {}): Progra
     })
   )
   const handlerOf = (_tag: string) => (journal: Journal, command: Command) => {
-    const variant = (tags: Names): Fields => ({ _tag: tags[command.id % tags.length], id: command.id })
+    const variant = (tags: Names): Fields => ({ _tag: choose(tags, command.id), id: command.id })
     return command.fails ? Result.fail(variant(shape.error)) : Result.succeed({
       state: [...journal, { id: command.id, version, text: textOf({ ...command, _tag }) }],
       result: fill(["id", ...shape["result field"]], command.id),

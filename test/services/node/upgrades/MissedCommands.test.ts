@@ -1,0 +1,51 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { quietly } from "../../../layers/storageDirectory.ts"
+
+const counter = (command: Schema.Codec<{ readonly add: number; readonly bonus?: number }>) =>
+  StateMachine.make({
+    command,
+    result: Schema.Void,
+    query: Schema.Void,
+    answer: Schema.Int,
+    state: Schema.Int,
+    initial: 0,
+    apply: (total, { add, bonus = 0 }) => ({ state: total + add + bonus, result: undefined }),
+    respond: (total) => total
+  })
+
+const Wide = counter(Schema.Struct({ add: Schema.Int, bonus: Schema.optionalKey(Schema.Int) }))
+const Narrow = counter(Schema.Struct({ add: Schema.Int }))
+
+describe.each([undefined, "counter"])("a server that returns without a field of the machine %s", (name) => {
+  const hosting = (machine: typeof Wide) => name ? { machines: { [name]: machine } } : { stateMachine: machine }
+  const afterMissing = (command: { readonly add: number; readonly bonus?: number }) =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const { propose } = Wide.on(cluster.client, name)
+      yield* propose({ add: 1 })
+      yield* Effect.sleep("1 second")
+      yield* cluster.node("n3").takeSnapshot
+      const before = yield* cluster.node("n3").status
+      yield* cluster.crash("n3")
+      yield* propose(command)
+      yield* cluster.restartWith("n3", hosting(Narrow))
+      yield* Effect.sleep("1 second")
+      yield* propose({ add: 1 })
+      const total = yield* Narrow.on(cluster.node("n3"), name).read(undefined, { consistency: "follower" })
+      return { total, hasSnapshot: (yield* cluster.node("n3").status).snapshotIndex > before.snapshotIndex }
+    }).pipe(Effect.provide(TestCluster.layer(hosting(Wide))), quietly)
+
+  it.effect("takes a snapshot if a command has used the field meanwhile", () =>
+    Effect.gen(function*() {
+      assert.deepStrictEqual(yield* afterMissing({ add: 1, bonus: 100 }), { total: 103, hasSnapshot: true })
+    }))
+
+  it.effect("takes other commands from the log", () =>
+    Effect.gen(function*() {
+      assert.deepStrictEqual(yield* afterMissing({ add: 1 }), { total: 3, hasSnapshot: false })
+    }))
+})
