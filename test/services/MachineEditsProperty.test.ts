@@ -156,7 +156,7 @@ const cases: ReadonlyArray<Case> = parts.flatMap((part) =>
   )
 )
 
-const seedsOfCi: ReadonlySet<number> = new Set([0, 5, 13, 22, 50, 86])
+const seedsOfCi: ReadonlySet<number> = new Set([0, 10, 13, 40, 49, 78])
 
 describe("an edited machine is deployed and rolled back without harm", () => {
   for (const [seed, edit] of [...cases, ...cases, ...cases].entries()) {

@@ -172,6 +172,12 @@ const resultsIn = ({ nodes }: SchemaLayout): ReadonlyMap<string, number> =>
     return tag !== undefined && value?.name === "value" ? [[tag, value.node] as const] : []
   }))
 
+/** Returns the procedures of one `Machine` whose results another one doesn't have. */
+export const unknownProcedures = (from: SchemaLayout, to: SchemaLayout): ReadonlySet<string> => {
+  const read = resultsIn(to)
+  return new Set([...resultsIn(from).keys()].filter((tag) => read.size > 0 && !read.has(tag)))
+}
+
 /** Returns the procedures whose results lack a field that the reader requires, with that field. */
 export const obstaclesByProcedure = (from: SchemaLayout, to: SchemaLayout): ReadonlyMap<string, string> => {
   const read = resultsIn(to)

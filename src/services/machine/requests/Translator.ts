@@ -9,6 +9,7 @@ import * as Marks from "../../composition/Marks.ts"
 import { type Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
 import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
+import { unknownProcedures } from "../encoding/SchemaChanges.ts"
 import { isPositionQuery, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { Service } from "../interface/MachineService.ts"
 import { isComplete, type PromptQuery } from "../interface/PromptQueries.ts"
@@ -31,6 +32,8 @@ interface Offer {
   readonly tell: (reply: Uint8Array) => Uint8Array
   readonly tellIfUnreadable: (reply: Uint8Array) => Uint8Array
   readonly withOldest: LayoutCheck.LayoutCheck
+  /** The procedures whose replies an older client can't read. */
+  unknown?: ReadonlySet<string>
 }
 
 const offerOf = (versionSchemas: Layouts.VersionSchemas, kind: Layouts.Kind, layouts: Layouts.Layouts): Offer => {
@@ -43,6 +46,19 @@ const offerOf = (versionSchemas: Layouts.VersionSchemas, kind: Layouts.Kind, lay
     tellIfUnreadable: (reply) => Reply.isUnreadable(reply) ? tell(reply) : reply,
     withOldest: LayoutCheck.make(versionSchemas, versionSchemas.all[0], kind, layouts)
   }
+}
+
+/** Throws if a conversion has renamed a command, so that its client could read no reply. */
+const checkName = (
+  offer: Offer,
+  running: Layouts.VersionSchema,
+  reader: Layouts.VersionSchema,
+  command: Uint8Array
+): void => {
+  offer.unknown ??= unknownProcedures(Layouts.of("command", running).reply, Layouts.of("command", reader).reply)
+  if (offer.unknown.size === 0) return
+  const { _tag } = Object(running.codecs.command.decode(command))
+  if (offer.unknown.has(_tag)) throw new Error(`it has become ${_tag}, whose result the client cannot read`)
 }
 
 type Messages = Stream.Stream<Uint8Array, SubscriptionFailed>
@@ -134,7 +150,9 @@ export class Translator {
     }
     if (reader === running) return { command, finish }
     try {
-      return { command: this.#versionSchemas.convert(command, reader.version, running.version), finish }
+      const converted = this.#versionSchemas.convert(command, reader.version, running.version)
+      checkName(offer, running, reader, converted)
+      return { command: converted, finish }
     } catch (cause) {
       const what =
         `version ${running.version} of the state machine cannot take this command of version ${reader.version}`

@@ -36,7 +36,7 @@ describe.each([undefined, "counter"])("a server that returns without a field of 
       yield* Effect.sleep("1 second")
       yield* propose({ add: 1 })
       const total = yield* Narrow.on(cluster.node("n3"), name).read(undefined, { consistency: "follower" })
-      return { total, hasSnapshot: (yield* cluster.node("n3").status).snapshotIndex > before.snapshotIndex }
+      return { total, hasSnapshot: (yield* cluster.node("n3").status).snapshot.last.index > before.snapshot.last.index }
     }).pipe(Effect.provide(TestCluster.layer(hosting(Wide))), quietly)
 
   it.effect("takes a snapshot if a command has used the field meanwhile", () =>
