@@ -29,7 +29,7 @@ describe.each([undefined, "counter"])("a server that returns without a field of 
       yield* propose({ add: 1 })
       yield* Effect.sleep("1 second")
       yield* cluster.node("n3").takeSnapshot
-      const before = yield* cluster.node("n3").status
+      const before = yield* Effect.delay(cluster.node("n3").status, 100)
       yield* cluster.crash("n3")
       yield* propose(command)
       yield* cluster.restartWith("n3", hosting(Narrow))
