@@ -7,7 +7,7 @@ import { make, type NodeState } from "./NodeState.ts"
 import * as Settings from "./Settings.ts"
 import { none, type Snapshot } from "./Snapshot.ts"
 
-interface Options {
+export interface Options {
   readonly id: NodeId
   /** The members with which the server first started. Its log has all later changes. */
   readonly configuration: Configuration.Configuration
@@ -18,7 +18,7 @@ interface Options {
   readonly nowMs?: number | undefined
 }
 
-interface Stored {
+export interface Stored {
   readonly hardState: HardState
   /** The log after the snapshot, or all of it. */
   readonly entries: ReadonlyArray<Entry>

@@ -14,7 +14,7 @@ import type { Receiving, SharedFields } from "./SharedFields.ts"
 export type { Archiving, Backups, Receiving, Sending } from "./SharedFields.ts"
 
 /** The fields that follow from the state of the core. */
-interface CoreStatus {
+export interface CoreStatus {
   readonly leaderId: NodeId | undefined
   /**
    * True after `titan recover`, until the server has saved the recovered state. It takes no
