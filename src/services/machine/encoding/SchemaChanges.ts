@@ -21,6 +21,13 @@ type Sequence = Extract<Node, { readonly _tag: "Array" }>
 const isScalar = (node: Node): node is Extract<Node, { readonly _tag: "Leaf" | "Literals" }> =>
   node._tag === "Leaf" || node._tag === "Literals"
 
+/** Explains a member that remains with fewer tags. */
+const literalAdvice = (key: string, { members }: Union): string =>
+  members.some((member) => member.key.split(", ").every((tag) => key.split(", ").includes(tag)))
+    ? "; a field with one literal is stored as a part of the tag, "
+      + "so a second literal needs a new version with a conversion, such as (old) => old"
+    : ""
+
 class Comparison {
   misread: string | undefined
   lost: string | undefined
@@ -119,8 +126,8 @@ class Comparison {
     this.#unionDepth++
     for (const { key, node } of written.members) {
       const same = read.members.find((member) => member.key === key)
-      if (same === undefined) this.lost ??= `the union ${path} no longer has the member { ${key} }`
-      else this.compare(node, same.node, `${path} { ${key} }`, false)
+      if (same !== undefined) this.compare(node, same.node, `${path} { ${key} }`, false)
+      else this.lost ??= `the union ${path} no longer has the member { ${key} }${literalAdvice(key, read)}`
     }
     this.#unionDepth--
     const order = (union: Union, other: Union) =>
