@@ -123,6 +123,16 @@ describe("a change of a schema", () => {
     if (read !== "refused") assert.notDeepEqual([read, codec(after).encode(read)], [value, written])
   })
 
+  it("names the cure for a second literal, but not for a renamed member", () => {
+    const layoutOf = (tag: string, currency: Any) =>
+      SchemaLayout.describe(Schema.Union([Schema.TaggedStruct(tag, { currency }), Schema.TaggedStruct("Close", {})]))
+    const euro = Schema.Literal("EUR")
+    const lostBy = (tag: string, currency: Any) =>
+      SchemaChanges.between(layoutOf("Pay", euro), layoutOf(tag, currency), "command").lost ?? ""
+    assert.include(lostBy("Pay", Schema.Literals(["EUR", "USD"])), "a second literal needs a new version")
+    assert.match(lostBy("Book", euro), /no longer has the member \{.*\}$/)
+  })
+
   it("is also found with a description that was stored as JSON", () => {
     for (const [, before, after] of changes) {
       const from = SchemaLayout.describe(before)

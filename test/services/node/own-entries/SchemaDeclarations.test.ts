@@ -103,6 +103,23 @@ for (const [place, programOf, name] of places) {
         assert.strictEqual(yield* add(), "2")
       }))
 
+    it.effect("keeps its result for a retry that comes after a member has lost it", () =>
+      Effect.gen(function*() {
+        const { add, cluster, deploy } = yield* running(second)
+        yield* deploy([], second)
+        const session = yield* whileTimePasses(cluster.node("n1").openSession)
+        const command = StateMachine.codec(named).encode({ add: 1, ...by })
+        const bytes = name === undefined ? command : encode(name, command)
+        const send = (sequence: number) =>
+          whileTimePasses(cluster.node("n1").proposeInSession(bytes, { session, sequence, firstUnanswered: 1 }))
+        const result = yield* send(1)
+        yield* whileTimePasses(cluster.client.takeSnapshots)
+        yield* deploy(["n3"], Counter)
+        assert.deepStrictEqual(yield* send(1), result)
+        assert.include(new TextDecoder().decode(yield* send(2)), "upgrade n3")
+        assert.strictEqual(yield* add(), "3")
+      }))
+
     it.effect("is refused by a leader that has joined with it", () =>
       Effect.gen(function*() {
         const { add, cluster, deploy, lead } = yield* running(Counter)
