@@ -191,8 +191,8 @@ export class SchemaDeclarations implements Source {
     const connected = new Map(transport.supportedMachines()).set(state.id, {})
     if (now() < this.#patientUntilMs && !servers.some((id) => connected.has(id))) return "Soon"
     const advice = listToUpgrade(lacking, connected, transport, holders)
-    const message = `the cluster takes ${part} only while every member knows it: ${advice}. `
-      + "If your newest release no longer has it, upgrade the client instead"
+    const message = `the cluster takes ${part} only while every member knows it. If it is new, ${advice}. `
+      + "If your newest release has removed it, upgrade the client"
     return Reply.tooNew({ message, servers })
   }
 

@@ -24,7 +24,7 @@ const by = { by: "Ann" }
 const wrapped = ({ layer }: Release): Program =>
   Layer.effect(
     StateMachine.StateMachine,
-    Effect.map(StateMachine.StateMachine, (machine): typeof machine => ({
+    Effect.map(StateMachine.StateMachine, (machine): StateMachine.StateMachine["Service"] => ({
       ...machine,
       apply: (commands) => machine.apply(commands)
     }))
