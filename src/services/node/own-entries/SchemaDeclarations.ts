@@ -45,7 +45,8 @@ interface Known {
 
 /** Returns the last declaration that a machine which runs alone has yet to apply. */
 const unapplied = ({ lastApplied, log }: NodeState, version: number): SchemaLayout | undefined => {
-  for (let index = log.lastIndex; index > lastApplied; index--) {
+  // The log of a new cluster begins at a huge index, before the machine has applied anything.
+  for (let index = log.lastIndex; index > Math.max(lastApplied, log.prev.index); index--) {
     const entry = Log.entryAt(log, index)
     const command = entry && SchemaNotes.commandIn(entry)
     const declared = command && SchemaNotes.declared(command)

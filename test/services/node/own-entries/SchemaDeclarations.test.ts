@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
+import * as Log from "../../../../src/domain/Log.ts"
 import type { LeaderState } from "../../../../src/domain/NodeState.ts"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import { encode } from "../../../../src/services/machine/encoding/NamedRequests.ts"
@@ -147,9 +148,9 @@ for (const [place, programOf, name] of places) {
   })
 }
 
-const dueFor = Effect.fnUntraced(function*(program: Program, bytes: Uint8Array) {
+const dueFor = Effect.fnUntraced(function*(program: Program, bytes: Uint8Array, given: Partial<LeaderState> = {}) {
   const { format } = yield* Effect.provide(StateMachine.StateMachine, Counter.layer)
-  const state = { ...leading().state("n1"), lastApplied: 0 } as LeaderState
+  const state = { ...leading().state("n1"), lastApplied: 0, ...given } as LeaderState
   const machine = yield* Effect.provide(StateMachine.StateMachine, program)
   const parts = {
     machine,
@@ -168,6 +169,15 @@ describe("a command that has arrived just before its server began to lead", () =
     Effect.gen(function*() {
       assert.deepStrictEqual(yield* dueFor(second.layer, commands.encode({ add: 1 })), [])
       assert.strictEqual(yield* dueFor(second.layer, commands.encode({ add: 1, ...by })), "TooEarly")
+    }))
+
+  it.effect("causes no search before the first entry of a new cluster", () =>
+    Effect.gen(function*() {
+      let looks = 0
+      const log = new Proxy(Log.empty({ term: 1, index: 2 ** 50 }), {
+        get: (target, key) => ++looks < 100 ? Reflect.get(target, key) : assert.fail("the search goes on")
+      })
+      assert.deepStrictEqual(yield* dueFor(second.layer, commands.encode({ add: 1 }), { log }), [])
     }))
 
   it.effect("is refused beside the store until earlier openings are applied", () =>
