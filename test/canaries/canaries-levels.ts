@@ -101,6 +101,6 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "return level >= 0 ? content : marked(content, level)",
     caughtBy: "tests",
     tests: upgrades,
-    property: /refuses both while servers of this release run the first version/
+    property: /refuses both while servers of Titan 0\.1\.0 run the first version/
   }
 ]
