@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
@@ -68,7 +69,7 @@ describe.each([undefined, "counter"])("a server that returns without a field of 
       assert.lengthOf(lines.filter((line) => line.includes("with its former program")), 1)
       yield* cluster.restartWith("n3", hosting(Wide))
       assert.strictEqual(yield* Wide.on(cluster.client, name).read(), 102)
-    }).pipe(Effect.provide(TestCluster.layer(hosting(Wide))), Effect.provide(logger))
+    }).pipe(Effect.provide(Layer.provideMerge(TestCluster.layer(hosting(Wide)), logger)))
   })
 
   it.effect("takes other commands from the log", () =>
