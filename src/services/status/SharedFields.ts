@@ -56,12 +56,12 @@ export type Backups = typeof Backups.Type
 const Archiving = Schema.Struct({
   /** The directory or URL of the archive. */
   location: Schema.optionalKey(Schema.String),
-  /** How far back the archive reaches (`--archive-keep`). The shortest of all servers decides. */
+  /** The retention of the archive (`--archive-keep`). The shortest of all servers decides. */
   keepMs: Schema.optionalKey(Schema.Finite),
   /** The latest revision that the archive can restore, as far as this server knows. */
   index: Schema.optionalKey(Schema.Int),
   /**
-   * How long the oldest committed entry that the archive can't restore has waited. A follower
+   * The age of the oldest committed entry that the archive can't restore. A follower
    * leaves out two minutes, in which its leader should upload.
    */
   lagMs: Schema.Finite,

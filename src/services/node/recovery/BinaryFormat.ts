@@ -1,4 +1,4 @@
-/** Refuses an Effect whose SchemaBinary, which it calls unstable, differs from that of the logs. */
+/** Refuses a version of Effect whose SchemaBinary would misread stored logs. */
 import * as BigDecimal from "effect/BigDecimal"
 import * as DateTime from "effect/DateTime"
 import * as Duration from "effect/Duration"
