@@ -13,7 +13,7 @@
  *
  * The line `<!-- shell: NAME -->` starts a new shell in an empty directory. With `long` after the
  * name, CI leaves its commands to the long checks. After `<!-- files: PAGE -->`, the directory
- * also has the files of that page.
+ * also has the files of that page, including those that it takes from another.
  */
 import { readdirSync, readFileSync } from "node:fs"
 import { dirname, join, resolve } from "node:path"
@@ -64,14 +64,19 @@ export interface Walkthrough extends Page {
   readonly isLong: boolean
 }
 
+const earlierFilesOf = (path: string, text: string): ReadonlyArray<Fence> => {
+  const name = /^<!-- files: (\S+) -->$/m.exec(text)?.[1]
+  if (name === undefined) return []
+  const earlier = pageOf(join(dirname(path), name))
+  return [...earlierFilesOf(earlier.path, earlier.text), ...earlier.fences.filter(isFile)]
+}
+
 export const walkthroughsOf = ({ path, text: whole }: Page): ReadonlyArray<Walkthrough> =>
   whole.split(/^(?=<!-- shell: )/m).map((part) => {
     const [, name = "", long] = /^<!-- shell: (\S+)( long)? -->/.exec(part) ?? []
     // Empty lines replace the earlier parts, so that fences keep their line numbers.
     const text = whole.slice(0, whole.indexOf(part)).replaceAll(/.+/g, "") + part
-    const earlier = /^<!-- files: (\S+) -->$/m.exec(part)?.[1]
-    const saved = earlier === undefined ? [] : pageOf(join(dirname(path), earlier)).fences.filter(isFile)
-    return { path, text, fences: [...saved, ...fencesOf(text)], name, isLong: long !== undefined }
+    return { path, text, fences: [...earlierFilesOf(path, part), ...fencesOf(text)], name, isLong: long !== undefined }
   })
 
 /** Returns the value of a mark such as `file=counter.ts`. */

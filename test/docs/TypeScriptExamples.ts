@@ -170,9 +170,12 @@ export const examplesOf = (blocks: ReadonlyArray<Block>): ReadonlyArray<Example>
 
 const blocksIn = (page: string): ReadonlyArray<Block> => {
   const text = readFileSync(join(root, page), "utf8")
+  const own = blocksOf(page, text)
+  // Only a page's own blocks import the files of another page, which checks them itself.
+  if (own.length === 0) return []
   const earlier = /^<!-- files: (\S+) -->$/m.exec(text)?.[1]
   const before = earlier === undefined ? "" : readFileSync(join(root, dirname(page), earlier), "utf8")
-  return [...blocksOf(page, before).filter((block) => valueOf(block, "file") !== undefined), ...blocksOf(page, text)]
+  return [...blocksOf(page, before).filter((block) => valueOf(block, "file") !== undefined), ...own]
 }
 
 export const allBlocks = (): ReadonlyArray<Block> => pages().flatMap(blocksIn)
