@@ -30,6 +30,7 @@ import { SchemaDeclarations } from "./own-entries/SchemaDeclarations.ts"
 import { newId, Timelines } from "./own-entries/Timelines.ts"
 import { Subscriptions } from "./reads/Subscriptions.ts"
 import type { Recovered } from "./recovery/NodeRecovery.ts"
+import { refusingNewCluster } from "./recovery/SchemaPurity.ts"
 import { despiteLoad } from "./requests/ChangeRequests.ts"
 import { EarlyCommands } from "./requests/EarlyCommands.ts"
 import type { NodeRequests } from "./requests/NodeRequests.ts"
@@ -169,6 +170,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.checksums,
     parts.comparisons,
     parts.newServer,
+    refusingNewCluster(parts.machine),
     parts.memory,
     { loops: [runMachineWork(parts.machine, parts.leadership, { propose, clusterId, now, clockDriftPercentMax })] },
     { loops: [parts.earlyCommands.timer.run] },

@@ -1,6 +1,8 @@
 /** Refuses to start a machine whose schemas would give this process another state than others. */
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
+import { isBeginning, isLeader } from "../../../domain/NodeState.ts"
 import * as ImpureSchemas from "../../machine/audit/ImpureSchemas.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
 import * as NamedRequests from "../../machine/encoding/NamedRequests.ts"
@@ -12,6 +14,7 @@ import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import * as UnstableKeys from "../../machine/state/UnstableKeys.ts"
 import type { Recovered, StorageError } from "../../Storage.ts"
 import { isPristine } from "../cluster/NewServer.ts"
+import type { NodePart } from "../NodePart.ts"
 
 const subjectOf = ({ name }: Hosted): string => `the state machine ${name}`.trim()
 
@@ -19,7 +22,7 @@ const isNew = ({ isOpen, name }: Hosted, log: Recovered): boolean => {
   // A server that joins, or waits for a snapshot, doesn't know the cluster's machines.
   const lacksState = log.damage !== undefined || log.prev.index > log.snapshot.last.index
   if (lacksState || Configuration.isUnknown(log.configuration)) return false
-  // An empty disk may replace a lost one, with the same list of peers.
+  // An empty disk may replace a lost one, so the first leader decides (`refusingNewCluster`).
   const isEmpty = log.entries.length === 0 && log.snapshot.last.index === 0
   if (isEmpty && Configuration.members(log.configuration).length > 1) return false
   if (name === "") return isPristine(log)
@@ -29,13 +32,32 @@ const isNew = ({ isOpen, name }: Hosted, log: Recovered): boolean => {
   })
 }
 
+const problemOf = (hosted: Hosted, { text }: UnstableKeys.UnstableKey): string =>
+  `${subjectOf(hosted)} may compute different states on its servers: ${text}`
+
 const checkKeys = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageError> => {
   const key = hosted.machine.nodeHooks?.purity?.unstableKey
   if (key === undefined) return Effect.void
-  const problem = `${subjectOf(hosted)} may compute different states on its servers: ${key.text}`
+  const problem = problemOf(hosted, key)
   return key.isCertain && isNew(hosted, log)
     ? Effect.fail(refused(problem, UnstableKeys.cure))
     : Effect.logWarning(`${problem}. No handler may depend on that order. ${UnstableKeys.cure}`)
+}
+
+/** Stops a leader whose log is blank, because its election proves that the cluster is new. */
+export const refusingNewCluster = (machine: Service): NodePart | undefined => {
+  const [problem] = hostedBy(machine).all.flatMap((hosted) => {
+    const key = hosted.machine.nodeHooks?.purity?.unstableKey
+    return key?.isCertain === true ? [problemOf(hosted, key)] : []
+  })
+  if (problem === undefined) return undefined
+  const stop = Deferred.makeUnsafe<never, StorageError>()
+  return {
+    observe: (state) => {
+      if (isLeader(state) && isBeginning(state)) Deferred.doneUnsafe(stop, refused(problem, UnstableKeys.cure))
+    },
+    loops: [Deferred.await(stop)]
+  }
 }
 
 /** The checksums lack the last second before a crash, so they don't find all such commands. */

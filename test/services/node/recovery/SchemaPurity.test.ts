@@ -1,10 +1,15 @@
 import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as HashSet from "effect/HashSet"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
 import { ofVoters } from "../../../../src/domain/Configuration.ts"
-import { KeyValueStore, StateMachine, StorageMemory } from "../../../../src/index.ts"
+import { KeyValueStore, RaftNode, StateMachine, StorageMemory, TransportMemory } from "../../../../src/index.ts"
+import { NumberingAt } from "../../../../src/services/node/recovery/NewNumbering.ts"
 import * as SchemaPurity from "../../../../src/services/node/recovery/SchemaPurity.ts"
 import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
 import { Storage } from "../../../../src/services/Storage.ts"
@@ -58,6 +63,27 @@ describe.each([undefined, "seats"])("a machine with the name %s", (name) => {
       StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" }) }),
       name === undefined ? seats(Seat).layer : KeyValueStore.layerWithMachines({ [name]: seats(Seat) })
     ])))
+
+  it.effect("keeps a new cluster of three from beginning with classes as keys", () =>
+    Effect.gen(function*() {
+      const ids = ["n1", "n2", "n3"]
+      const network = TransportMemory.makeNetwork({ seed: 1 })
+      const nodes = yield* Effect.forEach(ids, (id) =>
+        RaftNode.layer({ configuration: ofVoters(ids) }).pipe(
+          Layer.provide([
+            name === undefined ? seats(Seat).layer : KeyValueStore.layerWithMachines({ [name]: seats(Seat) }),
+            TransportMemory.layer({ id, network }),
+            StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: id }) })
+          ]),
+          Layer.build,
+          Effect.map(Context.get(RaftNode.RaftNode))
+        ))
+      const first = yield* Effect.forkChild(Effect.flip(Effect.raceAllFirst(nodes.map(({ halted }) => halted))))
+      yield* TestClock.adjust("5 seconds")
+      assert.isDefined(first.pollUnsafe())
+      assert.match((yield* Fiber.join(first)).message, /HashSet with the class Seat .*Schema\.Struct/)
+      for (const node of nodes) assert.isBelow((yield* node.status).lastLogIndex, 10)
+    }).pipe(Effect.provideService(NumberingAt, () => ({ firstTerm: 20, clockTermMin: 20, indicesPerTerm: 100 }))))
 
   it.effect(
     "does not switch to classes as keys",
