@@ -90,7 +90,9 @@ describeWith(["the git history"], "a held upgrade", () => {
       })
       for (const server of servers) yield* comparedAt(server, latest.level)
       yield* deploy({ ...released, titan: Current, isHeld: true }, latest.level)
-      for (const { node } of servers) assert.isNotEmpty((yield* node.status).upgradesHeldBy)
+      if (current.level > latest.level) {
+        for (const { node } of servers) assert.isNotEmpty((yield* node.status).upgradesHeldBy)
+      }
       yield* deploy(released, latest.level)
       yield* deploy({ ...released, titan: Current, isHeld: true }, latest.level)
       yield* deploy({ ...released, titan: Current }, current.level)

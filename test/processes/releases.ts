@@ -46,7 +46,7 @@ export const withPages: Release = releaseAt("0.2.0 with pages", 4, "bccb7410af82
 
 const withOwnMachines: Release = releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c3802865c99fd1dfd62f")
 
-export const latest: Release = releaseAt("0.4.0", 6, "54282f861ee530cd954456485898e1b14bda2402")
+export const latest: Release = releaseAt("0.5.0", 7, "4718d31121271f273c124ecb0aeb0690fa887835")
 
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
@@ -56,6 +56,7 @@ export const releases: ReadonlyArray<Release> = [
   withStatements,
   withPages,
   withOwnMachines,
+  releaseAt("0.4.0", 6, "54282f861ee530cd954456485898e1b14bda2402"),
   latest
 ]
 

@@ -11,11 +11,11 @@ import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
 import { UnknownParts } from "../encoding/UnknownParts.ts"
-import { codec } from "../encoding/ValueCodec.ts"
+import { codec, skipsField } from "../encoding/ValueCodec.ts"
 import * as Layouts from "./Layouts.ts"
 
 /** Returns the reason why these bytes must not be used, if there is one. */
-type Check = (bytes: Uint8Array) => string | undefined
+export type Check = (bytes: Uint8Array) => string | undefined
 
 export interface LayoutCheck {
   /** The server's version. */
@@ -116,6 +116,20 @@ const additionCheck = ({ from, schema, to }: Direction): Check | undefined => {
     const part = CommandLevels.read(bytes).level > 0 ? undefined : parts.find(decode(bytes))
     return part && `the leader does not know ${part}`
   }
+}
+
+/**
+ * The server's form of `additionCheck`, which clients of 0.5.0 lack. Their envelopes repeat the
+ * server's fingerprint, so only the command shows that their schema is another.
+ */
+export const unknownFieldCheck = ({ schemas }: Layouts.VersionSchema): Check | undefined => {
+  if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined
+  const isSkipping = skipsField(schemas.command)
+  // A command with a level is not valid for the schema, so the leader decides by that level.
+  return (bytes) =>
+    isSkipping(bytes)
+      ? "the leader does not know a field of this command. Give the client and the servers the same schemas"
+      : undefined
 }
 
 /** The result is not known before the command is applied, so each possible one counts. */

@@ -32,11 +32,18 @@ interface Offer {
   readonly tell: (reply: Uint8Array) => Uint8Array
   readonly tellIfUnreadable: (reply: Uint8Array) => Uint8Array
   readonly withOldest: LayoutCheck.LayoutCheck
+  readonly unknownField: LayoutCheck.Check | undefined
   /** The procedures whose replies an older client can't read. */
   unknown?: ReadonlySet<string>
 }
 
-const offerOf = (versionSchemas: Layouts.VersionSchemas, kind: Layouts.Kind, layouts: Layouts.Layouts): Offer => {
+const offerOf = (
+  versionSchemas: Layouts.VersionSchemas,
+  kind: Layouts.Kind,
+  running: Layouts.VersionSchema,
+  reader: Layouts.VersionSchema
+): Offer => {
+  const layouts = Layouts.of(kind, running, reader)
   const encoded = Layouts.json.encode(layouts)
   const notice = Envelope.notice(encoded)
   const tell = (reply: Uint8Array): Uint8Array => Envelope.join(notice, reply)
@@ -44,7 +51,8 @@ const offerOf = (versionSchemas: Layouts.VersionSchemas, kind: Layouts.Kind, lay
     fingerprint: Layouts.fingerprint(encoded),
     tell,
     tellIfUnreadable: (reply) => Reply.isUnreadable(reply) ? tell(reply) : reply,
-    withOldest: LayoutCheck.make(versionSchemas, versionSchemas.all[0], kind, layouts)
+    withOldest: LayoutCheck.make(versionSchemas, versionSchemas.all[0], kind, layouts),
+    unknownField: kind === "command" ? LayoutCheck.unknownFieldCheck(reader) : undefined
   }
 }
 
@@ -92,7 +100,7 @@ export class Translator {
   #offer(kind: Layouts.Kind, running: Layouts.VersionSchema, reader: Layouts.VersionSchema = running): Offer {
     const { all } = this.#versionSchemas
     const place = all.length * all.indexOf(running) + all.indexOf(reader)
-    return this.#offers[kind][place] ??= offerOf(this.#versionSchemas, kind, Layouts.of(kind, running, reader))
+    return this.#offers[kind][place] ??= offerOf(this.#versionSchemas, kind, running, reader)
   }
 
   /** A program without versions may itself convert the requests of other clients. */
@@ -148,6 +156,9 @@ export class Translator {
       const what = `the servers no longer have version ${client} of the state machine`
       return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
     }
+    // A client of a later version has checked that its conversion restores what the server skips.
+    const unknown = (client ?? 1) > running.version ? undefined : offer.unknownField?.(command)
+    if (unknown !== undefined) return { command, refusal: refuse(unknown) }
     if (reader === running) return { command, finish }
     try {
       const converted = this.#versionSchemas.convert(command, reader.version, running.version)
