@@ -125,9 +125,9 @@ const additionCheck = ({ from, schema, to }: Direction): Check | undefined => {
 export const unknownFieldCheck = ({ schemas }: Layouts.VersionSchema): Check | undefined => {
   if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined
   const isSkipping = skipsField(schemas.command)
-  // A command with a level is not valid for the schema, so the leader decides by that level.
+  // A command with a mark begins with 0. Its level decides, or its client has made this check.
   return (bytes) =>
-    isSkipping(bytes)
+    bytes[0] !== 0 && isSkipping(bytes)
       ? "the leader does not know a field of this command. Give the client and the servers the same schemas"
       : undefined
 }

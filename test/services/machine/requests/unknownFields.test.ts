@@ -1,6 +1,9 @@
 import { assert, it } from "@effect/vitest"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { codec, skipsField } from "../../../../src/services/machine/encoding/ValueCodec.ts"
+import { constructed, exact, lossy, schemaOf } from "../state/builtInSchemas.ts"
+import { valuesOf } from "../state/builtInValues.ts"
 
 const Item = Schema.Struct({ n: Schema.Int })
 const Wider = Schema.Struct({ n: Schema.Int, bonus: Schema.optionalKey(Schema.Int) })
@@ -21,4 +24,22 @@ it.each([
     assert.isFalse(isSkipping(encode(wrap({ n }))))
     assert.isTrue(isSkipping(encode(wrap({ n, bonus: 0 }))))
   }
+})
+
+it("a server finds no unknown field in the values of its own schema", { tags: "slow" }, () => {
+  let checked = 0
+  const refused = [...new Set([...exact, ...lossy, ...Object.keys(constructed)])].filter((name) => {
+    const schema = Schema.Struct({ field: schemaOf(name) })
+    const made = Result.try(() => codec(schema))
+    if (Result.isFailure(made)) return false
+    const isSkipping = skipsField(schema)
+    return valuesOf(schemaOf(name), 1).some((field) => {
+      const bytes = Result.try(() => made.success.encode({ field }))
+      if (Result.isFailure(bytes)) return false
+      checked++
+      return isSkipping(bytes.success)
+    })
+  })
+  assert.deepStrictEqual(refused, [])
+  assert.isAbove(checked, 1000)
 })
