@@ -18,6 +18,7 @@ export interface Options {
   readonly holdUpgrades?: boolean | undefined
   readonly ignoreMemory?: boolean | undefined
   readonly subscriptionsMax?: number | undefined
+  readonly backlogBytesMax?: number | undefined
   readonly limits: Pick<Complete, "waitingBytesMax" | "waitingRequestsMax">
 }
 
@@ -41,6 +42,7 @@ export const nodeOptions = (options: Options): NodeOptions => ({
   commandBytesMax: longestCommand(options),
   ignoreMemory: options.ignoreMemory ?? false,
   ...(options.subscriptionsMax !== undefined && { subscriptionsMax: options.subscriptionsMax }),
+  ...(options.backlogBytesMax !== undefined && { backlogBytesMax: options.backlogBytesMax }),
   waitingRequestsMax: options.limits.waitingRequestsMax,
   waitingBytesMax: options.limits.waitingBytesMax
 })

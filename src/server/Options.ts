@@ -106,6 +106,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly waitingBytesMax?: number | string | undefined
   /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
   readonly subscriptionsMax?: number | undefined
+  /** The most bytes of events that a consumer of a machine may be behind. Default 64 MiB. */
+  readonly backlogBytesMax?: number | string | undefined
   /**
    * Lets Effect's exporters send Titan's metrics, which name all queues and locks, and adds your
    * program's metrics to `/metrics`. Default false.

@@ -12,12 +12,19 @@ import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
 import type * as Schema from "effect/Schema"
 import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
+import * as LocalNodes from "./client/LocalNodes.ts"
+import { describe } from "./machine/encoding/SchemaLayout.ts"
+import { isSame } from "./machine/encoding/SchemaNotes.ts"
+import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
 import * as Contracts from "./machine/typed/Contract.ts"
 import { chainOf, type ConversionsArgument } from "./machine/typed/Definition.ts"
 import { accessTo } from "./machine/typed/TypedAccess.ts"
+import type * as Durations from "./options/Durations.ts"
 import * as KnownOptions from "./options/KnownOptions.ts"
 import * as Clients from "./procedures/Client.ts"
+import * as Consumers from "./procedures/Consumer.ts"
 import { type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
+import * as Keys from "./procedures/Keys.ts"
 import type { MachineError } from "./procedures/MachineError.ts"
 import * as Procedures from "./procedures/Procedures.ts"
 import type { AnyReply, AnyRequest, Procedure, Reply, Request } from "./procedures/Procedures.ts"
@@ -26,6 +33,7 @@ import * as StateMachine from "./StateMachine.ts"
 
 export { dropEvents } from "./machine/subscriptions/DroppedEvents.ts"
 export type { Client } from "./procedures/Client.ts"
+export type { ConsumerOptions, EventHandler } from "./procedures/Consumer.ts"
 export type { Handlers, ImplementOptions, Transition } from "./procedures/Handlers.ts"
 export { MachineError } from "./procedures/MachineError.ts"
 export type { Procedure, Reply, Request } from "./procedures/Procedures.ts"
@@ -55,6 +63,16 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    * nodes have this machine as their `StateMachine`, instead of the store.
    */
   readonly layerClient: (options?: { readonly alone?: boolean }) => Layer.Layer<Id, never, RaftClient>
+  /**
+   * Gives each event to `handler`, at least once and in order. Add the layer to every server; it
+   * works on the leader. A failure repeats the event after a growing pause. The cluster stores the
+   * position under `name`, and keeps all later events.
+   */
+  readonly layerConsumer: <R = never>(
+    name: string,
+    options: Consumers.ConsumerOptions,
+    handler: Consumers.EventHandler<E, R>
+  ) => Layer.Layer<never, never, Id | R>
   /** All procedures, for `RpcServer` and `RpcClient`. Each can also fail with `MachineError`. */
   readonly protocol: RpcGroup.RpcGroup<Rpc.AddError<C | Q, typeof MachineError>>
   /** The handlers of `protocol`, which pass each call to `client`. */
@@ -82,7 +100,7 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
  * @since 0.6.0
  */
 export interface Contract<Id, C extends Procedure, Q extends Procedure, E = never>
-  extends Omit<Machine<Id, C, Q, E>, "implement" | "layerClient">
+  extends Omit<Machine<Id, C, Q, E>, "implement" | "layerClient" | "layerConsumer">
 {}
 
 /**
@@ -125,6 +143,8 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
   readonly queries: ReadonlyArray<Q>
   /** The schema of the `events` that commands return. */
   readonly event?: Schema.Codec<E, unknown>
+  /** The least time for which the reply to a `primaryKey` answers repetitions. Default 24 hours. */
+  readonly keepKeys?: Durations.Input
   /** The version before this one. Clients can then send the commands that it knows. */
   readonly previous?: Previous<Old>
   /** Converts the commands of older clients and waiting timers, if their form has changed. */
@@ -141,17 +161,19 @@ const optionNames: KnownOptions.Names<UntypedOptions> = {
   commands: true,
   queries: true,
   event: true,
+  keepKeys: true,
   levels: true,
   previous: true,
   convert: true,
   isKnown: true
 }
 
-const problemOf = (name: string, { commands, previous, queries, version = 1 }: UntypedOptions): string | undefined => {
+const problemOf = (name: string, options: UntypedOptions): string | undefined => {
+  const { commands, keepKeys, previous, queries, version = 1 } = options
   if (!isNodeId(name)) return `its name needs ${nodeIdRule}`
   if (previous !== undefined && version === 1) return "it has a previous version, so state its own, such as version: 2"
   if ((previous?.name ?? name) !== name) return `its previous version is named ${previous?.name}; keep that name`
-  return Procedures.problem(commands, queries)
+  return Procedures.problem(commands, queries) ?? Keys.problem(queries, keepKeys)
 }
 
 type Shared = Contract<unknown, Procedure, Procedure, unknown>
@@ -164,7 +186,7 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
   const problem = problemOf(name, options)
   if (problem !== undefined) throw new TypeError(`the machine ${JSON.stringify(name)}: ${problem}`)
   // A spread would lose inherited options.
-  const { commands, convert, event, isKnown, levels, previous, queries, version = 1 } = options
+  const { commands, convert, event, isKnown, keepKeys, levels, previous, queries, version = 1 } = options
   const convertedAt: number | undefined = convert === undefined ? Object(previous).convertedAt : version
   const client: Untyped["client"] = Context.Service(`titan/Machine/${name}/${version}`)
   return {
@@ -183,6 +205,7 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
         convert,
         event,
         isKnown,
+        keepKeys,
         previous,
         version
       } satisfies Record<keyof UntypedOptions, unknown> as UntypedOptions,
@@ -193,8 +216,9 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
 
 type Schemas = Contracts.Options<AnyRequest, AnyReply, AnyRequest, AnyReply>
 
-const schemasOf = ({ commands, event, levels = [], queries, version = 1 }: UntypedOptions): Schemas => ({
-  command: Procedures.requests(commands),
+const schemasOf = ({ commands, event, keepKeys, levels = [], queries, version = 1 }: UntypedOptions): Schemas => ({
+  [KeyedCommands.rule]: Keys.ruleOf(commands, keepKeys),
+  command: Procedures.requests(commands.map(Procedures.plain)),
   result: Procedures.replies(commands),
   query: Procedures.requests(queries),
   answer: Procedures.replies(queries),
@@ -212,6 +236,13 @@ const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(option
   return [...earlier, Contracts.following(Arr.lastNonEmpty(earlier), own, conversionsOf(options))]
 }
 
+/** Returns false if the events of a version have another layout than those of the newest. */
+const hasNewestEvents = (versions: Contracts.Versions, version: number): boolean => {
+  const earlier = versions.find((one) => one.version === version)?.schemas.event
+  const newest = Arr.lastNonEmpty(versions).schemas.event
+  return earlier === undefined || newest === undefined || isSame(describe(earlier), describe(newest))
+}
+
 const define = (shared: Shared): Untyped => {
   if (Object(shared)["~versions"]?.options === undefined) {
     throw new TypeError(
@@ -219,15 +250,35 @@ const define = (shared: Shared): Untyped => {
     )
   }
   const { client, name, "~versions": { options } } = shared
-  const { commands, queries } = options
+  const { queries } = options
+  const commands = options.commands.map(Procedures.plain)
   const schemas = schemasOf(options)
-  const on = accessTo<AnyRequest, AnyReply, AnyRequest, AnyReply, unknown>(versionsOf(options, schemas))
+  const versions = versionsOf(options, schemas)
+  const on = accessTo<AnyRequest, AnyReply, AnyRequest, AnyReply, unknown>(versions)
+  const clientOf = (raft: RaftClient["Service"], machine: string | undefined) =>
+    Consumers.withHost(Clients.make(commands, queries, on(raft, machine)), {
+      machine,
+      whileLeading: LocalNodes.find(raft),
+      events: (node, after) => on(node, machine).events({ after }),
+      takesEventsOf: (version) => hasNewestEvents(versions, version)
+    })
   const definition: Untyped = {
     ...shared,
     layerClient: (given = {}) => {
       KnownOptions.check(given, { alone: true }, "layerClient")
-      const access = Effect.map(RaftClient, (raft) => on(raft, given.alone === true ? undefined : name))
-      return Layer.effect(client, Effect.map(access, (untyped) => Clients.make(commands, queries, untyped)))
+      return Layer.effect(
+        client,
+        Effect.map(RaftClient, (raft) => clientOf(raft, given.alone === true ? undefined : name))
+      )
+    },
+    layerConsumer: (consumer, given, handler) => {
+      if (options.event === undefined) {
+        throw new TypeError(`the machine ${name} has no events; give it the schema event`)
+      }
+      Consumers.check(consumer, given, handler)
+      return Layer.effectDiscard(
+        Effect.flatMap(client, (own) => Consumers.fork(own, { ...given, name: consumer, handler }))
+      )
     },
     implement: (given) => (handlers) => ({
       ...StateMachine.make({ ...schemas, ...rulesOf([...commands, ...queries], given, handlers) }),
@@ -285,8 +336,8 @@ export const make: <
   ((name: string, options: UntypedOptions): Untyped => define(sharedOf(name, options))) as never
 
 /**
- * Defines a machine like {@link make}, but without `implement` and `layerClient`, so that a
- * browser's bundle has no code of servers. {@link fromContract} adds both.
+ * Defines a machine like {@link make}, but without `implement`, `layerClient` and `layerConsumer`,
+ * so that a browser's bundle has no code of servers. {@link fromContract} adds them.
  *
  * **Example** (The protocol for a browser)
  *

@@ -27,6 +27,10 @@ export const firstLevel = {
   checkedReplays: 6,
   /** Snapshots keep the values that Effect's schemas would round (`state/PreciseValues.ts`). */
   preciseValues: 7,
+  /** A machine keeps the first reply to each idempotency key (`KeyEntries.ts`). */
+  idempotencyKeys: 8,
+  /** A machine stores the positions of its consumers (`ConsumerEntries.ts`). */
+  consumers: 8,
 
   // The key-value store
 

@@ -15,6 +15,7 @@ import * as KeyValueClient from "../layers/kv/KeyValueClient.ts"
 import * as TransportMemory from "../layers/peer/TransportMemory.ts"
 import * as StorageMemory from "../layers/storage/StorageMemory.ts"
 import * as OwnLayers from "../services/adapters/OwnLayers.ts"
+import * as LocalNodes from "../services/client/LocalNodes.ts"
 import { passingAll } from "../services/composition/Marks.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"
 import { queriedDirectly } from "../services/machine/requests/Reception.ts"
@@ -317,7 +318,7 @@ export const make = Effect.fnUntraced(function*(options: Options, makeProgram: M
   TestHooks.attach(client.read, hooks)
   const cluster: TestCluster = {
     ids,
-    client: yield* prepare(client, migrator),
+    client: LocalNodes.attach(yield* prepare(client, migrator), nodes.whileLeading),
     network,
     disks,
     processes,

@@ -6,6 +6,7 @@ import * as Raft from "../../domain/Settings.ts"
 import { databaseDefaults, statementBytes, statementMsLongest } from "../../features/sql/model/Limits.ts"
 import * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../../layers/kv/model/Limits.ts"
+import { defaults as nodeDefaults } from "../../services/node/NodeOptions.ts"
 import { defaultOf } from "../../services/options/MemoryLimits.ts"
 import * as BackupSettings from "./BackupSettings.ts"
 import * as TuningSettings from "./TuningSettings.ts"
@@ -232,6 +233,13 @@ const limits = {
     otherwise: "one for each 48 kB of the heap, up to 50,000",
     min: 1,
     meaning: "Maximum number of watches and other subscriptions on this server"
+  },
+  backlogBytesMax: {
+    flag: "backlog-bytes-max",
+    type: "size",
+    default: nodeDefaults.backlogBytesMax,
+    min: 1,
+    meaning: "Maximum bytes of events that a consumer may be behind before the leader refuses its machine's commands"
   },
   ignoreMemory: {
     flag: "ignore-memory",

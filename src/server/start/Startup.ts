@@ -104,6 +104,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     allowedHosts,
     forwardAll: values.forwardAll,
     subscriptionsMax: values.subscriptionsMax,
+    backlogBytesMax: values.backlogBytesMax,
     ignoreMemory: values.ignoreMemory,
     holdUpgrades: values.holdUpgrades,
     settings: raft,

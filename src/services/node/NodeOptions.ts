@@ -47,6 +47,11 @@ export interface Options {
    * Default 50,000.
    */
   readonly subscriptionsMax?: number
+  /**
+   * The most bytes of events that a consumer may be behind. The leader then refuses the commands of
+   * its machine with `DiskFull`. Default 64 MiB.
+   */
+  readonly backlogBytesMax?: number
   /** Turns off the refusals for lack of memory, so that a large state can end the process. */
   readonly ignoreMemory?: boolean
   /**
@@ -84,7 +89,8 @@ export const defaults = {
   waitingRequestsMax: 100_000,
   waitingBytesMax: 256 << 20,
   commandBytesMax: 8 << 20,
-  subscriptionsMax: 50_000
+  subscriptionsMax: 50_000,
+  backlogBytesMax: 64 << 20
 }
 
 /** Options that must be whole numbers above 0. */

@@ -22,7 +22,9 @@ import { MemoryKeeper } from "./memory/MemoryKeeper.ts"
 import type { NodePart } from "./NodePart.ts"
 import type * as Observers from "./Observers.ts"
 import { BatchClock } from "./own-entries/BatchTimes.ts"
+import * as DeliveryLevel from "./own-entries/DeliveryLevel.ts"
 import { refusingForgeries } from "./own-entries/Forgeries.ts"
+import { KeyAging } from "./own-entries/KeyAging.ts"
 import { MachineClocks } from "./own-entries/MachineClocks.ts"
 import { MachineOpenings } from "./own-entries/MachineOpenings.ts"
 import { OwnEntries } from "./own-entries/OwnEntries.ts"
@@ -65,6 +67,8 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly timelines: Timelines
   /** Writes the leader's time into the log, for the machines that use it. */
   readonly clocks: MachineClocks
+  /** Lets the idempotency keys of each machine expire. */
+  readonly agings: ReadonlyArray<KeyAging>
   /** Puts the leader's own entries before the commands of a batch. */
   readonly ownEntries: OwnEntries
   /** Runs work for as long as this server leads. */
@@ -81,6 +85,14 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly earlyCommands: EarlyCommands
   /** Callbacks from outside the node. They run after the parts have observed a turn. */
   readonly watchers: Set<Observers.Watcher>
+}
+
+const agingsOf = ({ clock: own, machine }: MainLoops, { isFrozen }: Upgrades): ReadonlyArray<KeyAging> => {
+  const clock = machine.nodeHooks?.timeSource ?? own
+  return hostedBy(machine).all.flatMap((hosted) => {
+    const keys = hosted.machine.nodeHooks?.delivery?.keys
+    return keys === undefined ? [] : [new KeyAging({ hosted, keys, clock, isFrozen })]
+  })
 }
 
 export const make = Effect.fnUntraced(function*(
@@ -125,7 +137,9 @@ export const make = Effect.fnUntraced(function*(
   const declarations = new SchemaDeclarations({ ...base, hold, schemas })
   const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
   const forgeries = refusingForgeries(hostedBy(machine))
-  const sources = [timelines, openings, declarations, clocks, forgeries, ...upgrades.sources]
+  const delivery = DeliveryLevel.make(hostedBy(machine), levels, now)
+  const agings = agingsOf(base, upgrades)
+  const sources = [timelines, openings, declarations, clocks, delivery, ...agings, forgeries, ...upgrades.sources]
 
   const monitors = { leaderless, progress, diskMonitor }
   const copying = { snapshots, compactor, disk, memory, comparisons, checksums, upgrades }
@@ -137,6 +151,7 @@ export const make = Effect.fnUntraced(function*(
     timelines,
     subscriptions,
     clocks,
+    agings,
     ownEntries: new OwnEntries(sources, offer, yield* BatchClock),
     leadership: new Leadership(),
     pacedWrites: new PacedWrites(),
@@ -174,6 +189,8 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.memory,
     { loops: [runMachineWork(parts.machine, parts.leadership, { propose, clusterId, now, clockDriftPercentMax })] },
     { loops: [parts.earlyCommands.timer.run] },
-    { loops: [parts.clocks.run(() => parts.ownEntries.observe(parts.state(), now()))] }
+    {
+      loops: [parts.clocks, ...parts.agings].map((one) => one.run(() => parts.ownEntries.observe(parts.state(), now())))
+    }
   ].filter((part) => part !== undefined)
 }

@@ -6,6 +6,7 @@ import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import type { Measures } from "../observation/Measures.ts"
 import * as NodeLimits from "../status/NodeLimits.ts"
 import { describeNode, type Status } from "../status/NodeStatus.ts"
+import type { OwnMachine } from "../status/OwnMachine.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ReadRequests from "./requests/ReadRequests.ts"
 
@@ -24,6 +25,15 @@ const unfitStatesOf = (machine: NodeParts["machine"]): Status["unfitStates"] =>
     (nodeHooks?.unfitStates?.() ?? []).map((state) => Object.assign({ machine: name }, state))
   ) ?? machine.nodeHooks?.unfitStates?.()
 
+const ownMachinesOf = ({ machine, options, state }: NodeParts): ReadonlyArray<OwnMachine> =>
+  hostedBy(machine).all.flatMap(({ machine: { nodeHooks }, report }) => {
+    const own = report(state())
+    if (own === undefined) return []
+    const keys = nodeHooks?.delivery?.keys.size ?? 0
+    const consumers = nodeHooks?.delivery?.consumers.report(options.backlogBytesMax) ?? []
+    return Object.assign(own, keys > 0 && { keys }, consumers.length > 0 && { consumers })
+  })
+
 const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Status => {
   const { machine } = node
   const state = node.state()
@@ -40,7 +50,7 @@ const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Stat
     timeMs,
     isStopped: node.isStopped(),
     machines: machine.machines?.statuses?.(),
-    ownMachines: hostedBy(machine).all.flatMap(({ report }) => report(state) ?? []),
+    ownMachines: ownMachinesOf(node),
     unfitStates: unfitStatesOf(machine),
     limits: NodeLimits.of(state, node.options, node)
   }

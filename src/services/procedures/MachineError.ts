@@ -5,7 +5,16 @@ import * as ErrorIdentity from "../errors/ErrorIdentity.ts"
 import { rows } from "../errors/ErrorTable.ts"
 import { prefixes } from "../errors/OutcomePrefix.ts"
 
-const needsChange: ReadonlySet<string> = new Set(["Malformed", "TooLarge", "Unauthorized"])
+const afterUnknown = "it may still be applied, even after a read that doesn't show it, so repeat it only with a key"
+
+const needsChange = "check the request, the token and the versions of the programs"
+
+const adviceByReason: Readonly<Record<string, string>> = {
+  KeyReused: "a command with this key and another payload has run already, so use a new key for a new command",
+  Malformed: needsChange,
+  TooLarge: needsChange,
+  Unauthorized: needsChange
+}
 
 /**
  * The cluster has not given the procedure's reply. With the `outcome` "unknown", the command may
@@ -16,6 +25,9 @@ const needsChange: ReadonlySet<string> = new Set(["Malformed", "TooLarge", "Unau
  * `cause` is Titan's original error, and `reason` is its tag. The schema leaves `cause` out,
  * because it names the servers. So an `HttpApi` can declare this error.
  *
+ * The reason `KeyReused` says that a command with the same key and another payload has run. Other
+ * errors describe only this call, so an earlier call with its key may have been applied.
+ *
  * @category errors
  * @since 0.5.0
  */
@@ -24,6 +36,7 @@ export class MachineError extends Schema.TaggedError<MachineError>()("MachineErr
     "Compacted",
     "DeadlineExceeded",
     "DiskFull",
+    "KeyReused",
     "Malformed",
     "NoLeader",
     "OutcomeUnknown",
@@ -39,10 +52,8 @@ export class MachineError extends Schema.TaggedError<MachineError>()("MachineErr
     // Vitest replaces the cause with a plain copy before it prints the message.
     if (Predicate.hasProperty(this.cause, "message")) return String(this.cause.message)
     const advice = this.outcome === "unknown"
-      ? "read before you send it again"
-      : needsChange.has(this.reason)
-      ? "check the request, the token and the versions of the programs"
-      : "it is safe to send it again"
+      ? afterUnknown
+      : adviceByReason[this.reason] ?? "it is safe to send it again"
     return `${prefixes[this.outcome]}the request has failed with ${this.reason}; ${advice}`
   }
 }
@@ -56,6 +67,7 @@ export interface Original {
 }
 
 export const wrap = (cause: Original): MachineError => {
-  const error = new MachineError({ reason: cause._tag, outcome: cause.outcome ?? "not-applied" })
+  const reason = Reflect.get(cause, "reason") === "KeyReused" ? "KeyReused" : cause._tag
+  const error = new MachineError({ reason, outcome: cause.outcome ?? "not-applied" })
   return Object.defineProperty(error, "cause", { value: cause, configurable: true, writable: true })
 }

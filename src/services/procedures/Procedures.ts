@@ -9,6 +9,7 @@
  * Requests, replies and errors are unions even with one member, and SchemaBinary identifies members
  * by their tags. So a new procedure or tagged error, or another order, changes no existing bytes.
  */
+import * as PrimaryKey from "effect/PrimaryKey"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcSchema from "effect/rpc/RpcSchema"
 import * as Schema from "effect/Schema"
@@ -53,6 +54,19 @@ export type AnyReply = Reply<Procedure>
 
 export const failedTag = ({ _tag }: Procedure): `${string}.Failed` => `${_tag}.Failed`
 
+/** Effect makes a class of a payload with a `primaryKey`. A program's own class has other methods. */
+export const hasKey = ({ payloadSchema }: Procedure): boolean => {
+  const { identifier, prototype } = Object(payloadSchema)
+  return PrimaryKey.isPrimaryKey(prototype) && String(identifier).startsWith("effect/rpc/Rpc/")
+}
+
+/** Returns the procedure with plain fields, so that adding a key changes no layout. */
+export const plain = (procedure: Procedure): Procedure => {
+  if (!hasKey(procedure)) return procedure
+  const payload = (procedure.payloadSchema as Schema.Struct<{}>).mapFields((all) => all, { unsafePreserveChecks: true })
+  return (procedure as unknown as Rpc.Rpc<string>).setPayload(payload)
+}
+
 const isStruct = (schema: Schema.Top): schema is Schema.Struct<{}> =>
   schema.ast._tag === "Objects" && schema.ast.encoding === undefined && "mapFields" in schema
 
@@ -84,8 +98,8 @@ export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, u
  * pair, whereas it would ignore a further field.
  */
 export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
-  const { payloadSchema } = procedure
   if (version === undefined) return procedure
+  const { payloadSchema } = plain(procedure)
   const pair = Schema.Tuple([Schema.Literal(version), payloadSchema]).pipe(
     Schema.decodeTo(Schema.toType(payloadSchema), {
       decode: SchemaGetter.transform(([, payload]) => payload),
@@ -130,7 +144,7 @@ const problemOf = (procedure: Procedure, all: ReadonlyArray<Procedure>): string 
   if (isStruct(payloadSchema) && refusesAll(payloadSchema)) return countedTag(_tag)
   return isStruct(payloadSchema) && !("_tag" in payloadSchema.fields)
     ? undefined
-    : `the payload of ${_tag} must be plain fields without _tag or primaryKey, such as payload: { order: Order }`
+    : `the payload of ${_tag} must be plain fields without _tag, such as payload: { order: Order }`
 }
 
 /** Returns the reason why no machine can have these procedures, if there is one. */
@@ -138,6 +152,6 @@ export const problem = (commands: ReadonlyArray<Procedure>, queries: ReadonlyArr
   if (![commands, queries].every((list) => Array.isArray(list) && list.length > 0 && list.every(Rpc.isRpc))) {
     return "commands and queries must each list at least one result of Rpc.make"
   }
-  const all = [...commands, ...queries]
+  const all = [...commands, ...queries].map(plain)
   return all.map((procedure) => problemOf(procedure, all)).find((found) => found !== undefined)
 }

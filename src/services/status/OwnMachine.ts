@@ -1,6 +1,21 @@
 /** A user's state machine on one server. */
 import * as Schema from "effect/Schema"
 
+export const ConsumerStatus = Schema.Struct({
+  name: Schema.String,
+  /** It has handled all events up to this index. It is 0 before its first event. */
+  position: Schema.Finite,
+  /** The number and the size of the events that it has not handled. */
+  backlog: Schema.Finite,
+  backlogBytes: Schema.Finite,
+  /** At this size, a leader with this server's settings refuses the machine's commands. */
+  backlogBytesMax: Schema.Finite,
+  /** The failed attempts at the next event under one leader, and the error of the last one. */
+  failures: Schema.optionalKey(Schema.Int),
+  error: Schema.optionalKey(Schema.String)
+})
+export type ConsumerStatus = typeof ConsumerStatus.Type
+
 export const OwnMachine = Schema.Struct({
   /** Absent for a machine that runs alone. */
   machine: Schema.optionalKey(Schema.String),
@@ -9,7 +24,10 @@ export const OwnMachine = Schema.Struct({
   /** Its size in the latest snapshot. Absent if no snapshot has measured it. */
   bytes: Schema.optionalKey(Schema.Finite),
   /** Rises with each log entry that it applies. Compare it only within one process. */
-  entries: Schema.Finite
+  entries: Schema.Finite,
+  /** The number of idempotency keys. Absent if it has none. */
+  keys: Schema.optionalKey(Schema.Finite),
+  consumers: Schema.optionalKey(Schema.Array(ConsumerStatus))
 })
 export type OwnMachine = typeof OwnMachine.Type
 

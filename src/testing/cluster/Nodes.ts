@@ -9,6 +9,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as FiberSet from "effect/FiberSet"
 import { identity } from "effect/Function"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
@@ -22,6 +23,7 @@ import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import type { NodeOptions } from "../../server/Assembly.ts"
 import { findFormat } from "../../services/adapters/NodeMachine.ts"
 import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
+import type { WhileLeading } from "../../services/client/LocalNodes.ts"
 import { bound } from "../../services/composition/BoundService.ts"
 import { adopted } from "../../services/machine/decorators/WrappedMachine.ts"
 import { HeapSource, ofProcess } from "../../services/node/memory/Heap.ts"
@@ -181,6 +183,7 @@ export class Nodes {
   readonly #build: ReturnType<typeof makeStart>
   /** The options of the nodes that have another program than the cluster began with. */
   readonly #replaced = new Map<NodeId, Options>()
+  readonly #onStart = new Set<(running: Running) => void>()
   #starts = 0
 
   constructor(options: Options, parts: Parts) {
@@ -256,7 +259,9 @@ export class Nodes {
         watch.halted(id, node, cause, this.of(disks, id).misuse())
       if (Exit.isSuccess(exit) && !mine.isCrashed) {
         const { node } = exit.value
-        this.up.set(id, { scope, ...exit.value })
+        const running: Running = { scope, ...exit.value }
+        this.up.set(id, running)
+        for (const notify of this.#onStart) notify(running)
         const watching = Effect.catchCause(node.halted, (cause) => Effect.sync(() => halted(node, cause)))
         return yield* Effect.asVoid(Effect.forkIn(watching, scope))
       }
@@ -292,6 +297,17 @@ export class Nodes {
         })
       )
     })
+
+  /** Runs work as the program of each server would, so that a crash interrupts it. */
+  readonly whileLeading: WhileLeading = <R>(work: (node: Running["node"]) => Effect.Effect<void, never, R>) =>
+    Effect.scoped(Effect.gen({ self: this }, function*() {
+      const fork = yield* FiberSet.makeRuntime<R>()
+      const begin = ({ node }: Running): void => void fork(node.whileLeading(() => work(node)))
+      yield* Effect.addFinalizer(() => Effect.sync(() => this.#onStart.delete(begin)))
+      this.#onStart.add(begin)
+      this.up.forEach(begin)
+      return yield* Effect.never
+    }))
 
   readonly statuses = Effect.suspend(() => Effect.forEach([...this.up.values()], ({ node }) => node.status))
 

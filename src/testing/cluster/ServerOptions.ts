@@ -53,6 +53,7 @@ const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.
       commandBytesMax,
       limits: values,
       subscriptionsMax: values.subscriptionsMax,
+      backlogBytesMax: values.backlogBytesMax,
       ignoreMemory: values.ignoreMemory,
       holdUpgrades: values.holdUpgrades
     })

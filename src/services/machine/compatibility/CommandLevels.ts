@@ -14,14 +14,16 @@
  * continue with the byte 1.
  */
 import { ofMachine, type Raised } from "../../../domain/Levels.ts"
+import { isKeyed, withoutKey } from "../encoding/KeyEntries.ts"
 import type { AddedCommands } from "../encoding/TypedForms.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
 
 const markBytes = 4
 
-/** Returns the feature level that a command needs, and the command without its mark. */
-export const read = (command: Uint8Array): { readonly level: number; readonly content: Uint8Array } => {
+/** Returns the feature level that a command needs, and the command without its marks. */
+export const read = (bytes: Uint8Array): { readonly level: number; readonly content: Uint8Array } => {
+  const command = withoutKey(bytes)
   const level = command[0] === 0 && command[1] === 1 ? 256 * (command[2] ?? 0) + (command[3] ?? 0) : 0
   return { level, content: level === 0 ? command : command.subarray(markBytes) }
 }
@@ -44,6 +46,8 @@ export const marking = <C>(codec: Codec<C>, { levels = [] }: AddedCommands<C>): 
       return level === 0 ? content : marked(content, level)
     },
     decode: (bytes) => {
+      // Only a `Machine` takes keys, and its codec has removed the key.
+      if (isKeyed(bytes)) throw new Error("this state machine takes no idempotency keys")
       const { content, level } = read(bytes)
       if (level > levels.length) throw new Error(`this program supports feature level ${levels.length}, not ${level}`)
       return codec.decode(content)

@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { isBookkeeping } from "../encoding/Bookkeeping.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
-import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { CommandReader, Stored } from "../interface/CommandChecks.ts"
 import type { Committed } from "../interface/Requests.ts"
 
@@ -25,7 +25,7 @@ interface Wrapper {
 const isInDoubt = (reader: CommandReader, { committed: { command }, writers }: Stored): boolean =>
   reader.isEncoded(command)
     ? reader.problem(command, writers) !== undefined
-    : !reader.isSafe(writers) && !TimeEntries.isMarked(command)
+    : !reader.isSafe(writers) && !isBookkeeping(command)
 
 const stateful = "has an earlier schema, and cannot be checked because the wrapper of apply keeps a state"
 

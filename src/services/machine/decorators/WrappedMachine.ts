@@ -4,6 +4,9 @@
  */
 import * as Effect from "effect/Effect"
 import { hasFeature } from "../../../support/Features.ts"
+import { isBookkeeping } from "../encoding/Bookkeeping.ts"
+import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import * as KeyEntries from "../encoding/KeyEntries.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
@@ -23,9 +26,9 @@ const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effe
     return Effect.ensuring(Effect.suspend(apply), Effect.sync(() => void (gate.admit = undefined)))
   })
 
-/** Voids an entry of the time or of a version that a client has packed into a command. */
+/** Voids one of Titan's own entries that a client has packed into a command. */
 const withoutOwnEntry = (committed: Committed): Committed =>
-  TimeEntries.isMarked(committed.command) || VersionEntries.isMarked(committed.command)
+  isBookkeeping(committed.command) || VersionEntries.isMarked(committed.command)
     ? { ...committed, command: TimeEntries.voided }
     : committed
 
@@ -67,6 +70,8 @@ class CheckedWrapper implements CommandChecks {
   readonly #isOfTitan = ({ command }: Committed): boolean =>
     (hasFeature(this, "ownMachines") && TimeEntries.isMarked(command))
     || (hasFeature(this, "machineVersions") && VersionEntries.isMarked(command))
+    || (hasFeature(this, "idempotencyKeys") && KeyEntries.isAging(command))
+    || (hasFeature(this, "consumers") && ConsumerEntries.isMarked(command))
     || SchemaNotes.declared(command) !== undefined
 
   readonly #applyChecked: Service["apply"] = (commands, store) => {

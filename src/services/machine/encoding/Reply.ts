@@ -5,10 +5,11 @@
  * ```
  * reply = 0 · encoded value | 1 · optional reason (the request is unreadable) | 2 · message, UTF-8, padded with zeros   (the request failed)
  *       | "\u0003too new" · JSON of `TooNew`
+ * keyed = reply | 7 · version u16 · the first reply to the key | 8 (the key had another payload)
  * ```
  *
- * Clients that don't know the last two forms treat them as the second, which has the same outcome:
- * not applied.
+ * Clients that don't know the last two forms of `reply` treat them as the second, which has the
+ * same outcome: not applied.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -34,6 +35,7 @@ import type { Codec } from "./ValueCodec.ts"
  *   switched to the caller's version of the machine.
  * - `Failed`: `apply` or `respond` threw, or returned a value that its schema refuses. `message`
  *   has the error.
+ * - `KeyReused`: a `Machine` has run a command with the same idempotency key and another payload.
  *
  * **Example** (Distinguishing a bug in `apply` from a request that the servers can't read)
  *
@@ -50,7 +52,7 @@ import type { Codec } from "./ValueCodec.ts"
 export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
   message: Schema.String,
   outcome: Schema.tag("not-applied"),
-  reason: Schema.optionalKey(Schema.Literals(["Unencodable", "Unreadable", "TooNew", "Failed"])),
+  reason: Schema.optionalKey(Schema.Literals(["Unencodable", "Unreadable", "TooNew", "Failed", "KeyReused"])),
   servers: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The position of the invalid item in its batch, from 0. */
   position: Schema.optionalKey(Schema.Int)
@@ -95,6 +97,27 @@ export const running: Uint8Array = Uint8Array.of(5)
 export const isRunning = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === running[0]
 
 export const isDenied = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === denied[0]
+
+/** The first reply to an idempotency key, and the version of the machine that gave it. */
+export interface Repeated {
+  readonly version: number
+  readonly reply: Uint8Array
+}
+
+const repeatedMark = 7
+
+export const repeated = ({ reply, version }: Repeated): Uint8Array =>
+  concat([Uint8Array.of(repeatedMark, version >> 8, version), reply])
+
+export const repeatedIn = (bytes: Uint8Array): Repeated | undefined =>
+  bytes[0] === repeatedMark ? { version: 256 * (bytes[1] ?? 0) + (bytes[2] ?? 0), reply: bytes.slice(3) } : undefined
+
+const keyReusedMark = 8
+
+export const keyReused: Uint8Array = Uint8Array.of(keyReusedMark)
+
+const keyReusedText = "a command with this key and another payload has run already; "
+  + "repeat that payload to get its reply, or use a new key for a new command"
 
 /**
  * The size of every reply to a failed request. Sessions keep replies in the replicated state and
@@ -158,8 +181,9 @@ const readTooNew = (reply: Uint8Array): Malformed => {
 /** Decodes a reply to its value or its error. */
 export const read = <V>(
   reply: Uint8Array,
-  { decode, decodeLong, decodeReply }: Pick<Codec<V>, "decode" | "decodeLong" | "decodeReply">
+  codec: Pick<Codec<V>, "decode" | "decodeLong" | "decodeReply">
 ): Effect.Effect<V, Malformed> => {
+  const { decode, decodeLong, decodeReply } = codec
   switch (reply[0]) {
     case understood: {
       // This runs within an effect, which turns an exception into a defect.
@@ -169,6 +193,10 @@ export const read = <V>(
     }
     case failed:
       return Effect.fail(new Malformed({ message: `not applied: ${readMessage(reply)}`, reason: "Failed" }))
+    case repeatedMark:
+      return read(reply.slice(3), codec)
+    case keyReusedMark:
+      return Effect.fail(new Malformed({ message: `not applied: ${keyReusedText}`, reason: "KeyReused" }))
     default: {
       if (isTooNew(reply)) return Effect.suspend(() => Effect.fail(readTooNew(reply)))
       const reason = readMessage(reply[0] === unreadable[0] && reply.length > 1 ? reply : refusedBySchema)

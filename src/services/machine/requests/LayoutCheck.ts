@@ -113,7 +113,8 @@ const additionCheck = ({ from, schema, to }: Direction): Check | undefined => {
   const parts = new UnknownParts(from, to)
   return (bytes) => {
     // The leader decides by the level, and names the members that lack it.
-    const part = CommandLevels.read(bytes).level > 0 ? undefined : parts.find(decode(bytes))
+    const { content, level } = CommandLevels.read(bytes)
+    const part = level > 0 ? undefined : parts.find(decode(content))
     return part && `the leader does not know ${part}`
   }
 }

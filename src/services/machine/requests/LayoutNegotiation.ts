@@ -41,6 +41,12 @@ class Comparisons {
     this.oldest = this.of(Layouts.json.encode(Layouts.of(kind, versionSchemas.all[0])))
   }
 
+  /** Returns `undefined` if the client's program lacks the version. */
+  ofVersion(version: number): Known | undefined {
+    const found = this.#versionSchemas.all.find((one) => one.version === version)
+    return found && this.of(Layouts.json.encode(Layouts.of(this.#kind, found)))
+  }
+
   of(encoded: Uint8Array): Known {
     const found = this.#known.find((known) => areSame(known.encoded, encoded))
     if (found !== undefined) return found
@@ -89,6 +95,23 @@ export class LayoutNegotiation {
     return this.#latest[kind] ??= this.#comparisons(kind).oldest
   }
 
+  /** Another program or version may have written the first reply to a key. */
+  #repeated<A>(
+    running: Known,
+    { reply, version }: Reply.Repeated,
+    onReply: OnReply<A>
+  ): Effect.Effect<A, Reply.Malformed | OutcomeUnknown> {
+    const writer = version === running.version ? running : this.#comparisons("command").ofVersion(version)
+    const problem = writer === undefined
+      ? `its result is of version ${version} of the state machine, which this client lacks`
+      : LayoutCheck.replyProblem(writer, reply)
+    if (problem !== undefined) return Effect.fail(resultUnreadable(problem))
+    return Effect.catchDefect(
+      Effect.suspend(() => onReply(reply)),
+      (cause) => Effect.fail(resultUnreadable(`the client's schema refuses its result: ${Reply.describe(cause)}`))
+    )
+  }
+
   propose<A, E>(
     command: Uint8Array,
     send: Envelope.Send<E>,
@@ -105,8 +128,11 @@ export class LayoutNegotiation {
         const noticed = Envelope.splitReply(bytes)
         const reply = noticed?.reply ?? bytes
         if (!Reply.isUnreadable(reply)) {
-          const problem = LayoutCheck.replyProblem(noticed ? this.#learn("command", noticed.layouts) : expected, reply)
+          const running = noticed ? this.#learn("command", noticed.layouts) : expected
+          const repeated = Reply.repeatedIn(reply)
           // Every node and client has `OutcomeUnknown` among its errors.
+          if (repeated !== undefined) return this.#repeated(running, repeated, onReply) as Effect.Effect<A, E>
+          const problem = LayoutCheck.replyProblem(running, reply)
           return problem === undefined ? onReply(reply) : Effect.fail(resultUnreadable(problem) as E)
         }
         const actual = this.#learn("command", noticed?.layouts ?? this.#comparisons("command").oldest.encoded)

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Marks from "../../composition/Marks.ts"
 import { type Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { unknownProcedures } from "../encoding/SchemaChanges.ts"
@@ -138,7 +139,7 @@ export class Translator {
   command(bytes: Uint8Array, head: Uint8Array = bytes, running: Layouts.VersionSchema = this.#running): Translated {
     const client = Envelope.versionOf(head)
     const command = Envelope.strip(bytes)
-    if (this.#isUnchecked("command", running, client)) return { command }
+    if (ConsumerEntries.isMarked(command) || this.#isUnchecked("command", running, client)) return { command }
     const reader = this.#readerFor(client, running)
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {

@@ -13,6 +13,8 @@ export interface Rules {
   /** Version entries count. Otherwise they are ordinary commands. */
   readonly hasVersions: boolean
   readonly checksReplays: boolean
+  readonly hasKeys: boolean
+  readonly hasConsumers: boolean
   readonly encodings: Encodings
 }
 
@@ -39,5 +41,7 @@ export const rulesAt = (level: number): Rules => ({
   comparesStates: level >= firstLevel.ownMachines,
   hasVersions: level >= firstLevel.machineVersions,
   checksReplays: level >= firstLevel.checkedReplays,
+  hasKeys: level >= firstLevel.idempotencyKeys,
+  hasConsumers: level >= firstLevel.consumers,
   encodings: encodingsAt(level)
 })

@@ -8,6 +8,7 @@ import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax, renumbered, type Renumbering } from "../../../domain/Numbering.ts"
 import type { Steps } from "../../scheduling/SlicedWork.ts"
+import { refused } from "../compatibility/StateRestoring.ts"
 import { inGroups, type Part, rewriter } from "../encoding/ReducerContent.ts"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
@@ -26,6 +27,18 @@ type Head = typeof Head.Type
 
 export const sizeOf = ({ events }: Pick<Emitted, "events">): number =>
   events.reduce((sum, { length }) => sum + length + eventOverheadBytes, 0)
+
+/** An entry of the history, with the sums of all before it, so that a backlog needs no count. */
+interface Kept extends Emitted {
+  readonly bytesBefore: number
+  readonly eventsBefore: number
+}
+
+const unreadable = (cause: unknown): Error =>
+  refused(
+    `this program cannot read events that a consumer has not handled (${String(cause)})`,
+    "Start the former program. Then let the consumer catch up, convert the events in an upgrade, or drop the consumer"
+  )
 
 /** Returns as many entries as belong into one message. */
 export const firstMessage = (all: ReadonlyArray<Emitted>, from: number): ReadonlyArray<Emitted> => {
@@ -56,7 +69,7 @@ const eventConverter = (
   (convert ? overBytes(from.codec, to.codec, convert) : rewriter(from.layout, to.layout, to.codec, "an event"))
 
 /** Returns a function that throws for an event that is neither converted nor dropped on purpose. */
-export const lossCheck = (from: Encoding, to: Encoding, convert: Convert): (old: Uint8Array) => void => {
+export const lossCheck = (from: Encoding, to: Encoding, convert: Convert): (old: Uint8Array) => "Kept" | "Dropped" => {
   const rewrite = eventConverter(from, to, convert) ?? ((old: Uint8Array): never => {
     convert?.(from?.codec.decode(old))
     throw new Error("the next version has no events; keep event or usesEvents")
@@ -64,8 +77,10 @@ export const lossCheck = (from: Encoding, to: Encoding, convert: Convert): (old:
   return (old) => {
     try {
       rewrite(old)
+      return "Kept"
     } catch (thrown) {
-      if (!isDrop(thrown)) throw thrown
+      if (isDrop(thrown)) return "Dropped"
+      throw thrown
     }
   }
 }
@@ -78,8 +93,11 @@ export class EventHistory implements Part {
   readonly beforeDrop = new Set<(oldest: Emitted) => void>()
   /** These functions run after each change, possibly within `apply`. */
   readonly onPublish = new Set<() => void>()
-  #all: Array<Emitted> = []
-  #bytes = 0
+  #all: Array<Kept> = []
+  #bytesAdded = 0
+  #eventsAdded = 0
+  /** A consumer still needs the events after this index. */
+  #heldAfter = Infinity
   /** The history is complete after this index. */
   #floor = 0
   /**
@@ -98,6 +116,14 @@ export class EventHistory implements Part {
 
   get hasEvents(): boolean {
     return this.#event !== undefined
+  }
+
+  get bytes(): number {
+    return this.#bytesAdded - (this.#all[0]?.bytesBefore ?? this.#bytesAdded)
+  }
+
+  holdAfter(position: LogIndex): void {
+    this.#heldAfter = position
   }
 
   /**
@@ -129,23 +155,34 @@ export class EventHistory implements Part {
   add(events: ReadonlyArray<Uint8Array>): void {
     const { index } = this
     if (events.length === 0 || index <= this.#floor) return
-    const earlier = this.#all.at(-1)?.index === index ? this.#all.pop() : undefined
-    this.#all.push({ index, events: earlier?.events.concat(events) ?? events })
-    this.#bytes += sizeOf({ events })
-    // Trims seldom, because it moves the whole array.
-    if (this.#bytes > 1.125 * historyBytesMax) this.#trim()
+    this.#push({ index, events })
+    this.trim()
   }
 
-  #trim(): void {
+  #push({ events, index }: Emitted): void {
+    const earlier = this.#all.at(-1)?.index === index ? this.#all.pop() : undefined
+    this.#all.push(
+      earlier === undefined
+        ? { index, events, bytesBefore: this.#bytesAdded, eventsBefore: this.#eventsAdded }
+        : { ...earlier, events: earlier.events.concat(events) }
+    )
+    this.#bytesAdded += sizeOf({ events })
+    this.#eventsAdded += events.length
+  }
+
+  /** Drops old events, but seldom, because that moves the whole array. */
+  trim(): void {
+    if (this.bytes <= 1.125 * historyBytesMax) return
     let count = 0
     for (const oldest of this.#all) {
+      if (this.#bytesAdded - oldest.bytesBefore <= historyBytesMax || oldest.index > this.#heldAfter) break
       // No subscriber has had a chance to read the present entry.
-      if (this.#bytes <= historyBytesMax || oldest.index === this.index) break
+      if (oldest.index === this.index) break
       for (const keep of this.beforeDrop) keep(oldest)
-      this.#bytes -= sizeOf(oldest)
       this.#floor = oldest.index
       count++
     }
+    if (count === 0) return
     this.#all.splice(0, count)
     this.#gaps = this.#gaps.filter(({ before }) => before > this.#floor)
   }
@@ -156,15 +193,25 @@ export class EventHistory implements Part {
     return this.#gaps.find(({ after, before }) => position > after && position < before)?.before
   }
 
-  /** Returns the next events, as many as belong into one message. */
-  after(position: LogIndex): ReadonlyArray<Emitted> {
+  #placeAfter(position: LogIndex): number {
     let low = 0
     for (let high = this.#all.length; low < high;) {
       const middle = (low + high) >> 1
       if ((this.#all[middle]?.index ?? Infinity) <= position) low = middle + 1
       else high = middle
     }
-    return firstMessage(this.#all, low)
+    return low
+  }
+
+  /** Returns the next events, as many as belong into one message. */
+  after(position: LogIndex): ReadonlyArray<Emitted> {
+    return firstMessage(this.#all, this.#placeAfter(position))
+  }
+
+  countAfter(position: LogIndex): { readonly events: number; readonly bytes: number } {
+    const { bytesBefore = this.#bytesAdded, eventsBefore = this.#eventsAdded } =
+      this.#all[this.#placeAfter(position)] ?? {}
+    return { events: this.#eventsAdded - eventsBefore, bytes: this.#bytesAdded - bytesBefore }
   }
 
   /** Waits until the machine has an entry after `position`. */
@@ -190,25 +237,29 @@ export class EventHistory implements Part {
   /** See `StateMachine.renumber`. */
   renumber(renumbering: Renumbering): void {
     const { after, by } = renumbering
-    this.#all = this.#all.map(({ events, index }) => ({ index: renumbered(renumbering, index), events }))
+    this.#all = this.#all.map((one) => ({ ...one, index: renumbered(renumbering, one.index) }))
     this.#gaps = [...this.#gaps, { after, before: after + by }]
     this.#floor = renumbered(renumbering, this.#floor)
     this.index = renumbered(renumbering, this.index)
     this.publish()
   }
 
-  #replace(event: Encoding, all: Array<Emitted>): void {
+  #replace(event: Encoding, all: ReadonlyArray<Emitted>): void {
     this.#event = event
-    this.#all = all
-    this.#bytes = all.reduce((sum, one) => sum + sizeOf(one), 0)
+    this.#all = []
+    for (const one of all) this.#push(one)
     this.generation++
   }
 
-  /** Throws if the switch would drop an event without `dropEvents`. Changes nothing. */
+  /** Throws if the switch would drop an event without `dropEvents`, or before a consumer has it. */
   *tryConvert(schema: EventSchema, convert: Convert): Steps<void> {
     const check = lossCheck(this.#event, encodingOf(schema), convert)
     for (const group of inGroups([...this.#all], sizeOf)) {
-      for (const { events } of group) events.forEach(check)
+      for (const { events, index } of group) {
+        if (events.map(check).includes("Dropped") && index > this.#heldAfter) {
+          throw new Error("it drops an event that a consumer has not handled; convert the event, or drop the consumer")
+        }
+      }
       yield
     }
   }
@@ -242,33 +293,39 @@ export class EventHistory implements Part {
     return encoded(this.#event === undefined ? head : { ...head, event: this.#event.layout }, [...this.#all])
   }
 
-  /** Returns `undefined` if the events were not kept, or the present schema can't read them. */
-  *#decoded(
-    stored: SchemaLayout | undefined,
-    event: Encoding,
-    pieces: ReadonlyArray<Uint8Array>
-  ): Steps<Array<Emitted> | undefined> {
-    if (stored === undefined || event === undefined) return undefined
-    const rewrite = rewriter(stored, event.layout, event.codec, "an event")
-    const all: Array<Emitted> = []
+  /**
+   * Returns the events that the present schema reads, and the index after which they are complete.
+   * Throws rather than lose an event that a consumer needs.
+   */
+  *#decoded(head: Head, event: Encoding, pieces: ReadonlyArray<Uint8Array>): Steps<[Array<Emitted>, LogIndex]> {
+    if (head.event === undefined) return [[], head.index]
+    const rewrite = event && rewriter(head.event, event.layout, event.codec, "an event")
+    let all: Array<Emitted> = []
+    let { floor } = head
     for (const piece of pieces) {
-      try {
-        for (const { events, index } of emitted.decode(piece)) all.push({ index, events: events.map(rewrite) })
-      } catch {
-        return undefined
+      for (const { events, index } of emitted.decode(piece)) {
+        try {
+          if (rewrite === undefined) throw new Error("it has no schema event")
+          all.push({ index, events: events.map(rewrite) })
+        } catch (cause) {
+          if (index > this.#heldAfter) throw unreadable(cause)
+          if (this.#heldAfter === Infinity) return [[], head.index]
+          all = []
+          floor = index
+        }
       }
       yield
     }
-    return all
+    return [all, event === undefined ? head.index : floor]
   }
 
   /** `schemas` are those of the snapshot's version. */
   *restore([first, ...pieces]: ReadonlyArray<Uint8Array>, schemas?: { readonly event?: EventSchema }): Steps<void> {
     const head: Head = first === undefined ? { index: 0, floor: 0, gaps: [] } : jsonBytes(Head).decode(first)
     const event = schemas === undefined ? this.#event : encodingOf(schemas.event)
-    const all = yield* this.#decoded(head.event, event, pieces)
-    this.#replace(event, all ?? [])
-    this.#floor = all === undefined ? head.index : head.floor
+    const [all, floor] = yield* this.#decoded(head, event, pieces)
+    this.#replace(event, all)
+    this.#floor = floor
     this.#gaps = head.gaps
     this.index = head.index
     this.publish()

@@ -1,6 +1,7 @@
 /** Describes the commands of a typed machine for the checks of schemas. */
 import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
+import { withKeyOf } from "../encoding/KeyEntries.ts"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import type { Format } from "../interface/Extensions.ts"
@@ -20,5 +21,5 @@ export const makeFormat = <C>(
       return false
     }
   },
-  reread: (bytes) => Result.getOrUndefined(Result.try(() => command.encode(command.decode(bytes))))
+  reread: (bytes) => Result.getOrUndefined(Result.try(() => withKeyOf(bytes, command.encode(command.decode(bytes)))))
 })

@@ -6,15 +6,19 @@ import * as Effect from "effect/Effect"
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import type { Audit } from "../audit/StateAudit.ts"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
+import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import * as KeyEntries from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
+import type { KeyTable } from "../keys/KeyTable.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
 import type { Observer } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
+import type { Consumers } from "../subscriptions/Consumers.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { ResultSum } from "./ResultSum.ts"
 import type { Timers } from "./Timers.ts"
@@ -71,11 +75,18 @@ const warnings = {
   events: "the state machine returns events, which reach no subscriber: give it the schema event"
 }
 
-interface Parts<S, C, R> extends Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
+/** The parts that all versions of a machine share. */
+export interface Shared {
+  readonly history: EventHistory
+  readonly consumers: Consumers
+  readonly keys: KeyTable
+}
+
+interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
+  readonly version: number
   readonly codecs: Pick<Codecs<C, R, never, never>, "command" | "result">
   readonly usesTime: boolean
   readonly timers: Timers<C>
-  readonly history: EventHistory
 }
 
 export class CommandRunner<S, C, R> {
@@ -151,11 +162,7 @@ export class CommandRunner<S, C, R> {
     }
   }
 
-  #applyOne(committed: Committed, failures: Array<Failure>): Uint8Array {
-    if (!this.rules.hasTimersAndEvents) return this.#execute(committed.command, committed, failures)
-    this.#parts.history.advance(committed.index)
-    const timeMs = TimeEntries.decode(committed.command)
-    if (timeMs === undefined) return this.#execute(committed.command, committed, failures)
+  #applyTime(timeMs: number, committed: Committed, failures: Array<Failure>): Uint8Array {
     let reply = done
     for (const command of this.#parts.timers.advance(timeMs)) {
       const result = this.#execute(command, committed, failures)
@@ -163,6 +170,29 @@ export class CommandRunner<S, C, R> {
       if (Reply.isFailure(result)) reply = result
     }
     return reply
+  }
+
+  /** Applies an entry that begins with the byte 0. Below its level, no machine can read it. */
+  #applyMarked(committed: Committed, failures: Array<Failure>): Uint8Array {
+    const { command } = committed
+    const { consumers, keys, version } = this.#parts
+    const { hasConsumers, hasKeys, hasTimersAndEvents } = this.rules
+    const execute = (): Uint8Array => this.#execute(command, committed, failures)
+    if (KeyEntries.isKeyed(command)) return hasKeys ? keys.answer(command, version, execute) : Reply.unreadable
+    const timeMs = hasTimersAndEvents ? TimeEntries.decode(command) : undefined
+    if (timeMs !== undefined) return this.#applyTime(timeMs, committed, failures)
+    const entry = hasConsumers ? ConsumerEntries.decode(command) : undefined
+    if (entry !== undefined) return consumers.apply(entry)
+    const elapsedMs = hasKeys ? KeyEntries.elapsedIn(command) : undefined
+    if (elapsedMs === undefined) return execute()
+    keys.age(elapsedMs)
+    return done
+  }
+
+  #applyOne(committed: Committed, failures: Array<Failure>): Uint8Array {
+    const { command, index } = committed
+    if (this.rules.hasTimersAndEvents) this.#parts.history.advance(index)
+    return command[0] === 0 ? this.#applyMarked(committed, failures) : this.#execute(command, committed, failures)
   }
 
   readonly apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>

@@ -3,10 +3,12 @@ import * as Arr from "effect/Array"
 import type * as Schema from "effect/Schema"
 import * as KnownOptions from "../../options/KnownOptions.ts"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
+import { withKeyOf } from "../encoding/KeyEntries.ts"
 import { rewriter } from "../encoding/ReducerContent.ts"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { AddedCommands, Codecs } from "../encoding/TypedForms.ts"
 import { codec, overBytes, replyCodec } from "../encoding/ValueCodec.ts"
+import * as KeyedCommands from "../keys/KeyedCommands.ts"
 import type { VersionSchemas } from "../requests/Layouts.ts"
 
 /**
@@ -54,6 +56,8 @@ export interface Schemas<C, R, Q, A> {
 
 export interface Options<C, R, Q, A> extends Schemas<C, R, Q, A>, AddedCommands<C>, Numbered {
   readonly event?: Schema.Codec<unknown, unknown> | undefined
+  /** Only a `Machine` has it. */
+  readonly [KeyedCommands.rule]?: KeyedCommands.KeyRule
 }
 
 export interface Contract<C = unknown, R = unknown, Q = unknown, A = unknown> {
@@ -79,8 +83,9 @@ export const versionProblem = (version: unknown = 1): string | undefined =>
 export const make = <C, R, Q, A>(schemas: Options<C, R, Q, A>): Contract<C, R, Q, A> => {
   const problem = versionProblem(schemas.version)
   if (problem !== undefined) throw new TypeError(problem)
+  const command = CommandLevels.marking(codec(schemas.command), schemas)
   const codecs = {
-    command: CommandLevels.marking(codec(schemas.command), schemas),
+    command: schemas[KeyedCommands.rule] === undefined ? command : KeyedCommands.receiving(command),
     result: replyCodec(schemas.result),
     query: codec(schemas.query),
     answer: replyCodec(schemas.answer)
@@ -126,7 +131,7 @@ export const versionSchemasOf = (chain: Versions): VersionSchemas => {
     all: chain,
     convert: (bytes, from, to) => {
       if (from < oldest) throw new Error(`this program lacks version ${from}`)
-      return steps.slice(from - oldest, to - oldest).reduce((old, step) => step(old), bytes)
+      return withKeyOf(bytes, steps.slice(from - oldest, to - oldest).reduce((old, step) => step(old), bytes))
     }
   }
 }

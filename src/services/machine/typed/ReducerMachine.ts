@@ -4,6 +4,7 @@ import type * as Schema from "effect/Schema"
 import * as ImpureSchemas from "../audit/ImpureSchemas.ts"
 import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
+import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { ordered, sorted } from "../encoding/StateEncoding.ts"
@@ -21,9 +22,8 @@ import {
   unorderedJson
 } from "../state/StateContent.ts"
 import * as UnstableKeys from "../state/UnstableKeys.ts"
-import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { makeFormat } from "./CommandDescription.ts"
-import { CommandRunner } from "./CommandRunner.ts"
+import { CommandRunner, type Shared } from "./CommandRunner.ts"
 import type { Definition } from "./Definition.ts"
 import * as StateInspection from "./StateInspection.ts"
 import { Timers } from "./Timers.ts"
@@ -132,12 +132,13 @@ const withoutOrder = (
   }
 })
 
-export const make = (definition: Definition, history: EventHistory): Version => {
-  const { codecs, content, declared, isFullFor, reducer, schemas, usesTime } = definition
+export const make = (definition: Definition, shared: Shared): Version => {
+  const { codecs, content, declared, isFullFor, reducer, schemas, usesTime, version } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
-  const held = new CommandRunner({ ...reducer, codecs, usesTime, timers, history })
+  const held = new CommandRunner({ ...reducer, ...shared, codecs, usesTime, timers, version })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = hashingOf(definition, held, timers)
+  const format = makeFormat(held.apply, schemas, codecs)
   return {
     definition,
     unstableKey,
@@ -172,7 +173,11 @@ export const make = (definition: Definition, history: EventHistory): Version => 
     hashing: unstableKey === undefined ? hashing : withoutOrder(hashing, unstableKey),
     inspect: StateInspection.make(definition, held),
     format: {
-      ...makeFormat(held.apply, schemas, codecs),
+      ...format,
+      isReadable: (bytes) =>
+        ConsumerEntries.isMarked(bytes)
+          ? schemas.event !== undefined && ConsumerEntries.decode(bytes) !== undefined
+          : format.isReadable(bytes),
       state: describe(schemas.state),
       initial: initialOf(held, content)
     },

@@ -4,6 +4,8 @@
  */
 import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"
+import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import * as KeyEntries from "../encoding/KeyEntries.ts"
 import { understood } from "../encoding/Reply.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Inspection } from "../interface/Extensions.ts"
@@ -14,7 +16,10 @@ const encoderOf = memoize((schema: Schema.Codec<unknown, unknown>) => Schema.enc
 export const make = ({ codecs, schemas }: Definition, held: { readonly state: unknown }): Inspection => ({
   command: (bytes) => {
     const timeMs = TimeEntries.decode(bytes)
-    return timeMs === undefined ? encoderOf(schemas.command)(codecs.command.decode(bytes)) : { timeMs }
+    if (timeMs !== undefined) return { timeMs }
+    if (KeyEntries.isAging(bytes)) return { keysAgeByMs: KeyEntries.elapsedIn(bytes) }
+    if (ConsumerEntries.isMarked(bytes)) return { consumer: ConsumerEntries.decode(bytes) }
+    return encoderOf(schemas.command)(codecs.command.decode(bytes))
   },
   result: (reply) =>
     reply[0] === understood ? encoderOf(schemas.result)(codecs.result.decode(reply.subarray(1))) : undefined,

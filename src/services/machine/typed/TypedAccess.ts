@@ -11,6 +11,7 @@ import * as Reply from "../encoding/Reply.ts"
 import type { Codecs, Typed } from "../encoding/TypedForms.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
+import * as KeyedCommands from "../keys/KeyedCommands.ts"
 import * as CheckedTarget from "../requests/CheckedTarget.ts"
 import * as TypedSubscriptions from "../subscriptions/TypedSubscriptions.ts"
 import * as Contract from "./Contract.ts"
@@ -182,11 +183,13 @@ export const accessOver = <C, R, Q, A, E1, E2, E3>(
 export const accessTo = <C, R, Q, A, E>(versions: Contract.Versions): LiveProtocol<C, R, Q, A, E>["on"] => {
   const { codecs, schemas } = Arr.lastNonEmpty(versions) as Contract.Contract<C, R, Q, A>
   const event = schemas.event && codec(schemas.event as Schema.Codec<E, unknown>)
+  const keyRule = schemas[KeyedCommands.rule]
+  const sent = keyRule === undefined ? codecs : { ...codecs, command: KeyedCommands.sending(codecs.command, keyRule) }
   const checking = CheckedTarget.make(Contract.versionSchemasOf(versions))
   return <E1, E2, E3>(target: Target<E1, E2> & Partial<StaleTarget<E3>>, machine?: string) => {
     const checked = checking(target, machine)
     return {
-      ...accessOver(codecs, checked, MachineSpans.traced(machine)),
+      ...accessOver(sent, checked, MachineSpans.traced(machine)),
       ...TypedSubscriptions.make<Q, A, E, E2 | Malformed>({
         read: (query) => checked.read(query, Effect.succeed, { consistency: "follower" }),
         subscribe: (request) => checked.subscribe?.(request),

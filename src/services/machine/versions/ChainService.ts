@@ -2,6 +2,8 @@
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { findRefusingClock, hasOwnCode } from "../audit/ImpureSchemas.ts"
+import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import { isKeyed } from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
@@ -78,15 +80,38 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   }
 })
 
+/** A consumer makes room, and the caller of a known key must learn that its command has run. */
+const needsNoRoom = ({ keys }: RunningVersion, command: Uint8Array): boolean =>
+  isKeyed(command) ? keys.has(command) : ConsumerEntries.isMarked(command)
+
 /** Leaves out the members that no version has, so that the node need not call them. */
-const admissionOf = (running: RunningVersion): Admission => {
+const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => {
   const has = (name: keyof Admission): boolean => running.all.some(({ admission }) => admission[name] !== undefined)
   return {
-    ...(has("roleFor") && { roleFor: (kind, request) => running.current.admission.roleFor?.(kind, request) }),
-    ...(has("shrinks") && { shrinks: (command) => running.current.admission.shrinks?.(command) === true }),
-    ...(has("isFullFor") && { isFullFor: (command) => running.current.admission.isFullFor?.(command) === true })
+    ...((has("roleFor") || hasEvents) && {
+      // A writer could otherwise make a consumer skip events, or block the machine with a new one.
+      roleFor: (kind, request) =>
+        ConsumerEntries.isMarked(request) ? "admin" : running.current.admission.roleFor?.(kind, request)
+    }),
+    ...(has("shrinks") && {
+      // A new key is growth.
+      shrinks: (command) => !isKeyed(command) && running.current.admission.shrinks?.(command) === true
+    }),
+    ...(has("isFullFor") && {
+      isFullFor: (command) => running.current.admission.isFullFor?.(command) === true && !needsNoRoom(running, command)
+    })
   }
 }
+
+const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]> => ({
+  // A plain object is its own tree.
+  copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
+  drop: () => {
+    running.current.release()
+    running.keys.clear()
+  },
+  demandOf: (command) => needsNoRoom(running, command) ? "None" : "Growth"
+})
 
 const hashingOf = (running: RunningVersion): StateHashing => ({
   get version() {
@@ -109,7 +134,7 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
 
 export const make = (chain: Chain): Service => {
   const running = new RunningVersion(chain)
-  const { all, apply, history } = running
+  const { all, apply, consumers, history, keys } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()
   const usesTime = chain.some((definition) => definition.usesTime)
   const hasEvents = chain.some(({ schemas }) => schemas.event !== undefined)
@@ -121,12 +146,16 @@ export const make = (chain: Chain): Service => {
       Effect.succeed(isPositionQuery(query) ? position() : running.current.answer(query))
     ),
     subscribe: ServedSubscriptions.make(history, answer),
-    renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
+    renumber: (renumbering) =>
+      Effect.sync(() => {
+        consumers.renumber(renumbering)
+        history.renumber(renumbering)
+      }),
     snapshot: running.snapshot,
     restore: running.restore,
     ...(usesTime && { limits: () => running.current.timers.limits() }),
     ...(levels && { levels }),
-    ...admissionOf(running),
+    ...admissionOf(running, hasEvents),
     audit: (report, observe, cluster) => {
       // An invariant has the types of the newest version.
       for (const one of all) one.audit(report, one === all.at(-1) ? observe : undefined, cluster)
@@ -148,12 +177,8 @@ export const make = (chain: Chain): Service => {
         history.publish()
       },
       clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
-      // A plain object is its own tree.
-      stateInHeap: {
-        copyBytes: () =>
-          isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
-        drop: () => running.current.release()
-      },
+      stateInHeap: memoryOf(running),
+      delivery: { keys, consumers, needsNoRoom: (command) => needsNoRoom(running, command) },
       purity: purityOf(running),
       versions: versionsOf(running),
       versionSchemas: { ...versionSchemasOf(chain), running: () => running.number }

@@ -5,15 +5,17 @@ import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { refused } from "../compatibility/StateRestoring.ts"
+import { isBookkeeping } from "../encoding/Bookkeeping.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import type { ConversionEncodings } from "../encoding/StateEncoding.ts"
-import * as TimeEntries from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { Committed } from "../interface/Requests.ts"
 import type { Trial } from "../interface/UpgradeHooks.ts"
+import { KeyTable } from "../keys/KeyTable.ts"
+import { Consumers } from "../subscriptions/Consumers.ts"
 import { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { Chain } from "../typed/Definition.ts"
 import * as ReducerMachine from "../typed/ReducerMachine.ts"
@@ -27,10 +29,12 @@ const notBegun = 0
 const isSwitch = ({ command }: Committed): boolean => VersionEntries.isMarked(command)
 
 const isOfClient = ({ command }: Committed): boolean =>
-  !TimeEntries.isMarked(command) && SchemaNotes.declared(command) === undefined
+  !isBookkeeping(command) && SchemaNotes.declared(command) === undefined
 
 export class RunningVersion {
   readonly history: EventHistory
+  readonly consumers: Consumers
+  readonly keys = new KeyTable()
   readonly all: Arr.NonEmptyReadonlyArray<Version>
   /** The oldest version stands in while `number` is 1 and the program lacks that version. */
   current: Version
@@ -46,8 +50,10 @@ export class RunningVersion {
 
   constructor(chain: Chain) {
     const history = new EventHistory(chain[0].schemas.event)
+    const consumers = new Consumers(history)
     this.history = history
-    this.all = Arr.map(chain, (definition) => ReducerMachine.make(definition, history))
+    this.consumers = consumers
+    this.all = Arr.map(chain, (definition) => ReducerMachine.make(definition, { history, consumers, keys: this.keys }))
     this.current = this.all[0]
   }
 
@@ -143,6 +149,8 @@ export class RunningVersion {
 
   *#restoring(next: Version, state: unknown, { parts, version }: ReducerContent.Head): SlicedWork.Steps<void> {
     yield* next.timers.restore(parts.get(next.timers.name) ?? [])
+    yield* this.keys.restore(parts.get(this.keys.name) ?? [])
+    this.consumers.restore(parts.get(this.consumers.name) ?? [])
     yield* this.history.restore(parts.get(this.history.name) ?? [], next.definition.schemas)
     this.#enter(next, state, Math.max(version, 1))
   }
@@ -203,7 +211,8 @@ export class RunningVersion {
 
   readonly snapshot: Service["snapshot"] = Effect.sync(() => {
     const { definition: { content }, held, timers } = this.current
-    const parts = [timers, this.history]
+    // Without keys and consumers, the bytes are those of earlier levels.
+    const parts = [timers, this.history, ...[this.consumers, this.keys].filter(({ size }) => size > 0)]
     if (this.#isMissing) return ReducerContent.write(parts, Stream.empty, notBegun)
     const state = content.write(held.state, held.rules.encodings.snapshot, held.onTree)
     return held.rules.hasTimersAndEvents || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state

@@ -9,7 +9,7 @@ import type { Event } from "../../../domain/Event.ts"
 import * as LevelChange from "../../../domain/LevelChange.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { NodeState } from "../../../domain/NodeState.ts"
+import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { levelMax } from "../../../support/Features.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import * as AnnouncedLayouts from "../../machine/compatibility/AnnouncedLayouts.ts"
@@ -114,6 +114,11 @@ export const listToUpgrade = (
   ].join(", and ")
 }
 
+/** Clients try again for so long while members don't connect, as in a cluster that is starting. */
+const absenceMsMax = 3000
+
+type Refusal = Uint8Array | "Soon" | undefined
+
 /**
  * Tells the transport the level in force, and raises the level when all members support a higher
  * one.
@@ -194,6 +199,17 @@ export class FeatureLevels {
     const common = { supportedLevels: this.announced, ...this.hold.report(state) }
     if (this.#titanSupported === 0) return common
     return { ...common, titanLevel: this.titanLevel(state), supportedTitanLevels: this.#announcedOfTitan }
+  }
+
+  /** Returns a function that lets clients try again while the members of a new cluster connect. */
+  patience(now: () => number): (state: LeaderState, refusal: Refusal) => Refusal {
+    let untilMs: number | undefined
+    return (state, refusal) => {
+      if (refusal === undefined) return undefined
+      const { announced } = this
+      untilMs ??= now() + absenceMsMax
+      return now() < untilMs && [...state.role.progress.keys()].some((id) => !announced.has(id)) ? "Soon" : refusal
+    }
   }
 
   /** Does what `refusalOfLevel` does, for Titan's level. */

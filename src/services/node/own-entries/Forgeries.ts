@@ -1,4 +1,5 @@
 /** Refuses the entries that only a leader may write for a machine, if a client sends them. */
+import * as KeyEntries from "../../machine/encoding/KeyEntries.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
@@ -14,7 +15,8 @@ export const refusingForgeries = ({ find, requestIn }: HostedMachines): Source =
     const hasVersions = hooks?.versions !== undefined
     if (!hasClock && !hasVersions) return undefined
     const command = requestIn(bytes)
-    const isForged = (hasClock && TimeEntries.isMarked(command)) || (hasVersions && VersionEntries.isMarked(command))
+    const isForged = (hasClock && TimeEntries.isMarked(command)) ||
+      (hasVersions && (VersionEntries.isMarked(command) || KeyEntries.isAging(command)))
     return isForged ? Reply.unreadable : undefined
   }
 })

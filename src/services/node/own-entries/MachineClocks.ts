@@ -19,9 +19,6 @@ const firingPauseMs = 5
 /** The pause before timers that had no room in memory are tried again. */
 const heldMs = 50
 
-/** Clients try again for so long while members don't connect, as in a cluster that is starting. */
-const absenceMsMax = 3000
-
 /** The longest sleep, well within the range of Node's timers. */
 const sleepMsMax = 86_400_000
 
@@ -96,7 +93,7 @@ export class MachineClocks implements Source {
   readonly #parts: Parts
   readonly #times: ReadonlyArray<LeaderTime>
   #pausedUntilMs = -Infinity
-  #patientUntilMs: number | undefined
+  readonly #patiently: ReturnType<FeatureLevels["patience"]>
   readonly #timer: Timer.Timer
   #onDue: (() => void) | undefined
 
@@ -104,6 +101,7 @@ export class MachineClocks implements Source {
     const clock = given.machine.nodeHooks?.timeSource ?? given.clock
     const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
     this.#parts = parts
+    this.#patiently = parts.levels.patience(parts.now)
     this.#times = hostedBy(parts.machine).all.flatMap((one) =>
       (one.machine.nodeHooks?.clocks ?? []).map((own) => new LeaderTime(one, own, parts))
     )
@@ -148,13 +146,9 @@ export class MachineClocks implements Source {
   /** Does what `FeatureLevels.refusalOf` does, for a command that needs the time. */
   tooNew(state: LeaderState, command: Uint8Array): TooNew {
     if (this.#times.length === 0) return undefined
-    const { levels, now } = this.#parts
-    const refusal = levels.refusalOfTitanLevel(state, firstLevel.ownMachines)
+    const refusal = this.#parts.levels.refusalOfTitanLevel(state, firstLevel.ownMachines)
     if (refusal === undefined || !this.#times.some((time) => time.isFor(command))) return undefined
-    const { announced } = levels
-    this.#patientUntilMs ??= now() + absenceMsMax
-    const isStarting = now() < this.#patientUntilMs && [...state.role.progress.keys()].some((id) => !announced.has(id))
-    return isStarting ? "Soon" : refusal
+    return this.#patiently(state, refusal)
   }
 
   voided(command: Uint8Array): Uint8Array {

@@ -11,6 +11,7 @@ import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { Agreement, declarable, type Member, type Verdict } from "../../machine/compatibility/Agreement.ts"
 import { layoutOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
+import { isBookkeeping } from "../../machine/encoding/Bookkeeping.ts"
 import { encodeOpening } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { SchemaLayout } from "../../machine/encoding/SchemaLayout.ts"
@@ -157,7 +158,7 @@ export class SchemaDeclarations implements Source {
   #judge(state: LeaderState, agreement: Agreement, bytes: Uint8Array): Verdict {
     const { hosted } = agreement.facts
     const command = hosted.commandIn(bytes)
-    if (command === undefined || TimeEntries.isMarked(command)) return undefined
+    if (command === undefined || isBookkeeping(command)) return undefined
     const { levels } = hosted.machine
     const level = levels?.neededFor(command) ?? 0
     // No server applies it.

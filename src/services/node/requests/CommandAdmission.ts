@@ -7,6 +7,7 @@ import type { Reservation } from "../../machine/interface/NodeHooks.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import type { Origin } from "../Fairness.ts"
 import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
+import * as Backlogs from "./Backlogs.ts"
 import { refusalOfSize } from "./CommandSizes.ts"
 import type { Parts } from "./NodeRequests.ts"
 
@@ -102,6 +103,7 @@ export type Admit = (
 
 export const make = (parts: Parts): Admit => {
   const full = refusalWhenFull(parts)
+  const refusalOfBacklog = Backlogs.make(parts)
   const { disk, isStopped, levels, options, ownEntries, requests, turns } = parts
   const commandRefusal = (command: Uint8Array, origin: Origin): Refusal | undefined => {
     if (isStopped()) return new Stopped()
@@ -130,6 +132,9 @@ export const make = (parts: Parts): Admit => {
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }
+    const behind = refusalOfBacklog(command)
+    // A new leader can't tell retries yet, so the client tries again.
+    if (behind !== undefined) return refuse(isSettled(state) ? behind : new Overloaded())
     const noRoom = refusalOfGrowth(parts, state, command, origin, full)
     if (noRoom !== undefined) return refuse(noRoom)
     const release = reservation(parts, state, command)

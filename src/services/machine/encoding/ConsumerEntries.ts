@@ -1,0 +1,56 @@
+/**
+ * The entries that store the positions of consumers. They count from `firstLevel.consumers` on.
+ *
+ * ```
+ * entry = "\0titan consumer " · JSON of `ConsumerEntry`
+ * reply = 0 · the consumer's position, or -1 if the machine has no such consumer
+ * ```
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { concat, startsWith } from "../../../support/Bytes.ts"
+import * as Reply from "./Reply.ts"
+import { jsonBytes } from "./SchemaNotes.ts"
+import { positions } from "./SubscriptionMessages.ts"
+
+export const errorLengthMax = 500
+
+const name = Schema.String.check(Schema.isMaxLength(64))
+
+export const Progress = Schema.Struct({
+  /** The consumer has handled all events up to this index. It is 0 before the oldest one. */
+  position: Schema.Int,
+  /** The failed attempts at the next event, and the error of the last one. */
+  failures: Schema.Int,
+  error: Schema.String.check(Schema.isMaxLength(errorLengthMax))
+})
+export type Progress = typeof Progress.Type
+
+const ConsumerEntry = Schema.TaggedUnion({
+  /** Creates the consumer unless it exists. */
+  Open: { name, start: Schema.Literals(["oldest", "now"]) },
+  /** Never creates a consumer, and never moves one back. */
+  Report: { name, progress: Progress },
+  Drop: { name }
+})
+export type ConsumerEntry = typeof ConsumerEntry.Type
+
+const mark = new TextEncoder().encode("\0titan consumer ")
+
+const json = jsonBytes(ConsumerEntry)
+
+export const encode = (entry: ConsumerEntry): Uint8Array => concat([mark, json.encode(entry)])
+
+export const isMarked = (command: Uint8Array): boolean => startsWith(command, mark)
+
+/** Returns `undefined` for any other command. */
+export const decode = (command: Uint8Array): ConsumerEntry | undefined =>
+  isMarked(command) ? Result.getOrUndefined(Result.try(() => json.decode(command.subarray(mark.length)))) : undefined
+
+export const reply = (position: LogIndex | undefined): Uint8Array => Reply.success(positions.encode(position ?? -1))
+
+/** Returns the position in a reply, or `undefined` if the machine had no such consumer. */
+export const positionIn = (bytes: Uint8Array): Effect.Effect<LogIndex | undefined, Reply.Malformed> =>
+  Effect.map(Reply.read(bytes, positions), (position) => position < 0 ? undefined : position)

@@ -1,0 +1,60 @@
+/**
+ * The commands with an idempotency key, and the entries by which keys age. Both count from
+ * `firstLevel.idempotencyKeys` on.
+ *
+ * ```
+ * keyed command = 0 · 2 · seconds to keep u32 · id, 16 bytes · fingerprint, 8 bytes · command
+ * aging         = "\0titan keys " · elapsed milliseconds f64              (numbers are big-endian)
+ * ```
+ *
+ * The client computes the id and the fingerprint, so a changed `primaryKey` changes no replay. No
+ * value in SchemaBinary begins with the byte 0, so earlier releases can't read a keyed command.
+ */
+import { concat, startsWith } from "../../../support/Bytes.ts"
+
+export const idAt = 6
+export const fingerprintAt = idAt + 16
+export const markBytes = fingerprintAt + 8
+
+export const keepSecondsMax = 2 ** 32 - 1
+
+export const isKeyed = (command: Uint8Array): boolean =>
+  command[0] === 0 && command[1] === 2 && command.length > markBytes
+
+/** Takes the hashes of the key and of the payload, and shortens them. */
+export const keyed = (
+  keepSeconds: number,
+  id: Uint8Array,
+  fingerprint: Uint8Array,
+  command: Uint8Array
+): Uint8Array => {
+  const bytes = new Uint8Array(markBytes + command.length)
+  bytes.set([0, 2, keepSeconds >>> 24, keepSeconds >>> 16, keepSeconds >>> 8, keepSeconds])
+  for (let at = idAt; at < fingerprintAt; at++) bytes[at] = id[at - idAt] ?? 0
+  for (let at = fingerprintAt; at < markBytes; at++) bytes[at] = fingerprint[at - fingerprintAt] ?? 0
+  bytes.set(command, markBytes)
+  return bytes
+}
+
+export const withoutKey = (command: Uint8Array): Uint8Array => isKeyed(command) ? command.subarray(markBytes) : command
+
+/** Returns `rewritten` with the key of `original`. Without it, a repetition would apply again. */
+export const withKeyOf = (original: Uint8Array, rewritten: Uint8Array): Uint8Array =>
+  isKeyed(original) ? concat([original.subarray(0, markBytes), withoutKey(rewritten)]) : rewritten
+
+const agingMark = new TextEncoder().encode("\0titan keys ")
+
+export const aging = (elapsedMs: number): Uint8Array => {
+  const bytes = concat([agingMark, new Uint8Array(8)])
+  new DataView(bytes.buffer, bytes.byteOffset).setFloat64(agingMark.length, elapsedMs)
+  return bytes
+}
+
+export const isAging = (command: Uint8Array): boolean => startsWith(command, agingMark)
+
+/** Returns the elapsed time, or `undefined` for any other command. */
+export const elapsedIn = (command: Uint8Array): number | undefined => {
+  if (command.length !== agingMark.length + 8 || !isAging(command)) return undefined
+  const elapsedMs = new DataView(command.buffer, command.byteOffset).getFloat64(agingMark.length)
+  return Number.isSafeInteger(elapsedMs) && elapsedMs > 0 ? elapsedMs : undefined
+}

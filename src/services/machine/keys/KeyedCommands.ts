@@ -1,0 +1,53 @@
+/** The client's side of idempotency keys: puts the key into a command (`KeyEntries.ts`). */
+import * as Predicate from "effect/Predicate"
+import * as CommandLevels from "../compatibility/CommandLevels.ts"
+import * as KeyEntries from "../encoding/KeyEntries.ts"
+import type { Codec } from "../encoding/ValueCodec.ts"
+
+export interface KeyRule {
+  readonly keepSeconds: number
+  /** Returns the key with the name of its procedure. Is absent if no procedure has a key. */
+  readonly keyOf: ((command: never) => string | undefined) | undefined
+}
+
+/** Names the rule among the options of a `Machine`. Registered, as a program may load two copies. */
+export const rule: unique symbol = Symbol.for("titan/KeyRule")
+
+const hashOf = (data: string | Uint8Array): Uint8Array =>
+  process.getBuiltinModule("node:crypto").createHash("sha256").update(data).digest()
+
+/** Sorts the fields of plain objects, and leaves out those that are `undefined`. */
+const normalized = (value: unknown): unknown => {
+  if (Array.isArray(value)) return value.map(normalized)
+  if (!Predicate.isObject(value) || Object.getPrototypeOf(value) !== Object.prototype) return value
+  const names = Object.keys(value).filter((name) => value[name] !== undefined).toSorted()
+  return Object.fromEntries(names.map((name) => [name, normalized(value[name])]))
+}
+
+/** Returns equal bytes for equal payloads, also after a release has added fields or levels. */
+const contentOf = <C>({ encode }: Codec<C>, command: C, bytes: Uint8Array): Uint8Array => {
+  try {
+    return CommandLevels.read(encode(normalized(command) as C)).content
+  } catch {
+    // The schema requires a field that is `undefined`.
+    return CommandLevels.read(bytes).content
+  }
+}
+
+/** Returns the codec with which a client sends commands. */
+export const sending = <C>(codec: Codec<C>, { keepSeconds, keyOf }: KeyRule): Codec<C> =>
+  keyOf === undefined ? codec : {
+    decode: codec.decode,
+    encode: (command) => {
+      const bytes = codec.encode(command)
+      const key = keyOf(command as never)
+      if (key === undefined) return bytes
+      return KeyEntries.keyed(keepSeconds, hashOf(key), hashOf(contentOf(codec, command, bytes)), bytes)
+    }
+  }
+
+/** Returns the codec of the log. A command must decode, because its role depends on it. */
+export const receiving = <C>({ decode, encode }: Codec<C>): Codec<C> => ({
+  encode,
+  decode: (bytes) => decode(KeyEntries.withoutKey(bytes))
+})

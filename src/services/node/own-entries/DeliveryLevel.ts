@@ -1,0 +1,28 @@
+/** Refuses idempotency keys and consumers until every member can apply them. */
+import { firstLevel } from "../../../support/Features.ts"
+import * as ConsumerEntries from "../../machine/encoding/ConsumerEntries.ts"
+import { isKeyed } from "../../machine/encoding/KeyEntries.ts"
+import { voided } from "../../machine/encoding/TimeEntries.ts"
+import type { HostedMachines } from "../../machine/interface/NodeHooks.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
+import type { Source } from "./OwnEntries.ts"
+
+const latest = Math.max(firstLevel.idempotencyKeys, firstLevel.consumers)
+
+export const make = ({ find, requestIn }: HostedMachines, levels: FeatureLevels, now: () => number): Source => {
+  const patiently = levels.patience(now)
+  const levelFor = (bytes: Uint8Array): number => {
+    if (find(bytes)?.machine.nodeHooks?.delivery === undefined) return 0
+    const command = requestIn(bytes)
+    return isKeyed(command) ? firstLevel.idempotencyKeys : ConsumerEntries.isMarked(command) ? firstLevel.consumers : 0
+  }
+  return {
+    entriesDue: () => [],
+    tooNew: (state, bytes) =>
+      levels.titanLevel(state) >= latest
+        ? undefined
+        : patiently(state, levels.refusalOfTitanLevel(state, levelFor(bytes))),
+    // The level may rise before the entry is appended.
+    voided: (bytes) => levelFor(bytes) === 0 ? bytes : find(bytes)?.addressed(voided) ?? bytes
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Lets idempotency keys age (`KeyTable.ts`), also while the leader refuses all commands. Each entry
+ * states the time since this leader applied the one before, so the sum never exceeds the real time.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { LeaderState } from "../../../domain/NodeState.ts"
+import * as KeyEntries from "../../machine/encoding/KeyEntries.ts"
+import type { Delivery, Hosted } from "../../machine/interface/NodeHooks.ts"
+import { monotonicMs } from "../../time/MonotonicClock.ts"
+import * as Timer from "../../time/Timer.ts"
+import type { OwnEntry, Source } from "./OwnEntries.ts"
+
+/** The shortest time between two entries. */
+const pauseMs = 1000
+
+interface Parts {
+  readonly hosted: Hosted
+  readonly keys: Delivery["keys"]
+  readonly clock: Clock.Clock
+  /** Returns true while a switch of versions keeps this entry out of the log. */
+  readonly isFrozen: (entry: Uint8Array) => boolean
+}
+
+export class KeyAging implements Source {
+  readonly #parts: Parts
+  readonly #timer: Timer.Timer
+  #term = 0
+  #ledSinceMs = 0
+  /** The beginning of the time that the log lacks. */
+  #sinceMs: number | undefined
+  #onDue: (() => void) | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#timer = Timer.make(() => monotonicMs(parts.clock), () => this.#onDue?.())
+  }
+
+  /** Calls `onDue` whenever an entry may be due. */
+  run(onDue: () => void): Effect.Effect<never> {
+    this.#onDue = onDue
+    return Effect.provideService(this.#timer.run, Clock.Clock, this.#parts.clock)
+  }
+
+  needsBatch({ term }: LeaderState): boolean {
+    const { clock, hosted, isFrozen, keys } = this.#parts
+    if (keys.size === 0) return false
+    const nowMs = monotonicMs(clock)
+    if (term !== this.#term) {
+      this.#term = term
+      this.#ledSinceMs = nowMs
+      this.#sinceMs = undefined
+    }
+    const sinceMs = this.#sinceMs ??= nowMs
+    // The pauses only double, so that a change of the leader loses at most half of its time.
+    const dueMs = sinceMs + Math.max(pauseMs, Math.min(keys.dueInMs, sinceMs - this.#ledSinceMs))
+    const isDue = nowMs >= dueMs && !isFrozen(hosted.addressed(KeyEntries.aging(pauseMs)))
+    if (!isDue) this.#timer.arm(nowMs < dueMs ? dueMs : nowMs + pauseMs)
+    return isDue
+  }
+
+  entriesDue(_state: LeaderState, _commands: unknown, hasAsked: boolean): ReadonlyArray<OwnEntry> {
+    if (!hasAsked || this.#sinceMs === undefined) return []
+    const { clock, hosted, isFrozen } = this.#parts
+    const bytes = hosted.addressed(KeyEntries.aging(Math.round(monotonicMs(clock) - this.#sinceMs)))
+    if (isFrozen(bytes)) return []
+    this.#sinceMs = undefined
+    return [{ bytes }]
+  }
+}

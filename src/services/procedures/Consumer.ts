@@ -1,0 +1,205 @@
+/**
+ * Gives the events of a machine to a handler, on the leader. It talks to the node itself, so it
+ * needs no token, and a deposed leader can store no position.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../domain/Entry.ts"
+import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
+import type { WhileLeading } from "../client/LocalNodes.ts"
+import { Compacted } from "../errors/Compacted.ts"
+import * as ConsumerEntries from "../machine/encoding/ConsumerEntries.ts"
+import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
+import type { RaftNode } from "../node/NodeService.ts"
+import * as KnownOptions from "../options/KnownOptions.ts"
+import { retrying, waitWarning } from "../retries/Retry.ts"
+import type { Emitted } from "../StateMachine.ts"
+import * as Backoff from "../time/Backoff.ts"
+
+/**
+ * Options of a consumer.
+ *
+ * @category options
+ * @since 0.6.0
+ */
+export interface ConsumerOptions {
+  /**
+   * The first event of a consumer that the cluster doesn't know yet: the oldest that the machine
+   * keeps, or the next one after the leader has registered the consumer.
+   */
+  readonly start: "oldest" | "now"
+}
+
+/**
+ * Handles one event. `index` is that of its command, and may be another after `titan recover`.
+ *
+ * @category models
+ * @since 0.6.0
+ */
+export type EventHandler<E, R> = (event: E, at: { readonly index: LogIndex }) => Effect.Effect<unknown, unknown, R>
+
+type Node = RaftNode["Service"]
+
+/** A machine, as the process of its client reaches it. */
+export interface Host {
+  /** Is `undefined` for a machine that runs alone. */
+  readonly machine: string | undefined
+  readonly whileLeading: WhileLeading | undefined
+  readonly events: (node: Node, after: LogIndex) => Stream.Stream<Emitted<unknown>, unknown>
+  /** Returns false if the events of an earlier version may need its conversion. */
+  readonly takesEventsOf: (version: number) => boolean
+}
+
+export interface Consumer<R> extends ConsumerOptions {
+  readonly name: string
+  readonly handler: EventHandler<unknown, R>
+}
+
+const pauses: Backoff.Growth = { firstMs: 250, longestMs: 60_000 }
+
+/** The shortest time between two entries with a position. A crash repeats the events of so long. */
+const storeEveryMs = 100
+
+/** A new cluster opens its machines and raises its level within these attempts. */
+const quietAttempts = 5
+
+const textOf = (cause: Cause.Cause<unknown>): string => {
+  const [first] = Cause.prettyErrors(cause)
+  const text = first === undefined ? "the handler was interrupted" : `${first.name}: ${first.message}`
+  return text.slice(0, ConsumerEntries.errorLengthMax).toWellFormed()
+}
+
+/** One consumer during one term of a leader. */
+class Delivery<R> {
+  readonly #host: Host
+  readonly #consumer: Consumer<R>
+  readonly #node: Node
+  readonly #changed = Latch.makeUnsafe()
+  #progress: ConsumerEntries.Progress = { position: 0, failures: 0, error: "" }
+
+  constructor(host: Host, consumer: Consumer<R>, node: Node) {
+    this.#host = host
+    this.#consumer = consumer
+    this.#node = node
+  }
+
+  /** Every entry is safe to repeat. */
+  #send(entry: () => ConsumerEntries.ConsumerEntry): Effect.Effect<LogIndex | undefined> {
+    const { machine } = this.#host
+    const warn = waitWarning(`the consumer ${this.#consumer.name}`)
+    const attempt = Effect.suspend(() => {
+      const bytes = ConsumerEntries.encode(entry())
+      const reply = this.#node.propose(machine === undefined ? bytes : NamedRequests.encode(machine, bytes))
+      return Effect.flatMap(reply, ConsumerEntries.positionIn)
+    })
+    let attempts = 0
+    return Effect.orDie(
+      retrying(attempt, () => true, (error) => ++attempts > quietAttempts ? warn(error) : Effect.void)
+    )
+  }
+
+  #note(progress: ConsumerEntries.Progress): void {
+    this.#progress = progress
+    this.#changed.openUnsafe()
+  }
+
+  #untilDone<Needs>(work: () => Effect.Effect<unknown, unknown, Needs>): Effect.Effect<unknown, never, Needs> {
+    return Effect.catchCause(Effect.suspend(work), (cause) => {
+      const { failures, position } = this.#progress
+      this.#note({ position, failures: failures + 1, error: textOf(cause) })
+      const pauseMs = Backoff.pauseMs(pauses, failures)
+      return Effect.logWarning("a consumer has failed, and tries the same event again", cause).pipe(
+        Effect.annotateLogs({ failures: failures + 1, pauseMs }),
+        Effect.andThen(Effect.sleep(pauseMs)),
+        Effect.flatMap(() => this.#untilDone(work))
+      )
+    })
+  }
+
+  readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<void, never, R> =>
+    Effect.map(
+      Effect.forEach(events, (event) => this.#untilDone(() => this.#consumer.handler(event, { index })), {
+        discard: true
+      }),
+      () => this.#note({ position: index, failures: 0, error: "" })
+    )
+
+  readonly #deliver: Effect.Effect<void, unknown, R> = Effect.gen({ self: this }, function*() {
+    const { events, machine, takesEventsOf } = this.#host
+    const { ownMachines = [] } = yield* this.#node.status
+    const version = ownMachines.find((one) => one.machine === machine)?.version ?? 1
+    if (!takesEventsOf(version)) {
+      return yield* Effect.fail(`the events of version ${version} have another schema, so it waits for the switch`)
+    }
+    const after = (position: LogIndex) => Stream.runForEach(events(this.#node, position), this.#handle)
+    return yield* Effect.catchIf(
+      after(this.#progress.position),
+      // Each server knows its own oldest event.
+      (error): error is Compacted => error instanceof Compacted && this.#progress.position === 0,
+      ({ revision }) => after(revision)
+    )
+  })
+
+  /** Ends if an operator has dropped the consumer. */
+  readonly #store: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    const { name } = this.#consumer
+    for (;;) {
+      yield* this.#changed.await
+      this.#changed.closeUnsafe()
+      if ((yield* this.#send(() => ({ _tag: "Report", name, progress: this.#progress }))) === undefined) return
+      yield* Effect.sleep(storeEveryMs)
+    }
+  })
+
+  readonly run: Effect.Effect<void, never, R> = Effect.gen({ self: this }, function*() {
+    const { name, start } = this.#consumer
+    const position = yield* this.#send(() => ({ _tag: "Open", name, start }))
+    this.#progress = { position: position ?? 0, failures: 0, error: "" }
+    yield* Effect.raceFirst(this.#store, this.#untilDone(() => this.#deliver))
+    yield* Effect.logWarning(
+      "an operator has dropped this consumer, so it stops. Remove it from the program, or the next leader starts it anew"
+    )
+  })
+}
+
+export const check = (name: string, options: ConsumerOptions, handler: unknown): void => {
+  if (!isNodeId(name)) throw new TypeError(`the name of a consumer needs ${nodeIdRule}`)
+  if (!["oldest", "now"].includes(Object(options).start) || typeof handler !== "function") {
+    throw new TypeError(`the consumer ${name} needs the option start, "oldest" or "now", and then its handler`)
+  }
+  KnownOptions.check(options, { start: true }, "a consumer")
+}
+
+/** A member, so that a copy of the client keeps it. */
+const hostKey = Symbol.for("titan/Machine/host")
+
+export const withHost = <C extends object>(client: C, host: Host): C => Object.assign(client, { [hostKey]: host })
+
+/** The consumers that run on each server. Two of one name would skip each other's events. */
+const running = new WeakMap<WhileLeading, Set<string>>()
+
+/** Returns at once, because a server may be needed for the majority that elects its leader. */
+export const fork = Effect.fnUntraced(function*<R>(
+  client: object,
+  consumer: Consumer<R>
+): Effect.fn.Return<void, never, R | Scope.Scope> {
+  const host: Host | undefined = Reflect.get(client, hostKey)
+  const { name } = consumer
+  if (host?.whileLeading === undefined) {
+    const advice = "give it the client of Server.layer, RaftClient.layerNode or a TestCluster, or read events instead"
+    return yield* Effect.die(new TypeError(`the consumer ${name} must run inside the servers; ${advice}`))
+  }
+  const { machine, whileLeading } = host
+  const names = running.get(whileLeading) ?? new Set()
+  const id = `${machine}/${name}`
+  if (names.has(id)) return yield* Effect.die(new TypeError(`two consumers are named ${name}; rename one`))
+  running.set(whileLeading, names.add(id))
+  yield* Effect.addFinalizer(() => Effect.sync(() => names.delete(id)))
+  yield* whileLeading((node) => new Delivery(host, consumer, node).run).pipe(
+    Effect.annotateLogs(machine === undefined ? { consumer: name } : { machine, consumer: name }),
+    Effect.forkScoped
+  )
+})
