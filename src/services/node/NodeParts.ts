@@ -87,12 +87,29 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly watchers: Set<Observers.Watcher>
 }
 
-const agingsOf = ({ clock: own, machine }: MainLoops, { isFrozen }: Upgrades): ReadonlyArray<KeyAging> => {
-  const clock = machine.nodeHooks?.timeSource ?? own
-  return hostedBy(machine).all.flatMap((hosted) => {
-    const keys = hosted.machine.nodeHooks?.delivery?.keys
-    return keys === undefined ? [] : [new KeyAging({ hosted, keys, clock, isFrozen })]
+type Earlier = Pick<NodeParts, "levels" | "memory" | "timelines" | "upgrades"> & Pick<Recovered, "schemas">
+
+/** Lists the sources of the leader's own entries, in the order in which they precede a batch. */
+const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrades }: Earlier) => {
+  const { machine, now, transport } = base
+  const { hold } = levels
+  const { isFrozen } = upgrades
+  const hosted = hostedBy(machine)
+  const clocks = new MachineClocks({
+    ...base,
+    levels,
+    admit: (entry, due) => !isFrozen(entry) && (memory?.admitTimers(entry, due) ?? true)
   })
+  const clock = machine.nodeHooks?.timeSource ?? base.clock
+  const agings = hosted.all.flatMap((one) => {
+    const keys = one.machine.nodeHooks?.delivery?.keys
+    return keys === undefined ? [] : [new KeyAging({ hosted: one, keys, clock, isFrozen })]
+  })
+  const declarations = new SchemaDeclarations({ ...base, hold, schemas })
+  const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
+  const refusals = [DeliveryLevel.make(hosted, levels, now), refusingForgeries(hosted)]
+  const sources = [timelines, openings, declarations, clocks, ...agings, ...refusals, ...upgrades.sources]
+  return { clocks, agings, sources }
 }
 
 export const make = Effect.fnUntraced(function*(
@@ -128,19 +145,7 @@ export const make = Effect.fnUntraced(function*(
   const checksums = notes && new ChecksumKeeper({ ...forCopies, notes, canCopy }, replayed)
   const upgrades = new Upgrades({ ...forCopies, stored: schemas.storedVersions, levels, fork, memory })
 
-  // The leader's own entries, in the order in which they precede a batch.
-  const clocks = new MachineClocks({
-    ...base,
-    levels,
-    admit: (entry, due) => !upgrades.isFrozen(entry) && (memory?.admitTimers(entry, due) ?? true)
-  })
-  const declarations = new SchemaDeclarations({ ...base, hold, schemas })
-  const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
-  const forgeries = refusingForgeries(hostedBy(machine))
-  const delivery = DeliveryLevel.make(hostedBy(machine), levels, now)
-  const agings = agingsOf(base, upgrades)
-  const sources = [timelines, openings, declarations, clocks, delivery, ...agings, forgeries, ...upgrades.sources]
-
+  const { agings, clocks, sources } = sourcesOf(base, { levels, memory, schemas, timelines, upgrades })
   const monitors = { leaderless, progress, diskMonitor }
   const copying = { snapshots, compactor, disk, memory, comparisons, checksums, upgrades }
   return {

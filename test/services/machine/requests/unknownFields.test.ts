@@ -9,11 +9,15 @@ const Item = Schema.Struct({ n: Schema.Int })
 const Wider = Schema.Struct({ n: Schema.Int, bonus: Schema.optionalKey(Schema.Int) })
 
 it.each([
-  { place: "a struct", around: (item: Schema.Codec<any>) => item, wrap: (item: unknown) => item },
-  { place: "an array", around: (item: Schema.Codec<any>) => Schema.Array(item), wrap: (item: unknown) => [item, item] },
+  { place: "a struct", around: (item: Schema.Codec<unknown>) => item, wrap: (item: unknown) => item },
+  {
+    place: "an array",
+    around: (item: Schema.Codec<unknown>) => Schema.Array(item),
+    wrap: (item: unknown) => [item, item]
+  },
   {
     place: "a record",
-    around: (item: Schema.Codec<any>) => Schema.Record(Schema.String, item),
+    around: (item: Schema.Codec<unknown>) => Schema.Record(Schema.String, item),
     wrap: (item: unknown) => ({ item })
   }
 ])("a server notices a field that it would skip in $place", ({ around, wrap }) => {
