@@ -11,10 +11,9 @@ import * as Layer from "effect/Layer"
 import type * as Rpc from "effect/rpc/Rpc"
 import type * as RpcGroup from "effect/rpc/RpcGroup"
 import type * as Schema from "effect/Schema"
+import type * as Scope from "effect/Scope"
 import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
 import * as LocalNodes from "./client/LocalNodes.ts"
-import { describe } from "./machine/encoding/SchemaLayout.ts"
-import { isSame } from "./machine/encoding/SchemaNotes.ts"
 import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
 import * as Contracts from "./machine/typed/Contract.ts"
 import { chainOf, type ConversionsArgument } from "./machine/typed/Definition.ts"
@@ -23,6 +22,7 @@ import type * as Durations from "./options/Durations.ts"
 import * as KnownOptions from "./options/KnownOptions.ts"
 import * as Clients from "./procedures/Client.ts"
 import * as Consumers from "./procedures/Consumer.ts"
+import { marking } from "./procedures/HandlerCommands.ts"
 import { type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
 import * as Keys from "./procedures/Keys.ts"
 import type { MachineError } from "./procedures/MachineError.ts"
@@ -72,7 +72,7 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
     name: string,
     options: Consumers.ConsumerOptions,
     handler: Consumers.EventHandler<E, R>
-  ) => Layer.Layer<never, never, Id | R>
+  ) => Layer.Layer<never, never, Id | Exclude<R, Scope.Scope>>
   /** All procedures, for `RpcServer` and `RpcClient`. Each can also fail with `MachineError`. */
   readonly protocol: RpcGroup.RpcGroup<Rpc.AddError<C | Q, typeof MachineError>>
   /** The handlers of `protocol`, which pass each call to `client`. */
@@ -236,13 +236,6 @@ const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(option
   return [...earlier, Contracts.following(Arr.lastNonEmpty(earlier), own, conversionsOf(options))]
 }
 
-/** Returns false if the events of a version have another layout than those of the newest. */
-const hasNewestEvents = (versions: Contracts.Versions, version: number): boolean => {
-  const earlier = versions.find((one) => one.version === version)?.schemas.event
-  const newest = Arr.lastNonEmpty(versions).schemas.event
-  return earlier === undefined || newest === undefined || isSame(describe(earlier), describe(newest))
-}
-
 const define = (shared: Shared): Untyped => {
   if (Object(shared)["~versions"]?.options === undefined) {
     throw new TypeError(
@@ -253,14 +246,13 @@ const define = (shared: Shared): Untyped => {
   const { queries } = options
   const commands = options.commands.map(Procedures.plain)
   const schemas = schemasOf(options)
-  const versions = versionsOf(options, schemas)
-  const on = accessTo<AnyRequest, AnyReply, AnyRequest, AnyReply, unknown>(versions)
+  const on = accessTo<AnyRequest, AnyReply, AnyRequest, AnyReply, unknown>(versionsOf(options, schemas))
   const clientOf = (raft: RaftClient["Service"], machine: string | undefined) =>
-    Consumers.withHost(Clients.make(commands, queries, on(raft, machine)), {
+    Consumers.withHost(Clients.make(commands, queries, on(raft, machine), () => on(marking(raft), machine)), {
       machine,
       whileLeading: LocalNodes.find(raft),
       events: (node, after) => on(node, machine).events({ after }),
-      takesEventsOf: (version) => hasNewestEvents(versions, version)
+      version: shared.version
     })
   const definition: Untyped = {
     ...shared,

@@ -91,7 +91,7 @@ type Earlier = Pick<NodeParts, "levels" | "memory" | "timelines" | "upgrades"> &
 
 /** Lists the sources of the leader's own entries, in the order in which they precede a batch. */
 const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrades }: Earlier) => {
-  const { machine, now, transport } = base
+  const { machine, transport } = base
   const { hold } = levels
   const { isFrozen } = upgrades
   const hosted = hostedBy(machine)
@@ -107,7 +107,7 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
   })
   const declarations = new SchemaDeclarations({ ...base, hold, schemas })
   const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
-  const refusals = [DeliveryLevel.make(hosted, levels, now), refusingForgeries(hosted)]
+  const refusals = [DeliveryLevel.make(base, levels), refusingForgeries(hosted)]
   const sources = [timelines, openings, declarations, clocks, ...agings, ...refusals, ...upgrades.sources]
   return { clocks, agings, sources }
 }

@@ -31,7 +31,8 @@ const ownMachinesOf = ({ machine, options, state }: NodeParts): ReadonlyArray<Ow
     if (own === undefined) return []
     const keys = nodeHooks?.delivery?.keys.size ?? 0
     const consumers = nodeHooks?.delivery?.consumers.report(options.backlogBytesMax) ?? []
-    return Object.assign(own, keys > 0 && { keys }, consumers.length > 0 && { consumers })
+    const conversion = nodeHooks?.delivery?.convertsEvents() === true && { convertsEvents: true }
+    return Object.assign(own, keys > 0 && { keys }, consumers.length > 0 && { consumers }, conversion)
   })
 
 const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Status => {

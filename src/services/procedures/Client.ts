@@ -9,6 +9,7 @@ import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { anywhere } from "../client/NearbyReads.ts"
 import type { Access, Emitted, EventOptions, Positioned, ReadOptions, Subscriptions } from "../StateMachine.ts"
+import { IsInHandler } from "./HandlerCommands.ts"
 import { MachineError, type Original, wrap } from "./MachineError.ts"
 import { constructorOf } from "./Payloads.ts"
 import type { AnyReply, AnyRequest, Procedure } from "./Procedures.ts"
@@ -90,13 +91,26 @@ const methods = <A>(
 
 type Call = Effect.Effect<unknown, unknown>
 
+/** Looks for a handler only after a refusal, so that other commands pay nothing. */
+const proposing =
+  (propose: Untyped["propose"], ofHandler: () => Untyped) => (command: AnyRequest, outcomes: Outcomes) =>
+    Effect.matchEffect(propose(command), {
+      onSuccess: outcomes.onSuccess,
+      onFailure: (error): Call =>
+        Effect.flatMap(IsInHandler, (isInHandler) =>
+          isInHandler && error._tag === "DiskFull"
+            ? Effect.matchEffect(ofHandler().propose(command), outcomes)
+            : outcomes.onFailure(error))
+    })
+
 export const make = <C extends Procedure, Q extends Procedure, E>(
   commands: ReadonlyArray<C>,
   queries: ReadonlyArray<Q>,
-  { events, position, propose, read, readWithPosition, watch }: Untyped
+  { events, position, propose, read, readWithPosition, watch }: Untyped,
+  ofHandler: () => Untyped
 ): Client<C, Q, E> =>
   ({
-    ...methods<Call>(commands, Effect.flatten, (command, outcomes) => Effect.matchEffect(propose(command), outcomes)),
+    ...methods<Call>(commands, Effect.flatten, proposing(propose, ofHandler)),
     ...methods<Call>(queries, Effect.flatten, (query, outcomes, options = anywhere) =>
       Effect.matchEffect(read(query, options), outcomes)),
     watch: methods<Stream.Stream<unknown, unknown>>(queries, Stream.unwrap, (query, { onSuccess }) =>

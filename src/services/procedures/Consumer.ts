@@ -18,6 +18,7 @@ import * as KnownOptions from "../options/KnownOptions.ts"
 import { retrying, waitWarning } from "../retries/Retry.ts"
 import type { Emitted } from "../StateMachine.ts"
 import * as Backoff from "../time/Backoff.ts"
+import { IsInHandler } from "./HandlerCommands.ts"
 
 /**
  * Options of a consumer.
@@ -28,7 +29,7 @@ import * as Backoff from "../time/Backoff.ts"
 export interface ConsumerOptions {
   /**
    * The first event of a consumer that the cluster doesn't know yet: the oldest that the machine
-   * keeps, or the next one after the leader has registered the consumer.
+   * keeps, or the next one after the leader has registered it, which takes a moment.
    */
   readonly start: "oldest" | "now"
 }
@@ -42,6 +43,7 @@ export interface ConsumerOptions {
 export type EventHandler<E, R> = (event: E, at: { readonly index: LogIndex }) => Effect.Effect<unknown, unknown, R>
 
 type Node = RaftNode["Service"]
+type Progress = ConsumerEntries.Progress
 
 /** A machine, as the process of its client reaches it. */
 export interface Host {
@@ -49,8 +51,8 @@ export interface Host {
   readonly machine: string | undefined
   readonly whileLeading: WhileLeading | undefined
   readonly events: (node: Node, after: LogIndex) => Stream.Stream<Emitted<unknown>, unknown>
-  /** Returns false if the events of an earlier version may need its conversion. */
-  readonly takesEventsOf: (version: number) => boolean
+  /** The version whose events the handlers expect. */
+  readonly version: number
 }
 
 export interface Consumer<R> extends ConsumerOptions {
@@ -62,6 +64,8 @@ const pauses: Backoff.Growth = { firstMs: 250, longestMs: 60_000 }
 
 /** The shortest time between two entries with a position. A crash repeats the events of so long. */
 const storeEveryMs = 100
+
+const hangingMs = 60_000
 
 /** A new cluster opens its machines and raises its level within these attempts. */
 const quietAttempts = 5
@@ -78,7 +82,10 @@ class Delivery<R> {
   readonly #consumer: Consumer<R>
   readonly #node: Node
   readonly #changed = Latch.makeUnsafe()
-  #progress: ConsumerEntries.Progress = { position: 0, failures: 0, error: "" }
+  /** Is open while the handler runs. */
+  readonly #busy = Latch.makeUnsafe()
+  #attempts = 0
+  #progress: Progress = { position: 0, hasBegun: false, failures: 0, error: "" }
 
   constructor(host: Host, consumer: Consumer<R>, node: Node) {
     this.#host = host
@@ -87,13 +94,13 @@ class Delivery<R> {
   }
 
   /** Every entry is safe to repeat. */
-  #send(entry: () => ConsumerEntries.ConsumerEntry): Effect.Effect<LogIndex | undefined> {
+  #send(entry: () => ConsumerEntries.ConsumerEntry): Effect.Effect<Progress | undefined> {
     const { machine } = this.#host
     const warn = waitWarning(`the consumer ${this.#consumer.name}`)
     const attempt = Effect.suspend(() => {
       const bytes = ConsumerEntries.encode(entry())
       const reply = this.#node.propose(machine === undefined ? bytes : NamedRequests.encode(machine, bytes))
-      return Effect.flatMap(reply, ConsumerEntries.positionIn)
+      return Effect.flatMap(reply, ConsumerEntries.progressIn)
     })
     let attempts = 0
     return Effect.orDie(
@@ -101,15 +108,16 @@ class Delivery<R> {
     )
   }
 
-  #note(progress: ConsumerEntries.Progress): void {
+  #note(progress: Progress): void {
     this.#progress = progress
     this.#changed.openUnsafe()
   }
 
   #untilDone<Needs>(work: () => Effect.Effect<unknown, unknown, Needs>): Effect.Effect<unknown, never, Needs> {
     return Effect.catchCause(Effect.suspend(work), (cause) => {
-      const { failures, position } = this.#progress
-      this.#note({ position, failures: failures + 1, error: textOf(cause) })
+      const { failures } = this.#progress
+      this.#busy.closeUnsafe()
+      this.#note({ ...this.#progress, failures: failures + 1, error: textOf(cause) })
       const pauseMs = Backoff.pauseMs(pauses, failures)
       return Effect.logWarning("a consumer has failed, and tries the same event again", cause).pipe(
         Effect.annotateLogs({ failures: failures + 1, pauseMs }),
@@ -119,29 +127,49 @@ class Delivery<R> {
     })
   }
 
+  #attempt(event: unknown, index: LogIndex): Effect.Effect<unknown, unknown, R> {
+    this.#attempts++
+    this.#busy.openUnsafe()
+    const work = this.#consumer.handler(event, { index })
+    if (Effect.isEffect(work)) return Effect.scoped(work)
+    throw new TypeError("the handler of a consumer must return an Effect; wrap a promise in Effect.tryPromise")
+  }
+
   readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<void, never, R> =>
     Effect.map(
-      Effect.forEach(events, (event) => this.#untilDone(() => this.#consumer.handler(event, { index })), {
-        discard: true
-      }),
-      () => this.#note({ position: index, failures: 0, error: "" })
+      Effect.forEach(events, (event) => this.#untilDone(() => this.#attempt(event, index)), { discard: true }),
+      () => {
+        this.#busy.closeUnsafe()
+        this.#note({ position: index, hasBegun: true, failures: 0, error: "" })
+      }
     )
 
   readonly #deliver: Effect.Effect<void, unknown, R> = Effect.gen({ self: this }, function*() {
-    const { events, machine, takesEventsOf } = this.#host
+    const { events, machine, version } = this.#host
     const { ownMachines = [] } = yield* this.#node.status
-    const version = ownMachines.find((one) => one.machine === machine)?.version ?? 1
-    if (!takesEventsOf(version)) {
-      return yield* Effect.fail(`the events of version ${version} have another schema, so it waits for the switch`)
+    const running = ownMachines.find((one) => one.machine === machine)
+    if (running?.convertsEvents === true && (running.version ?? 1) < version) {
+      return yield* Effect.fail(`the consumer waits for the switch to version ${version}, which converts the events`)
     }
     const after = (position: LogIndex) => Stream.runForEach(events(this.#node, position), this.#handle)
     return yield* Effect.catchIf(
       after(this.#progress.position),
       // Each server knows its own oldest event.
-      (error): error is Compacted => error instanceof Compacted && this.#progress.position === 0,
+      (error): error is Compacted => error instanceof Compacted && !this.#progress.hasBegun,
       ({ revision }) => after(revision)
     )
   })
+
+  /** Reports a handler that hangs. An interruption could repeat work that is only slow. */
+  readonly #watch: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
+    yield* this.#busy.await
+    const attempt = this.#attempts
+    yield* Effect.sleep(hangingMs)
+    if (this.#attempts !== attempt || !this.#busy.isOpen()) return
+    const error = `the handler has not finished one event for over ${hangingMs / 1000} s; give it a time limit`
+    this.#note({ ...this.#progress, error })
+    yield* Effect.logWarning(error)
+  }))
 
   /** Ends if an operator has dropped the consumer. */
   readonly #store: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
@@ -154,13 +182,14 @@ class Delivery<R> {
     }
   })
 
+  /** Ends as `#store` does. */
   readonly run: Effect.Effect<void, never, R> = Effect.gen({ self: this }, function*() {
     const { name, start } = this.#consumer
-    const position = yield* this.#send(() => ({ _tag: "Open", name, start }))
-    this.#progress = { position: position ?? 0, failures: 0, error: "" }
-    yield* Effect.raceFirst(this.#store, this.#untilDone(() => this.#deliver))
+    const stored = yield* this.#send(() => ({ _tag: "Open", name, start }))
+    this.#progress = { ...this.#progress, ...stored, failures: 0, error: "" }
+    yield* Effect.raceAllFirst([this.#store, this.#watch, this.#untilDone(() => this.#deliver)])
     yield* Effect.logWarning(
-      "an operator has dropped this consumer, so it stops. Remove it from the program, or the next leader starts it anew"
+      "an operator has dropped this consumer, but the program has it, so it goes on with new events"
     )
   })
 }
@@ -198,7 +227,8 @@ export const fork = Effect.fnUntraced(function*<R>(
   if (names.has(id)) return yield* Effect.die(new TypeError(`two consumers are named ${name}; rename one`))
   running.set(whileLeading, names.add(id))
   yield* Effect.addFinalizer(() => Effect.sync(() => names.delete(id)))
-  yield* whileLeading((node) => new Delivery(host, consumer, node).run).pipe(
+  yield* whileLeading((node) => Effect.forever(Effect.suspend(() => new Delivery(host, consumer, node).run))).pipe(
+    Effect.provideService(IsInHandler, true),
     Effect.annotateLogs(machine === undefined ? { consumer: name } : { machine, consumer: name }),
     Effect.forkScoped
   )

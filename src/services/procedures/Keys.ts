@@ -33,5 +33,9 @@ export const ruleOf = (commands: ReadonlyArray<Procedure>, keep: Durations.Input
     }
     return JSON.stringify([_tag, key])
   }
-  return { keepSeconds: Math.ceil(secondsOf(keep)), keyOf: methods.size === 0 ? undefined : keyOf }
+  return {
+    keepSeconds: Math.ceil(secondsOf(keep)),
+    tags: new Set(methods.keys()),
+    keyOf: methods.size === 0 ? undefined : keyOf
+  }
 }

@@ -10,7 +10,7 @@ const afterUnknown = "it may still be applied, even after a read that doesn't sh
 const needsChange = "check the request, the token and the versions of the programs"
 
 const adviceByReason: Readonly<Record<string, string>> = {
-  KeyReused: "a command with this key and another payload has run already, so use a new key for a new command",
+  KeyReused: "a command with this key and another payload has run already, and a new key would run it a second time",
   Malformed: needsChange,
   TooLarge: needsChange,
   Unauthorized: needsChange

@@ -27,7 +27,9 @@ export const OwnMachine = Schema.Struct({
   entries: Schema.Finite,
   /** The number of idempotency keys. Absent if it has none. */
   keys: Schema.optionalKey(Schema.Finite),
-  consumers: Schema.optionalKey(Schema.Array(ConsumerStatus))
+  consumers: Schema.optionalKey(Schema.Array(ConsumerStatus)),
+  /** Present while the switch to a later version would convert its events. */
+  convertsEvents: Schema.optionalKey(Schema.Boolean)
 })
 export type OwnMachine = typeof OwnMachine.Type
 

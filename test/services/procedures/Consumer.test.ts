@@ -108,7 +108,7 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
     { tags: "slow" }
   )
 
-  it.effect("no longer blocks its machine once it is dropped", () =>
+  it.effect("gives up its backlog when it is dropped, and goes on if the program has it", () =>
     Effect.gen(function*() {
       const till = yield* Till.client
       const mail = yield* consume()
@@ -116,12 +116,40 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
       yield* till.Emit({ events: ["a"] })
       assert.include(yield* Effect.flip(till.Emit({ events: [] })), { reason: "DiskFull" })
       yield* drop
+      assert.isEmpty(yield* consumers)
       yield* till.Emit({ events: ["b"] })
       yield* TestClock.adjust("2 seconds")
-      const { attempts } = mail
-      yield* TestClock.adjust("5 minutes")
-      assert.deepStrictEqual([yield* consumers, mail.attempts], [[], attempts])
+      mail.isUp = true
+      yield* TestClock.adjust("5 seconds")
+      assert.deepStrictEqual(mail.got, ["b"])
     }).pipe(Effect.scoped, inCluster({ backlogBytesMax: 100 })))
+
+  it.effect("can send commands to its machine at the limit", () =>
+    Effect.gen(function*() {
+      const till = yield* Till.client
+      const mail = receiver()
+      const handler = (event: string) =>
+        Effect.andThen(mail.send(event), event === "a" ? till.Emit({ events: ["sent"] }) : Effect.void)
+      yield* Layer.build(Till.layerConsumer("mail", { start: "oldest" }, handler))
+      yield* TestClock.adjust("3 seconds")
+      yield* till.Emit({ events: ["a"] })
+      yield* TestClock.adjust("3 seconds")
+      assert.deepStrictEqual(mail.got, ["a", "sent"])
+    }).pipe(Effect.scoped, inCluster({ backlogBytesMax: 100 })))
+
+  it.effect("begins only when every member keeps events", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const Silent = Machine.make("till", { commands: procedures.commands, queries: procedures.queries })
+      yield* (yield* Till.client).Emit({ events: ["a"] })
+      yield* cluster.restartWith("n3", programOf(Silent.implement(counting)(handlers as never)))
+      yield* cluster.client.transferLeadership("n1")
+      const mail = yield* consume()
+      assert.isEmpty(yield* consumers)
+      yield* cluster.restartWith("n3", {})
+      yield* TestClock.adjust("5 seconds")
+      assert.deepStrictEqual(mail.got, ["a"])
+    }).pipe(Effect.scoped, inCluster()))
 
   const Event = Schema.Struct({ text: Schema.String })
   const Second = Machine.make("till", { ...procedures, event: Event, version: 2, previous: Till })
@@ -225,6 +253,48 @@ describe("a consumer", () => {
       yield* TestClock.adjust("3 seconds")
       assert.deepStrictEqual(got, Array.from({ length: 17 }, (_, n) => n + 3))
     }).pipe(Effect.provide([Machine.serve([TillLive], (machines) => TestCluster.layer({ machines, size: 1 })), quiet])))
+
+  const served = Effect.provide([Machine.serve([TillLive], (machines) => TestCluster.layer({ machines })), quiet])
+
+  it.effect.each([
+    { handler: () => Effect.never, error: /not finished one event for over 60 s/ },
+    { handler: (async () => {}) as never, error: /must return an Effect/ }
+  ])("shows that its handler $error", ({ error, handler }) =>
+    Effect.gen(function*() {
+      yield* Layer.build(Till.layerConsumer("mail", { start: "oldest" }, handler))
+      yield* (yield* Till.client).Emit({ events: ["a"] })
+      yield* TestClock.adjust("2 minutes")
+      assert.match((yield* consumers)[0]?.error ?? "", error)
+    }).pipe(Effect.scoped, served))
+
+  it.effect("releases the resources of a handler after each event", () =>
+    Effect.gen(function*() {
+      const released: Array<string> = []
+      const handler = (event: string) => Effect.addFinalizer(() => Effect.sync(() => released.push(event)))
+      yield* Layer.build(Till.layerConsumer("mail", { start: "oldest" }, handler))
+      yield* (yield* Till.client).Emit({ events: ["a"] })
+      yield* TestClock.adjust("3 seconds")
+      assert.deepStrictEqual(released, ["a"])
+    }).pipe(Effect.scoped, served))
+
+  it.effect("gets no event before its conversion, even if the schema stays", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const Second = Machine.make("till", { ...procedures, version: 2, previous: Till })
+      const till = Machine.upgrade(TillLive, Second.implement(counting)(handlers), { event: (old) => `new ${old}` })
+      const mail = receiver()
+      yield* (yield* Till.client).Emit({ events: ["a"] })
+      yield* cluster.restartWith("n1", { machines: { till } })
+      yield* TestClock.adjust("1 second")
+      yield* cluster.client.transferLeadership("n1")
+      yield* Layer.build(
+        Layer.provide(Second.layerConsumer("mail", { start: "oldest" }, mail.send), Second.layerClient())
+      )
+      yield* TestClock.adjust("3 seconds")
+      for (const id of ["n2", "n3"]) yield* cluster.restartWith(id, { machines: { till } })
+      yield* TestClock.adjust("20 seconds")
+      assert.deepStrictEqual(mail.got, ["new a"])
+    }).pipe(Effect.scoped, served))
 
   it.effect("needs the role admin for its entries", () =>
     Effect.gen(function*() {

@@ -38,10 +38,16 @@ export const layoutOf = ({ machine: { format, nodeHooks } }: Hosted, version: nu
 
 export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.checks?.seesClientBytes === false
 
+/** A server announces this name if its program keeps the events of a version. */
+export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
+
 export const of = (machine: Service): Announcement => {
   const announcement: Record<string, number> = {}
   let left = charactersMax
   for (const one of hostedBy(machine).all) {
+    for (const { schemas, version } of one.machine.nodeHooks?.versionSchemas?.all ?? []) {
+      if (schemas.event !== undefined) announcement[eventsName(one.name, version)] = 1
+    }
     const { newest = 1, oldest = 1 } = one.machine.nodeHooks?.versions ?? {}
     for (let version = newest; version >= oldest; version--) {
       const layout = layoutOf(one, version)

@@ -3,17 +3,15 @@
  *
  * ```
  * entry = "\0titan consumer " · JSON of `ConsumerEntry`
- * reply = 0 · the consumer's position, or -1 if the machine has no such consumer
+ * reply = 0 · JSON of the consumer's `Progress`, or `null` if the machine has no such consumer
  * ```
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import type { LogIndex } from "../../../domain/Entry.ts"
 import { concat, startsWith } from "../../../support/Bytes.ts"
 import * as Reply from "./Reply.ts"
 import { jsonBytes } from "./SchemaNotes.ts"
-import { positions } from "./SubscriptionMessages.ts"
 
 export const errorLengthMax = 500
 
@@ -22,6 +20,8 @@ const name = Schema.String.check(Schema.isMaxLength(64))
 export const Progress = Schema.Struct({
   /** The consumer has handled all events up to this index. It is 0 before the oldest one. */
   position: Schema.Int,
+  /** Until it has handled an event, it begins with the oldest one that is kept after `position`. */
+  hasBegun: Schema.Boolean,
   /** The failed attempts at the next event, and the error of the last one. */
   failures: Schema.Int,
   error: Schema.String.check(Schema.isMaxLength(errorLengthMax))
@@ -49,8 +49,10 @@ export const isMarked = (command: Uint8Array): boolean => startsWith(command, ma
 export const decode = (command: Uint8Array): ConsumerEntry | undefined =>
   isMarked(command) ? Result.getOrUndefined(Result.try(() => json.decode(command.subarray(mark.length)))) : undefined
 
-export const reply = (position: LogIndex | undefined): Uint8Array => Reply.success(positions.encode(position ?? -1))
+const replies = jsonBytes(Schema.NullOr(Progress))
 
-/** Returns the position in a reply, or `undefined` if the machine had no such consumer. */
-export const positionIn = (bytes: Uint8Array): Effect.Effect<LogIndex | undefined, Reply.Malformed> =>
-  Effect.map(Reply.read(bytes, positions), (position) => position < 0 ? undefined : position)
+export const reply = (progress: Progress | undefined): Uint8Array => Reply.success(replies.encode(progress ?? null))
+
+/** Returns `undefined` if the machine had no such consumer. */
+export const progressIn = (bytes: Uint8Array): Effect.Effect<Progress | undefined, Reply.Malformed> =>
+  Effect.map(Reply.read(bytes, replies), (progress) => progress ?? undefined)

@@ -8,7 +8,8 @@
  * reply   = reply | "\u0006titan has " · length u32 · JSON of the layouts · reply       (big-endian)
  * ```
  *
- * The name of a machine beside the store comes before the envelope.
+ * The name of a machine beside the store comes before the envelope. The highest bit of the expected
+ * version marks a command that the handler of a consumer sends again after a refusal.
  */
 import type * as Effect from "effect/Effect"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
@@ -70,6 +71,16 @@ const afterName = (bytes: Uint8Array): number => NamedRequests.isNamed(bytes) ? 
 export const expectsFirstVersion = (bytes: Uint8Array): boolean => {
   const at = afterName(bytes)
   return beginsAt(bytes, at) && numberAt(bytes, at + expectedAt) === 1
+}
+
+const handlerBit = 0x80
+
+export const isOfHandler = (bytes: Uint8Array): boolean => beginsAt(bytes, 0) && (bytes[expectedAt] ?? 0) >= handlerBit
+
+/** Marks a request, with or without a name, if it has an envelope. */
+export const ofHandler = (bytes: Uint8Array): Uint8Array => {
+  const at = afterName(bytes)
+  return beginsAt(bytes, at) ? bytes.with(at + expectedAt, handlerBit) : bytes
 }
 
 /** Does what `strip` does, for a request that may have a name. */

@@ -117,7 +117,7 @@ const keyReusedMark = 8
 export const keyReused: Uint8Array = Uint8Array.of(keyReusedMark)
 
 const keyReusedText = "a command with this key and another payload has run already; "
-  + "repeat that payload to get its reply, or use a new key for a new command"
+  + "repeat that payload to get its reply. With a new key, the command would run a second time"
 
 /**
  * The size of every reply to a failed request. Sessions keep replies in the replicated state and

@@ -6,6 +6,8 @@ import type { Codec } from "../encoding/ValueCodec.ts"
 
 export interface KeyRule {
   readonly keepSeconds: number
+  /** The procedures with a key. */
+  readonly tags: ReadonlySet<string>
   /** Returns the key with the name of its procedure. Is absent if no procedure has a key. */
   readonly keyOf: ((command: never) => string | undefined) | undefined
 }

@@ -14,6 +14,8 @@ import { type Translated, Translator } from "./Translator.ts"
 export interface Received extends Translated {
   /** Takes the place of a refused command in the log. */
   readonly voided?: Uint8Array
+  /** True if the handler of a consumer has sent it. */
+  readonly isOfHandler?: true
 }
 
 export interface Reception {
@@ -91,6 +93,7 @@ export const make = (machine: Service): Reception & Partial<Service> => {
     const { finish, refusal } = result
     const command = addressedCommand(result.command)
     if (refusal !== undefined) return { command, finish, refusal, voided: addressed(voided) }
+    if (Envelope.isOfHandler(head ?? request)) return { command, finish, isOfHandler: true }
     return command === result.command ? result : { command, finish }
   }
   /** A token needs the rights for the request that the machine will get. */

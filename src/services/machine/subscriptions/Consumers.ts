@@ -1,5 +1,6 @@
 /** The positions of a machine's consumers. The history keeps every event after the lowest one. */
 import * as Schema from "effect/Schema"
+import type { LogIndex } from "../../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"
 import type { ConsumerStatus } from "../../status/OwnMachine.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
@@ -8,20 +9,27 @@ import type { EventHistory } from "./EventHistory.ts"
 
 const stored = jsonBytes(Schema.Struct({
   format: Schema.Literal(1),
-  all: Schema.Array(Schema.Tuple([Schema.String, ConsumerEntries.Progress]))
+  all: Schema.Array(Schema.Tuple([Schema.String, ConsumerEntries.Progress])),
+  dropped: Schema.Array(Schema.Tuple([Schema.String, Schema.Int]))
 }))
 
 export class Consumers {
   readonly name = "consumers"
   readonly #history: EventHistory
   #all = new Map<string, ConsumerEntries.Progress>()
+  /** A program may still have a dropped consumer, which must not begin with the oldest event. */
+  #dropped = new Map<string, LogIndex>()
 
   constructor(history: EventHistory) {
     this.#history = history
   }
 
   get size(): number {
-    return this.#all.size
+    return this.#all.size + this.#dropped.size
+  }
+
+  has(name: string): boolean {
+    return this.#all.has(name)
   }
 
   #hold(): void {
@@ -33,15 +41,18 @@ export class Consumers {
     const { name } = entry
     const { index } = this.#history
     const known = this.#all.get(name)
-    if (entry._tag === "Drop") this.#all.delete(name)
-    else if (entry._tag === "Open") {
-      this.#all.set(name, known ?? { position: entry.start === "now" ? index : 0, failures: 0, error: "" })
+    if (entry._tag === "Drop") {
+      if (this.#all.delete(name)) this.#dropped.set(name, index)
+    } else if (entry._tag === "Open") {
+      const position = entry.start === "now" ? index : this.#dropped.get(name) ?? 0
+      this.#all.set(name, known ?? { position, hasBegun: false, failures: 0, error: "" })
+      this.#dropped.delete(name)
     } else if (known !== undefined && known.position <= entry.progress.position && entry.progress.position < index) {
       this.#all.set(name, entry.progress)
     }
     this.#hold()
     this.#history.trim()
-    return ConsumerEntries.reply((this.#all.get(name) ?? known)?.position)
+    return ConsumerEntries.reply(this.#all.get(name) ?? known)
   }
 
   /** Returns the consumer that is furthest behind, if its backlog has reached the limit. */
@@ -55,7 +66,7 @@ export class Consumers {
     return Array.from(this.#all, ([name, { error, failures, position }]) => {
       const { bytes, events } = this.#history.countAfter(position)
       const status: ConsumerStatus = { name, position, backlog: events, backlogBytes: bytes, backlogBytesMax }
-      return failures === 0 || events === 0 ? status : Object.assign(status, { failures, error })
+      return error === "" || events === 0 ? status : Object.assign(status, { failures, error })
     })
   }
 
@@ -63,16 +74,19 @@ export class Consumers {
     for (const [name, one] of this.#all) {
       this.#all.set(name, { ...one, position: renumbered(renumbering, one.position) })
     }
+    for (const [name, index] of this.#dropped) this.#dropped.set(name, renumbered(renumbering, index))
     this.#hold()
   }
 
   capture(): Iterable<Uint8Array> {
-    return [stored.encode({ format: 1, all: [...this.#all] })]
+    return [stored.encode({ format: 1, all: [...this.#all], dropped: [...this.#dropped] })]
   }
 
   /** Must precede the restore of the history, which needs the positions. */
   restore([piece]: ReadonlyArray<Uint8Array>): void {
-    this.#all = new Map(piece === undefined ? [] : stored.decode(piece).all)
+    const { all = [], dropped = [] } = piece === undefined ? {} : stored.decode(piece)
+    this.#all = new Map(all)
+    this.#dropped = new Map(dropped)
     this.#hold()
   }
 }

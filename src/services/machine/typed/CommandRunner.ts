@@ -72,7 +72,9 @@ const done = Reply.success(new Uint8Array())
 /** Released programs may return fields of these names for themselves, so they are no errors. */
 const warnings = {
   timers: "the state machine sets timers, which never fire: give it usesTime: true",
-  events: "the state machine returns events, which reach no subscriber: give it the schema event"
+  events: "the state machine returns events, which reach no subscriber: give it the schema event",
+  keys: "a command has no idempotency key, although its procedure has a primaryKey, so a repetition applies again: "
+    + "give every client this definition. Commands from before that release are harmless"
 }
 
 /** The parts that all versions of a machine share. */
@@ -84,6 +86,7 @@ export interface Shared {
 
 interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
   readonly version: number
+  readonly keyedTags: ReadonlySet<string> | undefined
   readonly codecs: Pick<Codecs<C, R, never, never>, "command" | "result">
   readonly usesTime: boolean
   readonly timers: Timers<C>
@@ -124,14 +127,20 @@ export class CommandRunner<S, C, R> {
     return audit.applying(again, { at, state, bytes, command, decode, encodeEvents, again })
   }
 
-  #execute(bytes: Uint8Array, at: EntryId, failures: Array<Failure>): Uint8Array {
-    const { apply, codecs, history, timers, usesTime } = this.#parts
+  /** `bytes` are those of the entry, or else of a timer that it fires. */
+  #execute(bytes: Uint8Array, at: Committed, failures: Array<Failure>): Uint8Array {
+    const { apply, codecs, history, keyedTags, timers, usesTime } = this.#parts
     const { index, term } = at
     const command = decoded(codecs.command, bytes, at)
     if (command === undefined) {
       // Other bytes are the node's own entries, or no encoded value at all.
       if (isFramed(CommandLevels.read(bytes).content)) this.#unreadable.push(index)
       return Reply.unreadable
+    }
+    if (
+      keyedTags?.size && bytes === at.command && !KeyEntries.isKeyed(bytes) && keyedTags.has(Object(command.value)._tag)
+    ) {
+      this.#warnings.add(warnings.keys)
     }
     const before = this.state
     const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at

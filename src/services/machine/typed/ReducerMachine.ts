@@ -11,6 +11,7 @@ import { ordered, sorted } from "../encoding/StateEncoding.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
+import * as KeyedCommands from "../keys/KeyedCommands.ts"
 import { initialBytesMax } from "../Limits.ts"
 import { latestEncodings } from "../state/LevelRules.ts"
 import {
@@ -135,7 +136,8 @@ const withoutOrder = (
 export const make = (definition: Definition, shared: Shared): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime, version } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
-  const held = new CommandRunner({ ...reducer, ...shared, codecs, usesTime, timers, version })
+  const keyedTags = schemas[KeyedCommands.rule]?.tags
+  const held = new CommandRunner({ ...reducer, ...shared, codecs, usesTime, timers, version, keyedTags })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = hashingOf(definition, held, timers)
   const format = makeFormat(held.apply, schemas, codecs)

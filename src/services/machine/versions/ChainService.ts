@@ -10,7 +10,7 @@ import type { MachineClock } from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Admission, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
-import type { NodeHooks } from "../interface/NodeHooks.ts"
+import type { Delivery, NodeHooks } from "../interface/NodeHooks.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
@@ -113,6 +113,13 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   demandOf: (command) => needsNoRoom(running, command) ? "None" : "Growth"
 })
 
+const deliveryOf = (running: RunningVersion, chain: Chain): Delivery => ({
+  keys: running.keys,
+  consumers: running.consumers,
+  convertsEvents: () => chain.some(({ conversions, version }) => version > running.number && conversions?.event),
+  needsNoRoom: (command) => needsNoRoom(running, command)
+})
+
 const hashingOf = (running: RunningVersion): StateHashing => ({
   get version() {
     return running.current.hashing.version
@@ -134,7 +141,7 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
 
 export const make = (chain: Chain): Service => {
   const running = new RunningVersion(chain)
-  const { all, apply, consumers, history, keys } = running
+  const { all, apply, consumers, history } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()
   const usesTime = chain.some((definition) => definition.usesTime)
   const hasEvents = chain.some(({ schemas }) => schemas.event !== undefined)
@@ -178,7 +185,7 @@ export const make = (chain: Chain): Service => {
       },
       clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
       stateInHeap: memoryOf(running),
-      delivery: { keys, consumers, needsNoRoom: (command) => needsNoRoom(running, command) },
+      delivery: deliveryOf(running, chain),
       purity: purityOf(running),
       versions: versionsOf(running),
       versionSchemas: { ...versionSchemasOf(chain), running: () => running.number }

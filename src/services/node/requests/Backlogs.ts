@@ -17,16 +17,18 @@ const refusal = (machine: string, consumer: string, bytesMax: number): DiskFull 
 
 export const make = (
   { machine, options: { backlogBytesMax } }: Pick<NodeBase, "machine" | "options">
-): (command: Uint8Array) => DiskFull | undefined => {
+): (command: Uint8Array, isOfHandler: boolean) => DiskFull | undefined => {
   const all = hostedBy(machine).all.flatMap(({ commandIn, machine: { nodeHooks }, name }) =>
     nodeHooks?.delivery === undefined ? [] : [{ ...nodeHooks.delivery, commandIn, name }]
   )
-  return (bytes) => {
+  return (bytes, isOfHandler) => {
+    // A handler that sends a command could otherwise never get past its event.
+    const bytesMax = isOfHandler ? 2 * backlogBytesMax : backlogBytesMax
     for (const { commandIn, consumers, name, needsNoRoom } of all) {
-      const consumer = consumers.findFull(backlogBytesMax)
+      const consumer = consumers.findFull(bytesMax)
       if (consumer === undefined) continue
       const command = commandIn(bytes)
-      if (command !== undefined && !needsNoRoom(command)) return refusal(name, consumer, backlogBytesMax)
+      if (command !== undefined && !needsNoRoom(command)) return refusal(name, consumer, bytesMax)
     }
     return undefined
   }

@@ -4,6 +4,7 @@ import * as NodeState from "../../../domain/NodeState.ts"
 import { DiskFull, type OutcomeUnknown, Overloaded, type ProposeError, Stopped } from "../../errors/RaftErrors.ts"
 import { unreadable } from "../../machine/encoding/Reply.ts"
 import type { Reservation } from "../../machine/interface/NodeHooks.ts"
+import type { Received } from "../../machine/requests/Reception.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import type { Origin } from "../Fairness.ts"
 import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
@@ -93,11 +94,11 @@ export type Admission =
 const refuse = (error: Refusal): Admission => ({ _tag: "Refuse", error })
 const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
 
-/** `isVoided` is true if the translation has replaced the command by one that no machine reads. */
+/** If `received` has `voided`, the translation has replaced the command by one that none reads. */
 export type Admit = (
   command: Uint8Array,
   sequenced: Sequenced | undefined,
-  isVoided: boolean,
+  received: Received | undefined,
   origin: Origin
 ) => Admission
 
@@ -111,7 +112,8 @@ export const make = (parts: Parts): Admit => {
     if (tooLarge !== undefined) return tooLarge
     return requests.isFullFor(origin) ? new Overloaded() : full()
   }
-  return (command, sequenced, isVoided, origin) => {
+  return (command, sequenced, received, origin) => {
+    const isVoided = received?.voided !== undefined
     const problem = commandRefusal(command, origin)
     if (problem !== undefined) return refuse(problem)
     const state = turns.state()
@@ -132,7 +134,7 @@ export const make = (parts: Parts): Admit => {
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }
-    const behind = refusalOfBacklog(command)
+    const behind = refusalOfBacklog(command, received?.isOfHandler === true)
     // A new leader can't tell retries yet, so the client tries again.
     if (behind !== undefined) return refuse(isSettled(state) ? behind : new Overloaded())
     const noRoom = refusalOfGrowth(parts, state, command, origin, full)

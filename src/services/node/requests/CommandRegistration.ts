@@ -101,7 +101,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
     if (isEarly && sequenced && early.join(sequenced, earlyCaller(batch, at, finish), command.length)) return undefined
     let admission: Admission
     try {
-      admission = admit(command, sequenced, received?.voided !== undefined, origin)
+      admission = admit(command, sequenced, received, origin)
     } catch (defect) {
       // The state machine threw at this command. Others may have arrived with it.
       resume(Exit.die(defect), at)
