@@ -311,6 +311,49 @@ groups:
           summary: "A snapshot of {{ $labels.instance }} has failed in the last 15 minutes, and its log grows"
           action: "Its log names the cause. After 'no room for a snapshot', free space for two snapshots; the server tries again by itself. After 'the state machine cannot write its state', remove the value that the log names by a command."
 
+      - alert: TitanConsumerFails
+        # The rules about consumers look back for a minute, so that an alert outlasts a change of leader.
+        expr: >-
+          max_over_time(max by (cluster, exported_cluster, machine, consumer) (
+            titan_consumer_failures
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )[1m:]) >= 5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The consumer {{ $labels.consumer }} of {{ $labels.machine }} has failed {{ $value }} times in a row"
+          action: "titan status shows the last error, and the leader's log has all of them. Repair the handler or its receiver; the leader keeps the events, and tries again by itself. To give up its events, run titan machine drop-consumer MACHINE CONSUMER, without MACHINE if the machine runs alone."
+
+      - alert: TitanConsumerBehind
+        expr: >-
+          max_over_time(max by (cluster, exported_cluster, machine, consumer) (
+            (titan_consumer_backlog_bytes / titan_consumer_backlog_max_bytes)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )[1m:]) > 0.25 < 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The backlog of the consumer {{ $labels.consumer }} of {{ $labels.machine }} is at {{ $value | humanizePercentage }} of its limit"
+          action: "At the limit, the leader refuses the machine's commands. titan status shows the last error. Without one, the handler hangs, is too slow or has left the program. For more time, raise --backlog-bytes-max. To give up its events, run titan machine drop-consumer MACHINE CONSUMER, without MACHINE if the machine runs alone."
+
+      - alert: TitanConsumerFull
+        expr: >-
+          max_over_time(max by (cluster, exported_cluster, machine, consumer) (
+            (titan_consumer_backlog_bytes / titan_consumer_backlog_max_bytes)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )[1m:]) >= 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The backlog of the consumer {{ $labels.consumer }} of {{ $labels.machine }} is full, so the leader refuses the machine's commands"
+          action: "titan status shows the last error. Repair the handler, or raise --backlog-bytes-max on all servers. To give up its events, run titan machine drop-consumer MACHINE CONSUMER, without MACHINE if the machine runs alone."
+
       - alert: TitanOutcomesUnknown
         expr: increase(titan_requests_unknown_total[5m]) > 30
         for: 5m
@@ -511,6 +554,26 @@ groups:
         annotations:
           summary: "A run of {{ with $labels.name }}the scheduled job {{ . }}{{ else }}another scheduled job{{ end }} has been due for {{ $value | humanizeDuration }}"
           action: "Run titan cron JOB. If no program has the job, start one, or delete the job with --delete. If the previous run still lasts, give the job a time limit. Otherwise look in the log of its program, and check that machine's clock. A job with missed: 0 skips a late run, and the alert lasts until its next one."
+
+      - alert: TitanConsumerStalled
+        # A consumer that keeps failing has the alert TitanConsumerFails.
+        expr: >-
+          max_over_time(max by (cluster, exported_cluster, machine, consumer) (
+            (titan_consumer_backlog_events > 0 and titan_consumer_failures < 5)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )[1m:])
+          and changes(max by (cluster, exported_cluster, machine, consumer) (
+            titan_consumer_position_index
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )[3m:]) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The consumer {{ $labels.consumer }} of {{ $labels.machine }} makes no progress, although {{ $value }} events wait"
+          action: "titan status shows its backlog and any last error. If its handler hangs, give it a timeout. If the leader's program lacks the consumer, deploy it again. To give up its events, run titan machine drop-consumer MACHINE CONSUMER, without MACHINE if the machine runs alone."
 
       - alert: TitanLockWaitsLong
         # The candidates of an election are meant to wait.

@@ -22,6 +22,7 @@ import { type Explanation, isRefusal } from "../services/errors/Obstacle.ts"
 import { replaceOutcome } from "../services/errors/OutcomePrefix.ts"
 import { type EndpointStatus, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import type { Malformed } from "../services/StateMachine.ts"
+import { visible } from "../services/text/VisibleText.ts"
 import { CommandFailed, failed, notMet, unavailable, usage, usageError } from "./ExitCodes.ts"
 import * as Credentials from "./settings/Credentials.ts"
 import * as Endpoints from "./settings/Endpoints.ts"
@@ -337,9 +338,12 @@ export const read = (
     return yield* withClient(given, Effect.mapError(ask, toReadFailure), given.timeoutMs)
   })
 
-/** Prints one line: JSON with `--json`, otherwise `text`. */
+/**
+ * Prints one line: JSON with `--json`, otherwise `text`. `JSON.stringify` leaves some control
+ * characters, and their escapes mean the same in JSON.
+ */
 export const print = (given: Flags, value: unknown, text: string): Effect.Effect<void> =>
-  Console.log(given.json ? JSON.stringify(value) : text)
+  Console.log(given.json ? visible(JSON.stringify(value)) : text)
 
 /** Writes unchanged bytes to stdout, followed by a line break on a terminal. */
 export const printBytes = (bytes: Uint8Array) =>

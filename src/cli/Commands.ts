@@ -18,6 +18,7 @@ const modules = {
   cron: () => import("./coordination/Cron.ts"),
   queue: () => import("./queue/Queue.ts"),
   sql: () => import("./sql/Sql.ts"),
+  machine: () => import("./machine/Machine.ts"),
   export: () => import("./store/Export.ts"),
   import: () => import("./store/Import.ts"),
   store: () => import("./store/StoreSize.ts"),

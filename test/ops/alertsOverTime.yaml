@@ -262,3 +262,57 @@ tests:
             exp_annotations:
               summary: The certificate of a expires in 1h 0m 0s
               action: Replace the certificate and its key. Servers read the new files by themselves, but pods of Kubernetes need a restart for a new certificate. See docs/operations/deploy.md#renew.
+
+  - name: consumers fail or hang across a change of leader, and a busy and an idle one are well
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x20" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="c"}', values: "1x20" }
+      - { series: 'titan_consumer_backlog_events{job="titan", instance="a", machine="shop", consumer="failing"}', values: "3x2 stale" }
+      - { series: 'titan_consumer_backlog_events{job="titan", instance="b", machine="shop", consumer="failing"}', values: "_x3 3x12" }
+      - { series: 'titan_consumer_failures{job="titan", instance="a", machine="shop", consumer="failing"}', values: "9x2 stale" }
+      - { series: 'titan_consumer_failures{job="titan", instance="b", machine="shop", consumer="failing"}', values: "_x3 9x12" }
+      - { series: 'titan_consumer_position_index{job="titan", instance="a", machine="shop", consumer="failing"}', values: "70x2 stale" }
+      - { series: 'titan_consumer_position_index{job="titan", instance="b", machine="shop", consumer="failing"}', values: "_x3 70x12" }
+      - { series: 'titan_consumer_backlog_events{job="titan", instance="a", machine="shop", consumer="hanging"}', values: "3x2 stale" }
+      - { series: 'titan_consumer_backlog_events{job="titan", instance="b", machine="shop", consumer="hanging"}', values: "_x3 3x12" }
+      - { series: 'titan_consumer_failures{job="titan", instance="a", machine="shop", consumer="hanging"}', values: "0x2 stale" }
+      - { series: 'titan_consumer_failures{job="titan", instance="b", machine="shop", consumer="hanging"}', values: "_x3 0x12" }
+      - { series: 'titan_consumer_position_index{job="titan", instance="a", machine="shop", consumer="hanging"}', values: "70x2 stale" }
+      - { series: 'titan_consumer_position_index{job="titan", instance="b", machine="shop", consumer="hanging"}', values: "_x3 70x12" }
+      - { series: 'titan_consumer_backlog_events{job="titan", instance="b", machine="shop", consumer="busy"}', values: "3x15" }
+      - { series: 'titan_consumer_failures{job="titan", instance="b", machine="shop", consumer="busy"}', values: "1x15" }
+      - { series: 'titan_consumer_position_index{job="titan", instance="b", machine="shop", consumer="busy"}', values: "70+9x15" }
+      - { series: 'titan_consumer_backlog_events{job="titan", instance="b", machine="shop", consumer="idle"}', values: "0x5 1 0x9" }
+      - { series: 'titan_consumer_failures{job="titan", instance="b", machine="shop", consumer="idle"}', values: "0x15" }
+      - { series: 'titan_consumer_position_index{job="titan", instance="b", machine="shop", consumer="idle"}', values: "70x6 80x8" }
+    promql_expr_test:
+      - expr: count by (alertname, consumer) (ALERTS{alertstate="firing", alertname=~"TitanConsumer.*"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname, consumer) (ALERTS{alertstate="firing", alertname=~"TitanConsumer.*"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="TitanConsumerFails", consumer="failing"}', value: 1 }
+          - { labels: '{alertname="TitanConsumerStalled", consumer="hanging"}', value: 1 }
+
+  - name: the backlogs of consumers are small, large and full
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x20" }
+      - { series: 'titan_consumer_backlog_bytes{job="titan", instance="a", machine="shop", consumer="small"}', values: "25x8" }
+      - { series: 'titan_consumer_backlog_max_bytes{job="titan", instance="a", machine="shop", consumer="small"}', values: "100x8" }
+      - { series: 'titan_consumer_backlog_bytes{job="titan", instance="a", machine="shop", consumer="large"}', values: "26x8" }
+      - { series: 'titan_consumer_backlog_max_bytes{job="titan", instance="a", machine="shop", consumer="large"}', values: "100x8" }
+      - { series: 'titan_consumer_backlog_bytes{job="titan", instance="a", machine="shop", consumer="full"}', values: "100x8" }
+      - { series: 'titan_consumer_backlog_max_bytes{job="titan", instance="a", machine="shop", consumer="full"}', values: "100x8" }
+    promql_expr_test:
+      - expr: count by (alertname, consumer) (ALERTS{alertstate="firing", alertname=~"TitanConsumer.*"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="TitanConsumerFull", consumer="full"}', value: 1 }
+      - expr: count by (alertname, consumer) (ALERTS{alertstate="firing", alertname=~"TitanConsumer.*"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="TitanConsumerBehind", consumer="large"}', value: 1 }
+          - { labels: '{alertname="TitanConsumerFull", consumer="full"}', value: 1 }

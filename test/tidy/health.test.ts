@@ -24,6 +24,10 @@ const stall = (ms: number) => withLeader({ stalled: { work: "Apply", from: 5, to
 const store = (used: number) => withLeader({ limits: [{ name: "store-bytes", used, max: 100 }] })
 const expiring = (ms: number) => withLeader({ certificates: [{ name: "server", validUntilMs: timeMs + ms }] })
 const seeing = (fields: Parameters<typeof peer>[1]) => withLeader({ peers: [peer("n3", fields)] })
+const consuming = (backlogBytes: number, failures = 0) => {
+  const mail = { name: "mail", position: 7, backlog: 2, backlogBytes, backlogBytesMax: 100, failures, error: "down" }
+  return withLeader({ ownMachines: [{ machine: "shop", entries: 9, consumers: [mail] }] })
+}
 
 /** A cluster for each problem. */
 const clusters: Readonly<Record<Name, ClusterView>> = {
@@ -86,6 +90,9 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   ]),
   archiveForked: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0, forkAgeMs: 0 } }),
   archivesDiffer: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0 } }),
+  consumerFails: consuming(1, 5),
+  consumerBehind: consuming(26),
+  consumerFull: consuming(100),
   elections: recently({ leaderChanges: 5 }),
   slowDisk: recently({ logWrites: 200, slowLogWrites: 3 }),
   pauses: recently({ longPauses: 3 }),
@@ -171,6 +178,9 @@ const conditions: Readonly<Partial<Record<Name, (threshold: number, alert: strin
   backupLate: (intervals) => `> ${intervals} * titan_backup_interval_seconds`,
   archiveLags: (ms) => `> ${ms / 1000}`,
   archiveGap: (ms) => `< ${ms / 1000}`,
+  consumerFails: (times) => `>= ${times}`,
+  consumerBehind: (share) => `> ${share} < ${problems.consumerFull.threshold}`,
+  consumerFull: (share) => `>= ${share}`,
   elections: (times) => `[${windowMinutes.leaderChanges}m])) > ${times}`,
   slowDisk: (percent) => `histogram_quantile(${1 - percent / 100},`,
   pauses: (times) => `[${windowMinutes.longPauses}m])) > ${times}`,

@@ -86,7 +86,7 @@ export const command = Command.make("status", {
     if (!isAnswered) return yield* Client.noneAnswered(reasons)
   })).pipe(
     Command.withDescription(
-      "Print a row for each server of the cluster, including those that --endpoint does not name, how many may fail now, any problems, and a line for " +
+      "Print a row for each server of the cluster, including those that --endpoint does not name, how many may fail now, the backlog and last error of each consumer, any problems, and a line for " +
         "each snapshot in transfer. Exit code 4: no server is reachable"
     )
   )

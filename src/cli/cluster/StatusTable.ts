@@ -15,11 +15,13 @@ import {
   type Found,
   memberLag
 } from "../../server/health/ClusterHealth.ts"
+import { latestStatus } from "../../server/health/ConsumerHealth.ts"
 import { judge } from "../../server/health/Judge.ts"
 import { databaseLimitedBy } from "../../server/health/LimitAdvice.ts"
 import { databasesIn } from "../../services/status/MachineStatus.ts"
 import { byteSize, duration } from "../../services/text/Wording.ts"
 import * as Table from "../text/Table.ts"
+import { consumerLines, keyLines } from "./DeliveryLines.ts"
 import type { Survey } from "./Survey.ts"
 
 const heading = [
@@ -110,16 +112,20 @@ const priorityLines = (survey: Survey): ReadonlyArray<string> => {
   return [`leader priorities: ${statuses.map(({ id, leaderPriority = 0 }) => `${id}=${leaderPriority}`).join(" ")}`]
 }
 
-export const text = (survey: Survey): string =>
-  [
+export const text = (survey: Survey): string => {
+  const machines = latestStatus(survey)?.ownMachines ?? []
+  const tables = [databaseLines(survey), consumerLines(machines)].filter((lines) => lines.length > 0)
+  return [
     Table.format([heading, ...survey.servers.map((found) => row(survey, found))]),
-    ...databaseLines(survey),
+    ...tables.flatMap((lines, i) => i === 0 ? lines : lines.slice(1)),
     ...toleranceLines(survey),
     ...priorityLines(survey),
     ...preferenceLines(survey),
     ...ArchiveProgress.measure(answeredStatuses(survey)).map(ArchiveProgress.describe),
+    ...keyLines(machines),
     ...judge(survey).map(({ advice, text }) => `${text}: ${advice}`)
   ].join("\n")
+}
 
 /** Returns the overview as JSON: one object for each server, with its complete status. */
 export const json = (survey: Survey) => {

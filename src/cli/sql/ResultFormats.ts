@@ -3,20 +3,14 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import type { Result, Value } from "../../features/sql/Database.ts"
 import * as SqlJson from "../../server/api/sql/SqlJson.ts"
+import { visible } from "../../services/text/VisibleText.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed } from "../ExitCodes.ts"
 
+export { visible }
+
 export type Format = "table" | "json" | "csv"
-
-const shortEscapes: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" }
-
-/** Escapes the characters that a terminal would obey, including those that reverse text. */
-export const visible = (text: string): string =>
-  text.replaceAll(
-    /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu,
-    (one) => shortEscapes[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`
-  )
 
 /** Returns the error that ends a command. SQLite's messages can quote stored text. */
 export const toFailed = (error: Client.Refusal, reword = (message: string) => message): CommandFailed => {

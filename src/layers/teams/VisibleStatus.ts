@@ -3,15 +3,24 @@ import * as Struct from "effect/Struct"
 import * as Rights from "../../services/machine/interface/Rights.ts"
 import type { Limit } from "../../services/status/Limit.ts"
 import type { Status } from "../../services/status/NodeStatus.ts"
+import type { OwnMachine } from "../../services/status/OwnMachine.ts"
 import { type Difference, storeName, unnamed } from "../../services/status/StateComparison.ts"
 import { partLimitedBy } from "./QuotaLimits.ts"
 
 const touches = (rights: Rights.Caller["rights"], part: Rights.Part | Rights.Problem): boolean =>
   !("problem" in part) && rights.some((right) => right.kind === "everything" || Rights.overlap(right, part))
 
+const hiddenCause = "a limited token can't see the cause"
+
 /** The cause of a failure names buckets, paths and hosts. */
 const withoutCause = <A extends { readonly problem?: string }>(report: A): A =>
-  report.problem === undefined ? report : { ...report, problem: "a limited token can't see the cause" }
+  report.problem === undefined ? report : { ...report, problem: hiddenCause }
+
+/** The error of a handler names the addresses of its receiver, and perhaps their secrets. */
+const withoutErrors = (machine: OwnMachine): OwnMachine => {
+  const consumers = machine.consumers?.map((one) => one.error === undefined ? one : { ...one, error: hiddenCause })
+  return consumers === undefined ? machine : { ...machine, consumers }
+}
 
 /** Returns the status with only the state machines, limits and quotas of the caller's parts. */
 export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status => {
@@ -40,7 +49,9 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
     // A broken check or a failed conversion shows keys and values of the state.
     ...(status.unfitStates && { unfitStates: [] }),
     ...(status.machineVersions && { machineVersions: [] }),
-    ...(ownMachines && { ownMachines: ownMachines.filter(({ machine }) => machine && isVisible(machine)) }),
+    ...(ownMachines && {
+      ownMachines: ownMachines.filter(({ machine }) => machine && isVisible(machine)).map(withoutErrors)
+    }),
     ...(backups && { backups: withoutCause(backups) }),
     ...(comparison && {
       comparison: { ...comparison, diverged: masked(comparison.diverged), disputed: masked(comparison.disputed) }

@@ -12,6 +12,7 @@ import { counted, duration, listed } from "../../services/text/Wording.ts"
 import { findUnshared } from "./ArchiveProgress.ts"
 import * as Availability from "./Availability.ts"
 import * as ClusterHealth from "./ClusterHealth.ts"
+import { troubledConsumers } from "./ConsumerHealth.ts"
 import { measureLag } from "./FollowerLag.ts"
 import * as Limits from "./LimitAdvice.ts"
 import { pendingSwitches, unnumberedVersions } from "./PendingSwitches.ts"
@@ -351,6 +352,7 @@ export const judge = (answers: Answers): Findings => {
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...missingDatabases(statuses),
     ...limits(statuses),
+    ...troubledConsumers(answers),
     ...statuses.flatMap(certificates),
     ...copies(statuses),
     ...clocks(statuses),

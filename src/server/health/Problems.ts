@@ -15,6 +15,7 @@ import { disputeAdvice, repairAdvice } from "../../services/status/StateComparis
 import { copyAdvice } from "../../services/text/CopiedServers.ts"
 import { listed } from "../../services/text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
+import * as ConsumerProblems from "./ConsumerProblems.ts"
 import { lagEntriesWarn } from "./FollowerLag.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
 import * as VersionProblems from "./VersionProblems.ts"
@@ -298,6 +299,7 @@ export const problems = {
   clocksDiffer: { ...warn("clocks", "clocks"), ...clocks, threshold: 1000, alerts: ["TitanClocksDiffer"] },
   clocksFarApart: { ...fail("clocks", "clocks"), ...clocks, threshold: 60_000, alerts: ["TitanClocksFarApart"] },
   ...BackupProblems.problems,
+  ...ConsumerProblems.problems,
   elections: {
     ...warn("elections", "strain"),
     threshold: 4,

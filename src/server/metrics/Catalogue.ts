@@ -11,6 +11,7 @@ import { measureLag } from "../health/FollowerLag.ts"
 import * as ArchiveMetrics from "./ArchiveMetrics.ts"
 import * as BackupMetrics from "./BackupMetrics.ts"
 import * as DatabaseMetrics from "./DatabaseMetrics.ts"
+import * as DeliveryMetrics from "./DeliveryMetrics.ts"
 import { failuresTolerated } from "./FailuresTolerated.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
 import * as ProcessMetrics from "./ProcessMetrics.ts"
@@ -120,6 +121,7 @@ const raft: ReadonlyArray<Metric> = [
     ({ status }) => seconds(status.stalled?.ms) ?? 0
   ),
   ...StateMetrics.all,
+  ...DeliveryMetrics.all,
   gauge(
     "titan_raft_commit_stalled_seconds",
     "How long the leader has committed nothing although entries wait; 0 until that counts as a stall",

@@ -1,0 +1,42 @@
+/** Finds the consumers of events that keep failing or are far behind. */
+import type { ConsumerStatus } from "../../services/status/OwnMachine.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { visible } from "../../services/text/VisibleText.ts"
+import { byteSize, counted, shellWord } from "../../services/text/Wording.ts"
+import { answeredStatuses, type ClusterAnswers } from "./ClusterHealth.ts"
+import { type Finding, finding, problems } from "./Problems.ts"
+
+/** Returns the leader's status, because its limit counts, or else the one with the latest state. */
+export const latestStatus = (answers: ClusterAnswers): ServerStatus | undefined =>
+  answers.leader ?? answeredStatuses(answers).toSorted((a, b) => b.lastApplied - a.lastApplied)[0]
+
+/** Example: "mail of shop". A machine that runs alone has no name. */
+export const describeConsumer = (machine: string | undefined, name: string): string =>
+  visible(machine === undefined ? name : `${name} of ${machine}`)
+
+/** Returns the arguments of `titan machine drop-consumer`. */
+export const dropArguments = (machine: string | undefined, name: string): string =>
+  visible((machine === undefined ? [name] : [machine, name]).map(shellWord).join(" "))
+
+const findingsOf = (id: string, machine: string | undefined, consumer: ConsumerStatus): ReadonlyArray<Finding> => {
+  const { backlog, backlogBytes, backlogBytesMax, error = "", failures = 0, name } = consumer
+  const words = { consumer: describeConsumer(machine, name), names: dropArguments(machine, name) }
+  const share = backlogBytes / backlogBytesMax
+  const findings: Array<Finding> = []
+  if (failures >= problems.consumerFails.threshold) {
+    findings.push(finding("consumerFails", [id], { ...words, value: failures, detail: ` (${visible(error)})` }))
+  }
+  if (share > problems.consumerBehind.threshold) {
+    findings.push(finding(share >= problems.consumerFull.threshold ? "consumerFull" : "consumerBehind", [id], {
+      ...words,
+      value: `${Math.floor(100 * share)} %`,
+      detail: ` (${counted(backlog, "event")}, ${byteSize(backlogBytes)} of ${byteSize(backlogBytesMax)})`
+    }))
+  }
+  return findings
+}
+
+export const troubledConsumers = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
+  const { id = "", ownMachines = [] } = latestStatus(answers) ?? {}
+  return ownMachines.flatMap(({ consumers = [], machine }) => consumers.flatMap((one) => findingsOf(id, machine, one)))
+}

@@ -1,0 +1,33 @@
+/** The problems of consumers of events, a part of `Problems.ts`. */
+
+const ofConsumers = { severity: "warn", check: "consumers", topic: "limits" } as const
+
+const giveUp = "To give up its events, run titan machine drop-consumer {names}"
+
+export const problems = {
+  consumerFails: {
+    ...ofConsumers,
+    // In attempts at one event. Fewer take only seconds, as does a restart of the receiver.
+    threshold: 5,
+    text: "the consumer {consumer} has failed {value} times in a row{detail}",
+    advice: `repair its handler or the receiver. The leader keeps the events, and tries again by itself. ${giveUp}`,
+    alerts: ["TitanConsumerFails"]
+  },
+  consumerBehind: {
+    ...ofConsumers,
+    // As a share of the limit.
+    threshold: 0.25,
+    text: "the backlog of the consumer {consumer} is at {value} of its limit{detail}",
+    advice: "at the limit, the leader refuses the machine's commands. Look for a handler that fails, hangs, is slow "
+      + `or has left the program, or raise --backlog-bytes-max. ${giveUp}`,
+    alerts: ["TitanConsumerBehind"]
+  },
+  consumerFull: {
+    ...ofConsumers,
+    severity: "fail",
+    threshold: 1,
+    text: "the backlog of the consumer {consumer} is full{detail}, so the leader refuses the machine's commands",
+    advice: `repair its handler, or raise --backlog-bytes-max on all servers. ${giveUp}`,
+    alerts: ["TitanConsumerFull"]
+  }
+} as const
