@@ -57,7 +57,7 @@ const drop = Effect.fnUntraced(function*(flags: Client.Flags, machine: string | 
     flags,
     { machine: machine ?? null, consumer: name, backlog },
     `dropped the consumer ${describeConsumer(machine, name)}, and gave up ${counted(backlog, "event")}\n`
-      + "If it is still in the program, the next leader starts it anew, where its option start says"
+      + "If it is still in the program, the next leader starts it anew"
   )
 })
 

@@ -25,10 +25,12 @@ const start = Effect.fnUntraced(function*(alone: boolean) {
   const server = yield* single
   const tokens = join(yield* Titan.directory, "tokens")
   writeFileSync(tokens, `${admin.line}\n${writer.line}\n`, { mode: 0o600 })
-  const program = alone ? { stateMachine: TillLive.layer } : { machines: { till: TillLive } }
-  const options = { ...server, ...program, tokens, token: Redacted.make(writer.token), backlogBytesMax: 1000 }
+  const options = { ...server, tokens, token: Redacted.make(writer.token), backlogBytesMax: 1000 }
+  const serving = alone
+    ? Server.layer({ ...options, stateMachine: TillLive.layer })
+    : Server.layer({ ...options, machines: { till: TillLive } })
   const services = yield* Till.layerConsumer("mail", { start: "oldest" }, () => Effect.fail("no\u001b[2J\u009b\nmail"))
-    .pipe(Layer.provideMerge(Till.layerClient({ alone })), Layer.provide(Server.layer(options)), Layer.build)
+    .pipe(Layer.provideMerge(Till.layerClient({ alone })), Layer.provide(serving), Layer.build)
   const url = server.peers.n1
   const titan = (line: string, { token } = admin) =>
     Titan.runHere(line.split(" "), { TITAN_ENDPOINTS: url, TITAN_TOKEN: token, TITAN_TIMEOUT_MS: "30000" })
