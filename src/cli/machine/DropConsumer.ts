@@ -13,11 +13,11 @@ import * as Client from "../Client.ts"
 import * as ClusterChanges from "../cluster/ClusterChanges.ts"
 import { CommandFailed, notMet } from "../ExitCodes.ts"
 
-const notFound = (problem: string): CommandFailed =>
+const notFound = (problem: string, tag = "MachineNotFound"): CommandFailed =>
   new CommandFailed({
     exitCode: notMet,
     message: `not applied: ${visible(problem)}`,
-    tag: "NotFound",
+    tag,
     outcome: "not-applied"
   })
 
@@ -31,7 +31,8 @@ const noMachine = (all: ReadonlyArray<OwnMachine>, machine: string | undefined):
 
 const noConsumer = ({ consumers = [], machine }: OwnMachine, name: string): CommandFailed => {
   const others = listed(consumers.map((one) => one.name).filter((other) => other !== name))
-  return notFound(`${machine ?? "the state machine"} has no consumer ${name}; it has ${others || "none"}`)
+  const problem = `${machine ?? "the state machine"} has no consumer ${name}; it has ${others || "none"}`
+  return notFound(problem, "ConsumerNotFound")
 }
 
 const drop = Effect.fnUntraced(function*(flags: Client.Flags, machine: string | undefined, name: string) {
