@@ -24,7 +24,7 @@ const stall = (ms: number) => withLeader({ stalled: { work: "Apply", from: 5, to
 const store = (used: number) => withLeader({ limits: [{ name: "store-bytes", used, max: 100 }] })
 const expiring = (ms: number) => withLeader({ certificates: [{ name: "server", validUntilMs: timeMs + ms }] })
 const seeing = (fields: Parameters<typeof peer>[1]) => withLeader({ peers: [peer("n3", fields)] })
-const consuming = (backlogBytes: number, failures = 0) => {
+const consuming = (backlogBytes: number, failures = 1) => {
   const mail = { name: "mail", position: 7, backlog: 2, backlogBytes, backlogBytesMax: 100, failures, error: "down" }
   return withLeader({ ownMachines: [{ machine: "shop", entries: 9, consumers: [mail] }] })
 }
@@ -91,6 +91,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   archiveForked: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0, forkAgeMs: 0 } }),
   archivesDiffer: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0 } }),
   consumerFails: consuming(1, 5),
+  consumerHangs: consuming(1, 0),
   consumerBehind: consuming(26),
   consumerFull: consuming(100),
   elections: recently({ leaderChanges: 5 }),

@@ -48,17 +48,17 @@ const drop = Effect.fnUntraced(function*(flags: Client.Flags, machine: string | 
 
   const entry = ConsumerEntries.encode({ _tag: "Drop", name })
   const client = yield* RaftClient
-  const position = yield* client.propose(machine === undefined ? entry : NamedRequests.encode(machine, entry)).pipe(
-    Effect.flatMap(ConsumerEntries.positionIn),
+  const dropped = yield* client.propose(machine === undefined ? entry : NamedRequests.encode(machine, entry)).pipe(
+    Effect.flatMap(ConsumerEntries.progressIn),
     Effect.mapError(Client.toFailed)
   )
-  if (position === undefined) return yield* noConsumer(owner, name)
+  if (dropped === undefined) return yield* noConsumer(owner, name)
   const { backlog } = consumer
   return yield* Client.print(
     flags,
     { machine: machine ?? null, consumer: name, backlog },
     `dropped the consumer ${describeConsumer(machine, name)}, and gave up ${counted(backlog, "event")}\n`
-      + "If it is still in the program, the next leader starts it anew"
+      + "If it is still in the program, it goes on with new events"
   )
 })
 

@@ -26,6 +26,9 @@ const findingsOf = (id: string, machine: string | undefined, consumer: ConsumerS
   if (failures >= problems.consumerFails.threshold) {
     findings.push(finding("consumerFails", [id], { ...words, value: failures, detail: ` (${visible(error)})` }))
   }
+  if (failures === 0 && error !== "") {
+    findings.push(finding("consumerHangs", [id], { ...words, detail: ` (${visible(error)})` }))
+  }
   if (share > problems.consumerBehind.threshold) {
     findings.push(finding(share >= problems.consumerFull.threshold ? "consumerFull" : "consumerBehind", [id], {
       ...words,

@@ -1,6 +1,6 @@
 /** The problems of consumers of events, a part of `Problems.ts`. */
 
-const ofConsumers = { severity: "warn", check: "consumers", topic: "limits" } as const
+const ofConsumers = { severity: "warn", check: "consumers", topic: "consumers" } as const
 
 const giveUp = "To give up its events, run titan machine drop-consumer {names}"
 
@@ -12,6 +12,12 @@ export const problems = {
     text: "the consumer {consumer} has failed {value} times in a row{detail}",
     advice: `repair its handler or the receiver. The leader keeps the events, and tries again by itself. ${giveUp}`,
     alerts: ["TitanConsumerFails"]
+  },
+  consumerHangs: {
+    ...ofConsumers,
+    text: "the consumer {consumer} makes no progress{detail}",
+    advice: `repair its handler. ${giveUp}`,
+    alerts: ["TitanConsumerStalled"]
   },
   consumerBehind: {
     ...ofConsumers,

@@ -2,12 +2,12 @@
 import type * as Effect from "effect/Effect"
 import type { RaftNode } from "../node/NodeService.ts"
 
-/** Starts `work` whenever a node begins to lead, and interrupts it when that node no longer does. */
+/** Runs `work` on each node for as long as that node leads. */
 export type WhileLeading = <R>(
   work: (node: RaftNode["Service"]) => Effect.Effect<void, never, R>
 ) => Effect.Effect<never, never, R>
 
-/** A member, so that a copy of the client keeps it. Registered, as a program may load two Titans. */
+/** A member, so that a copy of the client keeps it. A program may load two copies of Titan. */
 const key = Symbol.for("titan/client/LocalNodes")
 
 export const attach = <C extends object>(client: C, whileLeading: WhileLeading): C =>

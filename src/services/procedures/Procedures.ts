@@ -54,7 +54,7 @@ export type AnyReply = Reply<Procedure>
 
 export const failedTag = ({ _tag }: Procedure): `${string}.Failed` => `${_tag}.Failed`
 
-/** Effect makes a class of a payload with a `primaryKey`. A program's own class has other methods. */
+/** Effect makes a class of a payload with a `primaryKey`. A program's own class doesn't count. */
 export const hasKey = ({ payloadSchema }: Procedure): boolean => {
   const { identifier, prototype } = Object(payloadSchema)
   return PrimaryKey.isPrimaryKey(prototype) && String(identifier).startsWith("effect/rpc/Rpc/")

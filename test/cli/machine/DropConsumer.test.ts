@@ -89,7 +89,7 @@ it.live.each([false, true])(
 
       const dropped = yield* titan(advised)
       assert.strictEqual(dropped.code, 0, dropped.stderr)
-      assert.match(dropped.stdout, /gave up 2 events\n.*the next leader starts it anew/)
+      assert.match(dropped.stdout, /gave up 2 events\n.*it goes on with new events/)
       yield* till.Emit({ events: ["c"] })
       assert.include((yield* titan(advised)).stderr, "has no consumer mail; it has none")
     }).pipe(Effect.provide(Logger.layer([])))

@@ -60,7 +60,8 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
       const cluster = yield* TestCluster.TestCluster
       const till = yield* Till.client
       yield* till.Emit({ events: ["a", "b"] })
-      const [oldest, now] = [yield* consume(), yield* consume("audit", "now")]
+      const oldest = yield* consume()
+      const now = yield* consume("audit", "now")
       for (let i = 0; i < 2; i++) yield* till.Pay({ order: "c", cents: 1 })
       yield* TestClock.adjust("1 second")
       yield* cluster.crash(yield* cluster.awaitLeader)

@@ -82,7 +82,8 @@ describe.each([true, false])("an idempotency key of a machine that runs alone: %
   it.effect("outlasts a switch that converts commands, for old and new clients", () =>
     Effect.gen(function*() {
       const Second = Machine.make("till", { ...procedures, version: 2, previous: Till, convert: (old) => old })
-      const [older, newer] = [yield* clientOf(Till, alone), yield* clientOf(Second, alone)]
+      const older = yield* clientOf(Till, alone)
+      const newer = yield* clientOf(Second, alone)
       yield* older.Pay(a)
       yield* deploy(Machine.upgrade(TillLive, Second.implement(counting)(handlers), { state: (total) => 2 * total }))
       for (const till of [older, newer, older]) {

@@ -12,7 +12,7 @@ export interface KeyRule {
   readonly keyOf: ((command: never) => string | undefined) | undefined
 }
 
-/** Names the rule among the options of a `Machine`. Registered, as a program may load two copies. */
+/** Names the rule among the options of a `Machine`. A program may load two copies of Titan. */
 export const rule: unique symbol = Symbol.for("titan/KeyRule")
 
 const hashOf = (data: string | Uint8Array): Uint8Array =>

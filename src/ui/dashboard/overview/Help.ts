@@ -78,6 +78,13 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     steps: [],
     page: "docs/reference/limits.md"
   },
+  consumers: {
+    title: "A consumer is behind",
+    meaning:
+      "The machine keeps the events that a consumer has not handled. At the limit, the leader refuses that machine's commands.",
+    steps: ["Repair the handler or its receiver. The consumer then catches up by itself."],
+    page: "docs/operations/watch.md#a-consumer-falls-behind"
+  },
   certificates: {
     title: "A certificate expires, or is not trusted",
     meaning:
