@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { types } from "node:util"
 import * as ErrorIdentity from "../services/errors/ErrorIdentity.ts"
 import * as ErrorResponse from "../services/errors/ErrorResponse.ts"
+import { safeRepeat } from "../services/errors/OutcomePrefix.ts"
 
 /**
  * The client was closed before an answer arrived.
@@ -14,8 +15,8 @@ import * as ErrorResponse from "../services/errors/ErrorResponse.ts"
  * **Details**
  *
  * `outcome` is "not-applied" for a request after the close. It is "unknown" for a request that was
- * in flight, and for work under a lock or on a schedule that had begun. Then read before you write
- * again.
+ * in flight, and for work under a lock or on a schedule that had begun. The write may still be
+ * applied, so repeat it only if it has an idempotency key, a condition or a unique id.
  *
  * **Example** (Using a closed client)
  *
@@ -36,7 +37,7 @@ export class Closed extends Data.TaggedError("Closed")<{ readonly outcome: "not-
   override get message(): string {
     return this.outcome === "not-applied"
       ? "not applied: this client is closed; connect another one"
-      : "unknown: this client was closed before the request or the work had ended; read before you write again"
+      : `unknown: this client was closed before the request or the work had ended; a write may still be applied, so ${safeRepeat}`
   }
 
   /** The status for a web framework. In Titan's HTTP API, 503 means that nothing was applied. */

@@ -74,7 +74,7 @@ const upload = Effect.fnUntraced(
         StandardError.warn(
           sent < bytes
             ? "nothing was imported"
-            : "the leader may still import the whole file; look at the tables before you try again"
+            : "the leader may still import the whole file, even if no table shows yet; a second import without --overwrite refuses tables that exist"
         )
       )
     )

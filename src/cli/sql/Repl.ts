@@ -112,7 +112,9 @@ class Session {
   #stopped(sql: string): Effect.Effect<void> {
     const isHarmless = this.transaction !== undefined || keywordOf(sql) === "select"
     return Console.error(
-      isHarmless ? "stopped" : "stopped waiting; the outcome is unknown, so check before you repeat it"
+      isHarmless
+        ? "stopped"
+        : "stopped waiting; the outcome is unknown, and the statement may still be applied. Repeat it only if a unique column or a condition keeps it from applying twice"
     )
   }
 }

@@ -34,7 +34,10 @@ const ofTag: Readonly<Record<string, string>> = {
 }
 
 export const unknownOutcome = (cause: string): LibsqlError =>
-  problem("OUTCOME_UNKNOWN", `the outcome is unknown, so read before you write again: ${cause}`)
+  problem(
+    "OUTCOME_UNKNOWN",
+    `the outcome is unknown, so repeat the write only if a unique column refuses a second copy: ${cause}`
+  )
 
 export const fromError = (error: SqlFailure | LibsqlError): LibsqlError => {
   if (error._tag === "LibsqlError") return error

@@ -183,7 +183,7 @@ export type Unanswered = NoLeader | DeadlineExceeded | Overloaded | DiskFull | U
  * import { RaftClient } from "titan-raft"
  *
  * const advice = ({ outcome }: RaftClient.ProposeError) =>
- *   outcome === "unknown" ? "read before you ask again" : "nothing happened"
+ *   outcome === "unknown" ? "repeat it only if it can't apply twice" : "nothing happened"
  *
  * advice(new RaftClient.NoLeader({ deadlineMs: 5000, attempts: [] })) // => "nothing happened"
  * ```

@@ -9,3 +9,6 @@ export const withoutOutcome = (message: string, outcome: keyof typeof prefixes =
 /** Replaces "not applied: " with `prefix`. Returns other messages unchanged. */
 export const replaceOutcome = (message: string, prefix: string): string =>
   message.startsWith(prefixes["not-applied"]) ? prefix + withoutOutcome(message) : message
+
+/** The advice after an unknown outcome. A read proves nothing, because the write may follow it. */
+export const safeRepeat = "repeat it only if it has an idempotency key, a condition or a unique id"

@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
 import * as EntryLimit from "../../domain/EntryLimit.ts"
 import * as ErrorIdentity from "./ErrorIdentity.ts"
 import * as ErrorResponse from "./ErrorResponse.ts"
-import { withoutOutcome } from "./OutcomePrefix.ts"
+import { safeRepeat, withoutOutcome } from "./OutcomePrefix.ts"
 import * as Refusal from "./Refusal.ts"
 
 /**
@@ -141,9 +141,10 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
  *
  * **When to use**
  *
- * Catch this error where a command must not be applied twice: read before you propose it again. By
- * default, a `RaftClient` uses a session: it sends the command again by itself, and the command is
- * applied once. Such a client fails with this error only at the deadline.
+ * Catch this error where a command must not be applied twice. The command can still be applied
+ * after a read that doesn't show it. So repeat it only if it has an idempotency key, a condition or
+ * a unique id. By default, a `RaftClient` uses a session: it sends the command again by itself, and
+ * the command is applied once. Such a client fails with this error only at the deadline.
  *
  * **Example** (Checking whether a command was applied)
  *
@@ -178,7 +179,7 @@ export class OutcomeUnknown extends Schema.TaggedError<OutcomeUnknown>()("Outcom
       ? `unknown: an earlier attempt may have been applied, or may still be; this one was refused (${
         withoutOutcome(cause.message)
       }); send it again with the same number`
-      : "unknown: it was not confirmed in time that the command was applied; it may or may not take effect: read before you try again"
+      : `unknown: it was not confirmed in time that the command was applied; it may still take effect, even after a read that doesn't show it, so ${safeRepeat}`
   }
 
   [ErrorResponse.symbol]() {
@@ -300,7 +301,8 @@ export class Behind extends Schema.TaggedError<Behind>()("Behind", {
  * can tell any more. `outcome` is "not-applied" only if this was the first attempt.
  *
  * A `RaftClient` opens another session by itself. It fails with this error only if an earlier
- * attempt may have been applied: read before you propose the command again.
+ * attempt may have been applied. Then repeat the command only if it has an idempotency key, a
+ * condition or a unique id.
  *
  * @category errors
  * @since 0.1.0
@@ -313,7 +315,7 @@ export class SessionExpired extends Schema.TaggedError<SessionExpired>()("Sessio
   override get message(): string {
     return this.outcome === "not-applied"
       ? "not applied: the session has expired; open another one"
-      : "unknown: the session has expired or no longer holds the answer (its client had confirmed it, or was too many commands ahead), so an earlier attempt may have been applied; read before you try again in a new session"
+      : `unknown: the session has expired or no longer holds the answer (its client had confirmed it, or was too many commands ahead), so an earlier attempt may have been applied; in a new session, ${safeRepeat}`
   }
 
   [ErrorResponse.symbol]() {

@@ -161,7 +161,7 @@ export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", {
     }`
     return this.outcome === "not-applied"
       ? `not applied: ${lost}; stop the work that needs it, and begin anew`
-      : `unknown: ${lost}; a part of the work may be done, so check it, and begin anew`
+      : `unknown: ${lost}; a part of the work may be done or may still apply, so begin anew only with writes that are safe to repeat`
   }
 
   [ErrorResponse.symbol]() {
@@ -191,7 +191,7 @@ export type StoreError = Compacted | FutureRevision | LeaseNotFound | LeaseExist
  * import type { KeyValueClient } from "titan-raft"
  *
  * const advice = ({ message, outcome }: KeyValueClient.WriteError): string =>
- *   outcome === "unknown" ? `read before you write again: ${message}` : message
+ *   outcome === "unknown" ? `repeat it only with the same ifRevision: ${message}` : message
  * ```
  *
  * @category errors

@@ -102,7 +102,7 @@ interface Counted {
 
 const failed = (error: unknown): string =>
   error instanceof RequestFailed && error.outcome === "unknown"
-    ? "No server has confirmed the deletion, so its outcome is unknown. The number above is the present one."
+    ? "No server has confirmed the deletion, so its outcome is unknown. It may still happen, even if the keys are counted above."
     : `Not deleted: ${error instanceof RequestFailed ? error.reason : messageOf(error)}`
 
 export const PrefixDeletion = ({ onClose, prefix }: { readonly prefix: Key; readonly onClose: () => void }): VNode => {

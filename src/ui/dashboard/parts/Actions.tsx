@@ -20,7 +20,8 @@ export interface Actions {
 
 const outcomes = {
   "not-applied": "Nothing was changed.",
-  unknown: "It is not known whether the change was made; look at the list before you try again."
+  unknown:
+    "The change may have been made, or may still be, even if this page doesn't show it. A second attempt can apply it twice."
 }
 
 const describe = ({ message, outcome }: RequestFailed): string => {
