@@ -32,6 +32,7 @@ const startCluster = Effect.fnUntraced(function*(file: string) {
   const launch = (i: number, path: string, release: string) =>
     Titan.start([path, release, `n${i + 1}`, join(root, `n${i + 1}`), ...urls], { program })
   const servers = yield* Effect.forEach(urls, (_, i) => launch(i, releasedPath, "first"))
+  for (const server of servers) yield* server.printed(isReady)
   const deploy = Effect.fnUntraced(function*(i: number, release: string) {
     const before = servers[i] ?? assert.fail()
     assert.isNull(before.process.exitCode)

@@ -1,4 +1,8 @@
-/** Tests that keys and consumers go wherever the state of their machine goes. */
+/**
+ * Tests that keys and consumers go wherever the state of their machine goes.
+ *
+ * @module-tag slow
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
