@@ -17,7 +17,8 @@ const currentPath = join(current.directory, "src/index.ts")
 
 const connect = Effect.fnUntraced(function*(titan: typeof Current, endpoints: ReadonlyArray<string>) {
   const services = yield* Layer.build(titan.RaftClientHttp.layer({ endpoints, deadlineMs: 30_000 }))
-  const [older, newer] = [first(titan).definition, second(titan).definition]
+  const older = first(titan).definition
+  const newer = second(titan).definition
   return {
     older: yield* Effect.provide(older.client, older.layerClient().pipe(Layer.provide(Layer.succeedContext(services)))),
     newer: yield* Effect.provide(newer.client, newer.layerClient().pipe(Layer.provide(Layer.succeedContext(services))))
@@ -55,7 +56,8 @@ describeWith(["the git history"], "a deployment that adds a command and a field 
         yield* build(latest)
         const released: typeof Current = yield* Effect.promise(() => import(releasedPath))
         const { deploy, lead, servers, urls } = yield* startCluster("counterServer.ts")
-        const [ofRelease, ofCurrent] = [yield* connect(released, urls), yield* connect(Current, urls)]
+        const ofRelease = yield* connect(released, urls)
+        const ofCurrent = yield* connect(Current, urls)
         let total = 0
         const check = Effect.fnUntraced(function*(works: boolean, clients: ReadonlyArray<typeof ofCurrent>) {
           for (const { newer, older } of [ofRelease, ofCurrent]) {
@@ -104,12 +106,16 @@ describeWith(["the git history"], "a deployment that adds idempotency keys and a
         const services = yield* Layer.build(Current.RaftClientHttp.layer({ endpoints: urls, deadlineMs: 30_000 }))
         const clientOf = (Till: ReturnType<typeof tillOf>) =>
           Effect.provide(Till.client, Till.layerClient().pipe(Layer.provide(Layer.succeedContext(services))))
-        const [plain, keyed] = [yield* clientOf(tillOf(Current, false)), yield* clientOf(tillOf(Current, true))]
+        const plain = yield* clientOf(tillOf(Current, false))
+        const keyed = yield* clientOf(tillOf(Current, true))
         const mailed = (i: number, last: RegExp) =>
           Effect.map((servers[i] ?? assert.fail()).printed(last), (text) => text.match(/(?<=^mailed ).*/gm) ?? [])
         const assertRefused = Effect.fnUntraced(function*(total: number) {
           assert.strictEqual(yield* plain.Pay({ order: `plain${total}` }), total)
-          assert.include(yield* Effect.flip(keyed.Pay({ order: "keyed" })), { outcome: "not-applied" })
+          assert.include(yield* Effect.flip(keyed.Pay({ order: "keyed" })), {
+            reason: "Malformed",
+            outcome: "not-applied"
+          })
           assert.strictEqual(yield* keyed.Total(), total)
         })
         yield* assertRefused(1)

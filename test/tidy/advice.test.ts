@@ -1,4 +1,4 @@
-/** A write with an unknown outcome can follow a read, so no text may advise a read before a repeat. */
+/** A write with an unknown outcome can follow a read, so no text may advise to rely on one. */
 import { assert, describe, it } from "@effect/vitest"
 import { assertNone, files, read } from "./tree.ts"
 
