@@ -141,10 +141,10 @@ export class KeyTable implements Part {
     for (const [keepSeconds, all] of this.#generations) {
       const last = all.at(-1) as Generation
       if (last.bornMs === unborn) last.bornMs = this.#timeMs
-      for (let first = all[0]; first !== undefined && endOf(first) <= this.#timeMs; first = all[0]) {
-        for (const id of first.ids) this.#shardOf(id).delete(id)
-        this.size -= first.ids.length
-        all.shift()
+      const living = all.findIndex((one) => endOf(one) > this.#timeMs)
+      for (const { ids } of all.splice(0, living < 0 ? all.length : living)) {
+        for (const id of ids) this.#shardOf(id).delete(id)
+        this.size -= ids.length
       }
       if (all.length === 0) this.#generations.delete(keepSeconds)
     }

@@ -13,8 +13,12 @@ export interface KeyRule {
 /** Names the rule among the options of a `Machine`. Registered, as a program may load two copies. */
 export const rule: unique symbol = Symbol.for("titan/KeyRule")
 
+/** Goes through text, because a digest in memory of its own takes twice as long. */
 const hashOf = (data: string | Uint8Array): Uint8Array =>
-  process.getBuiltinModule("node:crypto").createHash("sha256").update(data).digest()
+  Buffer.from(process.getBuiltinModule("node:crypto").hash("sha256", data, "binary"), "latin1")
+
+/** The schema orders the fields of a command itself, so one with only such values is normalized. */
+const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"
 
 /** Sorts the fields of plain objects, and leaves out those that are `undefined`. */
 const normalized = (value: unknown): unknown => {
@@ -26,6 +30,7 @@ const normalized = (value: unknown): unknown => {
 
 /** Returns equal bytes for equal payloads, also after a release has added fields or levels. */
 const contentOf = <C>({ encode }: Codec<C>, command: C, bytes: Uint8Array): Uint8Array => {
+  if (Object.values(command as object).every(isScalar)) return CommandLevels.read(bytes).content
   try {
     return CommandLevels.read(encode(normalized(command) as C)).content
   } catch {
