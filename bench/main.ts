@@ -11,6 +11,8 @@
  * - `snapshot`: the effect of a snapshot of 1,000,000 keys on a node under 20,000 puts/s
  * - `machines`: commands per second of users' machines, and the longest turn of the event loop
  *   while they write and restore 100 MB. `--titan DIRECTORY` measures another built checkout
+ * - `delivery`: the cost of a command with an idempotency key or a consumer, and the bytes and
+ *   pauses of `--keys` keys (default 1,000,000)
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
  * - `footprint`: the peak memory of servers beside etcd's, the jobs that fit into 2 GiB, and the
  *   snapshot of a busy database. `--row` selects `keys`, `jobs` or `database`
@@ -78,6 +80,7 @@ import { cpus } from "node:os"
 import { parseArgs } from "node:util"
 import * as Bank from "./engine/bank.ts"
 import * as Bytes from "./engine/bytes.ts"
+import * as Delivery from "./engine/delivery.ts"
 import * as Groups from "./engine/groups.ts"
 import * as Machines from "./engine/machines.ts"
 import * as TestCluster from "./engine/testCluster.ts"
@@ -124,7 +127,7 @@ const parse = () =>
       nodes: { type: "string", default: "3" },
       megabytes: { type: "string", default: "1000" },
       archive: { type: "string" },
-      keys: { type: "string", default: "10000" },
+      keys: { type: "string" },
       "value-bytes": { type: "string", default: "256" },
       "in-flight": { type: "string", multiple: true, default: ["1", "16", "64", "256", "1000"] },
       rate: { type: "string" },
@@ -193,7 +196,7 @@ const benches = {
   cluster: Cluster.bench({
     ...options,
     nodes: Number(flags.nodes),
-    keys: Number(flags.keys),
+    keys: Number(flags.keys ?? 10_000),
     valueBytes: Number(flags["value-bytes"]),
     inFlight: flags["in-flight"].map(Number),
     rate: flags.rate === undefined ? undefined : Number(flags.rate)
@@ -201,6 +204,7 @@ const benches = {
   archive: Archive.bench({ ...options, archive: flags.archive, megabytes: Number(flags.megabytes) }),
   calls: Calls.bench,
   bytes: Bytes.bench,
+  delivery: Delivery.bench({ ...options, keys: Number(flags.keys ?? 1_000_000) }),
   latency: Latency.bench(options),
   locks: Locks.bench(options),
   "test-cluster": TestCluster.bench,
