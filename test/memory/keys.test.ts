@@ -74,7 +74,6 @@ const fillAndExpire = Effect.fnUntraced(function*(node: LocalCluster.LocalNode) 
   const added = yield* Effect.repeat(grow, { ...patiently, until: (count) => count > 0 })
   assert.isAbove(added, 0, "new keys are still refused after all have expired")
   assert.strictEqual(yield* first, refilled + added + 1)
-  console.log("FIGURES", full, refilled, added)
 })
 
 it.live(
