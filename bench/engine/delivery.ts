@@ -95,5 +95,8 @@ export const bench = Effect.fnUntraced(function*(options: Options) {
   const titles = ["keys/s", "heap, B", "snapshot, B", "write, ms", "restore, ms", "expire, ms"]
   yield* Console.log(titles.map((title) => title.padStart(13)).join(""))
   // The first rate spreads the keys over their whole life of a day.
-  return { rows, tables: yield* Effect.forEach([Math.ceil(options.keys / 86_400), 20_000], (perSecond) => table(perSecond, options)) }
+  return {
+    rows,
+    tables: yield* Effect.forEach([Math.ceil(options.keys / 86_400), 20_000], (perSecond) => table(perSecond, options))
+  }
 })
