@@ -13,7 +13,7 @@ import { eventually, isReady } from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 const releasedPath = join(latest.directory, "dist/index.js")
-const currentPath = join(current.directory, "src/index.ts")
+const currentPath = join(current.directory, "dist/index.js")
 
 const connect = Effect.fnUntraced(function*(titan: typeof Current, endpoints: ReadonlyArray<string>) {
   const services = yield* Layer.build(titan.RaftClientHttp.layer({ endpoints, deadlineMs: 30_000 }))

@@ -15,9 +15,12 @@ export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): s
   }`
   if (largest === undefined) return `remove data, or ${restart}`
   if (largest.hasShrinks === undefined) return `delete keys or jobs, or ${restart}`
+  const expiry = largest.keys === undefined
+    ? ""
+    : `let its ${largest.keys} idempotency keys expire and lower keepKeys, or `
   return largest.hasShrinks
-    ? `send commands that the state machine marks with shrinks, or ${restart}`
-    : `${restart}, or with a state machine that has the option shrinks; without it, even commands that remove data are refused`
+    ? `${expiry}send commands that the state machine marks with shrinks, or ${restart}`
+    : `${expiry}${restart}, or with a state machine that has the option shrinks; without it, even commands that remove data are refused`
 }
 
 /** The behavior of a full store, for messages. Small writes may still fit. */

@@ -17,7 +17,9 @@ const LimitPart = Schema.Struct({
   /** The name of its own largest part. */
   mostly: Schema.optionalKey(Schema.String),
   /** Present for a state machine. */
-  hasShrinks: Schema.optionalKey(Schema.Boolean)
+  hasShrinks: Schema.optionalKey(Schema.Boolean),
+  /** The number of a machine's idempotency keys, if it has some. */
+  keys: Schema.optionalKey(Schema.Finite)
 })
 export type LimitPart = typeof LimitPart.Type
 

@@ -4,12 +4,12 @@
  * its own before the reply.
  *
  * ```
- * request = "\0titan as " · client's version u32 · expected version u32 · fingerprint, 8 bytes · request
+ * request = "\0titan as " · client's version u32 · flags u8 · expected version u24 · fingerprint, 8 bytes · request
  * reply   = reply | "\u0006titan has " · length u32 · JSON of the layouts · reply       (big-endian)
  * ```
  *
- * The name of a machine beside the store comes before the envelope. The highest bit of the expected
- * version marks a command that the handler of a consumer sends again after a refusal.
+ * The name of a machine beside the store comes before the envelope. Clients before 0.6.0 set no
+ * flags, and their servers ignore them.
  */
 import type * as Effect from "effect/Effect"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
@@ -20,9 +20,15 @@ const requestMark = new TextEncoder().encode("\0titan as ")
 const replyMark = new TextEncoder().encode("\u0006titan has ")
 
 const versionAt = requestMark.length
-const expectedAt = versionAt + 4
-const fingerprintAt = expectedAt + 4
+const flagsAt = versionAt + 4
+const fingerprintAt = flagsAt + 4
 const headBytes = fingerprintAt + 8
+
+/** The client sends no field that the expected layouts lack. */
+const checksFields = 1
+
+/** The handler of a consumer sends the command again after a refusal. */
+const fromHandler = 2
 
 const hasAt = (bytes: Uint8Array, at: number, part: Uint8Array): boolean => {
   for (let i = 0; i < part.length; i++) if (bytes[at + i] !== part[i]) return false
@@ -46,7 +52,10 @@ export const join = (first: Uint8Array, second: Uint8Array): Uint8Array => {
 
 /** Returns the bytes before a request. */
 export const head = (version: number, expected: number, hash: Uint8Array): Uint8Array =>
-  [requestMark, encodeNumber(version), encodeNumber(expected), hash].reduce(join).slice(0, headBytes)
+  [requestMark, encodeNumber(version), encodeNumber(expected).with(0, checksFields), hash].reduce(join).slice(
+    0,
+    headBytes
+  )
 
 const beginsAt = (bytes: Uint8Array, at: number): boolean =>
   bytes.length >= at + headBytes && hasAt(bytes, at, requestMark)
@@ -70,17 +79,19 @@ const afterName = (bytes: Uint8Array): number => NamedRequests.isNamed(bytes) ? 
 /** Returns true if a request, with or without a name, has an envelope that expects version 1. */
 export const expectsFirstVersion = (bytes: Uint8Array): boolean => {
   const at = afterName(bytes)
-  return beginsAt(bytes, at) && numberAt(bytes, at + expectedAt) === 1
+  return beginsAt(bytes, at) && numberAt(bytes, at + flagsAt) % 2 ** 24 === 1
 }
 
-const handlerBit = 0x80
+const hasFlag = (bytes: Uint8Array, flag: number): boolean => beginsAt(bytes, 0) && ((bytes[flagsAt] ?? 0) & flag) !== 0
 
-export const isOfHandler = (bytes: Uint8Array): boolean => beginsAt(bytes, 0) && (bytes[expectedAt] ?? 0) >= handlerBit
+export const hasCheckedFields = (bytes: Uint8Array): boolean => hasFlag(bytes, checksFields)
+
+export const isOfHandler = (bytes: Uint8Array): boolean => hasFlag(bytes, fromHandler)
 
 /** Marks a request, with or without a name, if it has an envelope. */
 export const ofHandler = (bytes: Uint8Array): Uint8Array => {
   const at = afterName(bytes)
-  return beginsAt(bytes, at) ? bytes.with(at + expectedAt, handlerBit) : bytes
+  return beginsAt(bytes, at) ? bytes.with(at + flagsAt, checksFields | fromHandler) : bytes
 }
 
 /** Does what `strip` does, for a request that may have a name. */

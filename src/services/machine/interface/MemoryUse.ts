@@ -15,6 +15,8 @@ export interface MemoryUser {
   readonly drop?: () => void
   /** Called only when room is short. `bytesMax` is the limit for all states together. */
   readonly demandOf?: (command: Uint8Array, bytesMax: number) => Demand
+  /** Returns the number of a machine's idempotency keys. */
+  readonly keys?: () => number
   /** Returns the largest parts of the store. */
   readonly parts?: () => ReadonlyArray<LimitPart>
   /** Shortens a history that takes more than `historyBytes`. */

@@ -158,7 +158,8 @@ export class Translator {
       return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
     }
     // A client of a later version has checked that its conversion restores what the server skips.
-    const unknown = (client ?? 1) > running.version ? undefined : offer.unknownField?.(command)
+    const isChecked = Envelope.hasCheckedFields(head) || (client ?? 1) > running.version
+    const unknown = isChecked ? undefined : offer.unknownField?.(command)
     if (unknown !== undefined) return { command, refusal: refuse(unknown) }
     if (reader === running) return { command, finish }
     try {

@@ -110,6 +110,7 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
     running.current.release()
     running.keys.clear()
   },
+  keys: () => running.keys.size,
   demandOf: (command) => needsNoRoom(running, command) ? "None" : "Growth"
 })
 
