@@ -14,6 +14,7 @@ import { canaries as connections } from "./canaries-connections.ts"
 import { canaries as coordination } from "./canaries-coordination.ts"
 import { canaries as damage } from "./canaries-damage.ts"
 import { canaries as databases } from "./canaries-databases.ts"
+import { canaries as deliveries } from "./canaries-deliveries.ts"
 import { canaries as driver } from "./canaries-driver.ts"
 import { canaries as edges } from "./canaries-edges.ts"
 import { canaries as expiry } from "./canaries-expiry.ts"
@@ -71,7 +72,7 @@ export type Check =
   | {
     readonly caughtBy: "simulation"
     readonly property: RegExp
-    readonly clients?: "coordination" | "machines" | "holds" | "databases" | "joint" | `programs/${string}`
+    readonly clients?: "coordination" | "machines" | "holds" | "payments" | "databases" | "joint" | `programs/${string}`
   }
   /** Breadth-first search of a small cluster within a named bound. */
   | { readonly caughtBy: "model"; readonly property: RegExp; readonly bound: string }
@@ -119,6 +120,7 @@ const single: ReadonlyArray<Canary> = [
   ...expiry,
   ...access,
   ...machines,
+  ...deliveries,
   ...databases,
   ...edges
 ]

@@ -5,10 +5,11 @@ import type { Finding } from "../canaries/verdict.ts"
 import { coordination } from "./coordination.ts"
 import { holds } from "./holds.ts"
 import * as JointChanges from "./jointChanges.ts"
+import { payments } from "./payments.ts"
 import { machines, singleKeys } from "./workload.ts"
 
 export const simulationOf = (clients: string) => (seed: number): Finding | undefined => {
   if (clients === "joint") return Run.run(JointChanges.planOf(seed), singleKeys).violation
-  const workload = { coordination: coordination(), holds, machines }[clients] ?? singleKeys
+  const workload = { coordination: coordination(), holds, machines, payments }[clients] ?? singleKeys
   return Simulation.hunt(workload, { seeds: [seed], shrink: false }).failure
 }

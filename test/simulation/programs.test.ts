@@ -32,6 +32,14 @@ describe("programs on a simulated cluster", () => {
     )
   }
 
+  for (const [tags, seeds] of [["slow", seedsFrom(1, 3)], ["long/seeds", seedsFrom(4, 40)]] as const) {
+    it(
+      `apply each key once, and handle each event: ${seeds.length} seeds`,
+      { tags, timeout: 120_000 },
+      () => assertHeld(Programs.hunt(seeds, { features: ["deliveries"], shrink: false }))
+    )
+  }
+
   it("may hold a lock whose grant arrives after its cluster was replaced", { tags: "slow" }, () => {
     assertHeld(Programs.hunt([76], { features: ["locks"], shrink: false }))
   })

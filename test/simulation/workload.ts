@@ -12,6 +12,7 @@ import { workloadOf } from "../../src/testing/simulation/ReducerWorkload.ts"
 import type { Workload } from "../../src/testing/simulation/Workload.ts"
 import { coordination, type Coverage, noCoverage } from "./coordination.ts"
 import { holds } from "./holds.ts"
+import { payments } from "./payments.ts"
 
 const Counter = StateMachine.make({
   command: Schema.Struct({ add: Schema.Int }),
@@ -42,6 +43,7 @@ export const workloadWith = (coverage: Coverage): Workload => ({
   start: (options) => {
     const luck = options.draws.unit()
     if (luck >= 0.9) return holds.start(options)
+    if (luck >= 0.82) return payments.start(options)
     const fifths = [counter, coordination(coverage), machines]
     return (fifths[Math.floor(5 * luck)] ?? KeyValueWorkload.workload).start(options)
   }

@@ -78,8 +78,8 @@ class Judge<S, C, R, Q, A> {
     this.#replayed = replay(options.reducer, options.log, options.commands, (...thrown) => {
       bug ??= bugIn(options.isRefusal, ...thrown)?.message
     })
-    for (const { id, index, timeMs } of options.log) {
-      if (timeMs === undefined && !options.commands.has(id)) {
+    for (const { elapsedMs, id, index, timeMs } of options.log) {
+      if ((timeMs ?? elapsedMs) === undefined && !options.commands.has(id)) {
         this.found.push(`every command in the log comes from a client: entry ${index} does not`)
       }
     }

@@ -1,8 +1,9 @@
-/** Applies a log to a reducer, with a plain list of timers, to find the right answers. */
+/** Applies a log to a reducer, with plain lists of timers and keys, to find the right answers. */
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { firedTimersMax } from "../../services/machine/Limits.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
+import { KeptReplies, type Key } from "./KeptReplies.ts"
 
 /** A command in the order of the log. `id` is the request that proposed it. */
 export interface Applied {
@@ -10,7 +11,10 @@ export interface Applied {
   readonly term: Term
   readonly id: number
   /** Present if the entry has the leader's time instead of a command. */
-  readonly timeMs?: number
+  readonly timeMs?: number | undefined
+  /** Present if the entry ages the idempotency keys instead. */
+  readonly elapsedMs?: number | undefined
+  readonly key?: Key | undefined
 }
 
 /** A command's result and events, and the state after it. A timer's command has no `id`. */
@@ -45,13 +49,21 @@ export const replay = <S, C, R, Q, A>(
   let timeMs: number | undefined
   const timers = new Map<string, { readonly atMs: number; readonly command: C }>()
   const replayed: Array<Replayed<S, R>> = []
-  const apply = (command: C, { index, term }: Applied, id?: number): void => {
+  const replies = new KeptReplies<R>()
+  const apply = (command: C, { index, key, term }: Applied, id?: number): void => {
+    const first = key && replies.find(key)
+    if (first !== undefined) {
+      // Another payload is refused, so it has no place in the order.
+      if (first.key.fingerprint === key?.fingerprint) replayed.push({ index, state, id, result: first.result, events: [] })
+      return
+    }
     const next = attempted(
       () => reducer.apply(state, command, timeMs === undefined ? { index, term } : { index, term, timeMs }),
       (error) => onError?.(error, index, state, command, id === undefined)
     )
     if (next === undefined) return
     state = next.state
+    if (key !== undefined) replies.keep(key, next.result)
     replayed.push({ index, state, id, result: next.result, events: next.events ?? [] })
     const earliestMs = id === undefined ? (timeMs ?? 0) + 1 : 0
     for (const [name, timer] of entriesOf(next.timers ?? {})) {
@@ -62,6 +74,7 @@ export const replay = <S, C, R, Q, A>(
   for (const entry of log) {
     // The value can be `undefined`, if the commands of the machine have the schema `Void`.
     if (commands.has(entry.id)) apply(commands.get(entry.id) as C, entry, entry.id)
+    if (entry.elapsedMs !== undefined) replies.age(entry.elapsedMs)
     if (entry.timeMs === undefined) continue
     timeMs = Math.max(timeMs ?? 0, entry.timeMs)
     for (let fired = 0; fired < firedTimersMax; fired++) {

@@ -6,6 +6,7 @@
  * simulated time cheap.
  */
 import type * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scheduler from "effect/Scheduler"
@@ -18,6 +19,7 @@ import { step } from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import type { NodeOptions } from "../../server/Assembly.ts"
+import type { WhileLeading } from "../../services/client/LocalNodes.ts"
 import { purity } from "../../services/machine/audit/StateAudit.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
@@ -89,6 +91,7 @@ export class Servers {
   hasPower = true
   #cluster: Cluster | undefined
   #clusters = 0
+  #nextCluster = Deferred.makeUnsafe<void>()
 
   constructor(options: Options) {
     this.#options = options
@@ -122,6 +125,11 @@ export class Servers {
   get leader(): Effect.Effect<NodeId | undefined> {
     return this.#cluster?.nodes.leader ?? Effect.undefined
   }
+
+  readonly whileLeading: WhileLeading = (work) =>
+    Effect.forever(Effect.suspend(() =>
+      Effect.raceFirst(this.#cluster?.nodes.whileLeading(work) ?? Effect.never, Deferred.await(this.#nextCluster))
+    ))
 
   /** The wall clock at the beginning of the next cluster. */
   protected get nextMs(): number {
@@ -184,6 +192,9 @@ export class Servers {
         parent: yield* Scope.make()
       })
       this.#cluster = { nodes, network, disks }
+      const begun = this.#nextCluster
+      this.#nextCluster = Deferred.makeUnsafe()
+      Deferred.doneUnsafe(begun, Effect.void)
       yield* this.start
     }
   )

@@ -8,15 +8,17 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as KeyValueClient from "../../layers/kv/KeyValueClient.ts"
 import type { Machines } from "../../layers/kv/machine/NamedLayers.ts"
+import * as LocalNodes from "../../services/client/LocalNodes.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import { Process } from "../cluster/Process.ts"
 import type { Draws } from "../Draws.ts"
 import { Violation } from "../rules/Figure3.ts"
 import type { Simulator } from "../simulation/Simulator.ts"
+import * as LeaderWork from "./LeaderWork.ts"
 import { Link } from "./Link.ts"
 import type { Aimed, Fault, Plan, Planned, Scale } from "./plan.ts"
 import { inProcess, type Needs, Program } from "./Program.ts"
-import type { Servers } from "./Servers.ts"
+import type { Options as ServerOptions, Servers } from "./Servers.ts"
 import { type Kind, Troubles } from "./Troubles.ts"
 
 /** Injects the aimed faults of a run, and keeps the other faults out of their way. */
@@ -58,6 +60,8 @@ export interface Feature {
   readonly without?: ReadonlyArray<Fault["_tag"]>
   /** The state machines that the servers have beside the store. */
   readonly machines?: Machines
+  /** The limits and settings of the servers. */
+  readonly node?: ServerOptions["node"]
   readonly scale?: Scale
   /** The option of `npm run simulate` that runs the feature. Default: `--programs`. */
   readonly flag?: string
@@ -93,6 +97,7 @@ export class Stage {
   /** A fault that waits for a cue listens here. */
   onCue: (cue: string) => void = () => {}
   readonly #feature: Feature
+  readonly #whileLeadingOf: (program: Program) => LocalNodes.WhileLeading
 
   constructor({ clock, feature, note, servers, simulator }: Parts) {
     this.simulator = simulator
@@ -100,6 +105,7 @@ export class Stage {
     this.servers = servers
     this.note = note
     this.#feature = feature
+    this.#whileLeadingOf = LeaderWork.make(servers)
     this.troubles = new Troubles(() => simulator.nowMs)
   }
 
@@ -149,6 +155,7 @@ export class Stage {
     const troubles = new Troubles(() => this.nowMs)
     const store = KeyValueClient.make(client)
     const program = new Program({ place, name, process, link, client, store, draws, troubles })
+    LocalNodes.attach(client, this.#whileLeadingOf(program))
     this.programs.push(program)
     return program
   })

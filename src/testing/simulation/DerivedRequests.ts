@@ -4,21 +4,27 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { codec, textProblem } from "../../services/machine/encoding/ValueCodec.ts"
+import * as KeyedCommands from "../../services/machine/keys/KeyedCommands.ts"
 import { definitionsOf } from "../../services/machine/typed/Definition.ts"
 import type { Draws } from "../Draws.ts"
+import { attempted } from "../history/Replay.ts"
 
 /** Random texts would hardly ever name the same key twice. */
 const keys = ["a", "b", "c"]
 const keyProbability = 0.9
 const sizeMax = 10
 
-const drawing = (schema: Schema.Codec<unknown, unknown>, name: string): (draws: Draws) => unknown => {
+/** An idempotency key runs only once, so three of them would leave its handler almost untested. */
+const repetitionProbability = 0.3
+
+const drawing = (schema: Schema.Codec<unknown, unknown>, name: string, rule?: KeyedCommands.KeyRule): (draws: Draws) => unknown => {
   const { encode } = codec(schema)
   // Clients refuse text that is no valid Unicode.
   const arbitrary = Arbitrary.filter(Arbitrary.schema(schema), (value) => !textProblem(value, encode(value)))
   const isValid: (value: unknown) => boolean = Schema.is(schema)
   const unfit = (): SettingsError =>
     new SettingsError({ message: `no random ${name} passes its schema; give the workload the function ${name}` })
+  const keyOf = (request: object): string | undefined => attempted(() => rule?.keyOf?.(request as never))
   return (draws) => {
     const options = { count: 1, seed: draws.below(2 ** 32), size: draws.between(1, sizeMax) }
     const [sample] = Effect.runSync(Effect.mapError(Arbitrary.sampleEffect(arbitrary, options), unfit))
@@ -26,7 +32,9 @@ const drawing = (schema: Schema.Codec<unknown, unknown>, name: string): (draws: 
     for (const [field, value] of Object.entries(request)) {
       if (typeof value !== "string" || !draws.happens(keyProbability)) continue
       const key = draws.pick(keys)
-      if (isValid({ ...request, [field]: key })) request[field] = key
+      const changed = { ...request, [field]: key }
+      const isInKey = keyOf(changed) !== keyOf(request)
+      if (isValid(changed) && (!isInKey || draws.happens(repetitionProbability))) request[field] = key
     }
     return request
   }
@@ -41,6 +49,6 @@ interface Requests {
 export const complete = (machine: unknown, given: Requests): Requests => {
   const schemas = "definition" in Object(machine) ? definitionsOf(machine)?.at(-1)?.schemas : undefined
   if (schemas === undefined) return given
-  const { command = drawing(schemas.command, "command"), query = drawing(schemas.query, "query") } = given
+  const { command = drawing(schemas.command, "command", schemas[KeyedCommands.rule]), query = drawing(schemas.query, "query") } = given
   return { ...given, command, query }
 }

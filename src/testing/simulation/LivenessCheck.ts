@@ -183,7 +183,8 @@ const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, i
     let thrown: string | undefined
     const note = (error: unknown) =>
       Effect.sync(() => {
-        if (error instanceof Malformed && error.reason === "Failed") thrown = error.message
+        const isOfMachine = error instanceof Malformed && (error.reason === "Failed" || error.reason === "KeyReused")
+        if (isOfMachine) thrown = error.message
       })
     const askLeader = Clients.askNode(cluster, leader, patienceMs(plan))
     const ask: Clients.Client["ask"] = (request) => askLeader((asked) => Effect.tapError(request(asked), note))

@@ -10,11 +10,13 @@ import { format } from "effect/Formatter"
 import * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
+import { elapsedIn, withKeyOf, withoutKey } from "../../services/machine/encoding/KeyEntries.ts"
 import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import * as StateMachine from "../../services/StateMachine.ts"
 import { nearest } from "../../support/KnownOptions.ts"
 import type { Draws } from "../Draws.ts"
+import { keyIn } from "../history/KeptReplies.ts"
 import * as LogOrder from "../history/LogOrder.ts"
 import type { Outcome } from "../history/Outcome.ts"
 import { replay } from "../history/Replay.ts"
@@ -58,20 +60,22 @@ export interface WorkloadOptions<C, R, Q, A, S = unknown> {
 
 /**
  * The length of the request number in front of every command. It lets the log identify the request.
+ * An idempotency key stays in front of the number, where the leader looks for it.
  */
 const tagBytes = 8
 
 const tagged = (id: number, bytes: Uint8Array): Uint8Array => {
-  const all = new Uint8Array(tagBytes + bytes.length)
+  const command = withoutKey(bytes)
+  const all = new Uint8Array(tagBytes + command.length)
   new DataView(all.buffer).setFloat64(0, id)
-  all.set(bytes, tagBytes)
-  return all
+  all.set(command, tagBytes)
+  return withKeyOf(bytes, all)
 }
 
 /** The leader's own entries begin with the byte 0, which no request number does. */
-const isTagged = (bytes: Uint8Array): boolean => bytes[0] !== 0
+const isTagged = (bytes: Uint8Array): boolean => withoutKey(bytes)[0] !== 0
 
-const untagged = (bytes: Uint8Array): Uint8Array => isTagged(bytes) ? bytes.subarray(tagBytes) : bytes
+const untagged = (bytes: Uint8Array): Uint8Array => isTagged(bytes) ? withKeyOf(bytes, withoutKey(bytes).subarray(tagBytes)) : bytes
 
 const decodeId = (bytes: Uint8Array): number => new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0)
 
@@ -84,7 +88,8 @@ const reportingTimes = (
     apply: (next, commands) => {
       for (const { command, index, term } of commands) {
         const timeMs = TimeEntries.decode(command)
-        if (timeMs !== undefined) saw({ index, term, id: 0, timeMs })
+        const elapsedMs = elapsedIn(command)
+        if ((timeMs ?? elapsedMs) !== undefined) saw({ index, term, id: 0, timeMs, elapsedMs })
       }
       return next
     }
@@ -111,7 +116,7 @@ const untagging = (
         apply: (commands) =>
           Effect.suspend(() => {
             for (const { command, index, term } of commands) {
-              if (isTagged(command)) saw({ index, term, id: decodeId(command) })
+              if (isTagged(command)) saw({ index, term, id: decodeId(withoutKey(command)), key: keyIn(command) })
             }
             return inner.apply(commands.map((one) => ({ ...one, command: untagged(one.command) })))
           })

@@ -7,6 +7,8 @@ import * as Arr from "effect/Array"
 import * as Result from "effect/Result"
 import type { EntryId } from "../../domain/Entry.ts"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
+import { isBookkeeping } from "../../services/machine/encoding/Bookkeeping.ts"
+import * as KeyEntries from "../../services/machine/encoding/KeyEntries.ts"
 import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
 import type { Applied } from "../../services/machine/encoding/TypedForms.ts"
 import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
@@ -14,6 +16,7 @@ import { versionSchemasOf } from "../../services/machine/typed/Contract.ts"
 import type { Chain, Definition } from "../../services/machine/typed/Definition.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import type { Committed } from "../../services/StateMachine.ts"
+import { keyIn } from "../history/KeptReplies.ts"
 import { replay } from "../history/Replay.ts"
 import { bugIn, type IsRefusal } from "../rules/Bugs.ts"
 import { type Invariant, observerOf } from "../rules/StateInvariants.ts"
@@ -144,10 +147,9 @@ class Fold {
 export const mistakeIn = (programs: Programs, log: ReadonlyArray<Committed>): Violation | undefined => {
   const commands = new Map<number, Command>()
   const entries = log.map(({ command: bytes, index, term }) => {
+    if (!isBookkeeping(bytes)) commands.set(index, { bytes })
     const timeMs = TimeEntries.decode(bytes)
-    if (timeMs !== undefined) return { index, term, id: index, timeMs }
-    commands.set(index, { bytes })
-    return { index, term, id: index }
+    return { index, term, id: index, timeMs, elapsedMs: KeyEntries.elapsedIn(bytes), key: keyIn(bytes) }
   })
   const [definition] = programs.previous
   const initial: Held = { definition, state: definition.reducer.initial }

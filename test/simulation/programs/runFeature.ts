@@ -52,7 +52,7 @@ export const run = (plan: Plan, feature: Feature, options: { readonly trace?: bo
   const { isBroken, program, report, simulator } = prepare(plan, { client: withFixedHost, ...feature }, {
     isTraced: options.trace === true,
     simulator: (given) => new Simulator(given),
-    servers: (given) => new ReplaceableServers({ ...given, stateMachine }),
+    servers: (given) => new ReplaceableServers({ ...given, stateMachine, node: feature.node ?? {} }),
     operations: (...given) => new Operations(...given).begin,
     explain: describeStore
   })

@@ -3,6 +3,7 @@ import type { Feature } from "../../../../src/testing/programs/Stage.ts"
 import { backlogs } from "./backlogs.ts"
 import { barriers } from "./barriers.ts"
 import { counters } from "./counters.ts"
+import { deliveries } from "./deliveries.ts"
 import { elections } from "./elections.ts"
 import { entities } from "./entities.ts"
 import { jobs } from "./jobs.ts"
@@ -23,5 +24,6 @@ export const features: ReadonlyArray<Feature> = [
   backlogs,
   watches,
   entities,
-  machines
+  machines,
+  deliveries
 ]

@@ -1,0 +1,45 @@
+/** The rule of idempotency keys, written plainly, so that it can judge `KeyTable.ts`. */
+import * as KeyEntries from "../../services/machine/encoding/KeyEntries.ts"
+import { hexadecimal } from "../Values.ts"
+
+export interface Key {
+  readonly id: string
+  readonly fingerprint: string
+  readonly keepMs: number
+}
+
+/** Returns `undefined` for a command without a key. */
+export const keyIn = (command: Uint8Array): Key | undefined =>
+  KeyEntries.isKeyed(command)
+    ? {
+      id: hexadecimal(command.subarray(KeyEntries.idAt, KeyEntries.fingerprintAt)),
+      fingerprint: hexadecimal(command.subarray(KeyEntries.fingerprintAt, KeyEntries.markBytes)),
+      keepMs: 1000 * new DataView(command.buffer, command.byteOffset).getUint32(2)
+    }
+    : undefined
+
+interface Kept<R> {
+  readonly key: Key
+  readonly result: R
+  /** Is `undefined` until the first entry that ages keys, whose time may precede the command. */
+  ageMs: number | undefined
+}
+
+export class KeptReplies<R> {
+  readonly #all = new Map<string, Kept<R>>()
+
+  find({ id }: Key): Kept<R> | undefined {
+    return this.#all.get(id)
+  }
+
+  keep(key: Key, result: R): void {
+    this.#all.set(key.id, { key, result, ageMs: undefined })
+  }
+
+  age(elapsedMs: number): void {
+    for (const [id, kept] of this.#all) {
+      kept.ageMs = kept.ageMs === undefined ? 0 : kept.ageMs + elapsedMs
+      if (kept.ageMs >= kept.key.keepMs) this.#all.delete(id)
+    }
+  }
+}

@@ -1,0 +1,23 @@
+/**
+ * Lets simulated programs run the work that belongs beside a leader, such as consumers of events.
+ * A real program has a server of its own. Here, one program serves a node until the program dies.
+ */
+import * as Effect from "effect/Effect"
+import type { WhileLeading } from "../../services/client/LocalNodes.ts"
+import type { Program } from "./Program.ts"
+import type { Servers } from "./Servers.ts"
+
+/** The time between two checks for a dead program. */
+const pauseMs = 250
+
+export const make = (servers: Servers): (program: Program) => WhileLeading => {
+  const hosts = new WeakMap<object, Program>()
+  const claim = (program: Program, node: object): Effect.Effect<void> =>
+    Effect.suspend(() => {
+      const host = hosts.get(node) ?? program
+      if (host !== program && !host.isDead) return Effect.delay(claim(program, node), pauseMs)
+      hosts.set(node, program)
+      return Effect.void
+    })
+  return (program) => (work) => servers.whileLeading((node) => Effect.flatMap(claim(program, node), () => work(node)))
+}

@@ -1,0 +1,134 @@
+/** Idempotency keys and consumers of events: one bug for each guarantee. */
+import type { Canary } from "./canaries.ts"
+
+const keyTable = "src/services/machine/keys/KeyTable.ts"
+const runningVersion = "src/services/machine/versions/RunningVersion.ts"
+
+const ofKeys = { caughtBy: "tests", tests: ["test/services/procedures/Keys.test.ts"] } as const
+const ofConsumers = { caughtBy: "tests", tests: ["test/services/procedures/Consumer.test.ts"] } as const
+const simulated = { caughtBy: "simulation", clients: "programs/deliveries" } as const
+
+export const canaries: ReadonlyArray<Canary> = [
+  {
+    id: "IK1",
+    rule: "keys",
+    bug: "a repeated key runs again",
+    file: keyTable,
+    find: "if (known !== undefined) {",
+    replace: "if (known === \"\") {",
+    caughtBy: "simulation",
+    clients: "payments",
+    property: /Linearizability|events have no gaps|stale answer/
+  },
+  {
+    id: "IK2",
+    rule: "keys",
+    bug: "a snapshot leaves out the keys",
+    file: runningVersion,
+    find: "[this.consumers, this.keys]",
+    replace: "[this.consumers]",
+    ...simulated,
+    property: /^a key applies once/
+  },
+  {
+    id: "IK3",
+    rule: "keys",
+    bug: "a converted command loses its key",
+    file: "src/services/machine/typed/Contract.ts",
+    find: "return withKeyOf(bytes, ",
+    replace: "return withKeyOf(new Uint8Array(), ",
+    ...ofKeys,
+    property: /outlasts a switch that converts commands/
+  },
+  {
+    id: "IK4",
+    rule: "keys",
+    bug: "a key expires early",
+    file: "src/services/node/own-entries/KeyAging.ts",
+    find: "Math.round(monotonicMs(clock) - this.#sinceMs)",
+    replace: "2 * Math.round(monotonicMs(clock) - this.#sinceMs)",
+    ...simulated,
+    property: /^a key applies once/
+  },
+  {
+    id: "IK5",
+    rule: "keys",
+    bug: "another payload gets the first reply",
+    file: keyTable,
+    find: "view.toString(\"latin1\", fingerprintAt, markBytes)",
+    replace: "\"\"",
+    ...simulated,
+    property: /^another payload is refused/
+  },
+  {
+    id: "IK6",
+    rule: "keys",
+    bug: "a typed failure is not kept",
+    file: keyTable,
+    find: "if (reply[0] !== Reply.understood) return reply",
+    replace: "if (reply[0] !== Reply.understood || viewOf(reply).includes(\"Declined\")) return reply",
+    ...simulated,
+    property: /^a key applies once/
+  },
+  {
+    id: "IK7",
+    rule: "keys",
+    bug: "a keyed command applies below its level",
+    file: "src/services/machine/state/LevelRules.ts",
+    find: "level >= firstLevel.idempotencyKeys",
+    replace: "true",
+    ...ofKeys,
+    property: /changes nothing below its level/
+  },
+  {
+    id: "IK8",
+    rule: "keys",
+    bug: "keys never expire",
+    file: keyTable,
+    find: "this.#timeMs += elapsedMs",
+    replace: "this.#timeMs += 0 * elapsedMs",
+    ...simulated,
+    property: /^keys expire in the end/
+  },
+  {
+    id: "EC1",
+    rule: "consumers",
+    bug: "the history drops events that a consumer has not handled",
+    file: "src/services/machine/subscriptions/EventHistory.ts",
+    find: " || oldest.index > this.#heldAfter) break",
+    replace: ") break",
+    ...ofConsumers,
+    property: /alone: true.*keeps its events through an outage/
+  },
+  {
+    id: "EC2",
+    rule: "consumers",
+    bug: "a snapshot leaves out the positions",
+    file: runningVersion,
+    find: "[this.consumers, this.keys]",
+    replace: "[this.keys]",
+    ...ofConsumers,
+    property: /keeps a program from starting that can't read its backlog/
+  },
+  {
+    id: "EC3",
+    rule: "consumers",
+    bug: "a position is stored before the handler has succeeded",
+    file: "src/services/procedures/Consumer.ts",
+    find: "this.#untilDone(() => this.#consumer.handler(event, { index }))",
+    replace: "this.#untilDone(() => (this.#note({ ...this.#progress, position: index }), "
+      + "this.#consumer.handler(event, { index })))",
+    ...simulated,
+    property: /^events first arrive in order|^each event is handled/
+  },
+  {
+    id: "EC4",
+    rule: "consumers",
+    bug: "the leader takes commands beyond the limit of a backlog",
+    file: "src/services/node/requests/Backlogs.ts",
+    find: "consumers.findFull(backlogBytesMax)",
+    replace: "consumers.findFull(Infinity)",
+    ...ofConsumers,
+    property: /no longer blocks its machine once it is dropped/
+  }
+]
