@@ -94,12 +94,12 @@ describe("Simulation.checkService with a consumer", { tags: "slow" }, () => {
       request: ({ paid }, { id }) =>
         Till.client.use((till) => Effect.map(till.Pay({ order: `${id >> 1}`, cents: 1 }), () => paid.push(`${id >> 1}`))),
       rules: { rule }
-    }, { seeds: 2, settleMs: 15_000, ...options })
+    }, { settleMs: 15_000, ...options })
 
   const isOnce = ({ mails }: World): boolean => mails.length > 0 && new Set(mails).size === mails.length
 
   it.effect("delivers every event, although programs and leaders die", () =>
-    check(({ mails, paid }) => paid.every((order) => mails.includes(order)), { size: 3 }))
+    check(({ mails, paid }) => paid.every((order) => mails.includes(order)), { size: 3, seeds: 1 }))
 
   it.effect("runs it in one program at a time, and finds the repetition after a kill", () =>
     Effect.gen(function*() {

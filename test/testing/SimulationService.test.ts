@@ -4,12 +4,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
 import { stat } from "node:fs"
 import { readdir } from "node:fs/promises"
+import { deflate, deflateSync } from "node:zlib"
 import * as JobQueue from "../../src/features/queue/JobQueue.ts"
 import { KeyValueClient } from "../../src/layers/kv/KeyValueClient.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
@@ -112,6 +114,22 @@ describe("checkService runs a service", { tags: "slow" }, () => {
       assert.deepStrictEqual(yield* eventsOf(1), events)
       assert.notDeepEqual(yield* eventsOf(2), events)
     }))
+
+  it.effect("waits for a compression, unless that is synchronous", () => {
+    const request: Service["request"] = Effect.fnUntraced(function*(_, { id }) {
+      const beforeMs = yield* Clock.currentTimeMillis
+      yield* Effect.callback<void>((resume) => deflate("text", () => resume(Effect.void)))
+      assert.strictEqual(yield* Clock.currentTimeMillis, beforeMs)
+      const clock = yield* Clock.Clock
+      // The fiber begins to wait for another one in the operation that compresses.
+      yield* Effect.callback<void>((resume) => {
+        deflateSync("text")
+        Effect.runFork(Effect.andThen(clock.sleep(Duration.millis(1)), Effect.sync(() => resume(Effect.void))))
+      })
+      yield* put(`k${id}`)
+    })
+    return Simulation.checkService({ ...plain, request }, { ...brief, kinds: [] })
+  })
 
   it.effect("each run has a new world, each start a new layer, and all layers are released", () =>
     Effect.gen(function*() {

@@ -66,9 +66,15 @@ export class WaitingSimulator extends Simulator {
     return this.#waiting.size > 0
   }
 
+  /** A synchronous call of `node:zlib` makes a resource too, but leaves nothing to wait for. */
+  #isStillWaiting(): boolean {
+    for (const [fiber, type] of this.#waiting) if (type === "ZLIB" && !this.#work.holdsClock()) this.#waiting.delete(fiber)
+    return this.#isWaiting()
+  }
+
   async #wait(): Promise<void> {
     let endMs = RealTime.nowMs() + waitMsMax
-    for (await turn(); this.#isWaiting(); await pause()) {
+    for (await turn(); this.#isStillWaiting(); await pause()) {
       if (this.#work.hasNamed) endMs = RealTime.nowMs() + waitMsMax
       if (RealTime.nowMs() < endMs) continue
       const [type] = this.#waiting.values()

@@ -9,6 +9,7 @@ import { workloadOf } from "../../../src/testing/simulation/ReducerWorkload.ts"
 import * as Run from "../../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../../src/testing/simulation/Swarm.ts"
 import type { Workload } from "../../../src/testing/simulation/Workload.ts"
+import { payments } from "../../simulation/payments.ts"
 
 const record = (plan: Swarm.Plan, workload: Workload): readonly [Run.Report, Recording] => {
   const report = Run.run(plan, workload, { record: true })
@@ -31,6 +32,13 @@ const stateAfter = ({ events }: Recording, last: number): Record<string, unknown
 }
 
 describe("a recorded run", () => {
+  it("shows commands with idempotency keys, and the entries that age the keys", { tags: "slow" }, () => {
+    const [report, recording] = record(Swarm.plan(1, { size: 1, faultyMs: 1500, kinds: [], operator: false }), payments)
+    assert.isUndefined(report.violation)
+    assert.match(JSON.stringify(recording), /term \d+: [^}]*Pay[^}]*order/)
+    assert.include(JSON.stringify(recording), "keysAgeByMs")
+  })
+
   it("is the same as without a recorder", () => {
     const plan = Swarm.plan(2, { faultyMs: 1500 })
     const [recorded] = record(plan, KeyValueWorkload.workload)

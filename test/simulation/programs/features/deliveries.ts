@@ -110,7 +110,7 @@ class Run implements Session {
     }
     // The consumers end with this scope.
     yield* Effect.sleep(settleMs)
-  })
+  }, (work, program) => Effect.onInterrupt(work, () => Effect.sync(() => program.exit())))
 
   readonly operate = Effect.fnUntraced({ self: this }, function*(this: Run) {
     const { servers } = this.#stage
