@@ -64,11 +64,12 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "IK6",
     rule: "keys",
     bug: "a typed failure is not kept",
-    file: keyTable,
-    find: "if (reply[0] !== Reply.understood) return reply",
-    replace: "if (reply[0] !== Reply.understood || viewOf(reply).includes(\"Declined\")) return reply",
-    ...simulated,
-    property: /^a key applies once/
+    file: "src/services/machine/typed/CommandRunner.ts",
+    find: "keys.answer(command, version, execute)",
+    replace: "keys.has(command) ? keys.answer(command, version, execute) : ((before, reply) => "
+      + "this.state === before ? reply : keys.answer(command, version, () => reply))(this.state, execute())",
+    ...ofKeys,
+    property: /keeps a typed failure/
   },
   {
     id: "IK7",

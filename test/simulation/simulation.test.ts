@@ -13,6 +13,7 @@ import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { noCoverage } from "./coordination.ts"
 import * as JointChanges from "./jointChanges.ts"
 import { keptSeeds } from "./keptSeeds.ts"
+import { payments } from "./payments.ts"
 import { workload, workloadWith } from "./workload.ts"
 
 const assertHeld = (hunted: Simulation.Hunted) => {
@@ -28,6 +29,12 @@ describe("simulated clusters under faults", () => {
     assertHeld(hunted)
     assert.strictEqual(hunted.runs, keptSeeds.length)
   })
+
+  for (const [tags, first, length] of [["slow", 1, 2], ["long/seeds", 3, 20]] as const) {
+    it(`repeated idempotency keys break no property: ${length} seeds`, { tags, timeout: 120_000 }, () => {
+      assertHeld(Simulation.hunt(payments, { seeds: Array.from({ length }, (_, i) => first + i) }))
+    })
+  }
 
   it(
     "the first 50 seeds break no property, and enough happens in them",

@@ -43,7 +43,7 @@ export const workloadWith = (coverage: Coverage): Workload => ({
   start: (options) => {
     const luck = options.draws.unit()
     if (luck >= 0.9) return holds.start(options)
-    if (luck >= 0.82) return payments.start(options)
+    if (luck >= 0.8 && luck < 0.88) return payments.start(options)
     const fifths = [counter, coordination(coverage), machines]
     return (fifths[Math.floor(5 * luck)] ?? KeyValueWorkload.workload).start(options)
   }

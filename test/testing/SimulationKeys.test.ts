@@ -92,7 +92,9 @@ describe("Simulation.checkService with a consumer", { tags: "slow" }, () => {
           (order) => Effect.andThen(Effect.sync(() => mails.push(order)), Effect.sleep(300))
         ).pipe(Layer.provideMerge(Till.layerClient())),
       request: ({ paid }, { id }) =>
-        Till.client.use((till) => Effect.map(till.Pay({ order: `${id >> 1}`, cents: 1 }), () => paid.push(`${id >> 1}`))),
+        Till.client.use((till) =>
+          Effect.map(till.Pay({ order: `${id >> 1}`, cents: 1 }), () => paid.push(`${id >> 1}`))
+        ),
       rules: { rule }
     }, { settleMs: 15_000, ...options })
 

@@ -54,7 +54,9 @@ export const replay = <S, C, R, Q, A>(
     const first = key && replies.find(key)
     if (first !== undefined) {
       // Another payload is refused, so it has no place in the order.
-      if (first.key.fingerprint === key?.fingerprint) replayed.push({ index, state, id, result: first.result, events: [] })
+      if (first.key.fingerprint === key?.fingerprint) {
+        replayed.push({ index, state, id, result: first.result, events: [] })
+      }
       return
     }
     const next = attempted(

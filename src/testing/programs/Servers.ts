@@ -127,9 +127,11 @@ export class Servers {
   }
 
   readonly whileLeading: WhileLeading = (work) =>
-    Effect.forever(Effect.suspend(() =>
-      Effect.raceFirst(this.#cluster?.nodes.whileLeading(work) ?? Effect.never, Deferred.await(this.#nextCluster))
-    ))
+    Effect.forever(
+      Effect.suspend(() =>
+        Effect.raceFirst(this.#cluster?.nodes.whileLeading(work) ?? Effect.never, Deferred.await(this.#nextCluster))
+      )
+    )
 
   /** The wall clock at the beginning of the next cluster. */
   protected get nextMs(): number {

@@ -68,7 +68,9 @@ export class WaitingSimulator extends Simulator {
 
   /** A synchronous call of `node:zlib` makes a resource too, but leaves nothing to wait for. */
   #isStillWaiting(): boolean {
-    for (const [fiber, type] of this.#waiting) if (type === "ZLIB" && !this.#work.holdsClock()) this.#waiting.delete(fiber)
+    for (const [fiber, type] of this.#waiting) {
+      if (type === "ZLIB" && !this.#work.holdsClock()) this.#waiting.delete(fiber)
+    }
     return this.#isWaiting()
   }
 

@@ -17,7 +17,11 @@ const sizeMax = 10
 /** An idempotency key runs only once, so three of them would leave its handler almost untested. */
 const repetitionProbability = 0.3
 
-const drawing = (schema: Schema.Codec<unknown, unknown>, name: string, rule?: KeyedCommands.KeyRule): (draws: Draws) => unknown => {
+const drawing = (
+  schema: Schema.Codec<unknown, unknown>,
+  name: string,
+  rule?: KeyedCommands.KeyRule
+): (draws: Draws) => unknown => {
   const { encode } = codec(schema)
   // Clients refuse text that is no valid Unicode.
   const arbitrary = Arbitrary.filter(Arbitrary.schema(schema), (value) => !textProblem(value, encode(value)))
@@ -49,6 +53,9 @@ interface Requests {
 export const complete = (machine: unknown, given: Requests): Requests => {
   const schemas = "definition" in Object(machine) ? definitionsOf(machine)?.at(-1)?.schemas : undefined
   if (schemas === undefined) return given
-  const { command = drawing(schemas.command, "command", schemas[KeyedCommands.rule]), query = drawing(schemas.query, "query") } = given
+  const {
+    command = drawing(schemas.command, "command", schemas[KeyedCommands.rule]),
+    query = drawing(schemas.query, "query")
+  } = given
   return { ...given, command, query }
 }

@@ -75,7 +75,8 @@ const tagged = (id: number, bytes: Uint8Array): Uint8Array => {
 /** The leader's own entries begin with the byte 0, which no request number does. */
 const isTagged = (bytes: Uint8Array): boolean => withoutKey(bytes)[0] !== 0
 
-const untagged = (bytes: Uint8Array): Uint8Array => isTagged(bytes) ? withKeyOf(bytes, withoutKey(bytes).subarray(tagBytes)) : bytes
+const untagged = (bytes: Uint8Array): Uint8Array =>
+  isTagged(bytes) ? withKeyOf(bytes, withoutKey(bytes).subarray(tagBytes)) : bytes
 
 const decodeId = (bytes: Uint8Array): number => new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0)
 
