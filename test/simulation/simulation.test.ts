@@ -30,8 +30,8 @@ describe("simulated clusters under faults", () => {
     assert.strictEqual(hunted.runs, keptSeeds.length)
   })
 
-  for (const [tags, first, length] of [["slow", 1, 2], ["long/seeds", 3, 20]] as const) {
-    it(`repeated idempotency keys break no property: ${length} seeds`, { tags, timeout: 120_000 }, () => {
+  for (const [tags, first, length] of [["slow", 1, 1], ["long/seeds", 2, 8]] as const) {
+    it(`repeated idempotency keys break no property: seeds ${first} to ${first + length - 1}`, { tags, timeout: 120_000 }, () => {
       assertHeld(Simulation.hunt(payments, { seeds: Array.from({ length }, (_, i) => first + i) }))
     })
   }

@@ -7,7 +7,7 @@ import * as Machine from "../../src/services/Machine.ts"
 import type { Draws } from "../../src/testing/Draws.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
-import { counting, handlers, procedures, Till, TillLive } from "../services/procedures/till.ts"
+import { counting, handlers, Pay, procedures, Till, TillLive } from "../services/procedures/till.ts"
 
 const short = { seeds: 1, size: 1, faultyMs: 1000, kinds: [], operator: false }
 
@@ -21,8 +21,8 @@ const repeating = {
 describe("Simulation.check of a machine with keys", { tags: "slow" }, () => {
   const runsWith = Effect.fnUntraced(function*(keepKeys: number, faultyMs: number) {
     const indexes = new Set<number>()
-    const till = Machine.make("till", { ...procedures, commands: [procedures.commands[0]!], keepKeys })
-    yield* Simulation.check(till.implement(counting)({ Pay: handlers.Pay, Total: handlers.Total } as never), {
+    const till = Machine.make("till", { ...procedures, commands: [Pay], keepKeys })
+    yield* Simulation.check(till.implement(counting)({ Pay: handlers.Pay, Total: handlers.Total }), {
       ...repeating,
       subscribes: true,
       invariant: (_, { index }) => indexes.add(index).size > 0
