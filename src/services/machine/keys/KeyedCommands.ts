@@ -6,11 +6,13 @@ import type { Codec } from "../encoding/ValueCodec.ts"
 
 export interface KeyRule {
   readonly keepSeconds: number
+  /** The procedures with a key. */
+  readonly tags: ReadonlySet<string>
   /** Returns the key with the name of its procedure. Is absent if no procedure has a key. */
   readonly keyOf: ((command: never) => string | undefined) | undefined
 }
 
-/** Names the rule among the options of a `Machine`. Registered, as a program may load two copies. */
+/** Names the rule among the options of a `Machine`. A program may load two copies of Titan. */
 export const rule: unique symbol = Symbol.for("titan/KeyRule")
 
 const hashOf = (data: string | Uint8Array): Uint8Array =>
