@@ -116,9 +116,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "consumers",
     bug: "a position is stored before the handler has succeeded",
     file: "src/services/procedures/Consumer.ts",
-    find: "this.#untilDone(() => this.#consumer.handler(event, { index }))",
-    replace: "this.#untilDone(() => (this.#note({ ...this.#progress, position: index }), "
-      + "this.#consumer.handler(event, { index })))",
+    find: "this.#attempts++",
+    replace: "this.#attempts++; this.#note({ ...this.#progress, position: index })",
     ...simulated,
     property: /^events first arrive in order|^each event is handled/
   },
@@ -127,7 +126,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "consumers",
     bug: "the leader takes commands beyond the limit of a backlog",
     file: "src/services/node/requests/Backlogs.ts",
-    find: "consumers.findFull(backlogBytesMax)",
+    find: "consumers.findFull(bytesMax)",
     replace: "consumers.findFull(Infinity)",
     ...ofConsumers,
     property: /no longer blocks its machine once it is dropped/
