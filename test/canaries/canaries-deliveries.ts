@@ -129,6 +129,6 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "consumers.findFull(bytesMax)",
     replace: "consumers.findFull(Infinity)",
     ...ofConsumers,
-    property: /no longer blocks its machine once it is dropped/
+    property: /alone: true.*stops only its machine at the limit/
   }
 ]
