@@ -1,37 +1,43 @@
-/**
- * The public HTTP API. It checks no users, so add your own middleware before you expose it.
- * Payments have no ids, so a caller without an answer must read the balance before it pays again.
- */
+/** Turns the requests of `protocol.ts` into calls of the machine. */
 import { Effect, Layer, Schema } from "effect"
-import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "effect/http-api"
+import { HttpApiBuilder } from "effect/http-api"
+import { RpcSerialization, RpcServer } from "effect/rpc"
 import { Machine } from "titan-raft"
-import { Account, Frozen, Insufficient, NoAccount, OverLimit, Payment, Wallet } from "./wallet.ts"
+import { AuthLive } from "./auth.ts"
+import { Api, KeyReused, Rpcs, User } from "./protocol.ts"
+import { Wallet } from "./wallet.ts"
 
-export const Api = HttpApi.make("wallet").add(
-  HttpApiGroup.make("accounts").add(
-    HttpApiEndpoint.post("deposit", "/deposits", {
-      payload: Payment,
-      success: Schema.Int,
-      error: [OverLimit, Machine.MachineError]
-    }),
-    HttpApiEndpoint.post("withdraw", "/withdrawals", {
-      payload: Payment,
-      success: Schema.Int,
-      error: [NoAccount, Insufficient, Frozen, Machine.MachineError]
-    }),
-    HttpApiEndpoint.get("balance", "/accounts/:account", {
-      params: Account,
-      success: Schema.Int,
-      error: [NoAccount, Machine.MachineError]
-    })
-  )
-)
+const isKeyReused = (error: unknown) => Schema.is(Machine.MachineError)(error) && error.reason === "KeyReused"
+
+/** Calls the machine with the user's account, and tells a reused key from a fault of the cluster. */
+const asUser = <A, E>(call: (account: string) => Effect.Effect<A, E>) =>
+  Effect.mapError(User.use(call), (error) => isKeyReused(error) ? new KeyReused() : error)
 
 const AccountsLive = HttpApiBuilder.group(Api, "accounts", (handlers) =>
   Effect.map(Wallet.client, (wallet) =>
     handlers
-      .handle("deposit", ({ payload }) => wallet.Deposit(payload))
-      .handle("withdraw", ({ payload }) => wallet.Withdraw(payload))
-      .handle("balance", ({ params }) => wallet.Balance(params))))
+      .handle("deposit", ({ headers, payload }) =>
+        asUser((account) => wallet.Deposit({ ...payload, account, key: headers["idempotency-key"] })))
+      .handle("withdraw", ({ headers, payload }) =>
+        asUser((account) =>
+          wallet.Withdraw({ ...payload, account, key: headers["idempotency-key"] })
+        ))
+      .handle("transfer", ({ headers, payload }) =>
+        asUser((account) =>
+          wallet.Transfer({ ...payload, account, key: headers["idempotency-key"] })
+        ))
+      .handle("balance", () =>
+        User.use((account) =>
+          wallet.Balance({ account })
+        ))))
 
-export const ApiLive = HttpApiBuilder.layer(Api, { openapiPath: "/openapi.json" }).pipe(Layer.provide(AccountsLive))
+const RpcsLive = Rpcs.toLayer(Effect.map(Wallet.client, (wallet) =>
+  Rpcs.of({
+    Transfer: (payload) => asUser((account) => wallet.Transfer({ ...payload, account })),
+    Balance: () => User.use((account) => wallet.Balance({ account }))
+  })))
+
+export const ApiLive = Layer.merge(
+  HttpApiBuilder.layer(Api, { openapiPath: "/openapi.json" }),
+  RpcServer.layerHttp({ group: Rpcs, path: "/rpc", protocol: "http" })
+).pipe(Layer.provide([AccountsLive, RpcsLive, RpcSerialization.layerJson]), Layer.provide(AuthLive))

@@ -1,56 +1,62 @@
-/** The rules of both versions. The first stays unchanged until `titan status` lets it leave. */
-import { HashMap, Option, Result, Schema } from "effect"
+/** The rules of the newest version. They are pure, and never see a repeated request. */
+import { HashMap, Result, Schema } from "effect"
 import { Machine } from "titan-raft"
-import { balanceMax, Frozen, Insufficient, NoAccount, OverLimit, Wallet, WalletV1 } from "./wallet.ts"
+import { EarlierLive } from "./earlier.ts"
+import { balanceMax, Frozen, Insufficient, NoAccount, OverLimit, Transferred, Wallet } from "./wallet.ts"
 
-const find = <A>(accounts: HashMap.HashMap<string, A>, account: string) =>
+const Account = Schema.Struct({ balance: Schema.Int, isFrozen: Schema.Boolean })
+type Account = typeof Account.Type
+
+const State = Schema.Struct({ accounts: Schema.HashMap(Schema.String, Account), transfers: Schema.Int })
+type State = typeof State.Type
+
+const find = ({ accounts }: State, account: string) =>
   Result.fromOption(HashMap.get(accounts, account), () => new NoAccount({ account }))
 
-export const V1 = Machine.fromContract(WalletV1).implement({
-  state: Schema.HashMap(Schema.String, Schema.Int),
-  initial: HashMap.empty()
-})({
-  Deposit: (accounts, { account, cents }) => {
-    const balance = Option.getOrElse(HashMap.get(accounts, account), () => 0) + cents
-    if (balance > balanceMax) return Result.fail(new OverLimit())
-    return Result.succeed({ state: HashMap.set(accounts, account, balance), result: balance })
-  },
-  Withdraw: (accounts, { account, cents }) =>
-    Result.gen(function*() {
-      const balance = yield* find(accounts, account)
-      if (balance < cents) return yield* Result.fail(new Insufficient({ balance }))
-      return { state: HashMap.set(accounts, account, balance - cents), result: balance - cents }
-    }),
-  Balance: (accounts, { account }) => find(accounts, account),
-  Count: (accounts) => Result.succeed(HashMap.size(accounts))
+const put = (state: State, name: string, account: Account): State => ({
+  ...state,
+  accounts: HashMap.set(state.accounts, name, account)
 })
 
-const V2 = Machine.fromContract(Wallet).implement({
-  state: Schema.HashMap(Schema.String, Schema.Struct({ balance: Schema.Int, isFrozen: Schema.Boolean })),
-  initial: HashMap.empty(),
+const credit = (old: Account, cents: number): Result.Result<Account, OverLimit> =>
+  old.balance + cents > balanceMax
+    ? Result.fail(new OverLimit())
+    : Result.succeed({ ...old, balance: old.balance + cents })
+
+const debit = (old: Account, cents: number): Result.Result<Account, Frozen | Insufficient> => {
+  if (old.isFrozen) return Result.fail(new Frozen())
+  if (old.balance < cents) return Result.fail(new Insufficient({ balance: old.balance }))
+  return Result.succeed({ ...old, balance: old.balance - cents })
+}
+
+const V3 = Machine.fromContract(Wallet).implement({
+  state: State,
+  initial: { accounts: HashMap.empty(), transfers: 0 },
   roles: { Freeze: "admin" },
   shrinks: ["Withdraw", "Freeze"]
 })({
-  Deposit: (accounts, { account, cents }) => {
-    const old = Option.getOrElse(HashMap.get(accounts, account), () => ({ balance: 0, isFrozen: false }))
-    const balance = old.balance + cents
-    if (balance > balanceMax) return Result.fail(new OverLimit())
-    return Result.succeed({ state: HashMap.set(accounts, account, { ...old, balance }), result: balance })
+  Deposit: (state, { account, cents }) => {
+    const old = Result.getOrElse(find(state, account), () => ({ balance: 0, isFrozen: false }))
+    return Result.map(credit(old, cents), (next) => ({ state: put(state, account, next), result: next.balance }))
   },
-  Withdraw: (accounts, { account, cents }) =>
+  Withdraw: (state, { account, cents }) =>
     Result.gen(function*() {
-      const old = yield* find(accounts, account)
-      if (old.isFrozen) return yield* Result.fail(new Frozen())
-      if (old.balance < cents) return yield* Result.fail(new Insufficient({ balance: old.balance }))
-      const balance = old.balance - cents
-      return { state: HashMap.set(accounts, account, { ...old, balance }), result: balance }
+      const next = yield* debit(yield* find(state, account), cents)
+      return { state: put(state, account, next), result: next.balance }
     }),
-  Freeze: (accounts, { account, isFrozen }) =>
-    Result.map(find(accounts, account), (old) => ({ state: HashMap.set(accounts, account, { ...old, isFrozen }) })),
-  Balance: (accounts, { account }) => Result.map(find(accounts, account), ({ balance }) => balance),
-  Count: (accounts) => Result.succeed(HashMap.size(accounts))
+  Transfer: (state, { account, cents, to }) =>
+    Result.gen(function*() {
+      const debited = put(state, account, yield* debit(yield* find(state, account), cents))
+      const credited = put(debited, to, yield* credit(yield* find(debited, to), cents))
+      const { balance } = yield* find(credited, account)
+      const id = state.transfers + 1
+      const events = [Transferred.make({ id, from: account, to, cents })]
+      return { state: { ...credited, transfers: id }, result: { id, balance }, events }
+    }),
+  Freeze: (state, { account, isFrozen }) =>
+    Result.map(find(state, account), (old) => ({ state: put(state, account, { ...old, isFrozen }) })),
+  Balance: (state, { account }) => Result.map(find(state, account), ({ balance }) => balance),
+  Count: ({ accounts }) => Result.succeed(HashMap.size(accounts))
 })
 
-export const WalletLive = Machine.upgrade(V1, V2, {
-  state: (accounts) => HashMap.map(accounts, (balance) => ({ balance, isFrozen: false }))
-})
+export const WalletLive = Machine.upgrade(EarlierLive, V3, { state: (accounts) => ({ accounts, transfers: 0 }) })

@@ -2,8 +2,9 @@
  * One server of the wallet. For a cluster, list three servers in `TITAN_PEERS`, and start each.
  *
  * ```sh
+ * export WALLET_TOKENS=ada=secret WEBHOOK_URL=http://127.0.0.1:9000/transfers
  * TITAN_ID=n1 TITAN_PEERS=n1=http://127.0.0.1:7101 TITAN_DATA_DIR=.titan/wallet PORT=8080 node examples/wallet/main.ts
- * curl --json '{"account":"ada","cents":50}' http://127.0.0.1:8080/deposits
+ * curl --oauth2-bearer secret -H 'Idempotency-Key: 1' --json '{"cents":50}' http://127.0.0.1:8080/deposits
  * ```
  *
  * It sends traces if `OTEL_TRACES_EXPORTER=otlp` and `OTEL_EXPORTER_OTLP_ENDPOINT` are set.
@@ -16,6 +17,7 @@ import { createServer } from "node:http"
 import { Machine, Server } from "titan-raft"
 import { ApiLive } from "./api.ts"
 import { WalletLive } from "./handlers.ts"
+import { WebhookLive } from "./webhook.ts"
 
 const HttpLive = NodeHttpServer.layerConfig(createServer, {
   host: Config.String("HOST").pipe(Config.withDefault("127.0.0.1")),
@@ -33,7 +35,7 @@ const TracesLive = OtlpTracer.layerFromConfig({ resource: { serviceName: "wallet
 
 // Layers close from the top, so the API stops while Titan still answers.
 const MainLive = HttpRouter.serve(ApiLive).pipe(
-  Layer.provide(HttpLive),
+  Layer.provide([HttpLive, WebhookLive]),
   Layer.provideMerge(TitanLive),
   Layer.provide(TracesLive)
 )

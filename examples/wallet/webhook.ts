@@ -1,0 +1,22 @@
+/**
+ * Posts each transfer to `WEBHOOK_URL`, in order, until the receiver answers with 2xx. A transfer
+ * can arrive again after a crash or a timeout, so the receiver must drop an `id` that it knows.
+ */
+import { Config, Effect, Layer } from "effect"
+import { FetchHttpClient, HttpBody, HttpClient } from "effect/http"
+import { Machine } from "titan-raft"
+import { Wallet } from "./wallet.ts"
+
+export const WebhookLive = Layer.unwrap(Effect.gen(function*() {
+  const url = yield* Config.URL("WEBHOOK_URL")
+  const http = HttpClient.withScope(HttpClient.filterStatusOk(yield* HttpClient.HttpClient))
+  return Machine.fromContract(Wallet).layerConsumer(
+    "webhook",
+    { start: "oldest" },
+    (event) => http.post(url, { body: HttpBody.jsonUnsafe(event) }).pipe(Effect.scoped, Effect.timeout("5 seconds"))
+  )
+})).pipe(
+  Layer.provide(FetchHttpClient.layer),
+  // A redirect would turn the POST into a GET without the event, whose 200 would count.
+  Layer.provide(Layer.succeed(FetchHttpClient.RequestInit, { redirect: "error" }))
+)
