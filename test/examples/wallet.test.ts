@@ -1,5 +1,5 @@
 /**
- * Runs `examples/wallet` as three processes.
+ * Runs `examples/wallet` as processes.
  *
  * @module-tag slow
  */
@@ -7,68 +7,79 @@ import { assert, it } from "@effect/vitest"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Schedule from "effect/Schedule"
-import { spawn } from "node:child_process"
+import { execFileSync } from "node:child_process"
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Machine, RaftClientHttp } from "titan-raft"
 import { Wallet } from "../../examples/wallet/wallet.ts"
-import * as LocalCluster from "../processes/LocalCluster.ts"
-import { temporaryDirectory } from "../processes/withCluster.ts"
+import * as Releases from "../processes/releases.ts"
+import * as Servers from "./walletServers.ts"
 
-const program = join(import.meta.dirname, "../../examples/wallet/main.ts")
+const { ask, insist, until } = Servers
 const accounts = 100_000
-const polling = Schedule.spaced("100 millis")
 
-const ask = (port: number, path: string, body?: object) =>
-  Effect.tryPromise(async () => {
-    const post = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) }
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, {
-      ...body && post,
-      signal: AbortSignal.timeout(30_000)
-    })
-    return [response.status, await response.json()]
-  })
+it.live("the token chooses the account, and a key belongs to one request of one user", () =>
+  Effect.gen(function*() {
+    const servers = yield* Servers.make(1)
+    const deposit = (call: Servers.Call) => insist(servers, "/deposits", { body: { cents: 50 }, ...call })
+    assert.deepStrictEqual(yield* deposit({ user: "ada", key: "k" }), [200, 50])
+    assert.deepStrictEqual(yield* deposit({ user: "ada", key: "k" }), [200, 50])
+    assert.deepStrictEqual(yield* deposit({ user: "ada", key: "k", body: { cents: 7 } }), [422, { _tag: "KeyReused" }])
+    assert.deepStrictEqual(yield* deposit({ user: "bob", key: "k", body: { cents: 7, account: "ada" } }), [200, 7])
+
+    for (const call of [{ key: "new" }, { key: "new", user: "stranger" }]) {
+      assert.deepStrictEqual(yield* deposit(call), [401, { _tag: "Unauthorized" }])
+    }
+    for (const call of [{ user: "ada" }, { user: "ada", key: "" }]) assert.strictEqual((yield* deposit(call))[0], 400)
+
+    const transfer = (key: string, to: string) =>
+      insist(servers, "/transfers", { user: "ada", key, body: { to, cents: 5 } })
+    assert.deepStrictEqual(yield* transfer("self", "ada"), [200, { id: 1, balance: 50 }])
+    assert.deepStrictEqual(yield* transfer("lost", "eve"), [404, { _tag: "NoAccount", account: "eve" }])
+    assert.deepStrictEqual(yield* insist(servers, "/balance", { user: "ada" }), [200, 50])
+  }))
+
+it.live("the wallet opens the data of the one in Titan 0.5.0", () =>
+  Effect.gen(function*() {
+    const release = Releases.releases.find(({ name }) => name === "0.5.0") ?? assert.fail()
+    yield* Releases.build(release)
+    const released = yield* Servers.projectWith(release.directory)
+    for (const file of ["api.ts", "handlers.ts", "main.ts", "wallet.ts"]) {
+      const source = execFileSync("git", ["show", `${release.commit}:examples/wallet/${file}`], { cwd: Servers.root })
+      writeFileSync(join(released, file), source)
+    }
+    const servers = yield* Servers.make(1, join(released, "main.ts"))
+    const pay = (path: string, account: string, cents: number) =>
+      ask(servers.urls[0] + path, { body: { account, cents } })
+    yield* pay("/deposits", "ada", 50)
+    yield* pay("/deposits", "bob", 1)
+    assert.deepStrictEqual(yield* pay("/withdrawals", "ada", 10), [200, 40])
+
+    yield* servers.stop(0, "SIGKILL")
+    yield* servers.start(0, Servers.main)
+
+    const transfer = insist(servers, "/transfers", { user: "ada", key: "k", body: { to: "bob", cents: 5 } })
+    assert.deepStrictEqual(yield* transfer, [200, { id: 1, balance: 35 }])
+    assert.deepStrictEqual(yield* insist(servers, "/balance", { user: "bob" }), [200, 6])
+    yield* until(() => servers.receiver.accepted.length > 0)
+  }), { tags: "long/upgrades" })
 
 it.live("the wallet keeps 100,000 accounts when its leader is killed", () =>
   Effect.gen(function*() {
-    const port = yield* LocalCluster.freePorts(6)
-    const directory = yield* temporaryDirectory
-    const endpoints = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
-    const servers = yield* Effect.forEach(endpoints, (_, i) => {
-      const env = {
-        ...process.env,
-        TITAN_ID: `n${i}`,
-        TITAN_PEERS: endpoints.map((url, at) => `n${at}=${url}`).join(),
-        TITAN_DATA_DIR: join(directory, `n${i}`),
-        TITAN_ELECTION_TIMEOUT_MS: LocalCluster.patientTimeoutMs,
-        PORT: String(port + 3 + i)
-      }
-      return Effect.acquireRelease(
-        Effect.sync(() => spawn(process.execPath, [program], { env, stdio: ["ignore", "ignore", "inherit"] })),
-        (child) => LocalCluster.stopped(child, "SIGKILL")
-      )
-    })
-    const awaitLeader = Effect.forEach(endpoints, LocalCluster.status).pipe(
-      Effect.map((statuses) => statuses.findIndex(({ role }) => role === "Leader")),
-      Effect.filterOrFail((index) => index >= 0),
-      Effect.retry(polling)
-    )
-    yield* awaitLeader
+    const servers = yield* Servers.make(3)
     const remote = Layer.provide(
       Machine.fromContract(Wallet).layerClient(),
-      RaftClientHttp.layer({ endpoints, deadlineMs: 30_000 })
+      RaftClientHttp.layer({ endpoints: servers.endpoints, deadlineMs: 30_000 })
     )
     const wallet = yield* Effect.provide(Wallet.client, yield* Layer.build(remote))
-    const open = (i: number) => wallet.Deposit({ account: `a${i}`, cents: i })
+    const open = (i: number) => wallet.Deposit({ account: i === 50 ? "ada" : `a${i}`, key: "opening", cents: i })
     yield* Effect.forEach(Arr.range(1, accounts), open, { concurrency: 1000, discard: true })
 
-    const leader = yield* awaitLeader
-    yield* LocalCluster.stopped(servers[leader], "SIGKILL")
+    yield* servers.stop(yield* servers.leader, "SIGKILL")
 
-    const api = port + 3 + (leader + 1) % 3
-    const withdraw = ask(api, "/withdrawals", { account: "a50", cents: 30 })
-    assert.deepStrictEqual(yield* withdraw, [200, 20])
-    assert.deepStrictEqual(yield* withdraw, [409, { _tag: "Insufficient", balance: 20 }])
-    assert.deepStrictEqual(yield* ask(api, "/accounts/b"), [404, { _tag: "NoAccount", account: "b" }])
+    const withdraw = (key: string) => insist(servers, "/withdrawals", { user: "ada", key, body: { cents: 30 } })
+    assert.deepStrictEqual(yield* withdraw("first"), [200, 20])
+    assert.deepStrictEqual(yield* withdraw("second"), [409, { _tag: "Insufficient", balance: 20 }])
+    assert.strictEqual(yield* open(50), 50)
     assert.strictEqual(yield* wallet.Count(), accounts)
   }), { tags: "long/faults" })

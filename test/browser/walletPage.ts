@@ -1,0 +1,28 @@
+/** The script of a page that calls `examples/wallet` through `RpcClient`. */
+import { Effect, Layer } from "effect"
+import { FetchHttpClient } from "effect/http"
+import { RpcClient, RpcSerialization } from "effect/rpc"
+import { Rpcs } from "../../examples/wallet/protocol.ts"
+
+const ProtocolLive = RpcClient.layerProtocolHttp({ url: "/rpc" }).pipe(
+  Layer.provide([FetchHttpClient.layer, RpcSerialization.layerJson])
+)
+
+/** Sends a transfer, and returns its outcome as text. */
+export const transfer = (token: string, key: string, cents: number): Promise<string> =>
+  Effect.gen(function*() {
+    const wallet = yield* RpcClient.make(Rpcs)
+    const { balance, id } = yield* wallet.Transfer({ key, to: "bob", cents })
+    return `Transfer ${id} left ${balance} cents. The balance is ${yield* wallet.Balance()}.`
+  }).pipe(
+    RpcClient.withHeaders({ authorization: `Bearer ${token}` }),
+    Effect.catchTags({
+      Insufficient: ({ balance }) => Effect.succeed(`You have only ${balance} cents.`),
+      KeyReused: () => Effect.succeed("This key belongs to another transfer."),
+      NoAccount: ({ account }) => Effect.succeed(`${account} has no account.`),
+      Unauthorized: () => Effect.succeed("Sign in first.")
+    }),
+    Effect.scoped,
+    Effect.provide(ProtocolLive),
+    Effect.runPromise
+  )
