@@ -78,24 +78,24 @@ const faults = Effect.fnUntraced(function*(servers: Servers.Servers, load: Load)
   yield* servers.setStall(false)
   yield* progress
 
-  // The backlog must outlast a leader and the switch of versions.
-  receiver.answer = 503
-  yield* rises(() => receiver.failed, 2)
   const next = yield* nextRelease
   const leader = yield* servers.leader
-  yield* restart(leader, "SIGKILL", next)
+  receiver.answer = "none"
+  yield* until(() => receiver.failed > 0)
+  receiver.answer = 503
   for (const step of [1, 2]) yield* restart((leader + step) % 3, "SIGTERM", next)
+  // Only the webhook's time limit ends the first request.
+  yield* until(() => receiver.failed > 1)
+
+  // The backlog must outlast its leader and the switch of versions.
+  yield* restart(leader, "SIGKILL", next)
   yield* ask(`${servers.endpoints[0]}/v1/status`).pipe(
     Effect.filterOrFail(([, status]) => Object(status).ownMachines[0].version === 4),
     Effect.retry(Schedule.spaced("50 millis"))
   )
-  yield* progress
-
-  // Only the webhook's time limit ends this request.
-  receiver.answer = "none"
-  load.isOver = true
-  yield* rises(() => receiver.failed, 1)
   receiver.answer = 204
+  yield* progress
+  load.isOver = true
 })
 
 const eventOf = ({ call: { body, user }, reply: [, receipt] }: Sent) =>
@@ -115,7 +115,7 @@ it.live(
       for (const [i, { call, reply }] of load.sent.entries()) {
         assert.deepStrictEqual(yield* insist(servers, "/transfers", call, i), reply)
       }
-      const events = load.sent.filter(({ reply }) => reply[0] === 200).map(eventOf).sort((a, b) => a.id - b.id)
+      const events = load.sent.filter(({ reply }) => reply[0] === 200).map(eventOf).toSorted((a, b) => a.id - b.id)
       assert.deepStrictEqual(events.map(({ id }) => id), Arr.range(1, events.length))
       for (const user of users) {
         const total = (side: "from" | "to") =>
