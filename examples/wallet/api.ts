@@ -9,7 +9,7 @@ import { Wallet } from "./wallet.ts"
 
 const isKeyReused = (error: unknown) => Schema.is(Machine.MachineError)(error) && error.reason === "KeyReused"
 
-/** Calls the machine with the user's account, and tells a reused key from a fault of the cluster. */
+/** Calls the machine with the user's account, and gives a reused key its own error. */
 const asUser = <A, E>(call: (account: string) => Effect.Effect<A, E>) =>
   Effect.mapError(User.use(call), (error) => isKeyReused(error) ? new KeyReused() : error)
 

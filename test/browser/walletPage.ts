@@ -1,7 +1,9 @@
 /** The script of a page that calls `examples/wallet` through `RpcClient`. */
-import { Effect, Layer } from "effect"
-import { FetchHttpClient } from "effect/http"
-import { RpcClient, RpcSerialization } from "effect/rpc"
+import * as Effect from "effect/Effect"
+import * as FetchHttpClient from "effect/http/FetchHttpClient"
+import * as Layer from "effect/Layer"
+import * as RpcClient from "effect/rpc/RpcClient"
+import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import { Rpcs } from "../../examples/wallet/protocol.ts"
 
 const ProtocolLive = RpcClient.layerProtocolHttp({ url: "/rpc" }).pipe(

@@ -16,7 +16,7 @@ import * as Servers from "./walletServers.ts"
 const { ask, insist, until, users } = Servers
 const opening = 1_000_000
 
-/** Makes version 4 from a copy of the example. It has the same rules, and a new schema of the state. */
+/** Makes version 4 from a copy of the example, with a new field in its state. */
 const nextRelease = Effect.flatMap(Servers.projectWith(Servers.root), (directory) => {
   for (const path of [directory, join(directory, "released")]) cpSync(Servers.example, path, { recursive: true })
   const edit = (file: string, from: string, to: string) => {
