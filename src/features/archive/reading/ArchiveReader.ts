@@ -57,6 +57,8 @@ export const aheadFor = (logs: ReadonlyArray<LogPart>): number => {
 interface State {
   readonly archive: Archive["Service"]
   listing: Periods.Listing
+  /** A later base would leave out entries that the caller wants. */
+  readonly baseMax: LogIndex
   /** True if an object has disappeared since the list was made. */
   isStale: boolean
   readonly missing: Set<string>
@@ -214,7 +216,7 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
   if (fork !== undefined && index > fork.commonIndex) {
     return yield* new ArchiveError({ reason: "NotRestorable", message: fork.message })
   }
-  const base = period.bases.reduce((newest, one) => one.index <= index ? one : newest)
+  const base = period.bases.reduce((newest, one) => one.index <= Math.min(index, state.baseMax) ? one : newest)
   const path = Objects.locate(state.archive, base.name)
   const toStorageError = ({ message, reason }: ArchiveError): StorageError =>
     new StorageError({ reason: reason === "Damaged" ? "Corrupt" : "Failed", path, message })
@@ -256,12 +258,13 @@ const isFromDisk = (error: unknown): boolean => error instanceof StorageError &&
 const verifyRest = ({ unverified }: State): Effect.Effect<void, ArchiveError> =>
   unverified === undefined ? Effect.void : Stream.runDrain(unverified)
 
-const begin = (archive: Archive["Service"], moment: Moment) =>
+const begin = (archive: Archive["Service"], moment: Moment, baseMax = Infinity) =>
   Effect.gen(function*() {
     const listing = yield* HistoryChoice.only(archive)
     const state: State = {
       archive,
       listing,
+      baseMax,
       isStale: false,
       missing: new Set(),
       damage: new Map(),
@@ -278,8 +281,11 @@ const begin = (archive: Archive["Service"], moment: Moment) =>
  * Plans the restore of a moment. The streams of the result download and verify the objects.
  * `content` fails at its end if the base is damaged; `read` then tries an older base.
  */
-export const open = (archive: Archive["Service"], moment: Moment): Effect.Effect<Opened, ArchiveError> =>
-  Effect.map(begin(archive, moment), ({ opened }) => opened)
+export const open = (
+  archive: Archive["Service"],
+  moment: Moment,
+  baseMax?: LogIndex
+): Effect.Effect<Opened, ArchiveError> => Effect.map(begin(archive, moment, baseMax), ({ opened }) => opened)
 
 /**
  * Runs `consume` with the state of a moment. If it fails because an object is damaged or has

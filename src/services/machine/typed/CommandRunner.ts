@@ -77,6 +77,18 @@ const warnings = {
     + "give every client this definition. Commands from before that release are harmless"
 }
 
+/** One run of a handler, for replays. */
+export interface Run {
+  readonly version: number
+  readonly isTimer: boolean
+  readonly bytes: Uint8Array
+  readonly command: unknown
+  readonly before: unknown
+  readonly state: unknown
+  readonly reply: Uint8Array
+  readonly outcome: { readonly result: unknown } | { readonly error: string }
+}
+
 /** The parts that all versions of a machine share. */
 export interface Shared {
   readonly history: EventHistory
@@ -111,6 +123,8 @@ export class CommandRunner<S, C, R> {
   /** The checks that a test has turned on. */
   audit: Audit<S, R> | undefined
   observe: ((state: S, change: Change) => void) | undefined
+  /** A replay collects the runs here. */
+  runs: Array<Run> | undefined
 
   constructor(parts: Parts<S, C, R>) {
     this.#parts = parts
@@ -125,6 +139,10 @@ export class CommandRunner<S, C, R> {
     const encodeEvents: EventHistory["encode"] = (events) => history.encode(events)
     const again = (): Applied<S, C, R> => apply(state, decode(), at)
     return audit.applying(again, { at, state, bytes, command, decode, encodeEvents, again })
+  }
+
+  #runOf(bytes: Uint8Array, at: Committed, run: Pick<Run, "before" | "command" | "outcome" | "reply">): Run {
+    return { version: this.#parts.version, isTimer: bytes !== at.command, bytes, state: this.state, ...run }
   }
 
   /** `bytes` are those of the entry, or else of a timer that it fires. */
@@ -160,12 +178,17 @@ export class CommandRunner<S, C, R> {
       this.state = next.state
       this.results?.add(index, reply)
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
+      this.runs?.push(
+        this.#runOf(bytes, at, { before, command: command.value, reply, outcome: { result: next.result } })
+      )
       return reply
     } catch (cause) {
       if (Reply.isLocal(cause)) throw shortOfResources(`apply at entry ${index}`, cause)
       const message = Reply.describe(cause)
       failures.push({ index, message, cause })
-      return Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
+      const reply = Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
+      this.runs?.push(this.#runOf(bytes, at, { before, command: command.value, reply, outcome: { error: message } }))
+      return reply
     } finally {
       this.audit?.applied()
     }

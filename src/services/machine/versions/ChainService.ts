@@ -140,8 +140,7 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
   state: () => running.current.inspect.state()
 })
 
-export const make = (chain: Chain): Service => {
-  const running = new RunningVersion(chain)
+export const make = (chain: Chain, running: RunningVersion = new RunningVersion(chain)): Service => {
   const { all, apply, consumers, history } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()
   const usesTime = chain.some((definition) => definition.usesTime)

@@ -24,6 +24,7 @@ import { StateHashes } from "../comparisons/StateHashes.ts"
 import { applyBlock } from "./Replay.ts"
 
 type Machine = StateMachine["Service"]
+type Notes = NonNullable<Storage["Service"]["checksumNotes"]>
 
 export interface Expected extends Omit<Checksums.Note, "results"> {
   readonly results: Checksums.Checksums
@@ -34,8 +35,8 @@ const unreadable = Effect.logWarning("cannot read the noted checksums, so this s
 
 /** Returns the checksums that a replay of this log must have, if they are known. */
 export const findExpected = Effect.fnUntraced(function*(
-  storage: Storage["Service"],
-  { entries, movesTo = 0, prev, snapshot }: Recovered
+  storage: Partial<Record<"checksumNotes" | "verdictNotes", Pick<Notes, "path" | "read"> | undefined>>,
+  { entries, movesTo = 0, prev, snapshot }: Pick<Recovered, "entries" | "movesTo" | "prev" | "snapshot">
 ): Effect.fn.Return<Expected | undefined, unknown> {
   const { checksumNotes, verdictNotes } = storage
   const base = snapshot.last.index

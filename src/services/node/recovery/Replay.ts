@@ -39,7 +39,7 @@ export interface Source {
   readonly decodeEntries: (block: Uint8Array) => ReadonlyArray<Entry>
 }
 
-interface State {
+export interface State {
   readonly sessions: Sessions
   level: Raised | undefined
   index: LogIndex
@@ -49,7 +49,7 @@ interface State {
 const progressMs = 10_000
 
 /** Adds the checks that a running node has. The schemas before a declaration are unknown. */
-const guarded = (machine: Machine, last: LogIndex): Machine => {
+export const guarded = (machine: Machine, last: LogIndex): Machine => {
   const format = findFormat(machine)
   if (format === undefined) return machine.machines === undefined ? owning(machine) : machine
   const reader = new CommandGuard.Reader(format, machine)

@@ -1,0 +1,213 @@
+/**
+ * Replays the history of a `Machine` in your own program, without a cluster.
+ *
+ * @since 0.6.0
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../domain/Entry.ts"
+import { Archive, type ArchiveError } from "../features/archive/Archive.ts"
+import * as ArchiveLocation from "../features/archive/places/ArchiveLocation.ts"
+import type { Implementation, Procedure, Request } from "../services/Machine.ts"
+import { CommandUnreadable } from "../services/machine/compatibility/CommandGuard.ts"
+import { definitionsOf } from "../services/machine/typed/Definition.ts"
+import * as KnownOptions from "../services/options/KnownOptions.ts"
+import { StorageError } from "../services/Storage.ts"
+import { HistoryError, notKept, unreadable } from "./history/HistoryError.ts"
+import * as Replayer from "./history/Replayer.ts"
+import * as Sources from "./history/Sources.ts"
+import { Steps } from "./history/Steps.ts"
+
+export { HistoryError } from "./history/HistoryError.ts"
+
+/**
+ * The source and the range of a replay. Give either `archive` or `directory`.
+ *
+ * @category options
+ * @since 0.6.0
+ */
+export interface Options {
+  /** A directory, `s3://BUCKET/PREFIX`, or your own `Archive`. */
+  readonly archive?: string | Archive["Service"] | undefined
+  /**
+   * The data directory of a stopped server. It has only the commands after its last snapshot,
+   * and may lack those of the second before a crash.
+   */
+  readonly directory?: string | undefined
+  /** The first and the last index. By default, the replay covers all that the source has. */
+  readonly from?: LogIndex | undefined
+  readonly to?: LogIndex | undefined
+  /** Must be true if the servers have this machine as their `StateMachine`, instead of the store. */
+  readonly alone?: boolean | undefined
+  /** Switches to the newest version before the first command, and compares the results. */
+  readonly upgrade?: boolean | undefined
+}
+
+/**
+ * The result of a command, or its declared error.
+ *
+ * @category models
+ * @since 0.6.0
+ */
+export type Outcome<P extends Procedure> = P extends unknown ?
+    | { readonly _tag: P["_tag"]; readonly value: P["successSchema"]["Type"] }
+    | { readonly _tag: `${P["_tag"]}.Failed`; readonly error: P["errorSchema"]["Type"] }
+  : never
+
+/**
+ * The place of a step, and its states.
+ *
+ * **Gotchas**
+ *
+ * The states of an earlier version are converted to the newest when you read them, which copies
+ * the whole state each time. Test `version` first, or begin later with `from`.
+ *
+ * @category models
+ * @since 0.6.0
+ */
+export interface Change<S> {
+  /** The timers of one entry share it. */
+  readonly index: LogIndex
+  /** The version whose handlers ran. */
+  readonly version: number
+  readonly before: S
+  readonly state: S
+}
+
+/**
+ * A command of a client or a timer.
+ *
+ * @category models
+ * @since 0.6.0
+ */
+export interface Command<S, C extends Procedure> extends Change<S> {
+  readonly _tag: "Command" | "Timer"
+  /** Is converted to the newest version, unless `convert` throws. */
+  readonly command: Request<C>
+  /** Is `undefined` if the handler threw. `exception` then has the message. */
+  readonly result: Outcome<C> | undefined
+  readonly exception?: string
+}
+
+/**
+ * A switch to the next version.
+ *
+ * @category models
+ * @since 0.6.0
+ */
+export interface Switch<S> extends Change<S> {
+  readonly _tag: "Switch"
+  readonly command: undefined
+  readonly result: undefined
+}
+
+/**
+ * A command under the newest version, beside the result that the cluster gave.
+ *
+ * @category models
+ * @since 0.6.0
+ */
+export interface Compared<S, C extends Procedure> extends Command<S, C> {
+  /** Is `undefined` if the handler threw, or the cluster fired no such timer. */
+  readonly recorded: Outcome<C> | undefined
+  readonly isChanged: boolean
+}
+
+const optionNames: KnownOptions.Names<Options> = {
+  archive: true,
+  directory: true,
+  from: true,
+  to: true,
+  alone: true,
+  upgrade: true
+}
+
+const check = (options: Options): void => {
+  KnownOptions.check(options, optionNames, "a replay")
+  const { archive, directory, from = 1, to = from } = options
+  if ((archive === undefined) === (directory === undefined)) {
+    throw new TypeError("a replay needs either archive or directory")
+  }
+  if (![from, to].every(Number.isSafeInteger) || from < 1 || to < from) {
+    throw new TypeError("from and to must be indices of the log, and to must not be below from")
+  }
+}
+
+const sourceOf = ({ archive, directory = "", ...range }: Options) => {
+  if (archive === undefined) return Sources.ofDirectory(directory, range)
+  const layer = typeof archive === "string" ? ArchiveLocation.layer(archive) : Layer.succeed(Archive, archive)
+  return Effect.flatMap(
+    Layer.build(layer),
+    (services) => Effect.provide(Effect.flatMap(Archive, (opened) => Sources.ofArchive(opened, range)), services)
+  )
+}
+
+/** Leaves out the advice for a server. */
+const explained = (error: ArchiveError | CommandUnreadable | HistoryError | StorageError): HistoryError => {
+  if (error instanceof HistoryError) return error
+  if ("problem" in error && error.problem !== undefined) {
+    return unreadable(`${error.problem}. Replay with the program that ran then`)
+  }
+  return "reason" in error && error.reason === "NotRestorable" ? notKept(error.message) : unreadable(error.message)
+}
+
+/** A machine that can't go on dies, because that stops a server. */
+const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError | StorageError =>
+  [CommandUnreadable, HistoryError, StorageError].some((kind) => defect instanceof kind)
+
+/**
+ * Streams each command of a machine with its result, and the states before and after it. A repeated
+ * command appears once. It only reads its source, and needs no other machine of the cluster.
+ *
+ * **Details**
+ *
+ * Pass the implementation that the servers ran, with every version of the range. The replay fails
+ * when it reaches a stored checksum or a later snapshot that it doesn't match.
+ *
+ * **Example** (The first command that overdrew an account)
+ *
+ * ```ts
+ * import { Stream } from "effect"
+ * import { type Machine, MachineHistory } from "titan-raft"
+ *
+ * const firstOverdraft = <Id, C extends Machine.Procedure, Q extends Machine.Procedure>(
+ *   account: Machine.Implementation<Id, number, C, Q>
+ * ) =>
+ *   MachineHistory.replay(account, { archive: "archive" }).pipe(
+ *     Stream.filter(({ state }) => state < 0),
+ *     Stream.runHead
+ *   )
+ * ```
+ *
+ * @category running
+ * @since 0.6.0
+ */
+export const replay: {
+  <Id, S, C extends Procedure, Q extends Procedure, E>(
+    machine: Implementation<Id, S, C, Q, E>,
+    options: Options & { readonly upgrade: true }
+  ): Stream.Stream<Compared<S, C>, HistoryError>
+  <Id, S, C extends Procedure, Q extends Procedure, E>(
+    machine: Implementation<Id, S, C, Q, E>,
+    options: Options
+  ): Stream.Stream<Command<S, C> | Switch<S>, HistoryError>
+} = (
+  machine: Pick<Implementation<unknown, unknown, Procedure, Procedure, unknown>, "definition">,
+  options: Options
+): never => {
+  const chain = definitionsOf(machine)
+  if (chain === undefined || !("definition" in machine)) {
+    throw new TypeError("a replay needs a Machine with its handlers, such as Stock.implement(options)(handlers)")
+  }
+  check(options)
+  const { name, "~versions": { options: { commands } } } = machine.definition
+  const { alone: isAlone = false, from = 0, upgrade = false } = options
+  return Stream.unwrap(Effect.gen(function*() {
+    const source = yield* sourceOf(options)
+    return yield* Replayer.run(source, { name, isAlone, chain, steps: new Steps(chain, commands), from, upgrade })
+  })).pipe(
+    Stream.catchDefect((defect) => isRefusal(defect) ? Stream.fail(defect) : Stream.die(defect)),
+    Stream.mapError(explained)
+  ) as never
+}

@@ -1,0 +1,137 @@
+/** Applies the entries of one machine, and records what its handlers do as steps. */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
+import { withoutKey } from "../../services/machine/encoding/KeyEntries.ts"
+import * as Reply from "../../services/machine/encoding/Reply.ts"
+import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
+import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
+import { isFramed } from "../../services/machine/encoding/ValueCodec.ts"
+import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
+import type { Service } from "../../services/machine/interface/MachineService.ts"
+import type { Committed } from "../../services/machine/interface/Requests.ts"
+import type { Run } from "../../services/machine/typed/CommandRunner.ts"
+import type { Chain } from "../../services/machine/typed/Definition.ts"
+import * as ChainService from "../../services/machine/versions/ChainService.ts"
+import { RunningVersion } from "../../services/machine/versions/RunningVersion.ts"
+import { levelMax } from "../../support/Features.ts"
+import { unreadable } from "./HistoryError.ts"
+import type { AnyStep, Steps } from "./Steps.ts"
+
+/** A machine that tells the runs of its handlers. */
+class Traced {
+  readonly running: RunningVersion
+  readonly service: Service
+  readonly #runs: Array<Run> = []
+
+  constructor(chain: Chain) {
+    this.running = new RunningVersion(chain)
+    this.service = ChainService.make(chain, this.running)
+    for (const { held } of this.running.all) held.runs = this.#runs
+  }
+
+  apply(entry: Committed): Effect.Effect<{ readonly reply: Uint8Array; readonly runs: ReadonlyArray<Run> }> {
+    return Effect.map(
+      this.service.apply([entry]),
+      ([reply = Reply.unreadable]) => ({ reply, runs: this.#runs.splice(0) })
+    )
+  }
+}
+
+const isTime = (command: Uint8Array): boolean => TimeEntries.decode(command) !== undefined
+
+interface Options {
+  readonly chain: Chain
+  readonly steps: Steps
+  /** Earlier entries only bring the state up to date. */
+  readonly from: number
+  readonly upgrade: boolean
+}
+
+export class Recorder {
+  readonly service: Service
+  /** The caller takes the steps out. */
+  readonly steps: Array<AnyStep> = []
+  readonly #options: Options
+  /** Runs the versions that the cluster ran. */
+  readonly #recorded: Traced
+  /** Runs the newest version from the start of the range. */
+  #tried: Traced | undefined
+
+  constructor(options: Options) {
+    this.#options = options
+    this.#recorded = new Traced(options.chain)
+    const { service } = this.#recorded
+    const apply: Service["apply"] = (entries) => Effect.forEach(entries, (entry) => this.#apply(entry))
+    this.service = { ...service, apply, ...(service.format && { format: { ...service.format, apply } }) }
+  }
+
+  #apply(entry: Committed): Effect.Effect<Uint8Array> {
+    const { from, steps, upgrade } = this.#options
+    const { command, index } = entry
+    const { running } = this.#recorded
+    if (index < from) return Effect.map(this.#recorded.apply(entry), ({ reply }) => reply)
+    if (upgrade && (isTime(command) || isFramed(CommandLevels.read(command).content))) return this.#compare(entry)
+    const before = { version: running.current.definition.version, state: running.current.held.state }
+    // A new machine begins with its newest version, and converts nothing.
+    const isSwitch = !upgrade && VersionEntries.isMarked(command) && !VersionEntries.decode(command)?.beginning
+    return Effect.map(this.#recorded.apply(entry), ({ reply, runs }) => {
+      for (const run of runs) this.steps.push(steps.ofRun(index, run))
+      const after = { version: running.number, state: running.current.held.state }
+      if (isSwitch && after.version > before.version) this.steps.push(steps.ofSwitch(index, before, after))
+      return reply
+    })
+  }
+
+  /** Returns a copy of the machine that has switched to its newest version. */
+  readonly #upgraded = Effect.fnUntraced(function*(this: Recorder, { index, term }: Committed) {
+    const { chain } = this.#options
+    const { version } = Arr.lastNonEmpty(chain)
+    if (this.#recorded.running.number === version) {
+      const problem = `the machine has version ${version} at entry ${index} already`
+      return yield* Effect.die(
+        unreadable(`${problem}; declare the change as version ${version + 1}, with Machine.upgrade`)
+      )
+    }
+    const tried = new Traced(chain)
+    const { running, service } = tried
+    yield* service.restore(yield* this.#recorded.service.snapshot)
+    service.nodeHooks?.onTitanLevel?.(levelMax, index)
+    // The recorded machine drops repetitions, and nothing here would let events go.
+    running.keys.clear()
+    running.consumers.restore([])
+    for (let next = running.number + 1; next <= version; next++) {
+      yield* tried.apply({ index, term, command: VersionEntries.encode(next) })
+    }
+    return tried
+  })
+
+  readonly #compare = Effect.fnUntraced(function*(this: Recorder, entry: Committed) {
+    const { steps } = this.#options
+    const { command, index } = entry
+    const tried = this.#tried ??= yield* this.#upgraded(entry)
+    const { reply, runs: recorded } = yield* this.#recorded.apply(entry)
+    const [first] = recorded
+    if (!isTime(command) && first === undefined) return reply
+    const bytes = isTime(command) ? Result.succeed(command) : steps.converted(first as Run, withoutKey(command))
+    const { definition, held: { state }, timers } = tried.running.current
+    if (definition.usesTime && timers.timeMs === undefined && !isTime(command)) {
+      return yield* Effect.die(
+        unreadable(`version ${definition.version} uses the time, which the log lacks at entry ${index}`)
+      )
+    }
+    const runs: ReadonlyArray<Run> = Result.isSuccess(bytes)
+      ? (yield* tried.apply({ ...entry, command: bytes.success })).runs
+      : [{ ...first as Run, before: state, state, reply: Reply.unreadable, outcome: { error: bytes.failure } }]
+    for (const [i, run] of runs.entries()) {
+      const was = recorded[i]
+      this.steps.push({
+        ...steps.ofRun(index, { ...run, version: definition.version }),
+        recorded: was && steps.resultOf(was),
+        isChanged: was === undefined || !areSame(was.reply, run.reply)
+      })
+    }
+    return reply
+  })
+}

@@ -1,0 +1,114 @@
+/** Reads a snapshot and the committed entries after it, from an archive or a data directory. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { join } from "node:path"
+import type { Entry, LogIndex } from "../../domain/Entry.ts"
+import type { Archive, ArchiveError } from "../../features/archive/Archive.ts"
+import * as ArchivedSnapshot from "../../features/archive/reading/ArchivedSnapshot.ts"
+import * as ArchiveReader from "../../features/archive/reading/ArchiveReader.ts"
+import * as HistoryChoice from "../../features/archive/reading/HistoryChoice.ts"
+import * as Periods from "../../features/archive/reading/Periods.ts"
+import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
+import * as MachineFile from "../../layers/storage/MachineFile.ts"
+import * as File from "../../layers/storage/wal/File.ts"
+import * as Inspection from "../../layers/storage/wal/Inspection.ts"
+import type { Checksums } from "../../services/node/checksums/Checksums.ts"
+import { findExpected } from "../../services/node/recovery/CheckedReplay.ts"
+import { StorageError } from "../../services/Storage.ts"
+import { type HistoryError, notKept, unreadable } from "./HistoryError.ts"
+
+export type Content = Stream.Stream<Uint8Array, StorageError>
+
+/** A record of what the servers had computed at one index. */
+export type Check =
+  & { readonly index: LogIndex }
+  & ({ readonly snapshot: Content } | { readonly states: Checksums } | { readonly results: Checksums })
+
+export interface Source {
+  /** The snapshot ends at `base`, and the entries follow it up to `last`. */
+  readonly base: LogIndex
+  readonly last: LogIndex
+  readonly content: Content
+  readonly entries: Stream.Stream<ReadonlyArray<Entry>, StorageError>
+  /** In the order of their indices. */
+  readonly checks: ReadonlyArray<Check>
+}
+
+export interface Range {
+  readonly from?: LogIndex | undefined
+  readonly to?: LogIndex | undefined
+}
+
+/** The entries after the snapshot at `first`, up to `last`. */
+type Span = Pick<Periods.Period, "first" | "last">
+
+/** Returns the span that has the whole range. An open end means all that the source has. */
+const spanFor = <S extends Span>(place: string, spans: ReadonlyArray<S>, end: LogIndex, range: Range) => {
+  const { from = (spans[0]?.first ?? 0) + 1, to = end } = range
+  const found = spans.find(({ first, last }) => first < from && from <= to && to <= last)
+  if (found !== undefined) return Effect.succeed({ span: found, from, to })
+  const kept = spans.filter(({ first, last }) => first < last).map(({ first, last }) => `${first + 1} to ${last}`)
+  const advice = `It has ${kept.join(", and after a gap ")}; choose from and to within one such range`
+  return Effect.fail(notKept(
+    kept.length === 0 ? `${place} has no entries yet` : `${place} can't replay the entries ${from} to ${to}. ${advice}`
+  ))
+}
+
+export const ofArchive = Effect.fnUntraced(function*(
+  archive: Archive["Service"],
+  range: Range
+): Effect.fn.Return<Source, ArchiveError | HistoryError> {
+  const listing = yield* HistoryChoice.only(archive)
+  const { from, span, to } = yield* spanFor(archive.location, Periods.of(listing), Periods.lastIndex(listing), range)
+  const { content, log, snapshot } = yield* ArchiveReader.open(archive, { index: to }, from - 1)
+  const base = snapshot.last.index
+  if (base >= from) return yield* notKept(`${archive.location} has no intact snapshot before entry ${from}`)
+  const checks = span.bases.filter(({ index }) => base < index && index <= to).map((later): Check => ({
+    index: later.index,
+    snapshot: Stream.mapError(
+      Stream.unwrap(Effect.map(ArchivedSnapshot.open(archive, later), (opened) => opened.content)),
+      ({ message }) => new StorageError({ reason: "Failed", path: later.name, message })
+    )
+  }))
+  return { base, last: to, content, entries: log.entries, checks }
+})
+
+export const ofDirectory = Effect.fnUntraced(function*(
+  directory: string,
+  range: Range
+): Effect.fn.Return<Source, HistoryError | StorageError, Scope.Scope> {
+  const name = (yield* File.list(directory)).filter((one) => one.endsWith(".snapshot")).toSorted().at(-1)
+  if (name === undefined) return yield* notKept(`${directory} has no snapshot; give the data directory of a server`)
+  const { content, snapshot } = yield* BackupFile.open(join(directory, name))
+  const base = snapshot.last.index
+  const { damages: [damage], entries, identity, movesTo } = yield* Inspection.inspect(directory, {
+    from: base + 1,
+    to: Infinity
+  })
+  if (damage !== undefined) return yield* unreadable(`${damage.path} is damaged: ${damage.problem}`)
+  const notes = (file: MachineFile.Name) =>
+    identity && { path: file, read: MachineFile.read(directory, identity, file) }
+  // Only the server's note shows which entries are committed.
+  const noted = yield* findExpected(
+    { checksumNotes: notes("checksums"), verdictNotes: notes("verdict") },
+    { entries, prev: snapshot.last, snapshot, ...(movesTo !== undefined && { movesTo }) }
+  )
+  if (noted === undefined) {
+    return yield* notKept(
+      `${directory} has no commands after its snapshot that are known to be committed. `
+        + "A server takes a snapshot at a planned stop, so replay the archive instead"
+    )
+  }
+  const last = noted.last.index
+  const { to } = yield* spanFor(directory, [{ first: base, last }], last, range)
+  const { checksums: states, index } = noted.states
+  const checks: ReadonlyArray<Check> = [{ index, states }, { index: last, results: noted.results }]
+  return {
+    base,
+    last: to,
+    content,
+    entries: Stream.succeed(entries.slice(0, to - base)),
+    checks: checks.filter((one) => base < one.index && one.index <= to)
+  }
+})

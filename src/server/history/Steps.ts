@@ -1,0 +1,102 @@
+/** Gives the steps of every version the types of the newest one. */
+import * as Arr from "effect/Array"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import type { LogIndex } from "../../domain/Entry.ts"
+import * as Reply from "../../services/machine/encoding/Reply.ts"
+import type { VersionSchemas } from "../../services/machine/interface/VersionSchemas.ts"
+import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
+import type { Run } from "../../services/machine/typed/CommandRunner.ts"
+import { versionSchemasOf } from "../../services/machine/typed/Contract.ts"
+import type { Chain } from "../../services/machine/typed/Definition.ts"
+import { calling } from "../../services/machine/versions/VersionConversion.ts"
+import { failedTag, type Procedure } from "../../services/procedures/Procedures.ts"
+import { withFrames } from "../../services/procedures/ShortTraces.ts"
+import * as SlicedWork from "../../services/scheduling/SlicedWork.ts"
+
+/** `MachineHistory.ts` declares the fields. */
+export type AnyStep = object
+
+interface Versioned {
+  readonly version: number
+  readonly state: unknown
+}
+
+export class Steps {
+  readonly #chain: Chain
+  readonly #newest: Chain[number]
+  readonly #schemas: VersionSchemas
+  readonly #errors: ReadonlyMap<string, (error: unknown) => unknown>
+  /** Most states are read twice: after one command, and before the next. */
+  #latest: Versioned & { readonly converted: unknown } | undefined
+
+  constructor(chain: Chain, commands: ReadonlyArray<Procedure>) {
+    this.#chain = chain
+    this.#newest = Arr.lastNonEmpty(chain)
+    this.#schemas = versionSchemasOf(chain)
+    this.#errors = new Map(commands.map((one) => [failedTag(one), withFrames(0, Schema.decodeSync(one.errorSchema))]))
+  }
+
+  /** Returns the bytes of a command for the newest version, or the problem. */
+  converted({ version }: Run, bytes: Uint8Array): Result.Result<Uint8Array, string> {
+    return Result.try({
+      try: () => this.#schemas.convert(bytes, version, this.#newest.version),
+      catch: (cause) => `the command can't be converted: ${Reply.describe(cause)}`
+    })
+  }
+
+  #stateOf({ state, version }: Versioned): unknown {
+    if (this.#latest?.version === version && Object.is(this.#latest.state, state)) return this.#latest.converted
+    let converted = state
+    for (const [{ content }, next] of Arr.zip(this.#chain, this.#chain.slice(1))) {
+      const convert = next.version > version ? next.conversions?.state : undefined
+      if (convert === undefined) continue
+      // A conversion may change its argument.
+      const copy = content.decode(content.encode(converted, latestEncodings.conversion.old))
+      converted = SlicedWork.finish(calling(convert, copy))
+    }
+    this.#latest = { version, state, converted }
+    return converted
+  }
+
+  /** Converts an earlier state only if it is read, because that copies all of it. */
+  #withStates(step: object, before: Versioned, state: Versioned): AnyStep {
+    if (before.version === this.#newest.version) {
+      return Object.assign(step, { before: before.state, state: state.state })
+    }
+    const lazy = (one: Versioned): PropertyDescriptor => ({ enumerable: true, get: () => this.#stateOf(one) })
+    return Object.defineProperties(step, { before: lazy(before), state: lazy(state) })
+  }
+
+  /** Decodes a declared error, whose encoded form may show a `Redacted` value. */
+  resultOf({ outcome }: Run): unknown {
+    if (!("result" in outcome)) return undefined
+    const { _tag, error } = Object(outcome.result)
+    const decode = this.#errors.get(_tag)
+    return decode ? { _tag, error: Result.getOrElse(Result.try(() => decode(error)), () => error) } : outcome.result
+  }
+
+  #commandOf(run: Run): unknown {
+    if (run.version === this.#newest.version) return run.command
+    const { decode } = this.#newest.codecs.command
+    return Result.match(this.converted(run, run.bytes), { onSuccess: decode, onFailure: () => run.command })
+  }
+
+  ofRun(index: LogIndex, run: Run): AnyStep {
+    const { before, isTimer, outcome, state, version } = run
+    const step = {
+      _tag: isTimer ? "Timer" : "Command",
+      index,
+      version,
+      command: this.#commandOf(run),
+      result: this.resultOf(run)
+    }
+    if ("error" in outcome) Object.assign(step, { exception: outcome.error })
+    return this.#withStates(step, { version, state: before }, { version, state })
+  }
+
+  ofSwitch(index: LogIndex, before: Versioned, after: Versioned): AnyStep {
+    const step = { _tag: "Switch", index, version: after.version, command: undefined, result: undefined }
+    return this.#withStates(step, before, after)
+  }
+}
