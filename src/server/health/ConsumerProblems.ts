@@ -16,8 +16,7 @@ export const problems = {
   consumerHangs: {
     ...ofConsumers,
     text: "the consumer {consumer} makes no progress{detail}",
-    advice: `repair its handler. ${giveUp}`,
-    alerts: ["TitanConsumerStalled"]
+    advice: `repair its handler. ${giveUp}`
   },
   consumerBehind: {
     ...ofConsumers,
