@@ -29,7 +29,7 @@ import { IsInHandler } from "./HandlerCommands.ts"
 export interface ConsumerOptions {
   /**
    * The first event of a consumer that the cluster doesn't know yet: the oldest that the machine
-   * keeps, or the next one after the leader has registered it, which takes a moment.
+   * keeps, or the next one after the leader has registered it. That needs every member connected.
    */
   readonly start: "oldest" | "now"
 }

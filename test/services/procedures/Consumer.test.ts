@@ -133,9 +133,9 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
         Effect.andThen(mail.send(event), event === "a" ? till.Emit({ events: ["sent"] }) : Effect.void)
       yield* Layer.build(Till.layerConsumer("mail", { start: "oldest" }, handler))
       yield* TestClock.adjust("3 seconds")
-      yield* till.Emit({ events: ["a"] })
+      yield* till.Emit({ events: ["a", "a", "a"] })
       yield* TestClock.adjust("3 seconds")
-      assert.deepStrictEqual(mail.got, ["a", "sent"])
+      assert.deepStrictEqual(mail.got, ["a", "a", "a", "sent", "sent", "sent"])
     }).pipe(Effect.scoped, inCluster({ backlogBytesMax: 100 })))
 
   it.effect("begins only when every member keeps events", () =>

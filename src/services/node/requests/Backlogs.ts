@@ -17,18 +17,16 @@ const refusal = (machine: string, consumer: string, bytesMax: number): DiskFull 
 
 export const make = (
   { machine, options: { backlogBytesMax } }: Pick<NodeBase, "machine" | "options">
-): (command: Uint8Array, isOfHandler: boolean) => DiskFull | undefined => {
+): (command: Uint8Array) => DiskFull | undefined => {
   const all = hostedBy(machine).all.flatMap(({ commandIn, machine: { nodeHooks }, name }) =>
     nodeHooks?.delivery === undefined ? [] : [{ ...nodeHooks.delivery, commandIn, name }]
   )
-  return (bytes, isOfHandler) => {
-    // A handler that sends a command could otherwise never get past its event.
-    const bytesMax = isOfHandler ? 2 * backlogBytesMax : backlogBytesMax
+  return (bytes) => {
     for (const { commandIn, consumers, name, needsNoRoom } of all) {
-      const consumer = consumers.findFull(bytesMax)
+      const consumer = consumers.findFull(backlogBytesMax)
       if (consumer === undefined) continue
       const command = commandIn(bytes)
-      if (command !== undefined && !needsNoRoom(command)) return refusal(name, consumer, bytesMax)
+      if (command !== undefined && !needsNoRoom(command)) return refusal(name, consumer, backlogBytesMax)
     }
     return undefined
   }

@@ -134,7 +134,8 @@ export const make = (parts: Parts): Admit => {
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }
-    const behind = refusalOfBacklog(command, received?.isOfHandler === true)
+    // A handler that sends a command could otherwise never get past its event.
+    const behind = received?.isOfHandler === true ? undefined : refusalOfBacklog(command)
     // A new leader can't tell retries yet, so the client tries again.
     if (behind !== undefined) return refuse(isSettled(state) ? behind : new Overloaded())
     const noRoom = refusalOfGrowth(parts, state, command, origin, full)
