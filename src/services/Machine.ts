@@ -20,6 +20,7 @@ import { chainOf, type ConversionsArgument } from "./machine/typed/Definition.ts
 import { accessTo } from "./machine/typed/TypedAccess.ts"
 import type * as Durations from "./options/Durations.ts"
 import * as KnownOptions from "./options/KnownOptions.ts"
+import * as Catalog from "./procedures/Catalog.ts"
 import * as Clients from "./procedures/Client.ts"
 import * as Consumers from "./procedures/Consumer.ts"
 import { marking } from "./procedures/HandlerCommands.ts"
@@ -273,7 +274,11 @@ const define = (shared: Shared): Untyped => {
       )
     },
     implement: (given) => (handlers) => ({
-      ...StateMachine.make({ ...schemas, ...rulesOf([...commands, ...queries], given, handlers) }),
+      ...StateMachine.make({
+        ...schemas,
+        ...rulesOf([...commands, ...queries], given, handlers),
+        ...Catalog.asOption({ name, commands: options.commands, queries, roles: given.roles })
+      }),
       definition
     })
   }

@@ -16,7 +16,7 @@ import type * as Tokens from "../../layers/http/Tokens.ts"
 import * as GuardedNode from "../../layers/teams/GuardedNode.ts"
 import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
 import type { Role } from "../../services/errors/RaftErrors.ts"
-import { RaftNode } from "../../services/node/NodeService.ts"
+import { RaftNode, type Service } from "../../services/node/NodeService.ts"
 import * as Api from "./Api.ts"
 import type { Node } from "./RequestOptions.ts"
 import { type Answer, forbiddenAnswer, type Request } from "./Responses.ts"
@@ -48,6 +48,9 @@ const routes: ReadonlyArray<Route> = [
   // The client of a libSQL stream sends the token with each statement.
   [["POST"], /^\/v1\/sql\/(?:(?:[^/]+\/)?v[23]\/pipeline|[^/]+\/v3\/cursor)$/, "read", "part"],
   [reading, /^\/v1\/sql\/[^/]+\/v[23]$/, "read", "part"],
+  // The node of `guardedNodes` requires the role of each procedure.
+  [reading, /^\/v1\/machines(?:\/[^/]+)?$/, "read", "part"],
+  [["POST"], /^\/v1\/machines\/[^/]+\/[^/]+$/, "read", "part"],
   // These paths are invalid, or belong to a program's own routes.
   [["POST", "DELETE"], /^\/v1\/leases\//, "write", "all"],
   [["POST"], /^\/v1\/sql\//, "read", "all"],
@@ -130,6 +133,11 @@ export const refuseRoute = (
   return refuseRole(tokens, request, role, reach === "part" && !hasStore ? "all" : reach)
 }
 
+const guarded = (node: Service, grant: Tokens.Grant | undefined): Node => ({
+  ...GuardedNode.make(node, () => grant?.isRevoked() === false ? grant : undefined),
+  roleFor: node.roleFor
+})
+
 /**
  * Returns a function that gives each request the node as its token may use it. The routes of the
  * store have no other access to the node. `refuseRole` has decided about tokens without limits.
@@ -138,9 +146,14 @@ export const nodes = (tokens: Tokens.Tokens | undefined): Effect.Effect<(request
   Effect.map(RaftNode, (node) => (request: Request): Node => {
     if (tokens === undefined) return node
     const grant = grantOf(tokens, request)
-    if (grant !== undefined && grant.rights === undefined) return node
-    return { ...GuardedNode.make(node, () => grant?.isRevoked() === false ? grant : undefined), roleFor: node.roleFor }
+    return grant !== undefined && grant.rights === undefined ? node : guarded(node, grant)
   })
+
+/** Like `nodes`, but also checks tokens without limits, because a machine may need any role. */
+export const guardedNodes = (
+  tokens: Tokens.Tokens | undefined
+): Effect.Effect<(request: Request) => Node, never, RaftNode> =>
+  Effect.map(RaftNode, (node) => (request) => tokens === undefined ? node : guarded(node, grantOf(tokens, request)))
 
 /** Returns the host of a URL or `Host` header without its port, spelled as browsers spell it. */
 export const parseHost = (authority: string): string =>

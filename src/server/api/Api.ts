@@ -30,6 +30,7 @@ import {
   SnapshotFailed,
   Stopped
 } from "./Errors.ts"
+import { machines } from "./machines/MachinesApi.ts"
 import { text } from "./Parameters.ts"
 import { sql } from "./sql/SqlApi.ts"
 import { bytes, described, keys } from "./store/KeysApi.ts"
@@ -240,22 +241,26 @@ const withTokens = (spec: Record<string, unknown>): Record<string, unknown> => (
 })
 
 /** The routes that work with every state machine. */
-export class ServerApi extends HttpApi.make("titan").add(cluster).add(node).annotateMerge(OpenApi.annotations({
-  title: "Titan",
-  version,
-  description: "A server of a Raft cluster: its status, its members and its backups.",
-  transform: withTokens
-})) {}
-
-export class Api
-  extends HttpApi.make("titan").add(keys).add(store).add(sql).add(cluster).add(node).annotateMerge(OpenApi.annotations({
+export class ServerApi
+  extends HttpApi.make("titan").add(machines).add(cluster).add(node).annotateMerge(OpenApi.annotations({
     title: "Titan",
     version,
-    description:
-      "A linearizable key-value store, replicated with Raft. Every server answers. Requests that only the leader can handle are redirected to it. " +
-      "Servers that were started with --tokens require one for everything except /livez and /readyz: role read for GET except backups, write for keys and sessions, " +
-      "admin for the rest. A token that is limited to parts of the data may use keys, transactions, watches, leases, sessions and databases within its rights, " +
-      "and read the store's description, the status and the members. Servers may then also answer 401 Unauthenticated or 403 Forbidden. After a redirect the client has to send its token again.",
+    description: "A server of a Raft cluster: its status, its members and its backups.",
     transform: withTokens
   }))
+{}
+
+export class Api
+  extends HttpApi.make("titan").add(keys).add(store).add(sql).add(machines).add(cluster).add(node).annotateMerge(
+    OpenApi.annotations({
+      title: "Titan",
+      version,
+      description:
+        "A linearizable key-value store, replicated with Raft. Every server answers. Requests that only the leader can handle are redirected to it. " +
+        "Servers that were started with --tokens require one for everything except /livez and /readyz: role read for GET except backups, write for keys and sessions, " +
+        "admin for the rest. A token that is limited to parts of the data may use keys, transactions, watches, leases, sessions, databases and machines within its rights, " +
+        "and read the store's description, the status and the members. Servers may then also answer 401 Unauthenticated or 403 Forbidden. After a redirect the client has to send its token again.",
+      transform: withTokens
+    })
+  )
 {}

@@ -50,7 +50,9 @@ const replacedMs = 2000
 
 /** Headers that the API reads. Others belong to the caller or to its connection. */
 const isPassedOn = (name: string): boolean =>
-  /^(?:accept|authorization|content-type|last-event-id|traceparent|tracestate|if-.*|titan-.*)$/.test(name)
+  /^(?:accept|authorization|content-type|idempotency-key|last-event-id|traceparent|tracestate|if-.*|titan-.*)$/.test(
+    name
+  )
 
 /** Headers of the API's answers. Others belong to the leader's connection. */
 const isKept = (name: string): boolean =>
@@ -217,8 +219,9 @@ export interface ApiOptions extends Pick<Options, "node" | "urlOf"> {
   readonly forwardAll: boolean
 }
 
+/** Calls of procedures are always forwarded, so that any server answers them. */
 const mayForward = ({ headers, url }: Request, forwardAll: boolean): boolean =>
-  (forwardAll || headers["authorization"] !== undefined) && url.startsWith("/v1/") &&
+  (forwardAll || headers["authorization"] !== undefined || url.startsWith("/v1/machines/")) && url.startsWith("/v1/") &&
   headers[MemberRequests.passedOn] === undefined
 
 /**

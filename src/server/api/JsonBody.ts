@@ -44,7 +44,8 @@ const isExcessive = (value: unknown): boolean => {
 export const readLong = Effect.fnUntraced(function*<A>(
   request: Request,
   schema: Schema.Codec<A, unknown>,
-  limitBytes: number
+  limitBytes: number,
+  items: string = "operations"
 ): Effect.fn.Return<A, Errors.BadRequest | Errors.LengthRequired | Errors.TooLarge> {
   const body = yield* Effect.orDie(RequestBody.read(request, limitBytes))
   yield* Conditions.refuseAll(request)
@@ -58,7 +59,7 @@ export const readLong = Effect.fnUntraced(function*<A>(
   const parsed = RequestBody.parseJson(body.bytes)
   if ("problem" in parsed) return yield* new Errors.BadRequest({ message: parsed.problem })
   if (isExcessive(parsed.value)) {
-    return yield* new Errors.BadRequest({ message: "body: has too many operations, or nests them too deeply" })
+    return yield* new Errors.BadRequest({ message: `body: has too many ${items}, or nests them too deeply` })
   }
   return yield* decode(schema, parsed.value)
 })

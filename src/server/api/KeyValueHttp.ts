@@ -28,7 +28,16 @@ import * as AccessControl from "./AccessControl.ts"
 import * as AllowedMethods from "./AllowedMethods.ts"
 import * as Api from "./Api.ts"
 import { completeHeaders } from "./ResponseHeaders.ts"
-import { type Answer, answerErrors, badRequest, discardBody, errorAnswer, libsqlHint, type Urls } from "./Responses.ts"
+import {
+  type Answer,
+  answerErrors,
+  badRequest,
+  discardBody,
+  errorAnswer,
+  libsqlHint,
+  type Request,
+  type Urls
+} from "./Responses.ts"
 import * as ArchiveUpload from "./routes/ArchiveUpload.ts"
 import * as Backup from "./routes/Backup.ts"
 import * as Keys from "./routes/Keys.ts"
@@ -153,6 +162,28 @@ const sql = (options: Store.Options) =>
         ))
     }))
 
+const machines = (options: Urls & Pick<Options, "tokens">) =>
+  HttpApiBuilder.group(Api.Api, "machines", (handlers) =>
+    Effect.gen(function*() {
+      const { tokens } = options
+      const { hosted = [] } = yield* RaftNode.RaftNode
+      const nodeOf = yield* AccessControl.guardedNodes(tokens)
+      const callerOf = (request: Request) => ({ hosted, holder: tokens && AccessControl.grantOf(tokens, request) })
+      let loading: Promise<typeof import("./routes/Machines.ts")> | undefined
+      const routes = Effect.promise(() => loading ??= import("./routes/Machines.ts"))
+      return handlers
+        .handle("list", ({ request }) => Effect.map(routes, ({ list }) => list(callerOf(request))))
+        .handle("describe", ({ params, request }) => {
+          const described = Effect.flatMap(routes, ({ describe }) => describe(callerOf(request), params.name))
+          return answerErrors(options, request)(described)
+        })
+        .handleRaw("call", (asked) => {
+          const { request } = asked
+          const called = Effect.flatMap(routes, ({ call }) => call(callerOf(request), nodeOf(request), asked))
+          return answerErrors(options, request)(called)
+        })
+    }))
+
 const namesParameter = HttpApiMiddleware.layerSchemaErrorTransform(
   Api.NamesParameter,
   (error) =>
@@ -275,6 +306,7 @@ export const layer = (options: Options) => {
         Keys.group(complete),
         Store.group(complete),
         sql(complete),
+        machines(complete),
         Members.group(complete),
         node(complete)
       ]),
@@ -310,7 +342,7 @@ export const layer = (options: Options) => {
 export const layerWithoutStore = (options: Omit<Options, "valueBytesMax">) =>
   Layer.merge(
     HttpApiBuilder.layer(Api.ServerApi, { openapiPath: "/openapi.json" }).pipe(
-      Layer.provide([Members.group(options), node(options)]),
+      Layer.provide([machines(options), Members.group(options), node(options)]),
       Layer.provide(namesParameter)
     ),
     guard(options, false)

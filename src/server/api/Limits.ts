@@ -24,6 +24,9 @@ export const successorMs = 1000
 /** The longest silence of a watch, as some proxies close a connection after 30 silent seconds. */
 export const watchHeartbeat = "15 seconds"
 
+/** The longest body with the payload of a procedure. */
+export const payloadBytesMax = 4 << 20
+
 /** The longest body with statements. Base64 takes a third more than the 32 MiB of values. */
 export const sqlBodyBytesMax = 48 << 20
 

@@ -44,6 +44,7 @@ const parameters: Readonly<Record<string, ReadonlySet<string>>> = {
   snapshot: new Set(["consistency"]),
   txn: none,
   sql: new Set(["consistency", "min-index"]),
+  machines: new Set(["consistency", "min-index"]),
   watch: new Set([...ofRanges, "from", "previous", "only"]),
   leases: none,
   compaction: none,
@@ -101,7 +102,8 @@ const isDisguised = (path: string): boolean => {
 
 const checkOther = (url: string, method: string, path: string, query: string): Checked => {
   // No id and no route of this server needs an escape, and the router would cut the path at a `;`.
-  const isPlain = /^[A-Za-z0-9._/-]*$/.test(path)
+  // Only the name of a procedure may be any text.
+  const isPlain = /^[A-Za-z0-9._/-]*$/.test(path) || /^\/v1\/machines\/[\w.-]+\/[^/;#]+$/.test(path)
   if (!isPlain) {
     return isDisguised(path)
       ? invalid("path: must be written without percent-encoding")

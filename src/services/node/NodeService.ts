@@ -8,7 +8,7 @@ import type * as Stream from "effect/Stream"
 import type { Term } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import type { SnapshotFailed, Stopped, SubscriptionFailed } from "../errors/RaftErrors.ts"
-import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
+import type { Hosted, NodeHooks } from "../machine/interface/NodeHooks.ts"
 import type { RoleFor } from "../machine/interface/RequiredRoles.ts"
 import type { Measures } from "../observation/Measures.ts"
 import type { Status } from "../status/NodeStatus.ts"
@@ -108,6 +108,12 @@ export interface Service extends NodeRequests {
    * @internal
    */
   readonly permit?: NodeHooks["permit"]
+  /**
+   * The state machines of the node.
+   *
+   * @internal
+   */
+  readonly hosted?: ReadonlyArray<Hosted>
   /**
    * Returns the requests of a limited token, whose sessions belong to its name.
    *

@@ -67,7 +67,7 @@ export const plain = (procedure: Procedure): Procedure => {
   return (procedure as unknown as Rpc.Rpc<string>).setPayload(payload)
 }
 
-const isStruct = (schema: Schema.Top): schema is Schema.Struct<{}> =>
+export const isStruct = (schema: Schema.Top): schema is Schema.Struct<{}> =>
   schema.ast._tag === "Objects" && schema.ast.encoding === undefined && "mapFields" in schema
 
 export const requestOf = ({ _tag, payloadSchema }: Procedure): Schema.Codec<AnyRequest, unknown> =>

@@ -1,8 +1,9 @@
 /** Decides which role a client's token needs for a request to the state machine. */
 import { type Role, roles } from "../../errors/RaftErrors.ts"
 import { requestIn } from "../encoding/SubscriptionMessages.ts"
+import { hostedBy } from "./HostedMachines.ts"
 import type { StateMachine } from "./MachineService.ts"
-import type { NodeHooks } from "./NodeHooks.ts"
+import type { Hosted, NodeHooks } from "./NodeHooks.ts"
 import type { RequestKind } from "./Requests.ts"
 
 /** The roles for requests about which the machine says nothing. */
@@ -33,14 +34,16 @@ export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
  * @internal
  */
 export const accessRules = (
-  machine: Pick<StateMachine["Service"], "nodeHooks" | "roleFor">,
+  machine: StateMachine["Service"],
   counts: { readonly refused: { Forbidden: number } }
 ): {
   readonly roleFor: RoleFor
   readonly permit: NodeHooks["permit"]
+  readonly hosted: ReadonlyArray<Hosted>
   readonly countForbidden: () => void
 } => ({
   roleFor: roleFor(machine),
   permit: machine.nodeHooks?.permit,
+  hosted: hostedBy(machine).all,
   countForbidden: () => void counts.refused.Forbidden++
 })

@@ -1,0 +1,97 @@
+/** Finds the machines of a server, each with the procedures of its running version. */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import type * as GuardedNode from "../../../layers/teams/GuardedNode.ts"
+import { Forbidden, type Role } from "../../../services/errors/RaftErrors.ts"
+import type { Hosted } from "../../../services/machine/interface/NodeHooks.ts"
+import { higher } from "../../../services/machine/interface/RequiredRoles.ts"
+import * as Rights from "../../../services/machine/interface/Rights.ts"
+import type { ServedSchemas, VersionSchema } from "../../../services/machine/interface/VersionSchemas.ts"
+import { nearest } from "../../../services/machine/requests/Layouts.ts"
+import type { Versions } from "../../../services/machine/typed/Contract.ts"
+import { accessTo, type LiveProtocol } from "../../../services/machine/typed/TypedAccess.ts"
+import * as Catalog from "../../../services/procedures/Catalog.ts"
+import { type AnyReply, type AnyRequest, hasKey, type Procedure } from "../../../services/procedures/Procedures.ts"
+import * as Errors from "../Errors.ts"
+import type { ProcedureDescription } from "./MachinesApi.ts"
+import * as ProcedureJson from "./ProcedureJson.ts"
+
+export interface Callable
+  extends ProcedureJson.ProcedureJson, Pick<ProcedureDescription, "hasKey" | "kind" | "name" | "role">
+{}
+
+export interface Running {
+  readonly name: string
+  /** The name in requests. A machine that runs alone has none there. */
+  readonly address: string | undefined
+  readonly version: number
+  readonly procedures: ReadonlyArray<Callable>
+  readonly on: LiveProtocol<AnyRequest, AnyReply, AnyRequest, AnyReply>["on"]
+}
+
+const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): Running | undefined => {
+  const catalog = Catalog.find(running)
+  if (catalog === undefined) return undefined
+  const [earlier, later] = Arr.splitAt(all, all.indexOf(running))
+  // The node also requires the roles of later versions, because a request may wait for a switch.
+  const roleOf = (tag: string, usual: Role): Role =>
+    later.reduce((role, one) => higher(Catalog.find(one)?.roles?.[tag], role), usual)
+  const callable = (kind: Callable["kind"], usual: Role) => (procedure: Procedure): Callable => ({
+    ...ProcedureJson.make(procedure),
+    name: procedure._tag,
+    kind,
+    role: roleOf(procedure._tag, usual),
+    hasKey: hasKey(procedure)
+  })
+  return {
+    name: hosted.name || catalog.name,
+    address: hosted.name || undefined,
+    version: running.version,
+    procedures: [
+      ...catalog.commands.map(callable("command", "write")),
+      ...catalog.queries.map(callable("query", "read"))
+    ],
+    // The versions of a `Machine` are contracts. The earlier ones read the replies to old keys.
+    on: accessTo([...earlier, running] as unknown as Versions)
+  }
+}
+
+const latest = new WeakMap<Hosted, Running>()
+
+const runningOf = (hosted: Hosted): Running | undefined => {
+  const schemas = hosted.machine.nodeHooks?.versionSchemas
+  if (schemas === undefined) return undefined
+  const version = nearest(schemas, schemas.running())
+  if (latest.get(hosted)?.version === version.version) return latest.get(hosted)
+  const running = make(hosted, schemas, version)
+  if (running !== undefined) latest.set(hosted, running)
+  return running
+}
+
+/** A caller without a token has no holder. */
+export interface Caller {
+  readonly hosted: ReadonlyArray<Hosted>
+  readonly holder: GuardedNode.Holder | undefined
+}
+
+const mayRead = ({ holder }: Caller, name: string): boolean =>
+  holder?.rights === undefined || Rights.coverNamed(holder.rights, "read", "machine", name)
+
+export const list = (caller: Caller): ReadonlyArray<Running> =>
+  caller.hosted.flatMap((one) => runningOf(one) ?? []).filter(({ name }) => mayRead(caller, name))
+
+/** Checks the right first, so that a limited token can't tell which other machines exist. */
+export const find = (caller: Caller, name: string): Effect.Effect<Running, Errors.NotFound | Forbidden> => {
+  if (!mayRead(caller, name)) {
+    const part = Rights.formatPart({ kind: "machine", name: name.slice(0, Rights.nameBytesMax), isPrefix: false })
+    return Effect.fail(new Forbidden({ needed: "read", part }))
+  }
+  const all = list(caller)
+  const found = all.find((one) => one.name === name)
+  if (found !== undefined) return Effect.succeed(found)
+  const message = all.length === 0 || caller.hosted.some((one) => one.name === name)
+    ? `no machine ${JSON.stringify(name.slice(0, Rights.nameBytesMax))} of Machine.make runs on this server; `
+      + "other state machines have no procedures, so call them from a program"
+    : ProcedureJson.lacks("this server", "machine", name, all.map((one) => one.name))
+  return Effect.fail(new Errors.NotFound({ message }))
+}

@@ -1,0 +1,140 @@
+/** `/v1/machines`: describes and calls procedures. A server loads this module when it needs it. */
+import * as Effect from "effect/Effect"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Schema from "effect/Schema"
+import { passingAll } from "../../../services/composition/Marks.ts"
+import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
+import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
+import type { Malformed } from "../../../services/machine/encoding/Reply.ts"
+import type { AnyReply, AnyRequest } from "../../../services/procedures/Procedures.ts"
+import * as Errors from "../Errors.ts"
+import * as JsonBody from "../JsonBody.ts"
+import { payloadBytesMax } from "../Limits.ts"
+import { failureHeader, type MachineDescription, type MachineList } from "../machines/MachinesApi.ts"
+import { lacks } from "../machines/ProcedureJson.ts"
+import * as RunningMachines from "../machines/RunningMachines.ts"
+import type { Callable, Caller, Running } from "../machines/RunningMachines.ts"
+import {
+  bad,
+  type Mode,
+  type Node,
+  parseSession,
+  read,
+  type SessionHeaders,
+  type Staleness,
+  type Target,
+  write
+} from "../RequestOptions.ts"
+import type { Answer, Request } from "../Responses.ts"
+import { describeSchemaError } from "../SchemaProblem.ts"
+
+export interface Asked {
+  readonly request: Request
+  readonly params: { readonly name: string; readonly procedure: string }
+  readonly query: Mode
+  readonly headers: SessionHeaders
+}
+
+export const list = (caller: Caller): typeof MachineList.Type => ({
+  machines: RunningMachines.list(caller).map(({ name, procedures, version }) => {
+    const names = (kind: Callable["kind"]) => procedures.filter((one) => one.kind === kind).map((one) => one.name)
+    return { name, version, commands: names("command"), queries: names("query") }
+  })
+})
+
+export const describe = (caller: Caller, machine: string) =>
+  Effect.map(RunningMachines.find(caller, machine), ({ procedures, version }): typeof MachineDescription.Type => ({
+    name: machine,
+    version,
+    procedures: procedures.map(({ describe, hasKey, kind, name, role }) => ({
+      name,
+      kind,
+      role,
+      hasKey,
+      ...describe()
+    }))
+  }))
+
+/** The node takes envelopes, which keep a request from being misread after a switch. */
+const accessOn = ({ address, on }: Running, { propose, read, readStale }: Target) =>
+  on(passingAll({ propose, read, readStale }), address)
+
+const propose = Effect.fnUntraced(function*(node: Node, machine: Running, command: AnyRequest, asked: Asked) {
+  const [parameter] = Object.keys(asked.query)
+  if (parameter !== undefined) return yield* bad(`${parameter}: only for queries, but ${command._tag} is a command`)
+  const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
+  // A session's number may have the reply of another procedure, which `write` reports.
+  const reply = yield* write(node, yield* parseSession(asked.headers), (target) =>
+    Effect.tap(
+      accessOn(machine, target).propose(command),
+      (found) => isOwn(found) ? Effect.void : Effect.die(new Error(`${command._tag} got the reply ${found._tag}`))
+    ))
+  return [reply, {}] as const
+})
+
+const ask = (node: Node, machine: Running, query: AnyRequest, asked: Asked) => {
+  const access = accessOn(machine, node)
+  return read(asked.query, {
+    read: (options) => access.read(query, options),
+    readStale: (options) => access.readStale(query, options)
+  })
+}
+
+const respond = ({ encode, kind, name }: Callable, reply: AnyReply, staleness: Staleness): Effect.Effect<Answer> =>
+  Effect.matchEffect(encode(reply), {
+    onSuccess: ({ json, status }) =>
+      Effect.succeed(HttpServerResponse.jsonUnsafe(json, {
+        status,
+        headers: status === 200 ? staleness : { ...staleness, [failureHeader]: "typed" }
+      })),
+    onFailure: (error) => {
+      const problem = `the reply of ${name} has no JSON form (${describeSchemaError(error)})`
+      return kind === "query"
+        ? ErrorResponse.respond({ _tag: "Malformed", reason: "Failed", message: problem, outcome: "not-applied" })
+        : hasRun(`the command has run, so don't send it again, but ${problem}`)
+    }
+  })
+
+const hasRun = (message: string): Effect.Effect<Answer> =>
+  ErrorResponse.respond({ _tag: "OutcomeUnknown", message: withoutOutcome(message), outcome: "unknown" })
+
+const keyAdvice = ({ hasKey, kind, name }: Callable): string => {
+  if (kind === "query") return "a query is safe to repeat without it"
+  return hasKey
+    ? `the key of ${name} is the payload's primaryKey field`
+    : `the key is the payload's primaryKey field, but ${name} has none; add one, or send titan-session and titan-sequence`
+}
+
+const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked) {
+  const { params, request } = asked
+  const json = yield* JsonBody.readLong(request, Schema.Unknown, payloadBytesMax, "values")
+  const machine = yield* RunningMachines.find(caller, params.name)
+  const procedure = machine.procedures.find(({ name }) => name === params.procedure)
+  if (procedure === undefined) {
+    const names = machine.procedures.map(({ name }) => name)
+    return yield* new Errors.NotFound({ message: lacks(machine.name, "procedure", params.procedure, names) })
+  }
+  if (request.headers["idempotency-key"] !== undefined) {
+    return yield* bad(`idempotency-key: remove this header; ${keyAdvice(procedure)}`)
+  }
+  const payload = yield* procedure.decode(json)
+  const [reply, staleness] = procedure.kind === "command"
+    ? yield* propose(node, machine, payload, asked)
+    : yield* ask(node, machine, payload, asked)
+  return yield* respond(procedure, reply, staleness)
+})
+
+/** A program's own routes hide these reasons from their clients, but this caller needs them. */
+const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
+  const { _tag, message, outcome, reason } = error
+  const answer = ErrorResponse.respond({ _tag, reason, message: withoutOutcome(message), outcome })
+  if (reason === "KeyReused") return Effect.map(answer, HttpServerResponse.setStatus(422))
+  return reason === "Failed" ? answer : Effect.fail(error)
+}
+
+export const call = (caller: Caller, node: Node, asked: Asked) =>
+  Effect.catchTags(run(caller, node, asked), {
+    Malformed: explain,
+    // An own message says that the command has run, although its result is unreadable.
+    OutcomeUnknown: (error) => Object.hasOwn(error, "message") ? hasRun(error.message) : Effect.fail(error)
+  })

@@ -1,0 +1,20 @@
+/** Shows a server the procedures of a `Machine`, so that it can take calls as JSON. */
+import type { Role } from "../errors/RaftErrors.ts"
+import type { VersionSchema } from "../machine/interface/VersionSchemas.ts"
+import type { Procedure } from "./Procedures.ts"
+
+export interface Catalog {
+  readonly name: string
+  readonly commands: ReadonlyArray<Procedure>
+  readonly queries: ReadonlyArray<Procedure>
+  readonly roles: { readonly [tag: string]: Role | undefined } | undefined
+}
+
+/** Registered, because a program may load two copies of Titan. */
+const key = Symbol.for("titan/Catalog")
+
+/** Returns the part of the options of `StateMachine.make` that carries the catalog. */
+export const asOption = (catalog: Catalog): object => ({ [key]: catalog })
+
+/** Returns `undefined` for a version that `Machine.make` has not defined. */
+export const find = ({ schemas }: VersionSchema): Catalog | undefined => Reflect.get(schemas, key)
