@@ -181,12 +181,15 @@ describe("a token without a right to the data of a team", () => {
         key: encodeURIComponent(key),
         lease: String(lease),
         name: team,
-        id: "n1"
+        id: "n1",
+        procedure: "Pay"
       }
       const faults: Array<string> = []
       for (const intruder of intruders) {
         for (const [route, [needs, query = "", body]] of Object.entries(routes())) {
-          const [method = "", path = ""] = route.replace(/\{(\w+)\}/, (_, name) => parameters[name] ?? "").split(" ")
+          // The team has no machine, and an answer repeats the name of a missing one.
+          const named = route.replace("machines/{name}", "machines/shop")
+          const [method = "", path = ""] = named.replace(/\{(\w+)\}/g, (_, name) => parameters[name] ?? "").split(" ")
           for (const base of path.startsWith("/v1/") ? ["", "/ui"] : [""]) {
             const { status, text } = yield* fetchFirst(url + base + path + query, method, intruder.token, body, {
               "titan-changes": "enabled"

@@ -1,8 +1,10 @@
 /** `titan machine`: commands for users' state machines. */
 import * as Command from "effect/cli/Command"
+import * as Call from "./Call.ts"
 import * as DropConsumer from "./DropConsumer.ts"
+import * as List from "./List.ts"
 
 export const command = Command.make("machine").pipe(
-  Command.withDescription("Look after your own state machines"),
-  Command.withSubcommands([DropConsumer.command])
+  Command.withDescription("Call and look after your own state machines"),
+  Command.withSubcommands([List.command, Call.command, DropConsumer.command])
 )

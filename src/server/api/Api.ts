@@ -30,7 +30,7 @@ import {
   SnapshotFailed,
   Stopped
 } from "./Errors.ts"
-import { machines } from "./machines/MachinesApi.ts"
+import { machines } from "./MachinesApi.ts"
 import { text } from "./Parameters.ts"
 import { sql } from "./sql/SqlApi.ts"
 import { bytes, described, keys } from "./store/KeysApi.ts"

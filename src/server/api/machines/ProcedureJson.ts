@@ -17,8 +17,8 @@ import { listed } from "../../../services/text/Wording.ts"
 import { nearest } from "../../../support/KnownOptions.ts"
 import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
+import { failureStatus, type ProcedureDescription } from "../MachinesApi.ts"
 import { bad } from "../RequestOptions.ts"
-import type { ProcedureDescription } from "./MachinesApi.ts"
 
 type AnySchema = Schema.Codec<unknown, unknown>
 
@@ -69,7 +69,7 @@ const annotatedStatus = (ast: SchemaAST.AST, error: unknown): unknown => {
 /** Clients and the gateway would take a lower status for a success or a redirect. */
 const statusOf = ({ ast }: AnySchema, error: unknown): number => {
   const status = Number(annotatedStatus(ast, error))
-  return status >= 400 && status < 600 ? status : 422
+  return status >= 400 && status < 600 ? status : failureStatus
 }
 
 const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): ProcedureJson["decode"] => {

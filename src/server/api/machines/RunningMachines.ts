@@ -13,7 +13,7 @@ import { accessTo, type LiveProtocol } from "../../../services/machine/typed/Typ
 import * as Catalog from "../../../services/procedures/Catalog.ts"
 import { type AnyReply, type AnyRequest, hasKey, type Procedure } from "../../../services/procedures/Procedures.ts"
 import * as Errors from "../Errors.ts"
-import type { ProcedureDescription } from "./MachinesApi.ts"
+import type { ProcedureDescription } from "../MachinesApi.ts"
 import * as ProcedureJson from "./ProcedureJson.ts"
 
 export interface Callable

@@ -5,15 +5,16 @@ import * as Schema from "effect/Schema"
 import { passingAll } from "../../../services/composition/Marks.ts"
 import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
+import { OutcomeUnknown } from "../../../services/errors/RaftErrors.ts"
 import type { Malformed } from "../../../services/machine/encoding/Reply.ts"
 import type { AnyReply, AnyRequest } from "../../../services/procedures/Procedures.ts"
 import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { payloadBytesMax } from "../Limits.ts"
-import { failureHeader, type MachineDescription, type MachineList } from "../machines/MachinesApi.ts"
 import { lacks } from "../machines/ProcedureJson.ts"
 import * as RunningMachines from "../machines/RunningMachines.ts"
 import type { Callable, Caller, Running } from "../machines/RunningMachines.ts"
+import { failureHeader, failureStatus, type MachineDescription, type MachineList } from "../MachinesApi.ts"
 import {
   bad,
   type Mode,
@@ -59,15 +60,23 @@ export const describe = (caller: Caller, machine: string) =>
 const accessOn = ({ address, on }: Running, { propose, read, readStale }: Target) =>
   on(passingAll({ propose, read, readStale }), address)
 
+const unreadableReply = (): OutcomeUnknown =>
+  Object.defineProperty(new OutcomeUnknown(), "message", {
+    value: "this number of the session has a reply that the running version can't read; the command may have run"
+  })
+
 const propose = Effect.fnUntraced(function*(node: Node, machine: Running, command: AnyRequest, asked: Asked) {
   const [parameter] = Object.keys(asked.query)
   if (parameter !== undefined) return yield* bad(`${parameter}: only for queries, but ${command._tag} is a command`)
+  const inSession = yield* parseSession(asked.headers)
+  // An earlier version may have answered this command, so `write` must not advise a new number.
+  const mayBeOlder = inSession !== undefined && machine.version > 1
   const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
-  // A session's number may have the reply of another procedure, which `write` reports.
-  const reply = yield* write(node, yield* parseSession(asked.headers), (target) =>
-    Effect.tap(
-      accessOn(machine, target).propose(command),
-      (found) => isOwn(found) ? Effect.void : Effect.die(new Error(`${command._tag} got the reply ${found._tag}`))
+  const reply = yield* write(node, inSession, (target) =>
+    accessOn(machine, target).propose(command).pipe(
+      Effect.catchDefect((defect) => mayBeOlder ? Effect.fail(unreadableReply()) : Effect.die(defect)),
+      // A session's number may have the reply of another procedure, which `write` reports.
+      Effect.tap((found) => isOwn(found) ? Effect.void : Effect.die(`${command._tag} got the reply ${found._tag}`))
     ))
   return [reply, {}] as const
 })
@@ -96,7 +105,7 @@ const respond = ({ encode, kind, name }: Callable, reply: AnyReply, staleness: S
   })
 
 const hasRun = (message: string): Effect.Effect<Answer> =>
-  ErrorResponse.respond({ _tag: "OutcomeUnknown", message: withoutOutcome(message), outcome: "unknown" })
+  ErrorResponse.respond({ _tag: "OutcomeUnknown", message: withoutOutcome(message, "unknown"), outcome: "unknown" })
 
 const keyAdvice = ({ hasKey, kind, name }: Callable): string => {
   if (kind === "query") return "a query is safe to repeat without it"
@@ -128,7 +137,7 @@ const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked
 const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
   const { _tag, message, outcome, reason } = error
   const answer = ErrorResponse.respond({ _tag, reason, message: withoutOutcome(message), outcome })
-  if (reason === "KeyReused") return Effect.map(answer, HttpServerResponse.setStatus(422))
+  if (reason === "KeyReused") return Effect.map(answer, HttpServerResponse.setStatus(failureStatus))
   return reason === "Failed" ? answer : Effect.fail(error)
 }
 

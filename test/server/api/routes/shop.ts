@@ -54,7 +54,10 @@ export const ShopLive = Shop.implement({ state: Schema.Int, initial: 10, roles: 
   "Größe / Echo": (_, { at, box, pin }) => Result.succeed({ year: at.getUTCFullYear(), pin, count: BigInt(box.count) })
 })
 
-export const serve = (options: Server.Options) => Layer.build(Layer.provide(Server.layer(options), Logger.layer([])))
+export type Options = Omit<Server.StoreOptions, "stateMachine"> & Partial<Pick<Server.MachineOptions, "stateMachine">>
+
+export const serve = (options: Options) =>
+  Layer.build(Layer.provide(Server.layer(options as Server.StoreOptions), Logger.layer([])))
 
 /** Sends a `POST` if there is a body, and follows no redirect. */
 export const request = (url: string, body?: unknown, headers: Record<string, string> = {}) =>

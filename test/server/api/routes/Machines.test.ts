@@ -8,13 +8,12 @@ import * as Schema from "effect/Schema"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Tokens from "../../../../src/layers/http/Tokens.ts"
-import type * as Server from "../../../../src/server/Server.ts"
 import * as Machine from "../../../../src/services/Machine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { directory, freePorts } from "../../../cli/titan.ts"
 import { TillLive } from "../../../services/procedures/till.ts"
 import { single } from "../../singleServer.ts"
-import { request, serve, ShopLive } from "./shop.ts"
+import { type Options, request, serve, ShopLive } from "./shop.ts"
 
 type Answer = Effect.Success<ReturnType<typeof request>>
 
@@ -28,7 +27,7 @@ const assertRefused = ({ isTyped, json, status }: Answer, expected: number, text
 
 const Plain = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (a, b) => a + b })
 
-const start = Effect.fnUntraced(function*(options: Partial<Server.Options>) {
+const start = Effect.fnUntraced(function*(options: Partial<Options>) {
   const server = yield* single
   yield* serve({ ...server, ...options })
   const base = `${server.peers.n1}/v1/machines`
@@ -131,7 +130,7 @@ it.live("a deployment changes the procedures only when the cluster switches", ()
     const first = First.implement({ state: Schema.Int, initial: 0 })(adding("euros"))
     const second = Second.implement({ state: Schema.Int, initial: 0 })(adding("cents"))
     const counter = Machine.upgrade(first, second, { state: (euros) => 100 * euros })
-    const stage = Effect.fnUntraced(function*(options: Partial<Server.Options>, version: number, payload: object) {
+    const stage = Effect.fnUntraced(function*(options: Partial<Options>, version: number, payload: object) {
       yield* serve({ ...server, ...options })
       yield* until(request(`${base}/Total`, {}, { connection: "close" }))
       const { json } = yield* until(request(base), (answer) => answer.json.version === version)
@@ -143,6 +142,34 @@ it.live("a deployment changes the procedures only when the cluster switches", ()
     assert.strictEqual(yield* stage({ machines: { counter: first } }, 1, { euros: 1 }), 1)
     assert.strictEqual(yield* stage({ machines: { counter }, holdUpgrades: true }, 1, { euros: 2 }), 3)
     assert.strictEqual(yield* stage({ machines: { counter } }, 2, { cents: 4 }), 304)
+  }))
+
+it.live("a session's reply of an earlier version is never reported as not applied", () =>
+  Effect.gen(function*() {
+    const server = yield* single
+    const url = `${server.peers.n1}/v1`
+    const { queries } = counterOf("euros")
+    const Add = Rpc.make("Add", { payload: { euros: Schema.Int }, success: Schema.Struct({ total: Schema.String }) })
+    const options = { state: Schema.Int, initial: 0 }
+    const first = First.implement(options)(adding("euros"))
+    const second = Machine.make("counter", { commands: [Add], queries, version: 2, previous: First }).implement(
+      options
+    )({
+      Add: (state) => Result.succeed({ state, result: { total: String(state) } }),
+      Total: (total) => Result.succeed(total)
+    })
+    const add = (session: number) =>
+      request(`${url}/machines/counter/Add`, { euros: 5 }, { "titan-session": String(session), "titan-sequence": "1" })
+    const session: number = yield* Effect.scoped(Effect.gen(function*() {
+      yield* serve({ ...server, machines: { counter: first } })
+      const { json } = yield* until(request(`${url}/sessions`, ""))
+      assert.strictEqual((yield* until(add(json.session))).json, 5)
+      return json.session
+    }))
+    yield* serve({ ...server, machines: { counter: Machine.upgrade(first, second) } })
+    yield* until(request(`${url}/machines/counter`), ({ json }) => json.version === 2)
+    assert.strictEqual((yield* until(request(`${url}/machines/counter/Total`, {}))).json, 5)
+    assert.deepInclude((yield* add(session)).json, { _tag: "OutcomeUnknown", outcome: "unknown" })
   }))
 
 it.live("each of three servers answers with the rights of the caller's token", () =>
@@ -162,7 +189,7 @@ it.live("each of three servers answers with the rights of the caller's token", (
     const machines = { shop: ShopLive, till: TillLive }
     yield* Effect.forEach(
       Object.keys(peers),
-      (id) => serve({ id, peers, tokens, machines, directory: join(root, id) }),
+      (id) => serve({ id, peers, tokens, token: made.admin.token, machines, directory: join(root, id) }),
       { concurrency: "unbounded" }
     )
     for (const [i, url] of Object.values(peers).entries()) {

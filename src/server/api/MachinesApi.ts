@@ -3,7 +3,7 @@ import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
 import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
-import { roles } from "../../../services/errors/RaftErrors.ts"
+import { roles } from "../../services/errors/RaftErrors.ts"
 import * as Errors from "../Errors.ts"
 import { mode, session } from "../Parameters.ts"
 import { writes } from "../store/KeysApi.ts"
@@ -12,6 +12,9 @@ export const machinesPath = "/v1/machines"
 
 /** Marks a procedure's own failure, whose tag and status may equal those of Titan's errors. */
 export const failureHeader = "titan-failure"
+
+/** The status of a typed failure that names none. */
+export const failureStatus = 422
 
 const running = { name: Schema.String, version: Schema.Int.annotate({ description: "The running version." }) }
 
@@ -37,7 +40,7 @@ export type ProcedureDescription = typeof ProcedureDescription.Type
 export const MachineDescription = Schema.Struct({ ...running, procedures: Schema.Array(ProcedureDescription) })
 
 const Failure = Schema.Unknown.annotate({
-  httpApiStatus: 422,
+  httpApiStatus: failureStatus,
   description: `The procedure's own error, with the header ${failureHeader}: typed. Its httpApiStatus replaces 422. `
     + "Without that header, Malformed with the reason KeyReused."
 })

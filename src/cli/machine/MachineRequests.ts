@@ -1,0 +1,114 @@
+/** Sends the requests of `/v1/machines` to one server. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as HttpClientRequest from "effect/http/HttpClientRequest"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import type { Security } from "../../layers/client-protocol/RaftClientHttp.ts"
+import * as NodeHttpClient from "../../layers/http/platform/NodeHttpClient.ts"
+import { describe } from "../../layers/peer/connections/PeerConnection.ts"
+import { failureHeader, machinesPath } from "../../server/api/MachinesApi.ts"
+import { rowOf } from "../../services/errors/ErrorTable.ts"
+import { type Explanation, fromSystem, isRefusal } from "../../services/errors/Obstacle.ts"
+import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
+import { visible } from "../../services/text/VisibleText.ts"
+import type { Flags } from "../Client.ts"
+import { askInTurn, FailedAttempt } from "../data/AnyServer.ts"
+import { CommandFailed, failed, notMet, usage, usageError } from "../ExitCodes.ts"
+import * as JsonText from "../text/JsonText.ts"
+
+export interface Server extends Security {
+  readonly url: string
+  readonly timeoutMs: number
+}
+
+export interface Answer {
+  readonly status: number
+  /** True for the procedure's own failure. */
+  readonly isTyped: boolean
+  /** Is `undefined` for a body that is not JSON. */
+  readonly json: unknown
+}
+
+/** Returns the path of a machine or a procedure. A URL would resolve the names `.` and `..`. */
+export const pathOf = (...names: ReadonlyArray<string>): Effect.Effect<string, CommandFailed> => {
+  const invalid = names.find((name) => /^\.{0,2}$/.test(name))
+  return invalid === undefined
+    ? Effect.succeed([machinesPath, ...names.map(encodeURIComponent)].join("/"))
+    : Effect.fail(usageError(`"${invalid}" is no name of a machine or a procedure; titan machine list shows them`))
+}
+
+/** Sends a `POST` if there is a body. Fails if no whole answer arrives. */
+export const send = (
+  { timeoutMs, tls, token, url }: Server,
+  path: string,
+  body?: string
+): Effect.Effect<Answer, Explanation> =>
+  Effect.scoped(Effect.gen(function*() {
+    const client = yield* NodeHttpClient.make(tls?.ca === undefined ? {} : { ca: tls.ca })
+    const target = new URL(url).origin + path
+    const request = body === undefined
+      ? HttpClientRequest.get(target)
+      : HttpClientRequest.bodyText(HttpClientRequest.post(target), body, "application/json")
+    const response = yield* client.execute(
+      token === undefined ? request : HttpClientRequest.bearerToken(request, token)
+    )
+    const json = Result.getOrUndefined(JsonText.parse(yield* response.text))
+    return { status: response.status, isTyped: response.headers[failureHeader] !== undefined, json }
+  })).pipe(
+    Effect.mapError((error) => fromSystem(describe(Cause.fail(error)))),
+    Effect.timeoutOrElse({
+      duration: timeoutMs,
+      orElse: () => Effect.fail<Explanation>({ reason: `no answer within ${timeoutMs} ms`, obstacle: "Timeout" })
+    })
+  )
+
+export const toAttempt = (why: Explanation): FailedAttempt =>
+  new FailedAttempt({ reason: why.reason, isPassing: !isRefusal(why) })
+
+/** Asks the servers in turn. Ends with code 1 if waiting can't help with any of them. */
+export const askAny = <A>(
+  flags: Flags,
+  ask: (server: Server) => Effect.Effect<A, CommandFailed | FailedAttempt>
+): Effect.Effect<A, CommandFailed> => {
+  const { timeoutMs } = flags
+  let isLasting = false
+  const explain = (reasons: string, isPassing: boolean): string => {
+    isLasting = !isPassing
+    return `no server took the request: ${reasons}`
+  }
+  return Effect.mapError(
+    askInTurn({ ...flags, waitMs: timeoutMs }, (url, security) => ask({ ...security, url, timeoutMs }), explain),
+    (error) => isLasting ? new CommandFailed({ exitCode: failed, message: error.message }) : error
+  )
+}
+
+const exitCodes: Readonly<Record<number, number>> = { 400: usage, 404: notMet, 500: failed }
+
+/** Converts an error of Titan after which nothing has changed. Another server may do better. */
+export const refusalOf = ({ json, status }: Answer): CommandFailed | FailedAttempt => {
+  const { _tag: tag, message = tag } = Object(json)
+  const isPassing = status === 307 || (status >= 502 && status <= 504)
+  if (typeof tag !== "string") return new FailedAttempt({ reason: `it answered ${status}`, isPassing })
+  const reason = visible(withoutOutcome(String(message)))
+  return isPassing
+    ? new FailedAttempt({ reason, isPassing })
+    : new CommandFailed({ exitCode: exitCodes[status] ?? rowOf(tag)?.exitCode ?? failed, message: reason, tag })
+}
+
+/** A server describes its machines without asking others, so a slow one is left for the next. */
+const describeMsMax = 2000
+
+export const get = Effect.fnUntraced(function*<A>(server: Server, path: string, schema: Schema.Codec<A>) {
+  const timeoutMs = Math.min(server.timeoutMs, describeMsMax)
+  const answer = yield* Effect.mapError(send({ ...server, timeoutMs }, path), toAttempt)
+  if (answer.status === 404 && path === machinesPath) {
+    return yield* new FailedAttempt({
+      reason: "it has no such route, which needs Titan 0.6.0 or later",
+      isPassing: false
+    })
+  }
+  if (answer.status !== 200) return yield* refusalOf(answer)
+  if (Schema.is(schema)(answer.json)) return answer.json
+  return yield* new FailedAttempt({ reason: "it does not answer like a Titan server", isPassing: false })
+})
