@@ -4,9 +4,9 @@ import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
 import { roles } from "../../services/errors/RaftErrors.ts"
-import * as Errors from "../Errors.ts"
-import { mode, session } from "../Parameters.ts"
-import { writes } from "../store/KeysApi.ts"
+import * as Errors from "./Errors.ts"
+import { mode, session } from "./Parameters.ts"
+import { writes } from "./store/KeysApi.ts"
 
 export const machinesPath = "/v1/machines"
 

@@ -57,7 +57,7 @@ export const ShopLive = Shop.implement({ state: Schema.Int, initial: 10, roles: 
 export type Options = Omit<Server.StoreOptions, "stateMachine"> & Partial<Pick<Server.MachineOptions, "stateMachine">>
 
 export const serve = (options: Options) =>
-  Layer.build(Layer.provide(Server.layer(options as Server.StoreOptions), Logger.layer([])))
+  Layer.build(Layer.provide(Server.layer(options as unknown as Server.StoreOptions), Logger.layer([])))
 
 /** Sends a `POST` if there is a body, and follows no redirect. */
 export const request = (url: string, body?: unknown, headers: Record<string, string> = {}) =>
