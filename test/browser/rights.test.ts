@@ -126,7 +126,8 @@ describeInBrowser("the dashboard with a limited token", () => {
           "Locks",
           "Scheduled jobs",
           "Queues",
-          "Databases"
+          "Databases",
+          "Machines"
         ])
         await assertClean(page)
         await page.getByLabel("Allow changes").check()

@@ -2,10 +2,12 @@
 import { render, type VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
 import { databasesOf } from "./databases/Summaries.ts"
+import { machinesOf } from "./machines/Summaries.ts"
 import { Jobs } from "./pages/Cron.tsx"
 import { Databases } from "./pages/Databases.tsx"
 import { Keys } from "./pages/Keys.tsx"
 import { Locks } from "./pages/Locks.tsx"
+import { Machines } from "./pages/Machines.tsx"
 import { Members } from "./pages/Members.tsx"
 import { Overview } from "./pages/Overview.tsx"
 import { Queues } from "./pages/Queues.tsx"
@@ -26,6 +28,7 @@ const pages = [
   ["jobs", "Scheduled jobs", Jobs],
   ["queues", "Queues", Queues],
   ["databases", "Databases", Databases],
+  ["machines", "Machines", Machines],
   ["members", "Members", Members]
 ] as const
 
@@ -54,9 +57,9 @@ const Dashboard = (): VNode => {
     )
   }
   const { limits, role, view } = cluster
-  const linked = pages.filter(([path]) =>
-    seesPage(limits, path) && (path !== "databases" || path === page || databasesOf(view).length > 0)
-  )
+  const isEmpty = (path: string): boolean =>
+    (path === "databases" && databasesOf(view).length === 0) || (path === "machines" && machinesOf(view).length === 0)
+  const linked = pages.filter(([path]) => seesPage(limits, path) && (path === page || !isEmpty(path)))
   const isRefused = role === "read" || !writesSomewhere(limits)
   // The requests of a page depend on the rights, which the server sends first.
   const isWaiting = shown !== "" && token.get() !== "" && role === undefined && view === undefined

@@ -2,12 +2,13 @@
 import type { VNode } from "preact"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { byteSize } from "../../../services/text/Wording.ts"
+import { machinesOf } from "../machines/Summaries.ts"
+import { linkTo } from "../state/Route.ts"
 import { figure } from "./Numbers.ts"
 
 export const Machines = ({ view }: { readonly view: ClusterView }): VNode | null => {
-  const machinesOf = (server: string | null) => view.servers.find(({ id }) => id === server)?.status?.ownMachines
-  const machines = machinesOf(view.leader) ?? machinesOf(view.viewedFrom)
-  return machines === undefined ? null : (
+  const machines = machinesOf(view)
+  return machines.length === 0 ? null : (
     <section class="panel machines" aria-label="State machines">
       <h2>State machines</h2>
       <table>
@@ -24,7 +25,9 @@ export const Machines = ({ view }: { readonly view: ClusterView }): VNode | null
             const rate = view.machineRates?.find((one) => one.machine === machine)
             return (
               <tr key={machine}>
-                <td>{machine ?? "(unnamed)"}</td>
+                <td>
+                  <a href={linkTo("machines", machine)}>{machine ?? "(unnamed)"}</a>
+                </td>
                 <td>{version ?? "–"}</td>
                 <td>{bytes === undefined ? "not measured" : byteSize(bytes)}</td>
                 <td>{rate === undefined ? "–" : figure(rate.writesPerSecond)}</td>

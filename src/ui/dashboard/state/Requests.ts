@@ -72,7 +72,8 @@ const unreachable = (method: string): RequestFailed =>
     ...(method === "GET" ? {} : { outcome: "unknown" })
   })
 
-const check = async (response: Response): Promise<Response> => {
+/** Throws `RequestFailed` for an answer that is an error. */
+export const check = async (response: Response): Promise<Response> => {
   if (response.ok) return response
   const body: unknown = await response.json().catch(() => ({}))
   throw new RequestFailed(response.status, typeof body === "object" && body !== null ? body : {})
@@ -85,10 +86,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal
 }
 
-/**
- * Sends a request. `path` begins after `/ui/`, such as `v1/kv/greeting`. Throws `RequestFailed`.
- */
-export const send = async (path: string, options: RequestOptions = {}): Promise<Response> => {
+/** Works like `send`, but also returns an answer that is an error. */
+export const request = (path: string, options: RequestOptions = {}): Promise<Response> => {
   const method = options.method ?? "GET"
   const headers = {
     ...authorization(),
@@ -96,12 +95,17 @@ export const send = async (path: string, options: RequestOptions = {}): Promise<
     ...(method === "GET" ? {} : { "titan-changes": "enabled" }),
     ...options.headers
   }
-  const response = await fetch(`ui/${path}`, { ...options, method, headers }).catch(() => {
+  return fetch(`ui/${path}`, { ...options, method, headers }).catch(() => {
     options.signal?.throwIfAborted()
     throw unreachable(method)
   })
-  return check(response)
 }
+
+/**
+ * Sends a request. `path` begins after `/ui/`, such as `v1/kv/greeting`. Throws `RequestFailed`.
+ */
+export const send = async (path: string, options: RequestOptions = {}): Promise<Response> =>
+  check(await request(path, options))
 
 /** Sends `body` as JSON, and returns the JSON of the answer. */
 export const json = async <A>(

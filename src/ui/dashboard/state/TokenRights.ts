@@ -52,6 +52,9 @@ export const seesPage = (limits: Limits | undefined, page: string): boolean => {
       return seesBelow(limits, prefixOf("queues"))
     case "databases":
       return databases.length > 0
+    case "machines":
+      // The status has only the machines that the token may read.
+      return true
     default:
       return page === ""
   }

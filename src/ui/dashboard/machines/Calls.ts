@@ -1,0 +1,56 @@
+/** The requests of the page "Machines". */
+import { shellWord } from "../../../services/text/Wording.ts"
+import { withEndpoint } from "../parts/Endpoint.ts"
+import { check, json, request, toFailure } from "../state/Requests.ts"
+import { example, type Shape } from "./Shapes.ts"
+
+export interface Procedure {
+  readonly name: string
+  readonly kind: "command" | "query"
+  readonly role: string
+  readonly hasKey: boolean
+  readonly payload: Shape | null
+  readonly success: Shape
+  readonly error: Shape | null
+}
+
+export interface Description {
+  readonly name: string
+  readonly procedures: ReadonlyArray<Procedure>
+}
+
+const pathOf = (...names: ReadonlyArray<string>): string => ["v1/machines", ...names.map(encodeURIComponent)].join("/")
+
+/** Throws `RequestFailed`. The status does not name a machine that runs alone, but the list does. */
+export const describeMachine = async (machine: string | undefined): Promise<Description | undefined> => {
+  const name = machine ?? (await json<{ machines: ReadonlyArray<{ name: string }> }>(pathOf())).machines[0]?.name
+  return name === undefined ? undefined : json(pathOf(name))
+}
+
+export interface Answer {
+  /** A `failure` is one that the procedure declares. A `problem` is an error of Titan. */
+  readonly kind: "result" | "failure" | "problem"
+  readonly text: string
+}
+
+/** Sends the payload as it was typed, so that the server says what is wrong with it. */
+export const runQuery = async (machine: string, query: string, payload: string): Promise<Answer> => {
+  try {
+    const headers = { "content-type": "application/json" }
+    // The server refuses this parameter if a switch of versions has made the name a command.
+    const path = `${pathOf(machine, query)}?consistency=linearizable`
+    const response = await request(path, { method: "POST", headers, body: payload })
+    const isFailure = response.headers.has("titan-failure")
+    if (!isFailure) await check(response)
+    return { kind: isFailure ? "failure" : "result", text: JSON.stringify(await response.json(), null, 2) }
+  } catch (error) {
+    return { kind: "problem", text: toFailure(error).reason }
+  }
+}
+
+/** Returns the line for a shell that calls a procedure of the cluster with these servers. */
+export const callLine = (machine: string, { name, payload }: Procedure, urls: ReadonlyArray<string>): string => {
+  const words = [machine, name, ...(payload === null ? [] : [example(payload)])]
+  // `withEndpoint` would take a " -- " within the payload for the end of the flags.
+  return `titan machine call ${words.map(shellWord).join(" ")}${withEndpoint("", urls)}`
+}

@@ -1,0 +1,9 @@
+/** The user's state machines, from the statuses that the page gets anyway. */
+import type { ClusterView } from "../../../server/ui/Protocol.ts"
+import type { OwnMachine } from "../../../services/status/OwnMachine.ts"
+
+/** Prefers the figures of the leader, because it runs the consumers and its limits count. */
+export const machinesOf = (view: ClusterView | undefined): ReadonlyArray<OwnMachine> => {
+  const reportedBy = (server?: string | null) => view?.servers.find(({ id }) => id === server)?.status?.ownMachines
+  return reportedBy(view?.leader) ?? reportedBy(view?.viewedFrom) ?? []
+}

@@ -1,0 +1,44 @@
+/** The page "Machines": the user's state machines, and the consumers and procedures of one. */
+import type { VNode } from "preact"
+import type { OwnMachine } from "../../../services/status/OwnMachine.ts"
+import { counted } from "../../../services/text/Wording.ts"
+import { Consumers } from "../machines/Consumers.tsx"
+import { Procedures } from "../machines/Procedures.tsx"
+import { machinesOf } from "../machines/Summaries.ts"
+import { useCluster } from "../state/Cluster.ts"
+import { linkTo, useRoute } from "../state/Route.ts"
+
+const summaryOf = ({ keys = 0, version }: OwnMachine): string =>
+  `${version === undefined ? "" : `version ${version}, `}${counted(keys, "idempotency key")}`
+
+export const Machines = (): VNode => {
+  const { limits, view } = useCluster()
+  const { rest } = useRoute()
+  const all = machinesOf(view)
+  const shown = rest === "" ? all[0] : all.find(({ machine }) => machine === rest)
+  return (
+    <>
+      <nav class="jobs-states machine-list" aria-label="Machines">
+        {all.map((one) => (
+          <a key={one.machine} href={linkTo("machines", one.machine)} aria-current={one === shown ? "true" : undefined}>
+            <strong class="jobs-line">{one.machine ?? "(unnamed)"}</strong>
+            <span>{summaryOf(one)}</span>
+          </a>
+        ))}
+      </nav>
+      {shown !== undefined
+        ? (
+          <>
+            <Consumers consumers={shown.consumers ?? []} />
+            <Procedures key={shown.machine} machine={shown} />
+          </>
+        )
+        : view !== undefined && (
+          <p class="panel empty jobs-line">
+            This cluster has no state machine {rest === "" ? "of your own" : rest}
+            {limits !== undefined && " that your token may see"}
+          </p>
+        )}
+    </>
+  )
+}
