@@ -6,6 +6,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
@@ -87,7 +88,7 @@ describeInBrowser("the page Machines", () => {
         const limited = yield* Browser.pageOf(browser(), { width: 390 })
         yield* Effect.promise(async () => {
           await open(page, url, reader)
-          await page.getByText("version 1, 1 idempotency key").waitFor()
+          await page.getByText("1 idempotency key", { exact: true }).waitFor()
           await page.getByRole("cell", { name: /^1 event, \d+ bytes of 64 MiB$/ }).waitFor()
           await page.getByRole("cell", { name: `no mail for ${markup}` }).waitFor()
 
@@ -111,21 +112,17 @@ describeInBrowser("the page Machines", () => {
           await askStock(page, { item: "lamp" }, /one of its errors.*"NoItem".*"lamp"/s)
           await page.getByRole("button", { name: "Run Items" }).click()
           await procedure(page, "Items").getByText(markup).waitFor()
-          await page.screenshot({ path: "/tmp/dash-wide.png", fullPage: true }) // SHOT
           await page.getByRole("link", { name: /^plain/ }).click()
           await page.getByText("The leader describes no procedures").waitFor()
-          await page.screenshot({ path: "/tmp/dash-plain.png", fullPage: true }) // SHOT
 
           await open(limited.page, url, team)
           await askStock(limited.page, { item: markup }, /^7$/)
           await limited.page.getByText("a limited token can't see the cause", { exact: true }).waitFor()
-          await askStock(limited.page, { itme: markup }, /^Titan/) // SHOT
-          await limited.page.screenshot({ path: "/tmp/dash-narrow.png", fullPage: true }) // SHOT
           await limited.page.goto(`${url}/ui#/machines/plain`)
           await limited.page.getByText("This cluster has no state machine plain that your token may see").waitFor()
         })
         assert.deepStrictEqual([...problems, ...limited.problems], [])
-      }),
+      }).pipe(Effect.provide(Logger.layer([]))),
     180_000
   )
 })

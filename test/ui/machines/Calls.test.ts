@@ -1,5 +1,5 @@
 import { afterEach, assert, it, vi } from "@effect/vitest"
-import { callLine, type Procedure, runQuery } from "../../../src/ui/dashboard/machines/Calls.ts"
+import { callLine, describeMachine, type Procedure, runQuery } from "../../../src/ui/dashboard/machines/Calls.ts"
 
 afterEach(() => void vi.unstubAllGlobals())
 
@@ -36,4 +36,14 @@ it("quotes the line of a command for the shell", () => {
     callLine("shop", { ...pay, payload: { enum: ["it's -- so"] } }, ["http://127.0.0.1:9"]),
     String.raw`titan machine call shop 'Pay $x' '"it'\''s -- so"' --endpoint http://127.0.0.1:9`
   )
+})
+
+it("finds no procedures at a leader without the route, and reports other errors", async () => {
+  const answerWith = (status: number) => {
+    vi.stubGlobal("fetch", () => Promise.resolve(Response.json({ message: "no leader" }, { status })))
+    return describeMachine("shop").catch(({ message }: Error) => message)
+  }
+  assert.isUndefined(await answerWith(403))
+  assert.isUndefined(await answerWith(404))
+  assert.strictEqual(await answerWith(503), "no leader")
 })

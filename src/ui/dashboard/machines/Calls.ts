@@ -21,10 +21,17 @@ export interface Description {
 
 const pathOf = (...names: ReadonlyArray<string>): string => ["v1/machines", ...names.map(encodeURIComponent)].join("/")
 
-/** Throws `RequestFailed`. The status does not name a machine that runs alone, but the list does. */
+/** Returns `undefined` if the leader knows no procedures of the machine. Throws `RequestFailed`. */
 export const describeMachine = async (machine: string | undefined): Promise<Description | undefined> => {
-  const name = machine ?? (await json<{ machines: ReadonlyArray<{ name: string }> }>(pathOf())).machines[0]?.name
-  return name === undefined ? undefined : json(pathOf(name))
+  try {
+    // The status does not name a machine that runs alone, but the list does.
+    const name = machine ?? (await json<{ machines: ReadonlyArray<{ name: string }> }>(pathOf())).machines[0]?.name
+    return name === undefined ? undefined : await json<Description>(pathOf(name))
+  } catch (error) {
+    // A leader of 0.5.0 has no such route, and refuses unknown routes to a limited token.
+    if ([403, 404].includes(toFailure(error).status)) return undefined
+    throw error
+  }
 }
 
 export interface Answer {

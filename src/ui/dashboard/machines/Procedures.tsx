@@ -77,19 +77,18 @@ export const Procedures = ({ machine }: { readonly machine: OwnMachine }): VNode
   const { loaded, retry } = useDescription(machine)
   const { description, problem } = loaded ?? {}
   const procedures = description?.procedures ?? []
-  const hasFailed = problem !== undefined && problem.status !== 404
   return (
     <section class="panel jobs machine" aria-labelledby="procedures-title">
       <div class="jobs-title">
         <h2 id="procedures-title">Procedures</h2>
-        {hasFailed && <button type="button" onClick={retry}>Try again</button>}
+        {problem !== undefined && <button type="button" onClick={retry}>Try again</button>}
       </div>
       <div role="status">
         {loaded === undefined
           ? <p class="muted">Loading…</p>
-          : hasFailed
+          : problem !== undefined
           ? <p class="notice jobs-line">The procedures can’t be read: {problem.reason}</p>
-          : (problem !== undefined || description === undefined) && (
+          : description === undefined && (
             <p class="muted">
               The leader describes no procedures of this machine. That needs a machine from{" "}
               <code>Machine.make</code>, and Titan 0.6.0 or later.

@@ -1,15 +1,11 @@
 /** The page "Machines": the user's state machines, and the consumers and procedures of one. */
 import type { VNode } from "preact"
-import type { OwnMachine } from "../../../services/status/OwnMachine.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { Consumers } from "../machines/Consumers.tsx"
 import { Procedures } from "../machines/Procedures.tsx"
 import { machinesOf } from "../machines/Summaries.ts"
 import { useCluster } from "../state/Cluster.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
-
-const summaryOf = ({ keys = 0, version }: OwnMachine): string =>
-  `${version === undefined ? "" : `version ${version}, `}${counted(keys, "idempotency key")}`
 
 export const Machines = (): VNode => {
   const { limits, view } = useCluster()
@@ -22,7 +18,8 @@ export const Machines = (): VNode => {
         {all.map((one) => (
           <a key={one.machine} href={linkTo("machines", one.machine)} aria-current={one === shown ? "true" : undefined}>
             <strong class="jobs-line">{one.machine ?? "(unnamed)"}</strong>
-            <span>{summaryOf(one)}</span>
+            {one.version !== undefined && <span>version {one.version}</span>}
+            <span>{counted(one.keys ?? 0, "idempotency key")}</span>
           </a>
         ))}
       </nav>
