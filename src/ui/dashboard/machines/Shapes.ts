@@ -22,8 +22,10 @@ export interface Shape {
 /** The definitions that a walk may still enter. It enters none twice, because types can recur. */
 type Definitions = Readonly<Record<string, Shape>>
 
-const nameOf = (reference: string): string =>
-  decodeURIComponent(reference.slice(reference.lastIndexOf("/") + 1)).replaceAll("~1", "/").replaceAll("~0", "~")
+const nameOf = (reference: string): string => {
+  const escaped = decodeURIComponent(reference.slice(reference.lastIndexOf("/") + 1))
+  return escaped.replaceAll("~1", "/").replaceAll("~0", "~")
+}
 
 const enter = (reference: string, definitions: Definitions): readonly [Shape | undefined, Definitions] => {
   const { [nameOf(reference)]: shape, ...others } = definitions

@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { byteSize } from "../../../services/text/Wording.ts"
-import { machinesOf } from "../machines/Summaries.ts"
+import { machinesOf } from "../state/OwnMachines.ts"
 import { linkTo } from "../state/Route.ts"
 import { figure } from "./Numbers.ts"
 

@@ -3,8 +3,8 @@ import type { VNode } from "preact"
 import { counted } from "../../../services/text/Wording.ts"
 import { Consumers } from "../machines/Consumers.tsx"
 import { Procedures } from "../machines/Procedures.tsx"
-import { machinesOf } from "../machines/Summaries.ts"
 import { useCluster } from "../state/Cluster.ts"
+import { machinesOf } from "../state/OwnMachines.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
 
 export const Machines = (): VNode => {
