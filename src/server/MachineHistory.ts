@@ -5,6 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../domain/Entry.ts"
 import { Archive, type ArchiveError } from "../features/archive/Archive.ts"
@@ -85,7 +86,7 @@ export interface Command<S, C extends Procedure> extends Change<S> {
   readonly _tag: "Command" | "Timer"
   /** Is converted to the newest version, unless `convert` throws. */
   readonly command: Request<C>
-  /** Is `undefined` if the handler threw. `exception` then has the message. */
+  /** Has the form of `version`. Is `undefined` if the handler threw, and `exception` then says why. */
   readonly result: Outcome<C> | undefined
   readonly exception?: string
 }
@@ -103,7 +104,8 @@ export interface Switch<S> extends Change<S> {
 }
 
 /**
- * A command under the newest version, beside the result that the cluster gave.
+ * A command under the newest version, beside the result that the cluster gave. A timer that only
+ * the cluster fired has no `result`.
  *
  * @category models
  * @since 0.6.0
@@ -125,10 +127,17 @@ const optionNames: KnownOptions.Names<Options> = {
 
 const check = (options: Options): void => {
   KnownOptions.check(options, optionNames, "a replay")
-  const { archive, directory, from = 1, to = from } = options
+  const { alone = false, archive, directory, from = 1, to = from, upgrade = false } = options
   if ((archive === undefined) === (directory === undefined)) {
     throw new TypeError("a replay needs either archive or directory")
   }
+  if (archive !== undefined && typeof archive !== "string" && !Predicate.hasProperty(archive, "list")) {
+    throw new TypeError("archive must be a directory, s3://BUCKET/PREFIX or the service of an Archive")
+  }
+  if (directory !== undefined && (typeof directory !== "string" || directory === "")) {
+    throw new TypeError("directory must be the path of a server's data directory")
+  }
+  if (![alone, upgrade].every(Predicate.isBoolean)) throw new TypeError("alone and upgrade must be true or false")
   if (![from, to].every(Number.isSafeInteger) || from < 1 || to < from) {
     throw new TypeError("from and to must be indices of the log, and to must not be below from")
   }
@@ -144,10 +153,11 @@ const sourceOf = ({ archive, directory = "", ...range }: Options) => {
 }
 
 /** Leaves out the advice for a server. */
-const explained = (error: ArchiveError | CommandUnreadable | HistoryError | StorageError): HistoryError => {
+const explained = (error: ArchiveError | CommandUnreadable | HistoryError | StorageError, isAlone: boolean): HistoryError => {
   if (error instanceof HistoryError) return error
   if ("problem" in error && error.problem !== undefined) {
-    return unreadable(`${error.problem}. Replay with the program that ran then`)
+    const advice = isAlone ? ", and pass alone: true only if it ran without the store" : ""
+    return unreadable(`${error.problem}. Replay with the program that ran then${advice}`)
   }
   return "reason" in error && error.reason === "NotRestorable" ? notKept(error.message) : unreadable(error.message)
 }
@@ -201,13 +211,14 @@ export const replay: {
     throw new TypeError("a replay needs a Machine with its handlers, such as Stock.implement(options)(handlers)")
   }
   check(options)
-  const { name, "~versions": { options: { commands } } } = machine.definition
+  const { definition } = machine
   const { alone: isAlone = false, from = 0, upgrade = false } = options
   return Stream.unwrap(Effect.gen(function*() {
     const source = yield* sourceOf(options)
-    return yield* Replayer.run(source, { name, isAlone, chain, steps: new Steps(chain, commands), from, upgrade })
+    const steps = new Steps(chain, definition)
+    return yield* Replayer.run(source, { name: definition.name, isAlone, chain, steps, from, upgrade })
   })).pipe(
     Stream.catchDefect((defect) => isRefusal(defect) ? Stream.fail(defect) : Stream.die(defect)),
-    Stream.mapError(explained)
+    Stream.mapError((error) => explained(error, isAlone))
   ) as never
 }

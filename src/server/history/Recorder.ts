@@ -5,7 +5,6 @@ import * as Result from "effect/Result"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
 import { withoutKey } from "../../services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
-import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
 import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
 import { isFramed } from "../../services/machine/encoding/ValueCodec.ts"
 import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
@@ -15,6 +14,7 @@ import type { Run } from "../../services/machine/typed/CommandRunner.ts"
 import type { Chain } from "../../services/machine/typed/Definition.ts"
 import * as ChainService from "../../services/machine/versions/ChainService.ts"
 import { RunningVersion } from "../../services/machine/versions/RunningVersion.ts"
+import { StorageError } from "../../services/Storage.ts"
 import { levelMax } from "../../support/Features.ts"
 import { unreadable } from "./HistoryError.ts"
 import type { AnyStep, Steps } from "./Steps.ts"
@@ -40,6 +40,15 @@ class Traced {
 }
 
 const isTime = (command: Uint8Array): boolean => TimeEntries.decode(command) !== undefined
+
+/** Returns the run of a command that the newest version didn't execute. */
+const skipped = (run: Run, state: unknown, error: string): Run => ({
+  ...run,
+  before: state,
+  state,
+  reply: Reply.unreadable,
+  outcome: { error }
+})
 
 interface Options {
   readonly chain: Chain
@@ -102,7 +111,10 @@ export class Recorder {
     running.keys.clear()
     running.consumers.restore([])
     for (let next = running.number + 1; next <= version; next++) {
-      yield* tried.apply({ index, term, command: VersionEntries.encode(next) })
+      yield* Effect.catchDefect(tried.apply({ index, term, command: VersionEntries.encode(next) }), (defect) => {
+        if (!(defect instanceof StorageError)) return Effect.die(defect)
+        return Effect.die(unreadable(`the upgrade fails: ${defect.problem}. Correct the conversion of Machine.upgrade`))
+      })
     }
     return tried
   })
@@ -123,15 +135,20 @@ export class Recorder {
     }
     const runs: ReadonlyArray<Run> = Result.isSuccess(bytes)
       ? (yield* tried.apply({ ...entry, command: bytes.success })).runs
-      : [{ ...first as Run, before: state, state, reply: Reply.unreadable, outcome: { error: bytes.failure } }]
-    for (const [i, run] of runs.entries()) {
-      const was = recorded[i]
-      this.steps.push({
-        ...steps.ofRun(index, { ...run, version: definition.version }),
-        recorded: was && steps.resultOf(was),
-        isChanged: was === undefined || !areSame(was.reply, run.reply)
-      })
-    }
+      : [skipped(first as Run, state, bytes.failure)]
+    if (isTime(command)) this.#compareTimers(index, runs, recorded, tried.running.current.held.state)
+    else for (const run of runs) this.steps.push(steps.ofComparison(index, run, first))
     return reply
   })
+
+  /** Pairs timers by their commands, because the newest version may fire others. */
+  #compareTimers(index: number, runs: ReadonlyArray<Run>, recorded: ReadonlyArray<Run>, state: unknown): void {
+    const { steps } = this.#options
+    const keyOf = (run: Run): string => Result.getOrElse(steps.converted(run, run.bytes), () => []).join()
+    const unpaired = Map.groupBy(recorded, keyOf)
+    for (const run of runs) this.steps.push(steps.ofComparison(index, run, unpaired.get(keyOf(run))?.shift()))
+    for (const was of [...unpaired.values()].flat()) {
+      this.steps.push(steps.ofComparison(index, skipped(was, state, "the new version fires no such timer here"), was))
+    }
+  }
 }

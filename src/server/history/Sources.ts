@@ -61,9 +61,12 @@ export const ofArchive = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Source, ArchiveError | HistoryError> {
   const listing = yield* HistoryChoice.only(archive)
   const { from, span, to } = yield* spanFor(archive.location, Periods.of(listing), Periods.lastIndex(listing), range)
-  const { content, log, snapshot } = yield* ArchiveReader.open(archive, { index: to }, from - 1)
+  const { content, damage, log, snapshot } = yield* ArchiveReader.open(archive, { index: to }, from - 1)
   const base = snapshot.last.index
-  if (base >= from) return yield* notKept(`${archive.location} has no intact snapshot before entry ${from}`)
+  if (base >= from) {
+    const problem = [`${archive.location} has no intact snapshot before entry ${from}`, ...damage()].join("\n")
+    return yield* damage().length > 0 ? unreadable(problem) : notKept(problem)
+  }
   const checks = span.bases.filter(({ index }) => base < index && index <= to).map((later): Check => ({
     index: later.index,
     snapshot: Stream.mapError(

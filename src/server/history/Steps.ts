@@ -1,16 +1,19 @@
 /** Gives the steps of every version the types of the newest one. */
 import * as Arr from "effect/Array"
+import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../domain/Entry.ts"
+import type { Previous } from "../../services/Machine.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
+import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
 import type { VersionSchemas } from "../../services/machine/interface/VersionSchemas.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import type { Run } from "../../services/machine/typed/CommandRunner.ts"
 import { versionSchemasOf } from "../../services/machine/typed/Contract.ts"
 import type { Chain } from "../../services/machine/typed/Definition.ts"
 import { calling } from "../../services/machine/versions/VersionConversion.ts"
-import { failedTag, type Procedure } from "../../services/procedures/Procedures.ts"
+import { failedTag } from "../../services/procedures/Procedures.ts"
 import { withFrames } from "../../services/procedures/ShortTraces.ts"
 import * as SlicedWork from "../../services/scheduling/SlicedWork.ts"
 
@@ -22,19 +25,33 @@ interface Versioned {
   readonly state: unknown
 }
 
+type Decode = (error: unknown) => unknown
+
+/** Returns the decoders of the declared errors, by version and tag. */
+function* decodersOf(machine: Previous<never> | undefined): Generator<[string, Decode]> {
+  // A previous version may have its handlers.
+  const definition: Previous<never> | undefined = Object(machine).definition ?? machine
+  const options = definition?.["~versions"]?.options
+  if (options === undefined) return
+  for (const one of options.commands) {
+    yield [`${options.version} ${failedTag(one)}`, withFrames(0, Schema.decodeSync(one.errorSchema))]
+  }
+  yield* decodersOf(options.previous)
+}
+
 export class Steps {
   readonly #chain: Chain
   readonly #newest: Chain[number]
   readonly #schemas: VersionSchemas
-  readonly #errors: ReadonlyMap<string, (error: unknown) => unknown>
+  readonly #errors: ReadonlyMap<string, Decode>
   /** Most states are read twice: after one command, and before the next. */
   #latest: Versioned & { readonly converted: unknown } | undefined
 
-  constructor(chain: Chain, commands: ReadonlyArray<Procedure>) {
+  constructor(chain: Chain, definition: Previous<never>) {
     this.#chain = chain
     this.#newest = Arr.lastNonEmpty(chain)
     this.#schemas = versionSchemasOf(chain)
-    this.#errors = new Map(commands.map((one) => [failedTag(one), withFrames(0, Schema.decodeSync(one.errorSchema))]))
+    this.#errors = new Map(decodersOf(definition))
   }
 
   /** Returns the bytes of a command for the newest version, or the problem. */
@@ -69,11 +86,12 @@ export class Steps {
   }
 
   /** Decodes a declared error, whose encoded form may show a `Redacted` value. */
-  resultOf({ outcome }: Run): unknown {
+  resultOf({ outcome, version }: Run): unknown {
     if (!("result" in outcome)) return undefined
     const { _tag, error } = Object(outcome.result)
-    const decode = this.#errors.get(_tag)
-    return decode ? { _tag, error: Result.getOrElse(Result.try(() => decode(error)), () => error) } : outcome.result
+    const decode = this.#errors.get(`${version} ${_tag}`)
+    if (decode === undefined) return outcome.result
+    return { _tag, error: Result.getOrElse(Result.try(() => decode(error)), () => Redacted.make(error)) }
   }
 
   #commandOf(run: Run): unknown {
@@ -93,6 +111,15 @@ export class Steps {
     }
     if ("error" in outcome) Object.assign(step, { exception: outcome.error })
     return this.#withStates(step, { version, state: before }, { version, state })
+  }
+
+  /** `run` has the states of the newest version, and `was` is the cluster's run of the same command. */
+  ofComparison(index: LogIndex, run: Run, was: Run | undefined): AnyStep {
+    return {
+      ...this.ofRun(index, { ...run, command: this.#commandOf(run), version: this.#newest.version }),
+      recorded: was && this.resultOf(was),
+      isChanged: was === undefined || !areSame(was.reply, run.reply)
+    }
   }
 
   ofSwitch(index: LogIndex, before: Versioned, after: Versioned): AnyStep {
